@@ -10,20 +10,17 @@ from __future__ import annotations
 import shlex
 import sys
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, TypeVar
 
-from hbcore.engine.config import MS
-from hbcore.engine.lease import STANDARD
 from tests.cluster.harness import VIP, Cluster
 
 T = TypeVar("T")
 GROUP = "192.168.100.100"  # the tutorial's one group is called by its address
 HOST = {"node1": "node1.xiaofei.com", "node2": "node2.xiaofei.com"}
 HBCORED = (sys.executable, "-m", "hbcore.cli.hbcored")
-STOOD_STILL_MS = STANDARD.ticket_ns / MS  # a renewal that was under way is then rightly refused
 MOVES = frozenset({"moving", "right-passed", "claiming", "taken-over", "group-stopped", "group-started", "yielded"})
 
 
@@ -145,11 +142,24 @@ def assert_one_owner(report: Mapping[str, Any]) -> None:
 
 
 def assert_nothing_lost(report: Mapping[str, Any]) -> None:
-    """Every echo and every page was answered, all by one node; unless the machine itself stood still."""
-    assert report["sent"] > 0
-    if report["machine_ms"] < STOOD_STILL_MS:
-        assert report["lost"] == report["pages_lost"] == 0, report
-        assert len({owner["node"] for owner in report["owners"]}) == 1, report
+    """Assert that the service was answered, never by two nodes, and that it neither lost a request nor moved.
+
+    A measured machine stall excuses only the losses and moves during it and the recovery from it.
+    """
+    assert report["answered"] > 0, report
+    assert_one_owner(report)
+    for part in report["undisturbed"]:
+        # Negative where a request that was counted as lost in an earlier part was answered late.
+        assert part["lost"] <= 0 and part["pages_lost"] <= 0, part
+    assert len({owner["node"] for part in report["undisturbed"] for owner in part["owners"]}) <= 1, report
+
+
+def assert_no_event(c: Cluster, node: str, unwanted: Collection[str], after: int = 0) -> None:
+    """Assert that the node logged none of these event codes after event `after`, except during a measured stall."""
+    to_monotonic = time.monotonic() - time.time()
+    found = [event for event in events(c, node, after) if event["code"] in unwanted]
+    unexplained = [event for event in found if not c.stalls.explains(event["at"] + to_monotonic)]
+    assert not unexplained, unexplained
 
 
 @contextmanager

@@ -2,7 +2,7 @@
 
 Owns the looking, in a tight loop of the kernel's own answers. Prints one JSON line: `away_ms` from the last look that
 found all of it in its place to the first that did so again (or the longest time between two looks, where none found
-anything amiss), `blind_ms` that longest time. Invariant: it mends nothing. Must not know who does.
+anything amiss), `blind_ms` that longest time, `blind` the periods in which this observer itself was stalled.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ import time
 from contextlib import suppress
 
 from hbcore.host.guard import Gate, Guard
+from tests.cluster.stalls import SHORTEST_S
 
 PATIENCE_S = 5.0
 AFTER_S = 0.4  # so long it goes on looking
@@ -36,7 +37,8 @@ def main(ip: str, command: list[str]) -> None:
             looks.append((time.monotonic(), guard.stands()))
             if over == end and hurting.poll() is not None:
                 over = looks[-1][0]
-    print(json.dumps({"code": hurting.returncode, "stands": looks[-1][1], **figures(looks)}))
+    blind = [(a, b) for (a, _), (b, _) in itertools.pairwise(looks) if b - a > SHORTEST_S]
+    print(json.dumps({"code": hurting.returncode, "stands": looks[-1][1], "blind": blind, **figures(looks)}))
 
 
 def figures(looks: list[tuple[float, bool]]) -> dict[str, float]:

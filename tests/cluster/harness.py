@@ -258,10 +258,14 @@ class Cluster:
         return float(done["at"])
 
     def report(self, since: float, until: float | None = None) -> dict[str, Any]:
-        """See serve.py. Waits until all that happened before `until` (now) is told. `machine_ms`: the longest time that
-        the machine itself stood still."""
+        """Return the client's figures (see the lab protocol), once all up to `until` (default: now) is reported.
+
+        Two keys are added. `machine_ms` is the longest machine stall. `undisturbed` holds one report for each part of
+        the period that no stall affected; without stalls that is a single report of the whole period.
+        """
         found = self.do("report", since=since, **({} if until is None else {"until": until}))
-        return {**found, "machine_ms": self.stalls.longest_ms(since, found["until"])}
+        parts = [self.do("report", since=a, until=b) for a, b in self.stalls.undisturbed(since, found["until"])]
+        return {**found, "machine_ms": self.stalls.longest_ms(since, found["until"]), "undisturbed": parts}
 
     def outage_ms(self, since: float, until: float | None = None, page: bool = False) -> float:
         """The longest gap between answers of the echo (or pages)."""

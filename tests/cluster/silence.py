@@ -70,6 +70,8 @@ def remove_guard(c: Cluster, command: str) -> Hurt:
     assert ran.code == 0, ran
     found = json.loads(ran.out)
     assert found["code"] == 0 and found["stands"], (found, ran.err)
+    for period in found["blind"]:  # a lock in the kernel stalls pulse's renewals just as it stalls this observer
+        c.stalls.add(*period)
     report = c.report(begun)
     stalled = max(report["machine_ms"], found["blind_ms"])
     return Hurt(found["away_ms"], report["echo"]["ms"], report["lost"], stalled)

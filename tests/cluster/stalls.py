@@ -22,13 +22,19 @@ ROOT = Path(__file__).resolve().parents[2]
 EVERY_S = 0.005
 SHORTEST_S = 0.02
 PRIORITY = 20  # above pulse's
+DISRUPTIVE_S = 0.05  # the guard's ticket in profile standard: after such a stall the kernel rightly refuses a renewal
+RECOVERY_S = 1.0  # to reopen a lapsed lease, and for the client to give up the requests that it sent meanwhile
+FAILOVER_STALL_S = 0.3  # the lease in profile standard: after such a stall the peer may rightly take over
+FAILOVER_RECOVERY_S = 5.0  # for that takeover and the failback
 
 
 class Stalls:
-    """Looks while inside."""
+    """Record machine stalls while the context is open. All times are CLOCK_MONOTONIC seconds."""
+
+    def __init__(self) -> None:
+        self._seen: list[tuple[float, float]] = []  # from, to
 
     def __enter__(self) -> Self:
-        self._seen: list[tuple[float, float]] = []  # CLOCK_MONOTONIC: from, to
         argv = [sys.executable, "-m", "tests.cluster.stalls"]
         self._process = subprocess.Popen(argv, cwd=ROOT, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         assert self._process.stdout is not None
@@ -43,7 +49,11 @@ class Stalls:
         assert self._process.stdout is not None
         for line in self._process.stdout:
             begun, ended = map(float, line.split())
-            self._seen.append((begun, ended))
+            self.add(begun, ended)
+
+    def add(self, begun: float, ended: float) -> None:
+        """Record a stall, such as one that another real-time observer measured."""
+        self._seen.append((begun, ended))
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: TracebackType | None) -> None:
         self.close()
@@ -53,11 +63,28 @@ class Stalls:
         self._process.stdin.close()
         self._process.wait(10)
         self._reader.join()
+        assert self._process.stdout is not None
+        self._process.stdout.close()
 
     def longest_ms(self, since: float, until: float = float("inf")) -> float:
         """The longest one that reached into this time; 0 where there was none of 20 ms."""
         found = [ended - begun for begun, ended in list(self._seen) if ended > since and begun < until]
         return round(max(found, default=0.0) * 1000, 1)
+
+    def undisturbed(self, since: float, until: float) -> list[tuple[float, float]]:
+        """Return the parts of this period that lie outside every disruptive stall and the recovery from it."""
+        periods = []
+        for begun, ended in sorted(self._seen):
+            if ended - begun < DISRUPTIVE_S or begun > until:
+                continue
+            if since < begun:
+                periods.append((since, begun))
+            since = max(since, ended + (RECOVERY_S if ended - begun < FAILOVER_STALL_S else FAILOVER_RECOVERY_S))
+        return [*periods, (since, until)] if since <= until else periods
+
+    def explains(self, moment: float) -> bool:
+        """Return whether this moment lies in a disruptive stall or the recovery from it."""
+        return not self.undisturbed(moment, moment)
 
 
 def main() -> None:

@@ -96,10 +96,10 @@ class Seen(Struct):
             of_peer = got.total() + lost - said["sent"]
             usual = self.seconds / KEEPALIVE_S
             assert abs(of_peer - usual) < 20 + usual / 10, (node, of_peer, usual)  # they follow each other's rhythm
-            if not lost:
-                surplus = got - due
-                assert not due - got, (node, due - got)
-                assert set(surplus) <= OF_PEERS and surplus.total() == of_peer, (node, surplus)
+            # Each datagram that the kernel dropped explains one missing count, or one replay counted as an original.
+            assert (due - got).total() <= lost, (node, due - got, lost)
+            surplus = got - due
+            assert sum(surplus[kind] for kind in surplus if kind not in OF_PEERS) <= lost, (node, surplus, lost)
 
 
 @contextmanager

@@ -1,8 +1,7 @@
 """The kernel's guard in a running cluster: a frozen owner is silent within its lease, and whatever is done to the
 guard's rules, they are back before anybody could need them.
 
-Judged by the frames on the switch. The limits are the promised ones, so a play in which the machine itself stood still
-(stalls.py) is played again. Must not know the engine.
+Judged by the frames on the switch. The limits are the promised ones, extended by measured machine stalls.
 """
 
 from __future__ import annotations
@@ -14,7 +13,7 @@ from collections.abc import Iterator
 import pytest
 
 from tests.cluster.asking import (
-    STOOD_STILL_MS,
+    assert_no_event,
     assert_one_owner,
     at_home,
     both_hear,
@@ -30,7 +29,6 @@ from tests.cluster.silence import freeze_and_thaw, remove_guard, spoke
 SILENT_MS = 400.0  # L + W + 50 ms, profile standard
 ANSWER_MS = 1000.0
 RESTORED_MS = 120.0  # the next renewal, and 1 to 16 ms for the kernel
-PLAYS = 4
 
 HURTS = {
     "flush": "nft flush ruleset",
@@ -53,13 +51,9 @@ def c(shared: tuple[Cluster, Auditor]) -> Iterator[Cluster]:
 
 def frozen_in_time(c: Cluster) -> None:
     """A freeze within the promised limits."""
-    for _ in range(PLAYS):
-        begun = time.monotonic()
-        took = freeze_and_thaw(c)
-        stalled = c.stalls.longest_ms(begun)
-        print(took, f"the machine stood still for {stalled} ms" if stalled else "")
-        if stalled < STOOD_STILL_MS:
-            break
+    begun = time.monotonic()
+    took = freeze_and_thaw(c)
+    stalled = c.stalls.longest_ms(begun)
     assert took.silent <= SILENT_MS + stalled and took.answered <= ANSWER_MS + 2 * stalled, took
 
 
@@ -96,17 +90,15 @@ LEASE_MS = 300  # profile standard
 def test_a_guard_that_somebody_removes_is_back_at_once(c: Cluster, kind: str) -> None:
     """And a freeze one second later still ends silent."""
     after = newest(c, "node1")
+    begun = time.monotonic()
     with judged(c):
-        for _ in range(PLAYS):
-            took = remove_guard(c, HURTS[kind])
-            print(kind, took)
-            if took.stalled_ms < STOOD_STILL_MS:
-                break
+        took = remove_guard(c, HURTS[kind])
     assert took.away_ms <= RESTORED_MS + took.stalled_ms, took
-    assert took.gap_ms <= LEASE_MS + took.stalled_ms, took  # 30 ms on a machine at rest
+    gap = c.report(begun)["echo"]  # 30 ms on an idle machine
+    assert sum(b - a for a, b in c.stalls.undisturbed(gap["from"], gap["to"])) <= LEASE_MS / 1000, gap
     for code, severity in (("guard-lost", "error"), ("guard-restored", "info")):
         assert told(c, "node1", code, after)["severity"] == severity
-    assert not {"lapsed", "lapsed-late"} & set(codes(c, "node1", after)) or took.stalled_ms >= STOOD_STILL_MS
+    assert_no_event(c, "node1", {"lapsed", "lapsed-late"}, after)
     time.sleep(0.6)  # one second after it was hurt
     frozen_in_time(c)
 

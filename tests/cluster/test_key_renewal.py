@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.asking import HOST, STOOD_STILL_MS, codes, logged
+from tests.cluster.asking import HOST, assert_no_event, codes, logged
 from tests.cluster.harness import Cluster
 
 pytestmark = pytest.mark.needs("sshd", "ssh", "ssh-keygen")
@@ -52,11 +52,10 @@ def test_a_weak_key_is_replaced_on_both_nodes_while_they_beat() -> None:
         settings = [f"HBCORE_SSH_CONFIG={DIR}/ssh_config", f"HBCORE_REMOTE={remote}"]
         done = c.run("node1", "env", *settings, sys.executable, "-m", "hbcore.cli.hbctl", "key", "renew", timeout=60)
         assert done.code == 0 and len(done.out.splitlines()) == 3, done
-        stood_still = c.stalls.longest_ms(0) >= STOOD_STILL_MS
         texts = {(c.folder(node, "config") / "authkeys").read_text() for node in HOST}
         (text,) = texts
         assert text.startswith("auth 1\n1 sha256 ") and len(text.split()[-1]) == 64 and len(text.splitlines()) == 2
         for node in HOST:
-            seen = codes(c, node)
-            assert seen.count("keys-taken") == 3 and ("peer-lost" not in seen or stood_still), seen
+            assert codes(c, node).count("keys-taken") == 3
+            assert_no_event(c, node, {"peer-lost"})
             assert text.split()[-1] not in logged(c, node) + done.out + done.err

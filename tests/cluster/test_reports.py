@@ -122,5 +122,6 @@ def test_report(c: Cluster, case: Callable[[Cluster], None]) -> None:
     if case not in TWO_ANSWER:
         assert_one_owner(report)
     gap = report["echo"]
-    if gap and case not in STOPPED:
+    assert gap is not None, report
+    if case not in STOPPED:
         assert own_ms(c, gap) < AWAY_MS, gap

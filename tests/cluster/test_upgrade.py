@@ -15,11 +15,10 @@ import pytest
 
 from tests.cluster.asking import (
     HOST,
-    STOOD_STILL_MS,
+    assert_no_event,
     assert_nothing_lost,
     at_home,
     both_hear,
-    events,
     judged,
     newest,
     told,
@@ -84,37 +83,35 @@ def spoken(c: Cluster, node: str) -> set[int]:
     return {bytes.fromhex(line)[4] for line in (c.folder(node, "log") / "heard").read_text().split()}
 
 
-def replace_pulse(c: Cluster, node: str) -> set[str]:
-    """By what is installed there now. The alarms of the other node: none, unless the machine itself stood still."""
+def replace_pulse(c: Cluster, node: str) -> None:
+    """Hot-restart into the release that is installed now, and assert that the other node raises no alarm."""
     (other,) = (n for n in HOST if n != node)
     (old,), after = c.pids(node, "pulse"), newest(c, other)
     c.kill(node, "pulse", "USR2")
     until(lambda: len(c.pids(node, "pulse")) == 1 and old not in c.pids(node, "pulse"), 20)
     told(c, node, "daemon-resumed", timeout=20)
     both_hear(c)
-    return ALARMING & {event["code"] for event in events(c, other, after)}
+    assert_no_event(c, other, ALARMING, after)
 
 
 def test_an_upgrade_and_the_way_back_cost_no_answer(releases: Releases) -> None:
     with Cluster(command=releases.command) as c:
         c.start()
         at_home(c)
-        begun, alarms = time.monotonic(), set()
+        begun = time.monotonic()
         with judged(c):
             assert [spoken(c, node) for node in HOST] == [{1}, {1}]
             for node in ("node2", "node1"):
                 releases.install(HOST[node], former=False)
-                alarms |= replace_pulse(c, node)
+                replace_pulse(c, node)
                 if node == "node2":
                     assert [spoken(c, n) for n in HOST] == [{1}, {1}]
             until(lambda: [spoken(c, n) for n in HOST] == [{2}, {2}])
             for node in ("node2", "node1"):
                 releases.install(HOST[node], former=True)
-                alarms |= replace_pulse(c, node)
+                replace_pulse(c, node)
                 assert [spoken(c, n) for n in HOST] == [{1}, {1}]
-        report = c.report(begun)
-        assert_nothing_lost(report)
-        assert not alarms or report["machine_ms"] >= STOOD_STILL_MS, alarms
+        assert_nothing_lost(c.report(begun))
 
 
 def test_a_node_that_boots_with_the_former_release_hears_this_one(releases: Releases) -> None:
