@@ -97,22 +97,26 @@ class Cluster:
             env={**os.environ, "PYTHONPATH": str(self._code)},
             start_new_session=True,
         )
-        threading.Thread(target=self._read, daemon=True).start()
+        self._reader = threading.Thread(target=self._read, daemon=True)
+        self._reader.start()
         self.stalls.__enter__()
         try:
             self.ready = self._ready.get(timeout=BUILD_S)
         except queue.Empty:
             self.process.kill()
-            self.stalls.close()
+            self._close()
             raise TimeoutError("the lab was not built") from None
         if self.ready["event"] == "failed":
-            self.stalls.close()
+            self._close()
             raise Refused(self.ready.get("code", ""), self.ready["text"])
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: TracebackType | None) -> None:
         if error is not None:
             print(self.logs())
+        self._close()
+
+    def _close(self) -> None:
         self.stalls.close()
         assert self.process.stdin is not None
         self.process.stdin.close()
@@ -122,6 +126,7 @@ class Cluster:
             self.process.kill()
             self.process.wait()
             raise
+        self._reader.join(10)
 
     def _read(self) -> None:
         assert self.process.stdout is not None
@@ -136,6 +141,7 @@ class Cluster:
                     self._ready.put(message)
                 case _:
                     self._waiting.pop(message["id"]).put(message)
+        self.process.stdout.close()
         gone = {"ok": False, "error": {"code": "lab-gone", "text": "the lab has ended"}}
         self._ready.put({"event": "failed", "text": "the lab has ended"})
         for waiter in list(self._waiting.values()):
