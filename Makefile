@@ -32,9 +32,9 @@ test: ## everything whose failure would mean a broken product (10 min)
 	@scripts/setup test
 	@$(PYTEST) $(BESIDE) -m "not slow" --durations=15 --durations-min=8 $(ALL) $(ARGS)
 
-test-all: ## every test there is (an hour); docs/measurements.md keeps the result
+test-all: ## every test; resumes an unfinished run (ARGS=--fresh or --across-commits); see docs/measurements/test-all.md
 	@scripts/setup test-all
-	@$(PYTEST) -n 2 --dist loadfile --keep-result $(ALL) $(ARGS)
+	@$(PYTEST) -n 2 --dist loadfile -p tests.resume --durations=30 $(ARGS)
 
 unit sim cluster tui: ## one kind of tests, slow ones too (ARGS="-k word" picks some)
 	@scripts/setup test

@@ -8,14 +8,12 @@ from __future__ import annotations
 
 import os
 import signal
-import time
 from collections import Counter, defaultdict
 
 import hypothesis
 import pytest
 
 from tests import programs, rules
-from tests.soak import book
 
 ROOT = os.geteuid() == 0
 
@@ -33,14 +31,12 @@ if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
 hypothesis.settings.register_profile("house", deadline=None)
 hypothesis.settings.load_profile("house")
 
-_BEGUN = time.monotonic()
 _not_run: Counter[str] = Counter()
 _seconds: defaultdict[str, float] = defaultdict(float)
 _tests: Counter[str] = Counter()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--keep-result", action="store_true", help="write the result into docs/measurements.md")
     parser.addoption("--rules", action="store_true", help="list the safety rules with what guards them")
 
 
@@ -89,6 +85,3 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
         line(f"not run: {count}: {reason}", yellow=not ROOT, red=ROOT)
     if ROOT and _not_run:
         line("as root every test runs: this run has failed", red=True)
-    if terminalreporter.config.getoption("--keep-result"):
-        passed, *bad = (len(terminalreporter.stats.get(kind, ())) for kind in ("passed", "failed", "error"))
-        book.add_tests(passed, sum(bad), time.monotonic() - _BEGUN)

@@ -30,6 +30,8 @@ def kernel() -> Path:
     """The package's files, downloaded once. Raises CalledProcessError; LookupError where this is not Debian 12."""
     for place in sorted(CACHE.glob("linux-image-6.1.*")):
         return place
+    if os.geteuid() == 0:  # the package lists may be missing, or name a kernel that the mirror no longer has
+        subprocess.run(["apt-get", "-q", "update"], check=False, capture_output=True)
     depends = subprocess.run(["apt-cache", "depends", PACKAGE], check=True, capture_output=True, text=True).stdout
     found = re.search(r"Depends: (linux-image-6\.1\.\S+)", depends)
     if found is None:

@@ -23,7 +23,6 @@ from tests.digest import ROOT, commit, digest
 
 LINES = ROOT / "docs/measurements/soak.jsonl"
 TABLE = ROOT / "docs/measurements.md"
-TESTS = ROOT / "docs/measurements/tests.json"  # the last `make test-all`
 SIMULATED = ("engine", "sim")
 REAL = ("engine", "pulse", "daemon", "host", "links", "agents", "lab", "control")
 Line = dict[str, Any]
@@ -160,26 +159,8 @@ def tell(promised: Mapping[str, int], more: Sequence[str] = (), *, kept_more: bo
         else "-",
         commits=", ".join(dict.fromkeys(line["commit"] for line in told)),
     )
-    TABLE.write_text("\n".join([head, *figures, "", *runs(every), "", *more, FOOT.format(tests=tested())]))
+    TABLE.write_text("\n".join([head, *figures, "", *runs(every), "", *more, FOOT]))
     return good
-
-
-def tested() -> str:
-    """The last `make test-all`, in a line."""
-    if not TESTS.exists():
-        return "`make test-all` was not run yet."
-    return "`make test-all` on {at}, commit {commit}: {passed} passed, {failed} failed, in {minutes} min.".format(
-        **json.loads(TESTS.read_text())
-    )
-
-
-def add_tests(passed: int, failed: int, seconds: float) -> None:
-    """Keeps the result of a `make test-all` and puts it into the page, whose other figures stay as they are."""
-    before = tested()
-    at = time.strftime("%Y-%m-%d", time.gmtime())
-    result = {"at": at, "commit": commit(), "passed": passed, "failed": failed, "minutes": round(seconds / 60)}
-    TESTS.write_text(json.dumps(result) + "\n")
-    TABLE.write_text(TABLE.read_text().replace(before, tested()))
 
 
 def extent(values: Iterable[Any]) -> str:
@@ -218,8 +199,6 @@ every 15 ms. All times in ms.
 |---|---|---|---|---|---|---|"""
 
 FOOT = """
-{tests}
-
 What else is judged with real daemons, in `make cluster`: heartbeats cut in either direction, the ping node off, a
 foreign host with the address, daemons killed, frozen and told to leave, the address removed by hand, a full disk, every
 mistake of the table refused, 100,000 damaged datagrams. Never two owners: by the client's ARP and a capture on the
