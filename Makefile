@@ -3,7 +3,7 @@ SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help venv lint quick test test-all unit sim cluster tui stories mutmut soak bench kernel61 debian13 demo lock \
+.PHONY: help venv lint quick test test-all unit sim cluster tui stories soak bench kernel61 debian13 demo lock \
 	deb rpm installed clean
 
 unexport PYTHONDONTWRITEBYTECODE # each of the hundreds of daemons that tests start would compile itself anew
@@ -44,11 +44,6 @@ stories: ## tells every story of tests/stories anew; then read `git diff`
 	@scripts/setup test
 	@$(BIN)/python -m tests.stories $(ARGS)
 
-mutmut: ## every small change of the engine: what notices, and docs/mutmut.md of what nothing does (hours; goes on)
-	@scripts/setup test
-	@PATH=$(CURDIR)/$(BIN):$$PATH mutmut run --max-children 2 $(ARGS)
-	@$(BIN)/python -m tests.mutmut
-
 soak: ## what takes hours, and docs/measurements.md made of it (stops and resumes; ARGS="--only KIND", ARGS=--fresh)
 	@scripts/setup test
 	@$(BIN)/python -m tests.soak $(ARGS)
@@ -87,5 +82,5 @@ lock: ## pin what pyproject.toml names, in both lock files (ARGS=--upgrade: the 
 	@scripts/lock $(ARGS)
 
 clean: ## remove .venv and all that tools left
-	@rm -rf .venv build mutants *.egg-info .mypy_cache .ruff_cache .hypothesis .import_linter_cache .pytest_cache
+	@rm -rf .venv build *.egg-info .mypy_cache .ruff_cache .hypothesis .import_linter_cache .pytest_cache
 	@find hbcore hbtui screens tests scripts -name __pycache__ -prune -exec rm -rf {} +
