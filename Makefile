@@ -47,16 +47,17 @@ stories: ## tells every story of tests/stories anew; then read `git diff`
 soak: ## what takes hours, and docs/measurements.md made of it (stops and resumes; ARGS="--only KIND", ARGS=--fresh)
 	@scripts/setup test
 	@$(BIN)/python -m tests.soak $(ARGS)
+	@$(if $(ARGS),,$(BIN)/python -m tests.soak.majority)
 
 bench: ## what a member costs at rest, and how fast many addresses move (root; 20 min; ARGS="--keep now", --only WORD)
 	@scripts/setup test
 	@$(BIN)/python -m tests.bench $(ARGS)
 
-kernel61: ## the guard's tests on Debian 12's own kernel in an emulated machine, and docs/measurements/kernel61.txt of it
+kernel61: ## the guard's tests on Debian 12's own kernel in an emulated machine, and build/measurements/kernel61.txt of it
 	@scripts/setup test
 	@$(BIN)/python -m tests.kernel61
 
-debian13: ## the tests of Pacemaker with Debian 13's, in a folder, and docs/measurements/debian13.txt of it (6 min; root)
+debian13: ## the tests of Pacemaker with Debian 13's, in a folder, and build/measurements/debian13.txt of it (6 min; root)
 	@scripts/setup test
 	@$(BIN)/python -m tests.debian13
 

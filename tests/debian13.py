@@ -1,4 +1,4 @@
-"""`make debian13`: the tests of Pacemaker with the one of Debian 13, into docs/measurements/debian13.txt.
+"""`make debian13`: the tests of Pacemaker with the one of Debian 13, into build/measurements/debian13.txt.
 
 Owns a Debian 13 in a folder, made once, and the way into it: a mount namespace of its own, whose root that folder is.
 Must not know the tests.
@@ -14,7 +14,7 @@ from pathlib import Path
 
 TREE = Path(__file__).parents[1]
 ROOT = TREE / "build/debian13"
-PAGE = TREE / "docs/measurements/debian13.txt"
+PAGE = TREE / "build/measurements/debian13.txt"
 MIRROR = "deb http://deb.debian.org/debian trixie main"
 PACKAGES = (
     "apache2", "ca-certificates", "corosync", "e2fsprogs", "iproute2", "kmod", "libapache2-mod-php", "lighttpd",
@@ -65,6 +65,7 @@ def main() -> int:
     done = subprocess.run(argv, stdout=subprocess.PIPE, text=True, check=False)
     told = re.findall(r"^(?:Pacemaker \S+|tests/.*|\d+ (?:passed|failed).*|FAILED.*)$", done.stdout, re.M)
     text = "\n".join(told) + "\n"
+    PAGE.parent.mkdir(parents=True, exist_ok=True)
     PAGE.write_text(text)
     print(text if done.returncode == 0 else done.stdout)
     return done.returncode

@@ -11,6 +11,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 ROOT = Path(__file__).parents[1]
+RAW_RESULTS = ROOT / "build/measurements"  # not tracked; the summaries are in docs/
 
 
 def digest(patterns: Iterable[str]) -> str:

@@ -1,4 +1,4 @@
-"""`make installed`: the packages on clean systems, by the README's commands, into docs/measurements/package-*.txt.
+"""`make installed`: the packages on clean systems, by the README's commands, into build/measurements/package-*.txt.
 
 Owns two systems in folders, each with its own systemd, on a network that exists only here, and a client of the service.
 Needs root. Must not know how the packages are made.
@@ -22,7 +22,7 @@ from typing import Any, NamedTuple
 
 TREE = Path(__file__).parents[1]
 PLACE = TREE / "build/clean"
-PAGE = TREE / "docs/measurements"
+PAGE = TREE / "build/measurements"
 MIRROR = "http://deb.debian.org/debian"
 ALREADY = "systemd-sysv,dbus,iproute2,procps,ca-certificates,apache2,openssh-server,openssh-client"
 CGROUP = next(path for path in (Path("/sys/fs/cgroup/unified"), Path("/sys/fs/cgroup")) if path.exists())
@@ -274,6 +274,7 @@ def main(kind: str) -> None:
         by_the_readme(pair, wire, way, first, told)
         upgraded(pair, wire, way, later, told)
         removed(pair, wire, way, told)
+    PAGE.mkdir(parents=True, exist_ok=True)
     page = PAGE / f"package-{kind}.txt"
     page.write_text("\n".join(lines) + "\n")
 

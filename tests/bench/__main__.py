@@ -72,7 +72,8 @@ def main() -> int:
         if options.json:
             print(json.dumps(line), flush=True)
     if not options.json:
-        print(*book.sources(lines), "", *book.table(lines), sep="\n")
+        for kind in dict.fromkeys(line["kind"] for line in lines):
+            print(book.table(kind, (book.row(line) for line in lines if line["kind"] == kind)), end="\n\n")
     return 0
 
 

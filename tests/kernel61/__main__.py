@@ -1,4 +1,4 @@
-"""`make kernel61`: the leases and the guard's tests on Debian 12's own kernel, into docs/measurements/kernel61.txt."""
+"""`make kernel61`: the leases and the guard's tests on Debian 12's own kernel, into build/measurements/kernel61.txt."""
 
 from __future__ import annotations
 
@@ -8,12 +8,13 @@ from pathlib import Path
 from tests import programs
 from tests.kernel61 import boot
 
-PAGE = Path(__file__).parents[2] / "docs/measurements/kernel61.txt"
+PAGE = Path(__file__).parents[2] / "build/measurements/kernel61.txt"
 
 
 def main() -> int:
     needed = [path for name in ("ip", "nft") if (path := programs.found(name))]
     told = boot.boot(["-m", "tests.kernel61.suite"], needed)
+    PAGE.parent.mkdir(parents=True, exist_ok=True)
     PAGE.write_text(told)
     print(told)
     return 0 if "\nstatus 0\n" in told else 1

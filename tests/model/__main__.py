@@ -2,9 +2,9 @@
 
     python -m tests.model [--only TEXT] [--fresh] [--table] [--jobs N]
 
-Owns docs/measurements/model.jsonl (a line a search) and docs/model.md (made of it). Invariant: a search that was made
-with this very code is not made again, so it can be stopped at any time. Each family of searches has a process of its
-own; the greatest takes 6 GB.
+Results go to build/measurements/model.jsonl. A search that was completed with the current code is not repeated, so the
+check can be interrupted. docs/model.md is replaced only when every search is complete; a partial report goes to
+build/measurements/model.md. Each family of searches runs in its own process; the largest needs 6 GB.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ def main() -> int:
     order = {run.name: number for number, run in enumerate(FULL)}
     lines = [line for line in book.lines() if line["code"] == digest and line["run"] in order]
     lines.sort(key=lambda line: order[line["run"]])
-    page.write(lines, len(FULL))
+    print(f"wrote {page.write(lines, len(FULL))}")
     return 1 if any(book.bad(line) for line in lines) else 0
 
 

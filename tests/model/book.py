@@ -1,6 +1,6 @@
 """Results of searches, a line each, the newest of each search.
 
-Owns docs/measurements/model.jsonl. Invariant: no reader sees half of it. Must not know how they are shown.
+Owns build/measurements/model.jsonl. Invariant: no reader sees half of it. Must not know how they are shown.
 """
 
 from __future__ import annotations
@@ -12,11 +12,11 @@ from datetime import date
 from pathlib import Path
 from typing import Any
 
-from tests.digest import ROOT
+from tests.digest import RAW_RESULTS
 from tests.model.runs import Run, excused
 from tests.model.search import Result
 
-BOOK = ROOT / "docs" / "measurements" / "model.jsonl"
+BOOK = RAW_RESULTS / "model.jsonl"
 Line = dict[str, Any]
 
 
@@ -31,6 +31,7 @@ def has(name: str, digest: str) -> bool:
 def add(run: Run, result: Result, digest: str, commit: str) -> None:
     line = {"run": run.name, "code": digest, "commit": commit, "date": date.today().isoformat()}
     line |= dataclasses.asdict(result)
+    BOOK.parent.mkdir(parents=True, exist_ok=True)
     with Path(__file__).open() as room:
         fcntl.flock(room, fcntl.LOCK_EX)  # two processes may be done at once
         kept = [old for old in lines() if old["run"] != run.name]

@@ -6,9 +6,10 @@ Owns the page. Invariant: it is made of the book alone. Must not search.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from pathlib import Path
 from typing import Any
 
-from tests.digest import ROOT
+from tests.digest import RAW_RESULTS, ROOT
 from tests.model import book
 from tests.model.book import Line
 
@@ -65,8 +66,8 @@ def _event(event: str) -> str:
     return f"over: {SAYS[which]}" if what == "heal" else DOES[what].format(which)
 
 
-def write(lines: list[Line], planned: int) -> None:
-    """`planned`: so many searches make the whole check."""
+def write(lines: list[Line], planned: int) -> Path:
+    """Write the report and return its path. With fewer than `planned` searches, the tracked page is left as it is."""
     found = [(line, f) for line in lines for f in line["findings"]]
     bad = [(line, f) for line in lines for f in book.bad(line)]
     total = sum(line["states"] for line in lines)
@@ -80,7 +81,10 @@ def write(lines: list[Line], planned: int) -> None:
     text = text.replace("@HOLES@", "\n".join(_holes(found)))
     breaches = [f"- {line['run']}: {WHAT[f['what']]}: {path(f['path'])}" for line, f in bad]
     text = text.replace("@BAD@", "\n".join(breaches) or "- nothing")
-    PAGE.write_text(text.rstrip() + "\n")
+    page = PAGE if len(lines) == planned else RAW_RESULTS / PAGE.name
+    page.parent.mkdir(parents=True, exist_ok=True)
+    page.write_text(text.rstrip() + "\n")
+    return page
 
 
 def _search(line: Line) -> str:

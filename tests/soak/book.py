@@ -1,7 +1,6 @@
-"""The results of the long run: one JSON line each, and the table made of them.
+"""Store the results of `make soak` in build/measurements/soak.jsonl and summarize them in docs/measurements.md.
 
-Owns docs/measurements/soak.jsonl and docs/measurements.md. Invariant: the table says nothing that the lines do not.
-Must not know how anything is measured.
+The summary has one section per kind of run. A section without results for the current source is left as it is.
 """
 
 from __future__ import annotations
@@ -10,18 +9,19 @@ import json
 import math
 import os
 import platform
+import re
 import statistics
 import time
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import cache
 from pathlib import Path
 from typing import Any
 
 from msgspec import Struct
 
-from tests.digest import ROOT, commit, digest
+from tests.digest import RAW_RESULTS, ROOT, commit, digest
 
-LINES = ROOT / "docs/measurements/soak.jsonl"
+LINES = RAW_RESULTS / "soak.jsonl"
 TABLE = ROOT / "docs/measurements.md"
 SIMULATED = ("engine", "sim")
 REAL = ("engine", "pulse", "daemon", "host", "links", "agents", "lab", "control")
@@ -139,34 +139,43 @@ def machine() -> str:
     )
 
 
+def read_sections(page: Path) -> dict[str, str]:
+    """Return the text under each "## " heading of a summary, by heading."""
+    _, *parts = re.split(r"^## (.*)\n", page.read_text() if page.exists() else "", flags=re.MULTILINE)
+    return {heading: text.strip() for heading, text in zip(parts[::2], parts[1::2], strict=True)}
+
+
+def write_sections(page: Path, head: str, sections: Mapping[str, str]) -> None:
+    """Write a summary with this introduction, replacing the given sections and keeping all others."""
+    merged = {**read_sections(page), **sections}
+    page.write_text("\n\n".join([head.strip(), *(f"## {name}\n\n{text}" for name, text in merged.items())]) + "\n")
+
+
 def tell(promised: Mapping[str, int], more: Sequence[str] = (), *, kept_more: bool = True) -> bool:
-    """Writes the table, and `more` below it; whether every promise was kept, as often as promised."""
+    """Update the summary, adding `more` to the simulator's section.
+
+    Return whether the current source met every limit in at least the `promised` number of runs of each kind.
+    """
     every = {kind: lines(kind) for kind in promised}
     good = all(sum(line["ok"] for line in every[kind]) == len(every[kind]) >= promised[kind] for kind in promised)
-    good &= kept_more
-    figures = []
-    for row in ROWS:
-        values = [line[row.field] for line in every[row.kind] if line["ok"]]
-        if values:
-            good &= kept(row, values)
-            figures.append(figure(row, values))
-    told = [line for found in every.values() for line in found]
-    head = HEAD.format(
-        machine=machine(),
-        load=f"{min(line['load'] for line in told)} to {max(line['load'] for line in told)}" if told else "-",
-        dates=" to ".join(sorted({extreme(line["at"][:10] for line in told) for extreme in (min, max)}))
-        if told
-        else "-",
-        commits=", ".join(dict.fromkeys(line["commit"] for line in told)),
-    )
-    TABLE.write_text("\n".join([head, *figures, "", *runs(every), "", *more, FOOT]))
-    return good
+    sections = {}
+    for kind, found in every.items():
+        if not found:
+            continue
+        figures = []
+        for row in ROWS:
+            if row.kind == kind and (values := [line[row.field] for line in found if line["ok"]]):
+                good &= kept(row, values)
+                figures.append(figure(row, values))
+        body = more if kind == "sim" else [COLUMNS, *figures]
+        sections[kind] = "\n".join([*conditions(kind, found), "", *body]).strip()
+    write_sections(TABLE, HEAD, sections)
+    return good and kept_more
 
 
-def extent(values: Iterable[Any]) -> str:
-    """From the least to the greatest."""
-    found = sorted(values)
-    return " to ".join(str(value) for value in dict.fromkeys((found[0], found[-1]))) if found else "-"
+def extent(values: Sequence[Any]) -> str:
+    """Format the range from the least to the greatest value."""
+    return " to ".join(str(value) for value in dict.fromkeys((min(values), max(values))))
 
 
 def figure(row: Row, values: Sequence[float]) -> str:
@@ -176,31 +185,23 @@ def figure(row: Row, values: Sequence[float]) -> str:
     return f"| {' | '.join(cells)} |"
 
 
-def runs(every: Mapping[str, Sequence[Line]]) -> Iterator[str]:
-    """How many of each kind went as they should, and what those said that did not."""
-    for kind, found in every.items():
-        yield f"- {sum(line['ok'] for line in found)} of {len(found)}: {TITLES[kind]}."
-        yield from (f"  - {line['at']}: {line['error']}" for line in found if not line["ok"])
+def conditions(kind: str, found: Sequence[Line]) -> Iterator[str]:
+    """List how many runs passed, the errors of the others, and when and where they ran."""
+    yield f"- {sum(line['ok'] for line in found)} of {len(found)}: {TITLES[kind]}."
+    yield from (f"  - {line['at']}: {line['error']}" for line in found if not line["ok"])
+    commits = ", ".join(dict.fromkeys(line["commit"] for line in found))
+    yield f"- date: {extent([line['at'][:10] for line in found])}; commits: {commits}"
+    yield f"- machine: {machine()}; load average: {extent([line['load'] for line in found])}"
 
 
 HEAD = """# Measurements
 
-Made by `make soak` from [measurements/soak.jsonl](measurements/soak.jsonl), a line for each run; not edited by hand.
-Real daemons with the tutorial's three files (keepalive 100 ms, deadtime 500 ms), two nodes of the lab on one machine,
-and the service's own script with a real web server.
+Generated by `make soak`; do not edit. The raw results are in `build/measurements/soak.jsonl`, which is not tracked.
+Each section names the commits that it measured and stays until it is measured again (`make soak ARGS="--only KIND"`).
+See also the [benchmarks](measurements/bench.md) and the [last run of all tests](measurements/test-all.md).
 
-- machine: {machine}; load average during the runs: {load}
-- date: {dates}; commits: {commits}
-
-An outage is the longest gap between answers to a client that asks the address by UDP every 2 ms, and fetches the page
-every 15 ms. All times in ms.
-
-| what | runs | median | p99 | max | promised | kept |
-|---|---|---|---|---|---|---|"""
-
-FOOT = """
-What else is judged with real daemons, in `make cluster`: heartbeats cut in either direction, the ping node off, a
-foreign host with the address, daemons killed, frozen and told to leave, the address removed by hand, a full disk, every
-mistake of the table refused, 100,000 damaged datagrams. Never two owners: by the client's ARP and a capture on the
-switch.
+Except in the simulator, two lab nodes on one machine run real daemons and a real web server with the tutorial's
+configuration (keepalive 100 ms, deadtime 500 ms). An outage is the longest gap between answers to a client that sends a
+UDP request to the address every 2 ms and fetches the page every 15 ms. All times are in ms.
 """
+COLUMNS = "| what | runs | median | p99 | max | promised | kept |\n|---|---|---|---|---|---|---|"

@@ -55,9 +55,7 @@ def tell(runs: Batch) -> Iterator[str]:
     if not runs.runs:
         return
     faults = sum(n for name, n in runs.counts.items() if name.startswith("fault "))
-    yield "## Simulated"
-    yield ""
-    yield f"{runs.runs:,} runs of 120 simulated seconds by the engine that runs (seeds 0 to {runs.runs - 1:,}): "
+    yield f"{runs.runs:,} runs of 120 simulated seconds by the engine that runs (seeds 0 to {runs.runs - 1:,}):"
     yield f"{runs.hours:,.0f} simulated hours with {faults:,} faults, {runs.speed:.0f} x real time"
     yield f"(promised: {SPEED} x), {runs.per_processor:.0f} x on one of the processors. Slices in which something broke"
     yield f"outside the printed holes: {len(runs.broken)}."

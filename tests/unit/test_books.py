@@ -2,35 +2,51 @@
 
 from __future__ import annotations
 
-import json
 from pathlib import Path
 
 import pytest
 
 from tests.bench import book as bench
+from tests.model import page as model
 from tests.soak import __main__ as soak
 from tests.soak import book
 
 
-def test_a_new_table_forgets_no_line(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(book, "LINES", tmp_path / "soak.jsonl")
+def test_soak_summary_keeps_sections_without_new_results(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    tracked = book.TABLE.read_text()
+    monkeypatch.setattr(book, "LINES", tmp_path / "build/soak.jsonl")
     monkeypatch.setattr(book, "TABLE", tmp_path / "measurements.md")
-    old = {"kind": "move", "code": "of an older source", "ok": True}
-    book.LINES.write_text(json.dumps(old) + "\n")
     monkeypatch.setattr("sys.argv", ["soak", "--table"])
-    assert soak.main() == 1, "and what is of another source counts for nothing"
-    assert json.loads(book.LINES.read_text()) == old and "- 0 of 0: planned moves" in book.TABLE.read_text()
+    book.TABLE.write_text(tracked)
+    before = book.read_sections(book.TABLE)
+    assert soak.main() == 1, "nothing was measured with this source"
+    assert book.TABLE.read_text() == tracked
+
+    book.add("kill", {"ok": True, "gone": 1234})
+    book.add("move", {"ok": True, "code": "of an older source"})
+    assert soak.main() == 1
+    after = book.read_sections(book.TABLE)
+    assert "| 1234 |" in after["kill"] and after == {**before, "kill": after["kill"]}
+    assert set(after) == set(soak.PLAYS) and len(book.LINES.read_text().splitlines()) == 2
 
 
-def test_the_benchmark_shows_the_newest_under_each_name_and_why_there_is_none(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(bench, "LINES", tmp_path / "bench.jsonl")
+def test_benchmark_replaces_only_its_own_row(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    tracked = bench.PAGE.read_text()
+    monkeypatch.setattr(bench, "LINES", tmp_path / "build/bench.jsonl")
     monkeypatch.setattr(bench, "PAGE", tmp_path / "bench.md")
+    bench.PAGE.write_text(tracked)
     member = {"cpu": 3.5, "pulse": 2.0, "daemon": 1.5, "memory": 66.0}
     costs = {"figures": {"owner": member, "standby": {**member, "cpu": 1.25}}}
     for name, found in (("before", {"error": "refused"}), ("now", {"error": "too slow"}), ("now", costs)):
         bench.keep({**bench.about(name), "kind": "idle", "what": "one group", **found})
-    rows = [line for line in bench.PAGE.read_text().splitlines() if line.startswith("| one group")]
-    assert rows[0].endswith("| refused | 3.5 (2.0, 1.5) |") and rows[1].endswith("| refused | 1.25 (2.0, 1.5) |")
-    assert "too slow" not in bench.PAGE.read_text() and len(bench.LINES.read_text().splitlines()) == 3
+    page = bench.PAGE.read_text().splitlines()
+    before, now = (line for line in page if line.startswith("| one group"))
+    assert "| before | refused |" in before and "| now | 3.5 (2.0, 1.5) | 1.25 (2.0, 1.5) |" in now
+    assert [line for line in page if line not in (before, now)] == tracked.splitlines()
+
+
+def test_partial_model_check_leaves_the_tracked_page(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(model, "PAGE", tmp_path / "model.md")
+    monkeypatch.setattr(model, "RAW_RESULTS", tmp_path / "build")
+    assert model.write([], planned=1) == tmp_path / "build/model.md"
+    assert not model.PAGE.exists()
