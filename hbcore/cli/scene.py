@@ -7,7 +7,7 @@ have a protection as it is, it has less, and that is said. Must not know runs.
 from __future__ import annotations
 
 import os
-from ipaddress import IPv4Network, ip_address
+from ipaddress import IPv4Network, IPv6Network, ip_address
 from pathlib import Path
 
 from msgspec import Struct
@@ -17,6 +17,7 @@ from hbcore.cli.preflight import examine, guard_trouble
 from hbcore.cli.readable import readable
 from hbcore.control.errors import ControlError
 from hbcore.engine.config import ClusterConfig, GroupDef, Guard, Severity
+from hbcore.host.network import Subnets, own_subnets
 from hbcore.sim.network import service_of
 from hbcore.words import say
 
@@ -41,7 +42,7 @@ def scene(path: Path) -> Scene:
     if config.quorate and not (capable and all(group.gated or not group.can_be_gated for group in config.groups)):
         config = replace(config, groups=tuple(replace(group, guard=Guard.AUTO) for group in config.groups))
         guard = (("drill-guard-taken", ()),)
-    config, control = _control(config)
+    config, control = _control(config, own_subnets() if here else [])
     return Scene(config, (capable, capable), (*unfit, *guard, *control, *_networks(config)))
 
 
@@ -71,26 +72,30 @@ def _guard(config: ClusterConfig, *, here: bool) -> tuple[bool, tuple[Said, ...]
     return (False, (("drill-guard-none", (("error", trouble),)),)) if trouble else (True, (("drill-guard-here", ()),))
 
 
-def _control(config: ClusterConfig) -> tuple[ClusterConfig, tuple[Said, ...]]:
-    """safety.md 1 asks a ping node on the network of the address, else its gateway, which no file names."""
-    networks = {group.name: _network(group) for group in config.groups}
-    far = [n for n, net in networks.items() if net and not any(_within(config, ping, net) for ping in config.pings)]
-    untold = [group.name for group in config.groups if group.addresses and networks[group.name] is None]
+def _control(config: ClusterConfig, subnets: Subnets) -> tuple[ClusterConfig, tuple[Said, ...]]:
+    """Keep the ping nodes only if each group has one in a subnet of its interface, as hbcored requires (safety.md 1).
+
+    `subnets` are those of this machine if it is a node, else empty.
+    """
+    networks = {group.name: _interface_subnets(group, subnets) for group in config.groups}
+    far = [n for n, nets in networks.items() if nets and not any(_within(config, ping, nets) for ping in config.pings)]
+    untold = [group.name for group in config.groups if group.addresses and not networks[group.name]]
     if far or not config.pings:
         return replace(config, pings=()), (("drill-no-control", (("groups", ", ".join(far or networks)),)),)
     return config, (("drill-control-near", (("groups", ", ".join(untold)),)),) if untold else ()
 
 
-def _within(config: ClusterConfig, ping: str, net: IPv4Network) -> bool:
-    return all("%" not in ip and ip_address(ip) in net for ip in config.asked(ping))
+def _within(config: ClusterConfig, ping: str, nets: list[IPv4Network | IPv6Network]) -> bool:
+    return all("%" not in ip and any(ip_address(ip) in net for net in nets) for ip in config.asked(ping))
 
 
-def _network(group: GroupDef) -> IPv4Network | None:
-    """Where the files tell it, and a ping node can be in it."""
+def _interface_subnets(group: GroupDef, subnets: Subnets) -> list[IPv4Network | IPv6Network]:
+    """Return the known subnets of the interface of the group's first VIP. A /32 says nothing about them."""
     first = next(iter(group.addresses), None)
     if first is None or first.prefix is None or ":" in first.ip:
-        return None
-    return IPv4Network((first.ip, first.prefix), strict=False)
+        return []
+    own = [net for net, device in subnets if device == (first.device or "").partition(":")[0]]
+    return own if first.prefix == 32 else [IPv4Network((first.ip, first.prefix), strict=False), *own]
 
 
 def _networks(config: ClusterConfig) -> tuple[Said, ...]:

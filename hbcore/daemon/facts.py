@@ -21,7 +21,7 @@ from hbcore.engine.lease import lease_of, valid_s
 from hbcore.engine.obstacles import DISK_LOCKED, SCRIPT_MISSING
 from hbcore.host import address as host_address
 from hbcore.host.pipe import Place
-from hbcore.host.placing import HostAddress, Resolved, is_ipv6, network
+from hbcore.host.placing import HostAddress, Resolved, network
 from hbcore.host.tables import Tables
 
 
@@ -114,19 +114,19 @@ def _devices(config: ClusterConfig) -> list[str]:
 def _control(
     config: ClusterConfig, place: Resolved, own: list[HostAddress], gateway: Callable[[str], str]
 ) -> str:  # fmt: skip
-    """safety.md 1: a ping node on the network of the VIP, else its gateway, else nothing.
+    """Return the ping node or gateway that tests the connectivity of the VIP's interface, or "" (safety.md 1).
 
-    It may be one of the other family in a subnet of the same interface: whoever answers there proves the same card,
-    cable and switch. Of a ping group all must be there, since any of them speaks for it.
+    A ping node counts if it is in any subnet of that interface, of either address family: its reply proves the same
+    interface, cable and switch, whatever the VIP's own prefix is. The interface's default gateway always counts, even
+    outside those subnets (an `onlink` route). A ping group counts only if all members do, since any one answers for it.
     """
-    six = is_ipv6(place.ip)
-    subnets = [network(place.ip, place.prefix), *(a.network for a in own if six or is_ipv6(a.ip))]
+    subnets = [network(place.ip, place.prefix), *(a.network for a in own)]
+    router = gateway(place.device)
 
-    def near(ip: str) -> bool:
+    def on_link(ip: str) -> bool:
         bare, scoped, device = ip.partition("%")
         if scoped:
             return device == place.device
-        return any(ip_address(bare) in subnet for subnet in subnets)
+        return bare == router or any(ip_address(bare) in subnet for subnet in subnets)
 
-    known = [*config.pings, *filter(None, [gateway(place.device)])]
-    return next((name for name in known if all(near(ip) for ip in config.asked(name))), "")
+    return next((name for name in config.pings if all(on_link(ip) for ip in config.asked(name))), router)
