@@ -57,12 +57,20 @@ class Gatekeeper:
 
     def shut(self, ips: Sequence[str]) -> str:
         """Before these addresses are put on; "", or the errno for which they must not be. What is open stays so."""
-        gates = list(self._gates(frozenset(ips))) if self._usable else []
+        needed = list(self._gates(frozenset(ips)))
+        # Loading a saved ruleset can restore the gate of an address that is no longer guarded; nobody would open it.
+        if stale := self.installed().intersection(ips).difference(gate.ip for gate in needed):
+            self.lift(sorted(stale))
+        gates = needed if self._usable else []
         trouble = self._guard.install(gates) if gates else ""
         if not trouble and (again := self._lifted.intersection(gate.ip for gate in gates)):
             self._lifted -= again
             self._back(tuple(again))
         return trouble
+
+    def installed(self) -> set[str]:
+        """Return the addresses that have a gate in the kernel, including gates restored from a saved ruleset."""
+        return self._guard.gated_addresses()
 
     def silenced(self, ip: str) -> bool:
         """Whether the kernel keeps it silent now: then nobody may speak for it past the gate either."""

@@ -48,6 +48,8 @@ class Gates(Protocol):
 
     def uses(self, ip: str) -> bool: ...
 
+    def installed(self) -> set[str]: ...
+
     def shut(self, ips: Sequence[str]) -> str: ...
 
     def lift(self, ips: Sequence[str]) -> None: ...
@@ -200,6 +202,9 @@ class Addresses:
         there and has to have one keeps it, also while the kernel still asks about the address. What a daemon put on
         (so it has an end) and no group runs with any more goes first: without its gate it would answer, beside the
         other node.
+
+        Gates of addresses that are not configured at all, as restored from an old saved ruleset, are lifted too,
+        unless the address is on this host with a lifetime: a daemon may have added it.
         """
         host = await self._current()
         gates = self._gates
@@ -209,7 +214,9 @@ class Addresses:
         if left := [a for a in unused if any(one.ends for one in host.instances(a.ip, a.device or ""))]:
             await self.down(left)
             host = await self._current()
-        if stale := [a.ip for a in wanted if not (host.instances(a.ip, a.device or "") and gates.gate(a.ip))]:
+        stale = [a.ip for a in wanted if not (host.instances(a.ip, a.device or "") and gates.gate(a.ip))]
+        stale += sorted(gates.installed() - {a.ip for a in wanted} - {one.ip for one in host.have if one.ends})
+        if stale:
             gates.lift(stale)
 
     async def look(self, wanted: Sequence[Address]) -> list[Finding]:

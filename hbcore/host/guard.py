@@ -15,6 +15,7 @@ import functools
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from collections.abc import Set as AnySet
+from ipaddress import ip_address
 
 from msgspec import Struct
 
@@ -121,6 +122,14 @@ class Guard:
             if code not in (errno.ERESTART, errno.ENOENT):  # somebody else committed in between: look again
                 break
         return self._note(code)
+
+    def gated_addresses(self) -> set[str]:
+        """Return every address that has a gate in the kernel, whoever installed it. Unreadable sets are skipped."""
+        keys: set[bytes] = set()
+        for one in ruleset.GATES:
+            with contextlib.suppress(OSError):
+                keys |= {key for key in self._gated(one) if len(key) == one.key_bytes}
+        return {str(ip_address(key)) for key in keys}
 
     def forget(self, ips: Iterable[str]) -> None:
         """Another process looks after these gates, or lifts them: they need not stand any more."""

@@ -20,6 +20,7 @@ NETWORK, TRANSPORT = 1, 2  # payload bases
 NFPROTO, L4PROTO = 15, 16  # meta keys
 EQUAL, LEAST, MOST = 0, 5, 3  # comparisons: ==, >=, <=
 TYPES = {1: 2, 2: 10, 4: 7, 16: 8}  # key length: nft's names for it: nf_proto, ether_type, ipv4_addr, ipv6_addr
+_INTEGER = 4  # nft's TYPE_INTEGER, the type of a raw payload expression
 
 ERROR, DONE = 2, 3  # kinds of answers
 INTERRUPTED = 0x10  # flag of a dump that a commit fell into
@@ -155,11 +156,33 @@ def side_chain(family: int, table: str, name: str) -> Message:
     return Message(_NEWCHAIN, _CREATE, family, _name(1, table) + _name(3, name))
 
 
-def named_set(family: int, table: str, name: str, key_bytes: int, timeout_ms: int = 0) -> Message:
-    """`timeout_ms`: the default for its elements, 0 where they have none."""
+def named_set(family: int, table: str, name: str, key_bytes: int, timeout_ms: int = 0, *, raw: bool = False) -> Message:
+    """Create a set. `timeout_ms` is the default timeout of its elements, 0 for none.
+
+    The keys of a `raw` set are plain integers, the only type that nft lets a raw payload expression look up.
+    """
     flags = _number(3, _HAS_TIMEOUT) + _milliseconds(11, timeout_ms) if timeout_ms else b""
-    body = _name(1, table) + _name(2, name) + flags + _number(4, TYPES[key_bytes]) + _number(5, key_bytes)
-    return Message(_NEWSET, _CREATE, family, body, _number(10, 1))
+    key_type = _INTEGER if raw else TYPES[key_bytes]
+    body = _name(1, table) + _name(2, name) + flags + _number(4, key_type) + _number(5, key_bytes)
+    user_data = _attribute(13, _typeof_raw(key_bytes)) if raw else b""
+    return Message(_NEWSET, _CREATE, family, body, _number(10, 1) + user_data)
+
+
+def _typeof_raw(key_bytes: int) -> bytes:
+    """Return the set user data that makes nft list the key type as `typeof @th,0,BITS`.
+
+    An integer type has no name that nft could load again. The layout is that of libnftnl's udata.h and of
+    payload_expr_build_udata() in nftables: one byte of type, one of length, then the value in host byte order.
+    """
+
+    def item(kind: int, value: int | bytes) -> bytes:
+        data = struct.pack("=I", value) if isinstance(value, int) else value
+        return bytes((kind, len(data))) + data
+
+    big_endian, payload_expression, transport_header = 2, 7, 3
+    # protocol and field (none), base, offset, length
+    raw_payload = item(0, 0) + item(1, 0) + item(2, transport_header) + item(3, 0) + item(4, 8 * key_bytes)
+    return item(0, big_endian) + item(3, item(0, payload_expression) + item(1, raw_payload))
 
 
 def no_rules(family: int, table: str, chain: str) -> Message:

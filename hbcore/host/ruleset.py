@@ -5,6 +5,11 @@ of its own in `open`, or one in `kept` while the element in `alive` lives, which
 rule asks "gated?" and then "not open?", so an address that has neither is silent; nothing here ever accepts on behalf
 of others, and what is not gated passes untouched. Why these hooks: docs/decisions/0004-guard-in-the-kernel.md.
 Must not know leases, nor who may open.
+
+Administrators save and load these tables with their own (`nft list ruleset`, `nft -f`), so nft must be able to parse
+what it lists. Before 1.0.9 it has no name for the target address of Neighbor Discovery and lists it as a raw payload,
+which can only be looked up in a set of integers. The sets that hold such targets are therefore `raw`, and every lookup
+in them is in a rule without a protocol match, where no version of nft lists the payload as a typed IPv6 address.
 """
 
 from __future__ import annotations
@@ -33,12 +38,13 @@ _ND_FIRST, _ND_LAST = b"\x85", b"\x89"  # router solicitation ... redirect
 
 
 class Set(Struct, frozen=True):
-    """One set of ours. `timeout_ms`: the default of its elements; 0: they last."""
+    """One set of ours. `timeout_ms`: the default of its elements; 0: they last. `raw`: see nft.named_set."""
 
     family: int
     name: str
     key_bytes: int
     timeout_ms: int = 0
+    raw: bool = False
 
     def look(self) -> Message:
         """Ask for all elements."""
@@ -73,9 +79,9 @@ class Version(Struct, frozen=True):
 _NEAR4 = Set(ARP, "gated", 4)
 ARP_OPEN = Set(ARP, "open", 4, _OPEN_MS)
 _FULL4, _FULL6 = Set(INET, "gated4", 4), Set(INET, "gated6", 16)
-_NEAR6 = Set(INET, "near6", 16)
-OPEN4, _OPEN6 = Set(INET, "open4", 4, _OPEN_MS), Set(INET, "open6", 16, _OPEN_MS)
-KEPT = {ARP_OPEN: Set(ARP, "kept", 4), OPEN4: Set(INET, "kept4", 4), _OPEN6: Set(INET, "kept6", 16)}
+_NEAR6 = Set(INET, "near6", 16, raw=True)
+OPEN4, _OPEN6 = Set(INET, "open4", 4, _OPEN_MS), Set(INET, "open6", 16, _OPEN_MS, raw=True)
+KEPT = {ARP_OPEN: Set(ARP, "kept", 4), OPEN4: Set(INET, "kept4", 4), _OPEN6: Set(INET, "kept6", 16, raw=True)}
 
 # An element can only be looked up by what a packet has, so there is one for each value of a field that is always there.
 ARP_ALIVE, INET_ALIVE = Set(ARP, "alive", 2, _OPEN_MS), Set(INET, "alive", 1, _OPEN_MS)
@@ -116,7 +122,7 @@ _V4 = (nft.meta(nft.NFPROTO), nft.compare(EQUAL, IPV4))
 _V6 = (nft.meta(nft.NFPROTO), nft.compare(EQUAL, IPV6))
 _ND = (*_V6, nft.meta(nft.L4PROTO), nft.compare(EQUAL, _ICMPV6))
 _ND_TARGET = nft.payload(TRANSPORT, 8, 16)  # the destination of a solicitation is a multicast group
-_FROM6 = nft.payload(NETWORK, 8, 16)
+_FROM6, _TO6 = nft.payload(NETWORK, 8, 16), nft.payload(NETWORK, 24, 16)
 
 
 def _unless_shared(name: str, opened: Set, *address: bytes) -> Chain:
@@ -141,36 +147,46 @@ def _shut(gated: Set, opened: Set, shared: str) -> Rule:
 
 _ARP_TO, _ARP_FROM = (*_ETHER_IPV4, nft.payload(NETWORK, 24, 4)), (*_ETHER_IPV4, nft.payload(NETWORK, 14, 4))
 _TO4, _FROM4 = (*_V4, nft.payload(NETWORK, 16, 4)), (*_V4, nft.payload(NETWORK, 12, 4))
-_TO6 = (*_V6, nft.payload(NETWORK, 24, 16))
 
 SHARED = (
     _unless_shared("shared-to", ARP_OPEN, *_ARP_TO),
     _unless_shared("shared-from", ARP_OPEN, *_ARP_FROM),
     _unless_shared("shared-to4", OPEN4, *_TO4),
     _unless_shared("shared-from4", OPEN4, *_FROM4),
-    _unless_shared("shared-to6", _OPEN6, *_TO6),
-    _unless_shared("shared-from6", _OPEN6, *_V6, _FROM6),
-    _unless_shared("shared-target", _OPEN6, *_ND, _ND_TARGET),
+    _unless_shared("shared-to6", _OPEN6, _TO6),
+    _unless_shared("shared-from6", _OPEN6, _FROM6),
+    _unless_shared("shared-target", _OPEN6, _ND_TARGET),
+)
+
+# Lookups in raw sets. The protocol is matched by the rules that jump here; see the module docstring.
+_RAW_LOOKUPS = tuple(
+    Chain(INET, name, -1, 0, (rule,))
+    for name, rule in (
+        ("gated-to6", (_TO6, nft.lookup(_OPEN6.name, inverted=True), nft.jump("shared-to6"))),
+        ("gated-from6", (_FROM6, nft.lookup(_OPEN6.name, inverted=True), nft.jump("shared-from6"))),
+        ("nd-source", (_FROM6, *_shut(_NEAR6, _OPEN6, "shared-from6"))),
+        ("nd-target", (_ND_TARGET, *_shut(_NEAR6, _OPEN6, "shared-target"))),
+    )
 )
 
 CHAINS = (
     *SHARED,
+    *_RAW_LOOKUPS,
     Chain(ARP, "input", _ARP_IN, FIRST, ((*_ARP_TO, *_shut(_NEAR4, ARP_OPEN, "shared-to")),)),
     Chain(ARP, "output", _ARP_OUT, LAST, ((*_ARP_FROM, *_shut(_NEAR4, ARP_OPEN, "shared-from")),)),
     Chain(INET, "prerouting", _PREROUTING, FIRST, (
         (*_TO4, *_shut(_FULL4, OPEN4, "shared-to4")),
-        (*_TO6, *_shut(_FULL6, _OPEN6, "shared-to6")),
-        (*_ND, *_field(TRANSPORT, 0, _SOLICIT), _ND_TARGET, *_shut(_NEAR6, _OPEN6, "shared-target")),
+        (*_V6, _TO6, nft.lookup(_FULL6.name), nft.jump("gated-to6")),
+        (*_ND, *_field(TRANSPORT, 0, _SOLICIT), nft.jump("nd-target")),
     )),
     Chain(INET, "postrouting", _POSTROUTING, LAST, (
         (*_FROM4, *_shut(_FULL4, OPEN4, "shared-from4")),
-        (*_V6, _FROM6, *_shut(_FULL6, _OPEN6, "shared-from6")),
-        (*_ND, *_field(TRANSPORT, 0, _ADVERTISE), _ND_TARGET, *_shut(_NEAR6, _OPEN6, "shared-target")),
+        (*_V6, _FROM6, nft.lookup(_FULL6.name), nft.jump("gated-from6")),
+        (*_ND, *_field(TRANSPORT, 0, _ADVERTISE), nft.jump("nd-target")),
         # whatever else carries our MAC for it: a solicitation from it; one that looks for duplicates comes from ::
         (*_ND, nft.payload(TRANSPORT, 0, 1), nft.compare(LEAST, _ND_FIRST), nft.compare(MOST, _ND_LAST),
-         _FROM6, *_shut(_NEAR6, _OPEN6, "shared-from6")),
-        (*_ND, *_field(TRANSPORT, 0, _SOLICIT), *_field(NETWORK, 8, bytes(16)), _ND_TARGET,
-         *_shut(_NEAR6, _OPEN6, "shared-target")),
+         nft.jump("nd-source")),
+        (*_ND, *_field(TRANSPORT, 0, _SOLICIT), *_field(NETWORK, 8, bytes(16)), nft.jump("nd-target")),
     )),
 )  # fmt: skip
 
@@ -181,7 +197,7 @@ def tables(name: str = TABLE) -> list[Message]:
 
 def frame(name: str = TABLE) -> list[Message]:
     """Sets and chains."""
-    sets = [nft.named_set(s.family, name, s.name, s.key_bytes, s.timeout_ms) for s in SETS]
+    sets = [nft.named_set(s.family, name, s.name, s.key_bytes, s.timeout_ms, raw=s.raw) for s in SETS]
     return sets + [c.made(name) for c in CHAINS]
 
 

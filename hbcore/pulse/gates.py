@@ -125,7 +125,10 @@ class Gates:
 
     def rebuild(self) -> str:
         """Install all that was installed before again, shut. "" or the name of an errno."""
-        return self._guard.install(())
+        trouble = self._guard.install(())
+        if not trouble:  # a loaded ruleset brings back the leases that were open when it was saved
+            self._guard.shut((ip,) for ip in self._installed)
+        return trouble
 
     def next_ns(self) -> int:
         """When the kernel's rules are to be looked at again."""

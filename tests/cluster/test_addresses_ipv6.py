@@ -33,6 +33,8 @@ from hbcore.engine.effects import Run
 from hbcore.engine.events import Outcome
 from hbcore.host import clock, ndp, rtnl, sysctl
 from hbcore.host.address import Addresses
+from hbcore.host.guard import Gate
+from hbcore.host.guard import Guard as KernelGuard
 from hbcore.host.netlink import AddressEvent, Report
 from hbcore.host.round import ProbeResult
 from tests.cluster import test_addresses as four
@@ -460,6 +462,36 @@ async def facts_of_the_host() -> None:
         ip("route", "add", "default", "via", "192.168.100.253")
         (group,) = (await gather(here, Address(VIP))).facts.groups
         assert group.control == "192.168.100.253"
+
+
+@case
+async def connectivity_check_does_not_depend_on_the_vip_prefix() -> None:
+    async with host() as here:
+        here.base()
+        host_routes = Address(four.VIP, 32, "eth0"), Address(four.VIP, 32), Address(VIP, 128, "eth0")
+        vips = (*host_routes, Address("203.0.113.9", 29, "eth0"), Address(FAR, 128, "eth0"))
+
+        async def controls(*pings: str) -> set[str]:
+            return {(await gather(here, vip, pings)).facts.groups[0].control for vip in vips}
+
+        assert await controls("10.9.9.9") == {""}
+        for ping in ("192.168.100.254", "fd00:100::254"):
+            assert await controls("10.9.9.9", ping) == {ping}
+        for gateway in ("192.168.100.253", "172.31.1.1"):
+            ip("route", "replace", "default", "via", gateway, "dev", "eth0", "onlink")
+            assert await controls("10.9.9.9") == {gateway}
+
+
+@case
+async def stale_gate_of_an_unconfigured_address_is_lifted_at_startup() -> None:
+    async with host() as here:
+        restored = KernelGuard()
+        assert restored.install([Gate(FAR), Gate("203.0.113.9")]) == ""
+        gates = Gatekeeper(Timing(), tuple, lambda ips: None)
+        await Addresses(here.netlink, [], gates=gates).lift_stale([])
+        assert "hbcore" not in ruleset()
+        gates.close()
+        restored.close()
 
 
 @case

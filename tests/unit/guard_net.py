@@ -45,6 +45,11 @@ def ruleset() -> str:
     return nft("list ruleset")
 
 
+def as_integer(address: str) -> str:
+    """Return an IPv6 address as nft writes it in the guard's sets of integers."""
+    return "0x" + socket.inet_pton(socket.AF_INET6, address).hex()
+
+
 def ticket(guard: Guard, ips: Sequence[str], ns: int) -> Answer:
     return guard.ticket([tuple(ips)], ns)
 

@@ -24,6 +24,7 @@ from tests.unit.guard_net import (
     V6,
     Echoes,
     World,
+    as_integer,
     every,
     exactly,
     nft,
@@ -275,7 +276,7 @@ def test_a_lease_that_ends_between_the_look_and_the_commit_costs_no_other() -> N
     opened(guard, V4)
     opened(guard, V6)
     assert guard.ticket([(V4,), (V6,)], LONG) is Answer.DONE
-    refusals = refused_by(guard, lambda: nft(f"delete element inet hbcore_guard open6 {{ {V6} }}"))
+    refusals = refused_by(guard, lambda: nft(f"delete element inet hbcore_guard open6 {{ {as_integer(V6)} }}"))
     answers = guard.swap({(V4,): Swap(L, fresh=False), (V6,): Swap(L, fresh=False)})
     assert answers == {(V4,): Answer.DONE, (V6,): Answer.LAPSED}
     assert refusals == [1, 0]
@@ -455,9 +456,9 @@ def test_what_others_do_is_noticed_and_lost_is_told_from_lapsed() -> None:
         ("add chain inet hbcore_guard prerouting { policy drop; }", False, done),
         (f"delete element inet hbcore_guard gated4 {{ {V4} }}", False, done),
         (f"delete element arp hbcore_guard gated {{ {V4} }}", False, done),
-        (f"delete element inet hbcore_guard near6 {{ {V6} }}", False, done),
+        (f"delete element inet hbcore_guard near6 {{ {as_integer(V6)} }}", False, done),
         (f"delete element inet hbcore_guard open4 {{ {V4} }}", True, lapsed),
-        (f"delete element inet hbcore_guard open6 {{ {V6} }}", True, lapsed),
+        (f"delete element inet hbcore_guard open6 {{ {as_integer(V6)} }}", True, lapsed),
         ("add table ip somebody", True, done),
         (f"add element inet hbcore_guard gated4 {{ {CLIENT4} }}", True, done),
     ]  # fmt: skip

@@ -72,8 +72,8 @@ def test_a_late_answer_is_not_taken_for_the_next_one() -> None:
     asker = Asker()
     missing = [nft.no_table(nft.INET, "nowhere")]
     assert asker.commit(missing) == [Refused(0, errno.ENOENT)]
-    asker._sock.send(nft.packed(missing[0], 77, ack=True))  # outside a transaction: EINVAL; nobody waits for it
-    asker._sock.send(nft.packed(nft.generation(), 78))
+    asker._sock.send(nft.packed(missing[0], 1, ack=True))  # outside a transaction: EINVAL; nobody waits for it
+    asker._sock.send(nft.packed(nft.generation(), 2))
     assert asker.commit(ruleset.anew()) == []
     with pytest.raises(FileNotFoundError):
         asker.ask(nft.look(nft.table(nft.INET, "nowhere")))

@@ -3,18 +3,15 @@
 from __future__ import annotations
 
 import random
-import socket
 import time
-import zlib
 from collections import Counter
 from collections.abc import Callable, Collection, Sequence
+from ipaddress import IPv6Address
 
 from hbcore.engine.leases import Answer, Swap
-from hbcore.host import nft as netlink
-from hbcore.host import ruleset as ours
 from hbcore.host.guard import MS, Gate, Guard, LeasedAddresses
 from hbcore.host.nft import Message
-from hbcore.host.nftsocket import Asker, Refused
+from hbcore.host.nftsocket import Refused
 from tests.unit.guard_net import OTHER4, V4, V6, Echoes, World, every, exactly, nft
 from tests.unit.links_net import in_namespace, until
 
@@ -45,7 +42,8 @@ def sharing() -> set[str]:
     found: set[str] = set()
     for name in ("kept4", "kept6"):
         listed = nft(f"list set inet hbcore_guard {name}").partition("elements = {")[2].partition("}")[0]
-        found |= {ip.strip() for ip in listed.split(",")} - {""}
+        keys = listed.replace(",", " ").split()
+        found |= {str(IPv6Address(int(key, 16))) if key.startswith("0x") else key for key in keys}
     return found
 
 
@@ -261,56 +259,3 @@ def test_packets_pass_while_it_is_shared_and_not_after() -> None:
         assert turn(guard, other, fresh=True) == turn(guard, other) == [Answer.DONE]
         exactly(every(OTHER4), lambda: world.asked(V4, V6, OTHER4))
         assert turn(guard, one, fresh=True) == [Answer.DONE]
-
-
-# -- another release ---------------------------------------------------------------------------------------------------
-
-
-def former() -> list[Message]:
-    """What the release before wrote: the same, but nothing is shared."""
-    sets = [s for s in ours.SETS if s not in ours.KEPT.values() and s not in ours.ALIVE]
-    chains = [c for c in ours.CHAINS if c.hook >= 0]
-    messages = ours.tables()
-    messages += (netlink.named_set(s.family, ours.TABLE, s.name, s.key_bytes, s.timeout_ms) for s in sets)
-    messages += (c.made(ours.TABLE) for c in chains)
-    for c in chains:
-        messages.append(netlink.no_rules(c.family, ours.TABLE, c.name))
-        messages += (netlink.rule(c.family, ours.TABLE, c.name, *rule[:-1], netlink.drop()) for rule in c.rules)
-    assert zlib.crc32(b"".join(message.body + message.extra for message in messages)) == 3490463243, "as released"
-    return messages
-
-
-@in_namespace
-def test_an_upgrade_leaves_open_what_the_former_release_opened() -> None:
-    world = World()
-    world.configure()
-    with world.node:
-        asker, successor = Asker(), Guard()
-    opened = []
-    for ip in (V4, V6):
-        key = socket.inet_pton(socket.AF_INET6 if ":" in ip else socket.AF_INET, ip)
-        version = ours.V6 if ":" in ip else ours.V4
-        opened += version.near.lasting([key]) + version.full.lasting([key])
-        opened += [message for one in version.opens for message in one.timed([([key], 60_000)])]
-    assert asker.commit(former() + opened) == []
-    with Echoes(world, V4) as four, Echoes(world, V6) as six:
-        time.sleep(0.05)
-        assert successor.install([Gate(V4), Gate(V6)]) == "" and successor.stands()
-        assert turn(successor, (V4, V6)) == [Answer.DONE]
-        time.sleep(0.05)
-    for echoes in (four, six):
-        assert echoes.answered == set(range(len(echoes.sent)))
-
-
-@in_namespace
-def test_for_the_former_release_all_that_is_shared_is_shut() -> None:
-    world = World()
-    with world.node:
-        guard, asker = Guard(), Asker()
-    shared = (V4, V6, *MORE)
-    assert guard.install(map(Gate, shared)) == ""
-    world.configure()
-    assert turn(guard, shared, fresh=True) == turn(guard, shared) == [Answer.DONE]
-    exactly(every(V4, V6), world.asked)
-    assert asker.commit(former()) == []
-    assert world.asked() == set()

@@ -1,0 +1,133 @@
+"""The guard's tables survive `nft list ruleset > FILE; nft -f FILE`, and a restored copy does no harm."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+
+from msgspec.structs import replace
+
+from hbcore.daemon.gatekeeper import Gatekeeper
+from hbcore.engine.config import Guard as GuardMode
+from hbcore.engine.config import Timing
+from hbcore.engine.leases import Answer
+from hbcore.host.guard import MS, Gate, Guard
+from tests.unit import test_gates as pulse_side
+from tests.unit.guard_net import NFT, OTHER4, V4, V6, World, every, exactly, nft, ruleset, shut
+from tests.unit.links_net import in_namespace, until
+from tests.unit.test_host_guard import guarded, opened, renewed
+
+FIREWALL = "add table inet filter; add chain inet filter input; add rule inet filter input tcp dport 23 drop"
+FLUSH = "flush ruleset\n"
+MANY = tuple(f"10.9.1.{n}" for n in range(1, 9))  # enough addresses to share one lease element
+
+
+def load(text: str) -> None:
+    done = subprocess.run([NFT, "-f", "-"], input=text, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
+
+
+def without_expiry(text: str) -> list[str]:
+    """Return the words of a listing, sorted because the order of set elements is arbitrary."""
+    return sorted(re.sub(r"expires \w+|,", " ", text).split())
+
+
+def reload_after_reboot_and_with_flush(world: World) -> None:
+    with world.node:
+        saved = ruleset()
+        nft(FLUSH)
+        for text in (saved, FLUSH + saved):
+            load(text)
+            assert without_expiry(ruleset()) == without_expiry(saved)
+
+
+@in_namespace
+def test_reloaded_ruleset_filters_the_same_packets() -> None:
+    world = World()
+    guard = guarded(world, *map(Gate, (V4, V6, OTHER4, *MANY)))
+    world.configure(V4, V6, OTHER4)
+    with world.node:
+        nft(FIREWALL)
+    reload_after_reboot_and_with_flush(world)
+    sniffer = world.listen()
+    for address in (V4, V6):
+        world.speak_from(address)
+    assert sniffer.signs() == set()
+    assert world.asked() == set()
+
+    opened(guard, V4, V6, *MANY)
+    reload_after_reboot_and_with_flush(world)
+    exactly(every(V4, V6), lambda: world.asked(V4, V6, OTHER4))
+
+    assert renewed(guard, V4, V6, *MANY) is Answer.DONE  # moves the addresses to the shared lease
+    reload_after_reboot_and_with_flush(world)
+    exactly(every(V4, V6), lambda: world.asked(V4, V6, OTHER4))
+    with world.node:
+        nft("flush set inet hbcore_guard alive; flush set arp hbcore_guard alive")
+    assert world.asked() == set()
+
+
+@in_namespace
+def test_reloaded_ruleset_still_blocks_neighbor_discovery_alone() -> None:
+    """For a load balancer's address only the Neighbor Discovery rules apply, so no other rule can hide a fault."""
+    world = World()
+    guard = guarded(world, Gate(V6, neighbours_only=True))
+    world.configure(V6)
+    reload_after_reboot_and_with_flush(world)
+    exactly(every(V6) - {(V6, "neighbour")}, lambda: world.asked(V6))
+    opened(guard, V6)
+    exactly(every(V6), lambda: world.asked(V6))
+
+
+@in_namespace
+def test_restored_lease_expires_and_the_address_can_be_acquired_again() -> None:
+    world = World()
+    opened(guarded(world), V4, V6, ns=1000 * MS)
+    with world.node:
+        load(FLUSH + ruleset())
+    world.configure()
+    after_reboot = guarded(world)
+    until(lambda: after_reboot.remaining(V4) is None and after_reboot.remaining(V6) is None)
+    assert world.asked() == set()
+    assert renewed(after_reboot, V4, V6) is Answer.LAPSED
+    opened(after_reboot, V4, V6)
+    exactly(every(V4, V6), world.asked)
+    assert after_reboot.lift([V4, V6]) == ""
+    with world.node:
+        assert ruleset() == ""
+
+
+@in_namespace
+def test_renewals_do_not_prolong_a_restored_shared_lease() -> None:
+    guard = Guard()
+    assert guard.install(map(Gate, (V4, V6, *MANY))) == ""
+    opened(guard, V4, V6, *MANY)
+    assert renewed(guard, V4, V6, *MANY, ns=1000 * MS) is Answer.DONE
+    saved = ruleset()
+    assert shut(guard, (V4, V6)) is Answer.DONE
+    load(FLUSH + saved)
+    opened(guard, *MANY)
+    until(lambda: renewed(guard, *MANY) is Answer.DONE and guard.remaining(V4) is guard.remaining(V6) is None)
+
+
+@in_namespace
+def test_heartbeat_process_revokes_a_restored_lease() -> None:
+    pulse, kernel = pulse_side.gates(), Guard()
+    assert pulse_side.renewed(pulse, fresh=True) is Answer.DONE
+    saved = ruleset()
+    for text in (FLUSH + saved, saved):
+        pulse.shut(["web"])
+        load(text)
+        assert kernel.remaining(V4) is not None
+        assert not pulse.stands()
+        assert pulse.rebuild() == "" and pulse.stands()
+        assert kernel.remaining(V4) is None
+
+
+@in_namespace
+def test_restored_gate_does_not_block_an_unguarded_group() -> None:
+    daemon = Gatekeeper(Timing(), lambda: (replace(pulse_side.WEB, guard=GuardMode.OFF),), lambda ips: None)
+    assert Guard().install([Gate(V4)]) == ""
+    load(FLUSH + ruleset())
+    assert daemon.shut([V4]) == ""
+    assert ruleset() == ""
