@@ -76,7 +76,7 @@ def main(argv: Sequence[str] | None = None) -> int:
         if not screen:
             as_json = ["--json"] if arguments.json else []
             named = ["--nodes", names(arguments.nodes)] if arguments.nodes > 2 else []
-            os.execv(sys.executable, command(LAB, "--once", *as_json, *named))
+            os.execv(sys.executable, command(LAB, "--demo", "--once", *as_json, *named))
     from hbtui.glyphs import choose
 
     glyphs = choose("ascii" if arguments.ascii else "auto", sys.stdout.encoding)

@@ -103,7 +103,7 @@ class HbApp(TypedApp):
         self.theme = theme.choose(no_color)
         self.liked = liked or Settings(keys=dict(keys or {}))  # as it is in force; its glyphs were chosen already
         self.animation_level = "none"
-        self.dashboard = Dashboard(self.model)
+        self.dashboard = Dashboard(self.model, demo)
 
     def get_default_screen(self) -> Screen[Any]:
         return self.dashboard
@@ -219,7 +219,7 @@ class HbApp(TypedApp):
         if self.model.moment is not None and (key.demo or key.id in PRESENT):
             return None
         if key.demo:
-            return self.demo is not None
+            return self.demo is not None and self.demo.booted
         if not self.model.source.able(key.needs):
             return False
         if not key.mutates:
@@ -248,8 +248,8 @@ class HbApp(TypedApp):
                 return True
             case "ui.undo":
                 return self.model.log.last is not None
-            case "group.edit" | "group.delete":
-                return group is not None
+            case "group.edit" | "group.delete":  # without a selection, the key explains how to select a group
+                return self.model.status is not None and bool(self.model.status.groups)
             case "node.fence":
                 return node is not None and self.model.status is not None and node.name != self.model.status.node
         return node is not None
@@ -616,10 +616,14 @@ class HbApp(TypedApp):
     def begin_demo(self, demo: Demo | None = None) -> None:
         self.demo = demo = demo or Demo()
         demo.changed, demo.ready = self.changed, self.demo_ready
-        self.dashboard.demo_lines = demo.lines
-        self.model.store.add("").transport = "demo"
+        self.dashboard.demo = demo
         self.to_dashboard()
-        self.run_worker(demo.start(), exit_on_error=False)
+        self.repaint()
+        self.run_worker(self.start_demo(demo), exit_on_error=False)
+
+    async def start_demo(self, demo: Demo) -> None:
+        await self.feed.disconnect("demo")
+        await demo.start()
 
     def demo_ready(self, sockets: list[str]) -> None:
         self.go_to(sockets)

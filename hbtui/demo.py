@@ -1,4 +1,4 @@
-"""The demo: a lab of two real nodes as a child process, and what its client sees.
+"""The demo: a lab of real nodes as a child process, and what its client sees.
 
 Owns the child, its JSON lines (protocol: hbcore/lab/serve.py, not imported) and the wording of the demo bar.
 Invariant: the lab ends with us, however we end, since it reads our pipe; its stderr never reaches the screen.
@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import itertools
+import os
 import shlex
 from collections import deque
 from collections.abc import Callable, Mapping
@@ -24,7 +25,7 @@ from hbtui.footer import demo_keys
 from hbtui.rows import Cell
 from hbtui.spark import Run
 
-COMMAND = tuple(command("hbcore.lab"))
+COMMAND = tuple(command("hbcore.lab", "--demo"))
 COROSYNC = 5405  # the port of its heartbeats (corosync.conf(5), mcastport)
 PACEMAKER = (
     *COMMAND, "--nodes", "node1,node2,node3", "--beat-port", str(COROSYNC),
@@ -32,6 +33,8 @@ PACEMAKER = (
 )  # fmt: skip
 LINE_LIMIT = 1 << 20
 ANSWER_S = 15.0
+BOOT_S = 60.0  # after this the TUI connects anyway, and shows why a daemon does not answer
+BOOT_POLL_S = 0.05
 CLOSE_S = 5.0
 QUIET_MS = 100.0  # the client asks every 2 ms: so long without an answer is an outage to show
 
@@ -80,13 +83,14 @@ def printable(text: str) -> str:
 
 
 class Demo:
-    """`ready` is called with the nodes' sockets once the lab stands, `changed` after each piece of news."""
+    """`ready` is called with the nodes' sockets once their daemons listen, `changed` after each piece of news."""
 
     def __init__(self, keymap: Mapping[str, str] | None = None, command: tuple[str, ...] = COMMAND) -> None:
         self.keymap = dict(keymap or {})
         self.lab = LabState()
         self.seen = Seen()
         self.note: Run | None = (say("tui-demo-starting"), "busy")
+        self.booted = False
         self.longest_ms = 0.0
         self._command = command
         self._process: asyncio.subprocess.Process | None = None
@@ -135,9 +139,7 @@ class Demo:
                 if future is not None and not future.done():
                     future.set_result(line)
             case "ready":
-                self.note = None
-                self.ready(list(line.sockets.values()))
-                self._tasks.append(asyncio.create_task(self.order("start")))
+                self._tasks.append(asyncio.create_task(self._boot(list(line.sockets.values()))))
             case "lab":
                 self.lab = msgspec.json.decode(raw, type=LabState)
             case "client":
@@ -146,27 +148,42 @@ class Demo:
             case "failed":
                 self._say(say("tui-demo-ended", why=f": {retold(printable(line.text))}"), "bad")
 
+    async def _boot(self, sockets: list[str]) -> None:
+        """Power the nodes on and wait for their control sockets: connecting earlier would report a missing daemon."""
+        if not await self.order("start"):
+            return
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(BOOT_S):
+                while not all(map(os.path.exists, sockets)):  # noqa: ASYNC110 - other processes create them
+                    await asyncio.sleep(BOOT_POLL_S)
+        if not self._tasks[0].done():  # otherwise the lab has ended, and the note says why
+            self.booted, self.note = True, None
+            self.ready(sockets)
+
     def _say(self, text: str, tone: str) -> None:
         self.note = (text, tone)
         self.changed()
 
-    async def order(self, command: str, **arguments: Any) -> None:
-        """One command; a refusal shows in the demo bar."""
+    async def order(self, command: str, **arguments: Any) -> bool:
+        """Send one command to the lab and return whether it succeeded. A failure is shown in the demo bar."""
         process = self._process
         if process is None or process.stdin is None or process.returncode is not None:
-            return
+            return False
         number = next(self._ids)
-        future = self._waiting[number] = asyncio.get_running_loop().create_future()
+        future: asyncio.Future[Line] = asyncio.get_running_loop().create_future()
+        self._waiting[number] = future
         try:
             process.stdin.write(msgspec.json.encode({"id": number, "cmd": command, **arguments}) + b"\n")
             async with asyncio.timeout(ANSWER_S):
                 answer = await future
-            if answer.ok:
-                self.note = None
-            else:
+            if not answer.ok:
                 self._say(say("tui-demo-refused", why=retold(printable(answer.error.get("text", "")))), "bad")
+            elif self.booted:
+                self.note = None
+            return answer.ok
         except (TimeoutError, OSError) as error:
             self._say(say("tui-demo-refused", why=str(error) or here("no answer")), "bad")
+            return False
         finally:
             self._waiting.pop(number, None)
 
@@ -285,4 +302,5 @@ class Demo:
             runs += [(f"  {here('TWO OWNERS by ARP')}", "alarm")]
         elif width >= 110 and seen.owners and self.note is None:
             runs += [("  ARP ", "muted"), (" ".join(seen.owners), "text")]
-        return [tuple(runs), demo_keys(self.keymap, self.labels(width < 100), width)]
+        keys = demo_keys(self.keymap, self.labels(width < 100), width) if self.booted else ((" ", "text"),)
+        return [tuple(runs), keys]

@@ -52,6 +52,13 @@ class Feed:
         self.start()
         await self._end(sessions, tasks)
 
+    async def disconnect(self, transport: str) -> None:
+        """Close all sessions. Until `turn_to`, the store has one unconnected source labelled `transport`."""
+        sessions, tasks = self._sessions, self._tasks
+        self.add(())
+        self._model.store.add("").transport = transport
+        await self._end(sessions, tasks)
+
     def wake(self) -> None:
         """Reconnect now: somebody pressed a key."""
         for target, session in self._sessions.items():

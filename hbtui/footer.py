@@ -6,7 +6,7 @@ always are. Must not know which screen it is on: what is possible it asks the sc
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from textual.binding import Binding
 from textual.screen import Screen
@@ -60,11 +60,16 @@ def footer(screen: Screen[None], remapped: Mapping[str, str], width: int, own: b
 
 
 def demo_keys(remapped: Mapping[str, str], labels: Mapping[str, str], width: int) -> Cell:
-    """The demo's own keys; `labels` say what each would do now. Without gaps where the line is short."""
+    """The demo's own keys; `labels` say what each would do now."""
     keys = sorted((k for k in KEYS if k.demo), key=lambda k: k.footer)
     texts = [(keys_of(key, remapped)[0], labels.get(key.id, here(key.label))) for key in keys]
+    return key_hints(texts, width, "text")
+
+
+def key_hints(texts: Sequence[tuple[str, str]], width: int, tone: str) -> Cell:
+    """Format (key, label) pairs as one line, with narrower gaps if it would exceed `width` cells."""
     gap = " " if sum(_size(key, label) for key, label in texts) <= width else ""
     runs: list[Run] = []
     for key, label in texts:
-        runs += [(f" {key}", "key"), (f" {label}{gap}", "text")]
+        runs += [(f" {key}", "key"), (f" {label}{gap}", tone)]
     return tuple(runs)

@@ -73,7 +73,7 @@ class Template(Struct, frozen=True):
 
 
 ADDRESS = Kind("address", "address", "", (
-    Field("address", "address", "The address that clients use. It moves with the group.", hint="192.168.100.100"),
+    Field("address", "address", "The address that clients use. It moves with the group.", hint="192.168.100.101"),
 ))  # fmt: skip
 DISK = Kind("disk", "disk", "Filesystem", (
     Field("device", "disk or share", "A disk that both nodes reach, or SERVER:/PATH of NFS.", hint="/dev/sdb1",

@@ -26,6 +26,7 @@ from hbtui.bar import Bar
 from hbtui.clipboard import copy
 from hbtui.model import Model
 from hbtui.rows import Cell
+from hbtui.typed import unseen
 from hbtui.wrap import wrap
 
 _DIFF = {"+": "ok", "-": "bad"}
@@ -66,6 +67,11 @@ class Change(ModalScreen[bool]):
     def refused(self) -> bool:
         return self.drafted is not None and self.drafted.refused is not None
 
+    @property
+    def name_missing(self) -> bool:
+        """A confirmation name is required and has not been typed correctly yet."""
+        return bool(self.must_type) and self.typed.value.strip() != self.must_type
+
     def compose(self) -> ComposeResult:
         self.about, self.said, self.hints = Bar(id="plan-lines"), Bar(id="plan-note"), Bar(id="plan-keys")
         self.typed = Input(id="typed", placeholder=say("tui-plan-name"), max_length=100, select_on_focus=False)
@@ -83,7 +89,9 @@ class Change(ModalScreen[bool]):
 
     def on_mount(self) -> None:
         self.built = True
-        self.cancel.focus()
+        (self.typed if self.must_type else self.cancel).focus()
+        if self.must_type:
+            unseen(self)  # a name that was typed before the dialog appeared confirms nothing
         self.set_interval(0.2, self.tick)
         self.ask()
 
@@ -98,6 +106,10 @@ class Change(ModalScreen[bool]):
         except ControlError as error:
             self.note = ((say("tui-plan-failed", why=str(error)), "bad"),)
         self.paint()
+        if not self.typed.display:
+            self.cancel.focus()
+        elif self.name_missing:
+            self.typed.focus()
         if self.agreed and self.drafted is not None and not findings.to_read(self.drafted):
             self.action_apply()
         self.agreed = False
@@ -109,7 +121,7 @@ class Change(ModalScreen[bool]):
             return ""
         if any(one.severity == "error" for there in drafted.found.values() for one in there):
             return say("tui-change-errors")
-        if self.must_type and self.typed.value.strip() != self.must_type:
+        if self.name_missing:
             return say("tui-plan-type", name=self.must_type)
         return None
 
@@ -143,7 +155,7 @@ class Change(ModalScreen[bool]):
         hint = self.blocked_by()
         open_ = self.since is None and self.drafted is not None and self.drafted.refused is None
         self.about.show(self.lines())
-        self.typed.display = open_ and bool(self.must_type)
+        self.typed.display = bool(self.must_type) and self.since is None and not self.refused
         self.go.display = open_
         self.go.disabled = hint is not None
         self.cancel.label = here("Back" if self.since is None else "Close")
@@ -151,6 +163,8 @@ class Change(ModalScreen[bool]):
         note = self.note or (((hint, "warn"),) if hint and open_ else ())
         self.said.show([note] if note else [])
         keys = [("y", "apply"), ("c", "copy command"), ("Esc", "back")] if open_ else [("Esc", "close")]
+        if open_ and self.focused is self.typed:  # letter keys go into the field
+            keys = [("Enter", "next"), ("Esc", "back")]
         self.hints.show(
             [tuple(run for key, text in keys for run in ((f" {key}", "key"), (f" {here(text)} ", "muted")))]
         )
@@ -204,8 +218,13 @@ class Change(ModalScreen[bool]):
     def on_input_changed(self) -> None:
         self.paint()
 
+    def on_descendant_focus(self) -> None:
+        self.paint()
+
     def on_input_submitted(self) -> None:
-        (self.go if self.blocked_by() is None else self.cancel).focus()
+        """Enter leaves the field only when the name is correct, so that a typo can be fixed."""
+        if not self.name_missing:
+            (self.go if self.blocked_by() is None else self.cancel).focus()
 
     def action_copy(self) -> None:
         if self.drafted is not None:

@@ -8,7 +8,6 @@ Must not know how data arrives, nor act: keys that act are the app's.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
 
 from textual import events
 from textual.app import ComposeResult
@@ -21,13 +20,13 @@ from hbcore.words.language import here
 from hbcore.words.moments import clock
 from hbtui import figures, header, rows
 from hbtui.bar import Bar
+from hbtui.demo import Demo
 from hbtui.detail import detail, protection
 from hbtui.footer import footer
 from hbtui.glyphs import LEVEL
 from hbtui.line_view import LineView
 from hbtui.live_table import LiveTable
 from hbtui.model import Model
-from hbtui.rows import Cell
 from hbtui.text_pane import TextPane
 from hbtui.travel import timeline
 from hbtui.typed import unseen
@@ -51,10 +50,10 @@ def title(pane: str) -> str:
 
 
 class Dashboard(Screen[None]):
-    def __init__(self, model: Model) -> None:
+    def __init__(self, model: Model, demo: Demo | None = None) -> None:
         super().__init__()
         self.model = model
-        self.demo_lines: Callable[[int], list[Cell]] | None = None
+        self.demo = demo
         self.zoomed = ""
         self.bottom = "events"  # which of detail, events, protection has the bottom where not all fit
         self.alarm_count = 0
@@ -260,8 +259,8 @@ class Dashboard(Screen[None]):
         elif second != self.second or source.phase != "live" or source.age(self.model.clock()) >= header.SPOKEN_S:
             self.paint_top()
         self.second = second
-        if self.demo_lines is not None:
-            self.bars["demo"].show(self.demo_lines(self.size.width))
+        if self.demo is not None:
+            self.bars["demo"].show(self.demo.lines(self.size.width))
 
     def paint(self) -> None:
         if not self.built:
@@ -296,6 +295,9 @@ class Dashboard(Screen[None]):
             if len(status.alarms) > self.alarm_count:
                 self.app.bell()
             self.alarm_count = len(status.alarms)
+        elif self.demo is not None and not source.reason:
+            self.bars["line"].show([((" ", "text"), self.demo.note or (say("tui-demo-starting"), "busy"))])
+            self.bars["alarms"].show([])
         else:
             said = say("tui-no-daemon", target=source.target or here("the local daemon"), reason=source.reason)
             if not source.reason:

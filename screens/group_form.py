@@ -28,6 +28,7 @@ from hbcore.words.language import here
 from hbtui import choices, findings, templates
 from hbtui.bar import Bar
 from hbtui.field_row import FieldRow
+from hbtui.footer import key_hints
 from hbtui.model import Model
 from hbtui.rows import Column, Row, cell
 from hbtui.sheet import ABOUT, Sheet
@@ -93,7 +94,7 @@ class GroupForm(ModalScreen[bool]):
             ("Enter", "next"), ("F2", "review"), ("F3", "more"), ("F4", "list"), ("F5 F6", "order"), ("F7", "add"),
             ("F8", "remove"), ("Esc", "back"),
         )  # fmt: skip
-        self.keys.show([tuple(run for key, text in keys for run in ((f" {key}", "key"), (f" {here(text)} ", "muted")))])
+        self.keys.show([key_hints([(key, here(text)) for key, text in keys], self.app.size.width, "muted")])
         self.surveying = asyncio.create_task(self.look_around())
         rows = self.rows
         next((row for row in rows if row.wants), rows[0]).input.focus()

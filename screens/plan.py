@@ -26,6 +26,7 @@ from hbtui.bar import Bar
 from hbtui.clipboard import copy
 from hbtui.keymap import BY_ID, keys_of
 from hbtui.model import Model
+from hbtui.ran import Ran
 from hbtui.rows import Cell
 from hbtui.typed import unseen
 from hbtui.wrap import wrap
@@ -64,6 +65,7 @@ class PlanScreen(ModalScreen[bool]):
         Binding("o", "scope", "Scope", id="plan.scope"),
         Binding("r", "reason", "Reason", id="plan.reason"),
         Binding("c", "copy", "Copy command", id="plan.copy"),
+        Binding(BY_ID["ui.undo"].keys, "undo", "Undo", id="ui.undo"),  # a modal screen hides the app's bindings
         Binding("left", "app.focus_previous", show=False, id="plan.left"),
         Binding("right", "app.focus_next", show=False, id="plan.right"),
     ]
@@ -79,6 +81,7 @@ class PlanScreen(ModalScreen[bool]):
         self.built = False
         self.running_since: float | None = None
         self.settled: Settled | None = None
+        self.logged: Ran | None = None  # the command's log entry, once it was accepted
         self.over = False  # nothing left to wait for
         self.armed_at: float | None = None
 
@@ -108,6 +111,17 @@ class PlanScreen(ModalScreen[bool]):
         if self.plan is None or self.plan.level < 3:
             return ""
         return self.action.group or self.model.short(self.action.node or "")
+
+    @property
+    def name_missing(self) -> bool:
+        """A confirmation name is required and has not been typed correctly yet."""
+        return bool(self.must_type) and self.typed.value.strip() != self.must_type
+
+    @property
+    def undoable(self) -> bool:
+        """The command has ended, and it is the one that the undo key would revert."""
+        is_last = self.logged is not None and self.logged is self.model.log.last
+        return self.settled is not None and is_last and not self.undoes
 
     def compose(self) -> ComposeResult:
         self.about, self.said, self.hints = Bar(id="plan-lines"), Bar(id="plan-note"), Bar(id="plan-keys")
@@ -178,6 +192,8 @@ class PlanScreen(ModalScreen[bool]):
             shown = [("Esc", "close" if self.over else "leave it running")]
         elif self.plan is None or self.plan.refused is not None or not self.plan.level:
             shown = [("Esc", "close")]
+        elif isinstance(self.focused, Input):  # letter keys go into the field
+            shown = [("Enter", "next"), ("Esc", "cancel")]
         else:
             shown = [("y", "apply"), ("r", "reason"), ("c", "copy command"), ("Esc", "cancel")]
             if self.scopes:
@@ -251,7 +267,7 @@ class PlanScreen(ModalScreen[bool]):
         if settled.done and settled.ok:
             code, tone = "tui-plan-done", "ok"
         ended: Cell = ((say(code, elapsed=elapsed), tone),)
-        if self.plan is not None and self.plan.undo and not self.undoes:
+        if self.undoable:
             key = keys_of(BY_ID["ui.undo"], self.model.keymap)[0]
             ended = (*ended, (f"  {say('tui-undo-key', key=key)}", "muted"))
         return [ended, *(((f"  {s.text}", tone),) for s in settled.said)]
@@ -264,10 +280,9 @@ class PlanScreen(ModalScreen[bool]):
             return ""
         if self.plan.level >= 4 and self.model.source.age(self.model.clock()) > MOST_AGE_S:
             return say("tui-plan-stale", age=figures.age(self.model.source.age(self.model.clock())))
-        name = self.must_type
-        if name and self.typed.value.strip() != name:
+        if self.name_missing:
             self.armed_at = None
-            return say("tui-plan-type", name=name)
+            return say("tui-plan-type", name=self.must_type)
         if self.plan.level >= 4:
             now = self.model.clock()
             self.armed_at = self.armed_at or now + ARM_S
@@ -286,9 +301,12 @@ class PlanScreen(ModalScreen[bool]):
             self.action_apply()
 
     def on_input_submitted(self, event: Input.Submitted) -> None:
-        """Enter in a field only leaves the field: to Apply where a name was asked and typed right, else to Cancel."""
+        """Enter only moves the focus: to the name field until the name is correct, then to Apply or Cancel."""
         ready = event.input.id == "typed" and self.blocked_by() is None
-        (self.go if ready else self.cancel).focus()
+        (self.typed if self.name_missing else self.go if ready else self.cancel).focus()
+
+    def on_descendant_focus(self) -> None:
+        self.paint()
 
     def on_input_changed(self, event: Input.Changed) -> None:
         if event.input.id == "typed":
@@ -306,6 +324,11 @@ class PlanScreen(ModalScreen[bool]):
     def action_copy(self) -> None:
         if self.plan is not None:
             copy(self.app, self.plan.command)
+
+    def action_undo(self) -> None:
+        if self.undoable:
+            self.dismiss(True)
+            self.app.call_later(self.app.run_action, "undo")
 
     def action_leave(self) -> None:
         if self.running_since is not None and not self.over:
@@ -340,6 +363,7 @@ class PlanScreen(ModalScreen[bool]):
                 self.paint()
             return
         self.plan, self.note = outcome.plan, ()
+        self.logged = self.model.log.entries[-1]
         self.cancel.focus()
         await self.follow(outcome.ticket)
 

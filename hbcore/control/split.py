@@ -129,7 +129,9 @@ def _between(one: View, other: View, now: float) -> Iterator[Contradiction]:
     elif here == "lost" and there in HEARD:
         yield Contradiction("deaf", (other.node, one.node), "", other.last_heard(one.node), now)
     elif there == here == "two-way":
+        # Nodes load a new configuration one by one, so for a while only some of them know an added or deleted group.
+        shared = {group.name for group in one.status.groups} & {group.name for group in other.status.groups}
         for said, truth in ((one, other), (other, one)):
             nothing = frozenset[str]()
-            for group in said.places.get(truth.node, nothing) ^ truth.places.get(truth.node, nothing):
+            for group in shared & (said.places.get(truth.node, nothing) ^ truth.places.get(truth.node, nothing)):
                 yield Contradiction("places", (said.node, truth.node), group, now, now)

@@ -39,6 +39,7 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
         "--address", default=Plan().address, help="the address that serves, as the configuration has it"
     )
     parser.add_argument("--beat-port", type=int, default=694, help="the UDP port that `cut` cuts")
+    parser.add_argument("--demo", action="store_true", help="generate a strong key and add a second web server")
     return parser.parse_args(argv)
 
 
@@ -54,6 +55,7 @@ def main(argv: list[str] | None = None) -> int:
         disk=options.disk.resolve() if options.disk else None,
         address=options.address,
         beat_port=options.beat_port,
+        demo=options.demo,
     )
     if sys.version_info < (3, 12):  # the child watcher of 3.11 would use a thread for each child
         asyncio.set_child_watcher(asyncio.PidfdChildWatcher())

@@ -32,11 +32,12 @@ class Disk(Struct, frozen=True):
     state: Path  # /var/lib/hbcore
     log: Path  # /var/log
     run: Path  # /run/hbcore
+    host_services: bool = True  # whether the host's init scripts appear in /etc/init.d
 
     @staticmethod
-    def make(place: Path, runtime: Path, template: Path) -> Disk:
+    def make(place: Path, runtime: Path, template: Path, host_services: bool = True) -> Disk:
         """New folders, the configuration copied from `template`; authkeys readable by its owner only."""
-        disk = Disk(place / "ha.d", place / "state", place / "log", runtime)
+        disk = Disk(place / "ha.d", place / "state", place / "log", runtime, host_services)
         for folder in (disk.state, disk.log, disk.run):
             folder.mkdir(parents=True, exist_ok=True)
         disk.state.chmod(0o700)
@@ -77,7 +78,7 @@ def become_root(disk: Disk, hosts: Iterable[tuple[str, str]]) -> None:
     new.mkdir(exist_ok=True)
     kernel.mount("node", str(new), "tmpfs", data="mode=755")
     _host_folders(new)
-    _etc(new, hosts)
+    _etc(new, hosts, disk.host_services)
     for folder in ("var/lib", "var/cache", "var/spool", "var/tmp", "run/lock", "tmp", "srv", "mnt", "proc", "sys"):
         (new / folder).mkdir(parents=True)
     for folder in ("tmp", "var/tmp"):
@@ -116,15 +117,15 @@ def _host_folders(new: Path) -> None:
     _bind(Path("/etc"), new / HOST_ETC.lstrip("/"))
 
 
-def _etc(new: Path, hosts: Iterable[tuple[str, str]]) -> None:
-    """/etc is the host's by symbolic links, so that it can be added to; init.d likewise."""
+def _etc(new: Path, hosts: Iterable[tuple[str, str]], host_services: bool) -> None:
+    """/etc is the host's by symbolic links, so that it can be added to; init.d likewise, if `host_services`."""
     etc = new / "etc"
     (etc / "init.d").mkdir(parents=True)
     for entry in os.scandir("/etc"):
         if entry.name not in OWN_ETC:
             link = os.readlink(entry.path) if entry.is_symlink() else f"{HOST_ETC}/{entry.name}"
             (etc / entry.name).symlink_to(link)
-    if os.path.isdir("/etc/init.d"):
+    if host_services and os.path.isdir("/etc/init.d"):
         for name in os.listdir("/etc/init.d"):
             (etc / "init.d" / name).symlink_to(f"{HOST_ETC}/init.d/{name}")
     (etc / "hostname").write_text(socket.gethostname() + "\n")

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import secrets
 import signal
 from collections.abc import Sequence
 from contextlib import suppress
@@ -35,6 +36,10 @@ from hbcore.lab.trouble import LabError
 NET, NET6 = "192.168.100", "fd00:100:"
 TEMPLATE = Path(__file__).with_name("ha.d")
 MAX_OUTPUT = 1 << 20
+SECOND_WEB_SERVER = """#!/bin/sh
+# A second web server for the demo. It listens on port 8080, so that it can run on the same node as httpd.
+HTTPD_INSTANCE=lighttpd HTTPD_PORT=8080 exec /etc/ha.d/resource.d/httpd "$@"
+"""
 
 
 def hbcored() -> tuple[str, ...]:
@@ -43,7 +48,9 @@ def hbcored() -> tuple[str, ...]:
 
 class Plan(Struct, frozen=True):
     """What to build. `command` is what each node starts at boot; empty: nothing. `disk`: a folder outside for the
-    nodes' configuration, state and logs, which then outlive the lab; else they are in memory."""
+    nodes' configuration, state and logs, which then outlive the lab; else they are in memory.
+    `demo`: prepare the nodes for interactive use (see `_prepare_demo`), and hide the host's init scripts from them:
+    those need the host's /var, so the group wizard would offer services that cannot start."""
 
     nodes: tuple[str, ...] = ("node1.xiaofei.com", "node2.xiaofei.com")
     config: Path = TEMPLATE
@@ -51,6 +58,7 @@ class Plan(Struct, frozen=True):
     address: str = f"{NET}.100"
     beat_port: int = 694
     disk: Path | None = None
+    demo: bool = False
 
 
 def _machine(name: str, host: str, number: int) -> Machine:
@@ -63,6 +71,20 @@ def _name(folder: Path, nodes: Sequence[str]) -> None:
     rest = [line for line in ha_cf.read_text().splitlines() if not line.startswith("node")]
     ha_cf.write_text("\n".join([*rest, f"node {' '.join(nodes)}", ""]))
     res.write_text(f"{nodes[0]} {res.read_text().partition(' ')[2]}")
+
+
+def _prepare_demo(folders: Sequence[Path]) -> None:
+    """Add what the group wizard needs to each node's configuration directory.
+
+    Nodes refuse configuration changes from their peers under a weak key such as the template's, so a 256-bit key is
+    generated. The wizard's "web site" template needs a web server that no group uses yet.
+    """
+    authkeys = f"auth 1\n1 sha256 {secrets.token_hex(32)}\n"
+    for folder in folders:
+        (folder / "authkeys").write_text(authkeys)
+        script = folder / "resource.d/lighttpd"
+        script.write_text(SECOND_WEB_SERVER)
+        script.chmod(0o755)
 
 
 class Lab:
@@ -84,6 +106,8 @@ class Lab:
         book = [(m.address, m.host) for m in machines]
         self.nodes = {m.name: Node(m, self._disk(m.name), self.switch, f"{NET}.254", book) for m in machines}
         self._cells = {name: self._host(machine) for name, machine in self._hosts.items()}
+        if plan.demo:
+            _prepare_demo([node.disk.config for node in self.nodes.values()])
         names = {n.machine.host: n.machine.name for n in self.nodes.values()}
         names |= {m.mac: m.name for m in (*machines, *self._hosts.values())}
         self.client = Client(self._cells["client"], self._cells["observer"], plan.address, ECHO_PORT, names)
@@ -97,7 +121,7 @@ class Lab:
 
     def _disk(self, name: str) -> Disk:
         place = (self.plan.disk or PLACE / "disk") / name
-        disk = Disk.make(place, PLACE / name, self.plan.config)
+        disk = Disk.make(place, PLACE / name, self.plan.config, host_services=not self.plan.demo)
         if self.plan.config == TEMPLATE and self.plan.nodes != Plan().nodes:
             _name(disk.config, self.plan.nodes)
         return disk

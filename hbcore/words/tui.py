@@ -89,7 +89,7 @@ SENTENCES: dict[str, str] = {
     # the demo
     "tui-demo-pacemaker": "The demo with Pacemaker needs root, and its programs: apt-get install pacemaker "
     "pacemaker-cli-utils",
-    "tui-demo-starting": "Starting two nodes in network namespaces ...",
+    "tui-demo-starting": "Starting demo ...",
     "tui-demo-no-answer-yet": "no answer yet",
     "tui-demo-scenarios": "hbtui: there is no demo {scenario}; there is: {known}.",
     "tui-demo-ended": "The lab ended{why}.",

@@ -144,7 +144,8 @@ async def test_stop_asks_for_the_name_and_start_brings_it_back() -> None:
         await it.press("backspace", *"192.168.100.10", "enter", "y")
         await asyncio.sleep(0.2)
         assert it.cluster.acted == [], "almost the name is not the name"
-        await it.press("tab", "0", "enter", "y")
+        assert field.has_focus, "a typo can be corrected at once"
+        await it.press("backspace", "0", "enter", "y")
         await it.shows("Done after")
         assert verbs(it) == ["group-stop"]
         await it.press("escape")
@@ -273,7 +274,9 @@ async def test_copy_gives_a_harmless_command() -> None:
 async def test_the_gravest_dialog_fits_the_smallest_screen() -> None:
     async with window(NARROW, one_lost()) as it:
         await it.press("j", "F")
-        await it.shows("Confirm that node2 is off", "type the name here", "reason", "Cancel", "y apply", "Type node2")
+        await it.shows(
+            "Confirm that node2 is off", "type the name here", "reason", "Cancel", "y Apply", "Esc cancel", "Type node2"
+        )
 
 
 async def test_connection_lost_while_the_dialog_is_open() -> None:

@@ -93,5 +93,5 @@ def test_the_same_keys_do_the_same(engine: Engine) -> None:
         tmux.leave()
         open_last(tmux, "DC", f"Delete {new}")
         tmux.shows(f"Type {new}")
-        tmux.press("Tab", *new, "Enter", "Enter")
+        tmux.press(*new, "Enter", "Enter")
         until(lambda: new not in groups(c), 60)

@@ -89,7 +89,7 @@ def test_a_group_comes_changes_and_goes_by_keys_alone(c: Cluster, size: tuple[in
 
         open_last(tmux, "DC", f"Delete {SECOND}")
         tmux.shows(f"Type {SECOND}")
-        tmux.press("Tab", *SECOND, "Enter", "Enter")
+        tmux.press(*SECOND, "Enter", "Enter")
         good = (TEMPLATE / "haresources").read_text()
         until(lambda: {(c.folder(node, "config") / "haresources").read_text() for node in HOST} == {good}, 30)
         until(lambda: list(_groups(c)) == ["192.168.100.100"], 30)
@@ -140,7 +140,7 @@ def test_the_tutorials_sites_from_nothing_in_few_keys(size: tuple[int, int], bur
                 tmux.leave()
                 open_last(tmux, "DC", f"Delete {VIP}")
                 tmux.shows(f"Type {VIP}")
-                tmux.press("Tab", *VIP, "Enter", "Enter")
+                tmux.press(*VIP, "Enter", "Enter")
                 tmux.shows("run by the new files")
                 tmux.leave()
                 time.sleep(INSIST_S)

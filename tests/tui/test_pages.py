@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from msgspec.structs import replace
 
 from hbcore.control.schema import Standing, Status
@@ -81,6 +82,18 @@ async def test_undo_goes_back_step_by_step_and_the_log_has_each_line() -> None:
             assert it.app.clipboard == "hbctl group clear db"
             await it.press("u")
             assert verbs(it) == ["takeover", "group-clear", "group-clear"], "nothing is left to take back"
+
+
+@pytest.mark.parametrize("key", ["u", "U"])
+async def test_undo_key_works_in_the_dialog_that_offers_it(key: str) -> None:
+    async with window(NARROW) as it:
+        it.app.like(replace(it.app.liked, keys={"ui.undo": key}))
+        await it.press("s", "y")
+        await it.shows("Done after", f"{key} takes it back")
+        await it.press(key)
+        await it.shows("Online node1", "y Apply")
+        await it.press("y")
+        await it.until(lambda: verbs(it) == ["standby", "online"])
 
 
 async def test_another_cluster_is_not_asked_to_take_back_what_this_one_did() -> None:

@@ -81,6 +81,7 @@ TWICE = said("a", {"b": LOST}, {"db": "a"}), said("b", {"a": LOST}, {"db": "b"},
         (TWICE, [("owners", "db"), ("cut", "")]),
         ((said("a", {"b": "one-way"}), said("b", {"a": LOST})), [("deaf", "")]),
         ((said("a", {"b": BOTH}, {"db": "b"}), said("b", {"a": BOTH}, {"db": "a"})), [("places", "db")] * 2),
+        ((said("a", {"b": BOTH}, {"new": "a"}), said("b", {"a": BOTH})), []),  # b has not loaded the new group yet
         ((said("a", {"b": "left"}), said("b", {"a": "never"})), []),
     ],
 )  # fmt: skip
