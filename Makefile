@@ -1,51 +1,57 @@
-# `make demo` and `make test` set up all they need by themselves; see README.md.
+# Every target installs what it needs; see README.md and CONTRIBUTING.md.
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help venv lint quick test test-all unit sim cluster tui stories soak bench kernel61 debian13 demo lock \
-	deb rpm installed clean
+.PHONY: help venv lint quick test test-system test-all unit sim cluster tui stories soak bench kernel61 \
+	debian13 demo lock deb rpm installed clean
 
-unexport PYTHONDONTWRITEBYTECODE # each of the hundreds of daemons that tests start would compile itself anew
+unexport PYTHONDONTWRITEBYTECODE # otherwise every daemon that a test starts compiles its modules again
 
 BIN := .venv/bin
 PYTEST := $(BIN)/python -m pytest -q
 ALL := tests/unit tests/sim tests/cluster tests/tui
-LONG := %_monitors.py %_orders.py %_properties.py %_stories.py # they play minutes of a cluster's life; `make test` has them
+LONG := %_monitors.py %_orders.py %_properties.py %_stories.py # too slow for `make quick`
 QUICK := $(filter-out $(LONG), $(wildcard tests/unit/test_engine_*.py tests/unit/test_formats*.py)) \
 	tests/sim/test_stories.py
-BESIDE := -n 3 --dist loadfile # real daemons are waited for half of the time
+PARALLEL := -n 3 --dist loadfile # more workers than cores: tests with real daemons mostly wait
+REPORT = --durations=10 --durations-min=8 --junitxml=build/$@.xml
 ARGS ?=
 
-help: ## what can be made
-	@sed -n 's/^\([a-z0-9 -]*\):.*## /\1\t/p' $(MAKEFILE_LIST) | expand -t 10
+help: ## list the targets
+	@sed -n 's/^\([a-z0-9 -]*\):.*## /\1\t/p' $(MAKEFILE_LIST) | expand -t 14
 
-demo: ## a two-node cluster on this machine, with a window on it (ARGS=--once: play the failover, print, exit)
+demo: ## run a two-node cluster and the TUI on this machine (ARGS=--once: print one failover and exit)
 	@scripts/setup demo
 	@exec $(BIN)/python -m hbtui --demo $(ARGS)
 
-quick: ## what one runs after each edit: lint, the engine, the file formats, the stories (30 s from the second run on)
+quick: ## run after each edit: lint, engine, configuration formats and stories (30 s with warm caches)
 	@$(MAKE) --no-print-directory lint
-	@$(PYTEST) -n 2 --dist worksteal $(QUICK) $(ARGS)
+	@$(PYTEST) -n 2 --dist worksteal -m "not system and not slow" $(QUICK) $(ARGS)
 
-test: ## everything whose failure would mean a broken product (10 min)
+test: ## tier 1: unit tests, the simulator, the TUI and real failovers (5 min)
 	@scripts/setup test
-	@$(PYTEST) $(BESIDE) -m "not slow" --durations=15 --durations-min=8 $(ALL) $(ARGS)
+	@$(PYTEST) $(PARALLEL) $(REPORT) -m "not system and not slow" $(ARGS)
+
+test-system: ## tier 2: databases, Pacemaker, sshd, guest kernels and more fault scenarios (12 min; installs servers)
+	@scripts/setup test-system
+	@$(PYTEST) $(PARALLEL) $(REPORT) -m "system and not slow" $(ARGS)
 
 test-all: ## every test; resumes an unfinished run (ARGS=--fresh or --across-commits); see docs/measurements/test-all.md
 	@scripts/setup test-all
 	@$(PYTEST) -n 2 --dist loadfile -p tests.resume --durations=30 $(ARGS)
 
 unit sim cluster tui: ## one kind of tests, slow ones too (ARGS="-k word" picks some)
-	@scripts/setup test
+	@scripts/setup test-all
 	@$(PYTEST) tests/$@ $(ARGS)
 
-stories: ## tells every story of tests/stories anew; then read `git diff`
+stories: ## regenerate the expected output in tests/stories; review it with `git diff`
 	@scripts/setup test
 	@$(BIN)/python -m tests.stories $(ARGS)
 
 soak: ## what takes hours, and docs/measurements.md made of it (stops and resumes; ARGS="--only KIND", ARGS=--fresh)
-	@scripts/setup test
+	@scripts/setup test-system
+	@$(PYTEST) -m hypothesis --hypothesis-profile=random
 	@$(BIN)/python -m tests.soak $(ARGS)
 	@$(if $(ARGS),,$(BIN)/python -m tests.soak.majority)
 
@@ -54,34 +60,34 @@ bench: ## what a member costs at rest, and how fast many addresses move (root; 2
 	@$(BIN)/python -m tests.bench $(ARGS)
 
 kernel61: ## the guard's tests on Debian 12's own kernel in an emulated machine, and build/measurements/kernel61.txt of it
-	@scripts/setup test
+	@scripts/setup test-all
 	@$(BIN)/python -m tests.kernel61
 
 debian13: ## the tests of Pacemaker with Debian 13's, in a folder, and build/measurements/debian13.txt of it (6 min; root)
 	@scripts/setup test
 	@$(BIN)/python -m tests.debian13
 
-deb rpm: ## the package for Debian and Ubuntu, or for the Red Hat family, into dist/
+deb rpm: ## build the Debian/Ubuntu or Red Hat package in dist/
 	@scripts/setup venv
 	@$(BIN)/python scripts/package.py $@
 
-installed: ## the packages on clean systems in folders: installed, serving, upgraded, removed (ARGS=deb or rpm; root)
+installed: ## install, run, upgrade and remove the packages on clean systems (ARGS=deb or rpm; root)
 	@scripts/setup test
 	@$(BIN)/python -m tests.installed $(ARGS)
 
-lint: ## ruff, mypy --strict, and the walls between the rooms
+lint: ## ruff, mypy --strict and the import contracts
 	@scripts/setup test
 	@$(BIN)/ruff check
 	@$(BIN)/ruff format --check
 	@$(BIN)/mypy
 	@$(BIN)/lint-imports --no-cache
 
-venv: ## only the programs: .venv/bin/hbcored, hbctl and hbtui
+venv: ## install only the programs: .venv/bin/hbcored, hbctl and hbtui
 	@scripts/setup venv
 
-lock: ## pin what pyproject.toml names, in both lock files (ARGS=--upgrade: the newest versions of all)
+lock: ## update both lock files from pyproject.toml (ARGS=--upgrade: use the newest versions)
 	@scripts/lock $(ARGS)
 
-clean: ## remove .venv and all that tools left
+clean: ## remove .venv, caches and build output
 	@rm -rf .venv build *.egg-info .mypy_cache .ruff_cache .hypothesis .import_linter_cache .pytest_cache
 	@find hbcore hbtui screens tests scripts -name __pycache__ -prune -exec rm -rf {} +

@@ -1,4 +1,4 @@
-"""Sets up what one make target needs: `setup.py venv|demo|test|test-all`. Standard library only: it runs first.
+"""Sets up what one make target needs: `setup.py venv|demo|test|test-system|test-all`. Standard library only.
 
 Owns `.venv`, its stamps, and the packages of `packages.apt`.
 Invariant: a set-up that is complete is left alone (milliseconds); one that failed leaves no stamp, and never a
@@ -26,7 +26,7 @@ from typing import IO, NoReturn
 
 ROOT = Path(__file__).resolve().parent.parent
 VENV = ROOT / ".venv"
-LEVELS = ("venv", "demo", "test", "test-all")  # each needs what the ones before it need
+LEVELS = ("venv", "demo", "test", "test-system", "test-all")  # each needs what the ones before it need
 LOCKS = dict.fromkeys(LEVELS[:2], "requirements.lock") | dict.fromkeys(LEVELS[2:], "requirements-dev.lock")
 SEARCH = os.pathsep.join([os.environ.get("PATH", os.defpath), "/usr/local/sbin", "/usr/sbin", "/sbin"])
 POLICY = Path("/usr/sbin/policy-rc.d")
@@ -58,9 +58,9 @@ class Package:
     def present(self) -> bool:
         if self.program == "ensurepip":  # Debian splits it from python3; without it venv cannot put pip in
             return all(importlib.util.find_spec(module) for module in ("venv", "ensurepip"))
-        return any(
-            os.path.exists(program) if program.startswith("/") else shutil.which(program, path=SEARCH)
-            for program in self.program.split("|")
+        return all(
+            any(os.path.exists(name) if name.startswith("/") else shutil.which(name, path=SEARCH) for name in choices)
+            for choices in (required.split("|") for required in self.program.split(","))
         )
 
 

@@ -6,14 +6,16 @@ run (a known failure counts as not run). Must not know any part of the house.
 
 from __future__ import annotations
 
+import gc
 import os
 import signal
 from collections import Counter, defaultdict
+from collections.abc import Generator
 
 import hypothesis
 import pytest
 
-from tests import programs, rules
+from tests import programs, rules, tiers
 
 ROOT = os.geteuid() == 0
 
@@ -27,9 +29,14 @@ os.environ["HBCORE_LANG"] = "en"  # whatever the locale here is; tests of other 
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
-# Two busy cores make single examples slow; a deadline for one example would only measure the neighbours.
-hypothesis.settings.register_profile("house", deadline=None)
-hypothesis.settings.load_profile("house")
+# No deadline or speed check, since they measure the machine's load. `--hypothesis-profile=random` draws new examples.
+hypothesis.settings.register_profile(
+    "random", deadline=None, derandomize=False, suppress_health_check=[hypothesis.HealthCheck.too_slow]
+)
+hypothesis.settings.register_profile(
+    "repeatable", hypothesis.settings.get_profile("random"), derandomize=True, database=None
+)
+hypothesis.settings.load_profile("repeatable")
 
 _not_run: Counter[str] = Counter()
 _seconds: defaultdict[str, float] = defaultdict(float)
@@ -40,17 +47,36 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--rules", action="store_true", help="list the safety rules with what guards them")
 
 
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Generator[None, object, object]:
+    """Keep the garbage collector from scanning the imported modules and collected tests over and over."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.collect()
+        gc.freeze()
+        gc.enable()
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    tiers.add_tier_markers(item)
+
+
 def pytest_collection_finish(session: pytest.Session) -> None:
     if session.config.getoption("--rules"):
         print(*rules.table(session.items), sep="\n")
+        if uncovered := rules.missing_from_first_tier(session.items):
+            pytest.exit(f"`make test` has no test for these rules: {', '.join(uncovered)}", 1)
         pytest.exit("no test was run", 0)
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:
-    for mark in item.iter_markers("needs"):
-        missing = [program for program in mark.args if programs.found(program) is None]
-        if missing:
-            pytest.skip(f"missing {', '.join(missing)} (packages.apt)")
+    needed = tiers.needed_programs(item)
+    if unlisted := [program for program in needed if tiers.level_of(program) is None]:
+        pytest.fail(f"add {', '.join(unlisted)} to packages.apt: its level decides the tier of this test")
+    if missing := [program for program in needed if programs.found(program) is None]:
+        pytest.skip(f"missing {', '.join(missing)} (packages.apt)")
 
 
 def _reason(report: pytest.CollectReport | pytest.TestReport) -> str:

@@ -2,7 +2,7 @@
 
 A rule is a row of the engine's table (O1, S5, F1), a point of a decision (0003.40), or a subject: beats, boot, claim,
 disk, guard, heal, lease, order, probe, processes, takeover, token. `pytest --rules` lists each rule with the
-number of its tests and the name of one.
+number of its tests and the name of one, and fails if a rule has no test in `make test`.
 """
 
 from __future__ import annotations
@@ -14,6 +14,8 @@ from collections.abc import Iterable, Iterator
 import pytest
 from _pytest.mark import ParameterSet
 
+from tests.tiers import in_first_tier
+
 GUARDS = re.compile(r"^# Guards: (.+)$", re.MULTILINE)
 
 
@@ -22,12 +24,21 @@ def case(name: str, text: str) -> ParameterSet:
     return pytest.param(text, id=name, marks=[pytest.mark.rule(*found[1].split()) for found in GUARDS.finditer(text)])
 
 
-def table(items: Iterable[pytest.Item]) -> Iterator[str]:
-    """A line for each rule: its name, how many tests guard it, and one of them."""
-    guards: defaultdict[str, list[str]] = defaultdict(list)
+def _tests_by_rule(items: Iterable[pytest.Item]) -> list[tuple[str, list[pytest.Item]]]:
+    tests: defaultdict[str, list[pytest.Item]] = defaultdict(list)
     for item in items:
         for mark in item.iter_markers("rule"):
             for rule in mark.args:
-                guards[rule].append(item.nodeid)
-    for rule, tests in sorted(guards.items()):
-        yield f"{rule:10} {len(tests):3}  {tests[0]}"
+                tests[rule].append(item)
+    return sorted(tests.items())
+
+
+def table(items: Iterable[pytest.Item]) -> Iterator[str]:
+    """A line for each rule: its name, how many tests guard it, and one of them."""
+    for rule, tests in _tests_by_rule(items):
+        yield f"{rule:10} {len(tests):3}  {tests[0].nodeid}"
+
+
+def missing_from_first_tier(items: Iterable[pytest.Item]) -> list[str]:
+    """Return the rules that only `system` or `slow` tests cover."""
+    return [rule for rule, tests in _tests_by_rule(items) if not any(map(in_first_tier, tests))]

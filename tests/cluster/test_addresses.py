@@ -986,6 +986,7 @@ def run_case(file: str, name: str) -> None:
     assert run.returncode == 0, run.stderr
 
 
+@pytest.mark.system
 @pytest.mark.needs("ip", "unshare", "nsenter", "setpriv", "nft")
 @pytest.mark.parametrize("name", sorted(CASES))
 def test_addresses(name: str) -> None:

@@ -42,6 +42,8 @@ from tests.cluster.test_addresses import GHOST, Case, Host, ip, put, quick
 from tests.unit.guard_net import ruleset
 from tests.unit.patience import until
 
+pytestmark = pytest.mark.system
+
 VIP, OTHER, LOCAL = "fd00:100::100", "fd00:100::101", "fe80::100"
 BASE, PEER = "fd00:100::1", "fd00:100::2"
 FAR = "2001:db8::100"  # no address of ours is in its prefix

@@ -166,6 +166,7 @@ def test_no_more_leave_in_one_go_than_a_switch_bears() -> None:
     assert clock.now_ns() - begun >= 8 * announcing.GAP_S * SECOND
 
 
+@pytest.mark.system
 @pytest.mark.needs("ip", "unshare", "nsenter")
 @pytest.mark.parametrize("name", sorted(CASES))
 def test_addresses_many(name: str) -> None:

@@ -10,6 +10,8 @@ import pytest
 from tests.cluster.asking import GROUP, HOST, at_home, group, until
 from tests.cluster.harness import Cluster
 
+pytestmark = pytest.mark.system
+
 
 @pytest.fixture(scope="module")
 def c() -> Iterator[Cluster]:

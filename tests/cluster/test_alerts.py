@@ -23,6 +23,8 @@ from tests.cluster.letterbox import letters
 from tests.cluster.setups import strong
 from tests.cluster.stalls import ROOT
 
+pytestmark = pytest.mark.system
+
 CLIENT = "192.168.100.200"
 YAML = f"""schema: 1
 alerts:

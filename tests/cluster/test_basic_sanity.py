@@ -204,6 +204,7 @@ def signers(datagrams: list[str], loaded: Loaded) -> list[tuple[int, int]]:
     return found
 
 
+@pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/IPaddr2")
 def test_one_node_beside_a_peer_that_is_never_there(lab: Lab) -> None:
     c, cl_status = lab.cluster, lab.cl_status
     log = c.folder("node1", "log")

@@ -135,6 +135,7 @@ def test_of_two_administrators_at_once_one_wins_and_the_other_is_told_by_whom(c:
     _deleted(c, won)
 
 
+@pytest.mark.system
 def test_a_window_sees_what_a_change_does_and_makes_exactly_that(c: Cluster) -> None:
     words = ["add", SECOND, "--home", HOST["node2"]]
     drafted = c.ask("node1", "draft", 20, words=words)

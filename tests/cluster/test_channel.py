@@ -10,8 +10,12 @@ import re
 import sys
 from typing import Any
 
+import pytest
+
 from tests.cluster.asking import HOST, until
 from tests.cluster.harness import VIP, Cluster
+
+pytestmark = pytest.mark.system
 
 STRONG = "auth 1\n1 sha256 00112233445566778899aabbccddeeff\n"
 # What a stranger gets who connects, and says hello as TLS does. A local address may be given.

@@ -27,6 +27,8 @@ from tests.cluster.asking import (
 )
 from tests.cluster.harness import Cluster
 
+pytestmark = pytest.mark.system
+
 
 @pytest.mark.slow
 @pytest.mark.parametrize("damage", [b"", b"\x00" * 300, b'{"format":1,"checksum":"00","payload":{}}'])

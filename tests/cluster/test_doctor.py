@@ -23,6 +23,8 @@ from tests.cluster.asking import HBCORED, HOST, alarms, at_home, codes, heard, u
 from tests.cluster.harness import Cluster
 from tests.cluster.stalls import ROOT
 
+pytestmark = pytest.mark.system
+
 KEY = "auth 1\n1 sha256 6b1f0c9a7e2d4f58b3a1c0d9e8f706156b1f0c9a7e2d4f58b3a1c0d9e8f70615\n"
 HBCTL = f"env PYTHONPATH={ROOT} {sys.executable} -m hbcore.cli.hbctl"
 QUIET = "cd /etc && rm -f rc[2-5].d && mkdir rc2.d rc3.d rc4.d rc5.d"  # whatever this machine starts at boot

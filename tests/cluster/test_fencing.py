@@ -64,6 +64,7 @@ def test_a_frozen_owner_is_switched_off_and_its_database_starts_elsewhere(c: Clu
         assert not c.report(frozen)["two_owners"]
 
 
+@pytest.mark.system
 def test_a_person_asks_what_would_follow_and_then_has_a_machine_switched_off() -> None:
     nodes = ("node1", "node2", "node3")
     with Cluster(nodes=nodes) as c:
@@ -78,6 +79,7 @@ def test_a_person_asks_what_would_follow_and_then_has_a_machine_switched_off() -
             c.wait_served(by="node2")
 
 
+@pytest.mark.system
 def test_one_that_cannot_be_switched_off_waits_for_a_person() -> None:
     with Cluster(nodes=("node1", "node2")) as c:
         begun(c, ("node1", "node2"), port="nobody")

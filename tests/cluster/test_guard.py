@@ -57,11 +57,12 @@ def frozen_in_time(c: Cluster) -> None:
     assert took.silent <= SILENT_MS + stalled and took.answered <= ANSWER_MS + 2 * stalled, took
 
 
-@pytest.mark.parametrize("turn", [1, 2, 3])
+@pytest.mark.parametrize("turn", [1, *(pytest.param(turn, marks=pytest.mark.system) for turn in (2, 3))])
 def test_a_frozen_owner_falls_silent_and_the_other_answers(c: Cluster, turn: int) -> None:
     frozen_in_time(c)
 
 
+@pytest.mark.system
 def test_a_daemon_that_goes_on_without_pulse_announces_nothing(c: Cluster) -> None:
     """It still has the address, and its round of announcements was not over: frames that no gate of nf_tables stops."""
     assert c.run("node1", "ip", "addr", "del", f"{VIP}/24", "dev", "eth0").code == 0  # a new round begins
@@ -85,6 +86,7 @@ def test_a_daemon_that_goes_on_without_pulse_announces_nothing(c: Cluster) -> No
 LEASE_MS = 300  # profile standard
 
 
+@pytest.mark.system
 @pytest.mark.needs("nft")
 @pytest.mark.parametrize("kind", ["rule", "gate", *(pytest.param(k, marks=pytest.mark.slow) for k in list(HURTS)[:3])])
 def test_a_guard_that_somebody_removes_is_back_at_once(c: Cluster, kind: str) -> None:

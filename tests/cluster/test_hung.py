@@ -127,6 +127,7 @@ async def test_what_hangs_in_the_kernel_is_unknown_until_it_ends(
     assert (await ask(9, web, "stop", LIMIT)).outcome is Outcome.OK and (disk / "file").exists()
 
 
+@pytest.mark.needs("dbus-daemon")
 async def test_a_unit_that_systemd_gave_up_is_unknown_while_a_process_of_it_hangs(
     units: Systemd,
     there: StandIn,

@@ -88,6 +88,7 @@ def test_both_daemons_killed_at_once(c: Cluster) -> None:
     assert web(c) == served and group(c, "node1")["node"] == HOST["node1"]
 
 
+@pytest.mark.system
 def test_a_killed_pulse_is_replaced(c: Cluster) -> None:
     """The address is silent until the next one is heard, or until the other node has it, whichever is first."""
     pulse, daemon, served = c.pids("node1", "pulse"), c.pids("node1", "daemon"), web(c)
@@ -138,6 +139,7 @@ def test_a_daemon_that_dies_in_the_middle_of_a_takeover(c: Cluster) -> None:
             at_home(c)
 
 
+@pytest.mark.system
 def test_a_daemon_that_dies_as_the_address_comes_leaves_no_neighbour_behind(c: Cluster) -> None:
     """The first announcement is often ignored (Linux keeps a young entry for a second), and nobody sent the next ones:
     clients went on asking the dead node for half a minute.
@@ -315,6 +317,7 @@ def announced(pcap: Path, since: float) -> float:
     return float("inf")
 
 
+@pytest.mark.system
 def test_an_address_removed_by_hand_is_back_with_arp_within_200_ms(c: Cluster) -> None:
     served = web(c)
     script = f"date +%s.%N; ip addr del {VIP}/24 dev eth0"

@@ -19,6 +19,8 @@ from tests.cluster.asking import own_ms, until
 from tests.cluster.harness import VIP, Cluster, Refused
 from tests.cluster.stalls import ROOT
 
+pytestmark = pytest.mark.system
+
 PYTHON = os.path.realpath(sys.executable)
 
 # Sends ten datagrams to a group or address, or counts those that come until /tmp/sent is there. argv: send|count TARGET

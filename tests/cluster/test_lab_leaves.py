@@ -23,6 +23,8 @@ from tests.cluster.harness import Cluster
 from tests.cluster.stalls import ROOT
 from tests.cluster.test_lab import assert_silent
 
+pytestmark = pytest.mark.system
+
 CLEAR_S = 30.0
 
 

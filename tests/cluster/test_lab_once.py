@@ -17,6 +17,8 @@ import pytest
 from tests.cluster.stalls import ROOT
 from tests.cluster.test_lab import PYTHON, TAKE
 
+pytestmark = pytest.mark.system
+
 
 def play(*arguments: str) -> tuple[int, dict[str, Any]]:
     done = subprocess.run(

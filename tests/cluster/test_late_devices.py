@@ -17,6 +17,8 @@ from hbcore.lab.lab import TEMPLATE
 from tests.cluster.asking import HOST, codes, until
 from tests.cluster.harness import Cluster
 
+pytestmark = pytest.mark.system
+
 LATE = "10.91.0.100"
 BRIDGE, WIRE = "br7", "hb1"
 

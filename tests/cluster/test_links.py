@@ -15,6 +15,8 @@ from hbcore.lab.lab import TEMPLATE
 from tests.cluster.asking import HOST, alarms, at_home, both_hear, group, heard, until, write
 from tests.cluster.harness import Cluster
 
+pytestmark = pytest.mark.system
+
 FILE = """\
 logfile /var/log/ha-log
 mcast eth0 225.100.0.1 694 1 0

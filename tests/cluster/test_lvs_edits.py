@@ -16,6 +16,8 @@ from tests.cluster.harness import Cluster
 from tests.cluster.setups import strong
 from tests.tui.tmux import NARROW, Tmux
 
+pytestmark = pytest.mark.system
+
 ONE, TWO = "10.9.0.1:80", "10.9.0.2:80"
 FILE = f"""virtual=192.168.100.101:80
     real={ONE} gate 5

@@ -21,6 +21,8 @@ from tests.cluster.harness import VIP, Cluster
 from tests.cluster.machines import Machines
 from tests.cluster.moving import TEMPLATE
 
+pytestmark = pytest.mark.system
+
 SIX = "fd00:100::100"
 MAC = "02:68:62:00:00:01"  # of node1
 FOREIGN = "02:68:62:00:00:42"

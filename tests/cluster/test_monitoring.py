@@ -17,6 +17,8 @@ from tests.cluster.asking import HOST, acquainted, until
 from tests.cluster.harness import Cluster
 from tests.cluster.stalls import ROOT
 
+pytestmark = pytest.mark.system
+
 HERE = re.compile(r"^hbcore_group_here\{.*\} ([01])$", re.M)
 FILES = ROOT / "hbcore/cli/files"
 DASHBOARD = json.loads((FILES / "grafana-dashboard.json").read_text())

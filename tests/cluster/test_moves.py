@@ -30,6 +30,8 @@ from tests.cluster.asking import (
 from tests.cluster.harness import Cluster
 from tests.cluster.moving import clocked, move, orders
 
+pytestmark = pytest.mark.system
+
 OUTAGE_MS = 500.0
 TURNS = 10
 

@@ -12,6 +12,8 @@ import pytest
 from tests.cluster.asking import assert_nothing_lost, judged, until, write
 from tests.cluster.harness import Cluster
 
+pytestmark = pytest.mark.system
+
 NODES = ("node1", "node2", "node3", "node4")
 HA_CF = "logfile /var/log/ha-log\nmcast eth0 225.100.0.1 694 1 0\nnode {nodes}\nping 192.168.100.254\n"
 KEY = "auth 1\n1 sha256 00112233445566778899aabbccddeeff\n"

@@ -24,6 +24,8 @@ from tests.cluster.harness import VIP, Cluster, Ran
 from tests.cluster.stalls import ROOT
 from tests.cluster.test_setups import HURRY, NEEDS, at, site
 
+pytestmark = pytest.mark.system
+
 SIX, PORT = "fd00:100::100", 5432
 PROGRAM = str(ROOT / "tests/cluster/waiting.py")
 SOON_S = 1.0  # after the new owner said that it told them

@@ -7,8 +7,12 @@ from __future__ import annotations
 
 import sys
 
+import pytest
+
 from tests.cluster.asking import HOST, at_home, own_ms, until
 from tests.cluster.harness import Cluster, Ran
+
+pytestmark = pytest.mark.system
 
 HOME, AWAY = HOST["node1"], HOST["node2"]
 

@@ -54,6 +54,7 @@ def test_three_nodes_lose_one_after_the_other(c: Cluster) -> None:
         until(lambda: c.status("node1")["quorum"]["votes"] == 3)
 
 
+@pytest.mark.system
 def test_who_loses_the_network_of_the_clients_hands_the_group_over(c: Cluster) -> None:
     """The heartbeats still arrive. It is home again once its network works."""
     serving(c)
@@ -78,6 +79,7 @@ def test_who_is_cut_off_is_silent_before_the_others_start(c: Cluster) -> None:
         assert not c.report(cut)["two_owners"]
 
 
+@pytest.mark.system
 def test_an_owner_whose_processes_are_all_frozen_is_silent_in_time(c: Cluster) -> None:
     serving(c)
     with judged(c):
@@ -88,6 +90,7 @@ def test_an_owner_whose_processes_are_all_frozen_is_silent_in_time(c: Cluster) -
         assert not c.report(frozen)["two_owners"]
 
 
+@pytest.mark.system
 def test_a_planned_move_and_back_between_three(c: Cluster) -> None:
     serving(c)
     with judged(c):
@@ -99,6 +102,7 @@ def test_a_planned_move_and_back_between_three(c: Cluster) -> None:
         assert own_ms(c, c.report(begun)["echo"]) <= MOVE_MS
 
 
+@pytest.mark.system
 def test_two_nodes_and_a_witness(c: Cluster) -> None:
     """The wire between the two servers is cut: the witness decides. It is off itself: nothing moves."""
     files(c, WITNESS)
@@ -139,6 +143,7 @@ def test_daemons_and_pulses_are_replaced_and_a_restart_loses_no_answer(c: Cluste
             assert_nothing_lost(c.report(begun))
 
 
+@pytest.mark.system
 def test_a_group_that_waits_for_an_order(c: Cluster) -> None:
     """Its owner is lost: nobody takes it before a person says so, also not a daemon that was started anew."""
     files(c, f"{WITNESS}groups:\n  192.168.100.100: {{takeover: manual}}\n")

@@ -10,6 +10,8 @@ from tests.cluster.asking import until
 from tests.cluster.harness import Cluster
 from tests.cluster.incidents import INCIDENTS, played, record
 
+pytestmark = pytest.mark.system
+
 
 def test_a_takeover_is_told_and_played_where_it_happened(cluster: Cluster) -> None:
     cluster.power_off("node1")

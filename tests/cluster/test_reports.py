@@ -15,6 +15,8 @@ from tests.cluster.asking import GROUP, assert_one_owner, at_home, own_ms, start
 from tests.cluster.auditing import Auditor
 from tests.cluster.harness import VIP, Cluster
 
+pytestmark = pytest.mark.system
+
 OWN = {"node1": "192.168.100.1", "node2": "192.168.100.2"}
 ROUTE = "ip route replace default via 192.168.100.254"
 AWAY_MS = 2000.0

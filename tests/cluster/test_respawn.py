@@ -8,9 +8,13 @@ from __future__ import annotations
 import shutil
 from pathlib import Path
 
+import pytest
+
 from hbcore.lab.lab import TEMPLATE
 from tests.cluster.asking import at_home, codes, until, write
 from tests.cluster.harness import Cluster
+
+pytestmark = pytest.mark.system
 
 PROGRAM = """#!/bin/sh
 finish() {

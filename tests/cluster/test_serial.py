@@ -30,6 +30,8 @@ from tests.cluster.asking import (
 from tests.cluster.harness import Cluster
 from tests.nullmodem import Cable
 
+pytestmark = pytest.mark.system
+
 BAUD = 38400
 LINE = "/etc/ha.d/line"  # as a node sees its end of the cable
 CUT_S = 8.0

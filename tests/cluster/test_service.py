@@ -9,8 +9,12 @@ import re
 import socket
 import time
 
+import pytest
+
 from tests.cluster.asking import HBCORED, at_home, until
 from tests.cluster.harness import Cluster
+
+pytestmark = pytest.mark.system
 
 WATCHDOG_S = 2
 MANAGED = ("env", "NOTIFY_SOCKET=/var/log/notify", f"WATCHDOG_USEC={WATCHDOG_S}000000", *HBCORED)

@@ -100,6 +100,7 @@ def test_new_files_are_taken_and_bad_ones_change_nothing(c: Cluster) -> None:
     both_hear(c)
 
 
+@pytest.mark.system
 def test_what_runs_is_never_left_to_nobody(c: Cluster) -> None:
     """A service of a group is gone from the files: it runs on until the group's next start. The group itself is gone: a
     restart is refused, and what to do is said.
@@ -163,6 +164,7 @@ def stop_daemon_beside_successor(c: Cluster, pulse: int, daemon: int) -> int:
     return successor
 
 
+@pytest.mark.system
 def test_a_daemon_that_dies_beside_a_successor_ends_the_succession(c: Cluster) -> None:
     """The successor is ready and its files lack what runs; the daemon is killed before it could say so."""
     haresources = c.folder("node1", "config") / "haresources"
@@ -180,6 +182,7 @@ def test_a_daemon_that_dies_beside_a_successor_ends_the_succession(c: Cluster) -
         write(haresources, good, 0o644)
 
 
+@pytest.mark.system
 def test_hbctl_restart_says_who_goes_on_or_that_nobody_came(c: Cluster) -> None:
     done = c.hbctl("node1", "restart", "--json")
     said = json.loads(done.out)

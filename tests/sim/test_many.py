@@ -14,7 +14,9 @@ from hbcore.sim.many import FAULTS, Played
 
 
 @pytest.mark.timeout(1800)
-@pytest.mark.parametrize("runs", [24, pytest.param(200, marks=pytest.mark.slow)])
+@pytest.mark.parametrize(
+    "runs", [3, pytest.param(24, marks=pytest.mark.system), pytest.param(200, marks=pytest.mark.slow)]
+)
 @pytest.mark.parametrize("play", [many.play, changes.play], ids=["many", "changes"])
 def test_one_owner_whatever_breaks(play: Callable[[int], Played], runs: int) -> None:
     """`python -m hbcore.sim.many SEED` tells one of them; `changes`: the list of nodes changes meanwhile."""

@@ -40,9 +40,16 @@ def asked() -> dict[object, Known]:
     return defaultdict(Known)
 
 
+def tier(run: Run) -> list[pytest.MarkDecorator]:
+    """Searches with one fault run in `make test`; those with two take much longer."""
+    if run.faults <= 1:
+        return []
+    return [pytest.mark.system if run.topology == "T1" else pytest.mark.slow]
+
+
 @pytest.mark.parametrize(
     "run",
-    [pytest.param(run, marks=pytest.mark.slow if run.faults > 1 and run.topology != "T1" else ()) for run in QUICK],
+    [pytest.param(run, marks=tier(run)) for run in QUICK],
     ids=[run.name for run in QUICK],
 )
 def test_only_the_holes_are_found(run: Run, asked: dict[object, Known]) -> None:
@@ -63,12 +70,14 @@ GIVEN_UNHEARD = replace(Run("T1", "web", 2, 1), allowed=frozenset({"break wire A
 CUTS = frozenset({"break wire A>B", "break wire B>A", "break pair"})
 
 
+@pytest.mark.system
 def test_three_cuts_split_a_light_group_and_that_is_h2() -> None:
     """All direct paths cut while both reach the ping node."""
     result = replace(Run("T1", "light", 3, 0), allowed=CUTS).search()
     assert {f.hole for f in result.findings} == {"H2"}, found(result)
 
 
+@pytest.mark.system
 def test_without_a_ping_node_a_full_cut_splits_and_that_is_h3() -> None:
     for run in each("light", 2, 0, controlled=False):
         result = run.search()
@@ -127,6 +136,7 @@ MUTANTS = {
 }
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("name", MUTANTS)
 def test_a_rule_taken_away_is_missed(monkeypatch: pytest.MonkeyPatch, name: str) -> None:
     patch, run, what = MUTANTS[name]
@@ -218,6 +228,7 @@ PLAYED = [
 ]
 
 
+@pytest.mark.system
 @pytest.mark.parametrize(
     ("run", "holes"),
     [pytest.param(run, holes, marks=pytest.mark.slow if run.topology == "T2" else ()) for run, holes in PLAYED],

@@ -10,7 +10,7 @@ from hbcore.sim.draw import plan
 from hbcore.sim.run import run
 from hbcore.sim.world import World
 
-SEEDS = range(24)
+SEEDS = [pytest.param(seed, marks=pytest.mark.system if seed >= 3 else ()) for seed in range(24)]
 
 
 def _happened(seed: int) -> list[object]:

@@ -14,7 +14,9 @@ from tests.sim.batch import play
 
 
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("runs", [20, pytest.param(300, marks=pytest.mark.slow)])
+@pytest.mark.parametrize(
+    "runs", [3, pytest.param(20, marks=pytest.mark.system), pytest.param(300, marks=pytest.mark.slow)]
+)
 def test_drawn_runs(runs: int) -> None:
     batch = play(range(runs))
     print(f"{batch.runs} runs, {batch.hours:.1f} simulated hours, {batch.speed:.0f} x real time")

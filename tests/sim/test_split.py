@@ -95,7 +95,7 @@ def ordinary(seed: int) -> Course:
 
 
 @pytest.mark.timeout(3600)
-@pytest.mark.parametrize("runs", [2, pytest.param(40, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("runs", [pytest.param(2, marks=pytest.mark.system), pytest.param(40, marks=pytest.mark.slow)])
 def test_ordinary_takeovers_raise_no_alarm(runs: int) -> None:
     """The slow one: a thousand of them."""
     with ProcessPoolExecutor(len(os.sched_getaffinity(0)) if runs > 10 else 1) as pool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 
 import msgspec
+import pytest
 
 from hbcore.control.client import ControlError
 from hbcore.control.schema import Abilities, Action, Plan, Said, Status
@@ -219,6 +220,7 @@ async def test_keys_are_remapped_by_id() -> None:
         await it.shows("Standby node1")
 
 
+@pytest.mark.system
 async def test_viewer_presses_every_key_everywhere_and_changes_nothing() -> None:
     async with window(WIDE, role="viewer") as it:
         await it.shows("VIEWER")

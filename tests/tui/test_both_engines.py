@@ -22,7 +22,7 @@ from tests.tui.test_group_form import ADD, SECOND, open_last
 from tests.tui.test_tmux import page_moves
 from tests.tui.tmux import INSIST_S, WIDE, Tmux
 
-pytestmark = pytest.mark.needs("tmux", "timeout", "ip", "nsenter")
+pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout", "ip", "nsenter")]
 PACEMAKER = pytest.param("pacemaker", marks=[
     pytest.mark.needs("pacemakerd", "crm_mon", "corosync"),
     pytest.mark.skipif(os.geteuid() != 0, reason="Pacemaker's processes change their user, which takes root"),

@@ -44,6 +44,7 @@ def alive(pids: set[int]) -> set[int]:
     return {pid for pid in pids if runs(pid)}
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("ending", ["quit", "kill"])
 def test_failover_by_keys_and_nothing_left(ending: str) -> None:
     with Terminal("--demo", size=(120, 36)) as terminal:

@@ -10,7 +10,7 @@ from hbtui import settings
 from tests.tui.test_terminal import node
 from tests.tui.tmux import NARROW, Tmux
 
-pytestmark = pytest.mark.needs("tmux", "timeout")
+pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout")]
 
 
 def test_one_sees_all_and_goes_to_the_one_in_trouble(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

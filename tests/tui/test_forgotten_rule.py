@@ -9,7 +9,7 @@ import pytest
 from tests.cluster.harness import Cluster
 from tests.tui.tmux import NARROW, Tmux
 
-pytestmark = pytest.mark.needs("tmux", "timeout", "ip", "nsenter")
+pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout", "ip", "nsenter")]
 
 GROUP = "192.168.100.100"
 

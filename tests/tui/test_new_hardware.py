@@ -14,7 +14,7 @@ from tests.cluster.harness import Cluster
 from tests.cluster.test_node_list import NODES, changed, copy, files, together
 from tests.tui.tmux import INSIST_S, WIDE, Tmux
 
-pytestmark = pytest.mark.needs("tmux", "timeout", "ip", "nsenter")
+pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout", "ip", "nsenter")]
 
 KEY = "auth 1\n1 sha256 00112233445566778899aabbccddeeff\n"
 

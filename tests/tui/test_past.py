@@ -100,6 +100,7 @@ async def test_the_timeline_has_a_line_for_each_node() -> None:
         assert "!" in line and any(text.startswith(" node2") for text in it.lines[2:6])
 
 
+@pytest.mark.system
 async def test_while_its_node_was_off_the_window_has_it_from_another_one() -> None:
     """node1 was off from 1100 to 1200, and then heard of what it had missed."""
     one, two = steady(two_nodes(1000), None), steady(replace(two_nodes(1000), node=TWO), None)

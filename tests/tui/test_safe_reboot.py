@@ -12,7 +12,7 @@ from tests.cluster.asking import own_ms
 from tests.cluster.harness import Cluster
 from tests.tui.tmux import NARROW, Tmux
 
-pytestmark = pytest.mark.needs("tmux", "timeout", "ip", "nsenter")
+pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout", "ip", "nsenter")]
 
 HARMLESS = "without harm"
 

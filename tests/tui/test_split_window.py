@@ -11,7 +11,7 @@ from tests.cluster.asking import GROUP, HOST, alarms, at_home, until
 from tests.cluster.harness import Cluster
 from tests.tui.tmux import NARROW, Tmux
 
-pytestmark = pytest.mark.needs("tmux", "timeout", "ip", "nsenter", "nft")
+pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout", "ip", "nsenter", "nft")]
 BOUND_S = 0.5 + 2.0  # deadtime, and what the specification leaves; tests/sim/test_split.py holds it to that exactly
 BUSY = 2  # a busy machine may take so many times as long
 REASON = "the switch is dead"

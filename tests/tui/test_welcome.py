@@ -47,6 +47,7 @@ def test_it_leaves_by_itself_once_a_daemon_is_here(nowhere: Path) -> None:
             tmux.shows("httpd", "2 Groups", "live")
 
 
+@pytest.mark.system
 @pytest.mark.needs("ip", "nsenter")
 def test_the_demo_is_a_key_away(nowhere: Path) -> None:
     with Tmux([], NARROW) as tmux:

@@ -8,41 +8,62 @@ from __future__ import annotations
 
 import ctypes
 import functools
-import importlib
-import inspect
 import os
 import select
+import signal
 import socket
 import subprocess
-import sys
 import time
+import traceback
+import warnings
 from collections.abc import Callable
 from pathlib import Path
+from typing import NoReturn
 
+CLONE_NEWUSER = 0x10000000
 CLONE_NEWNET = 0x40000000
 _libc = ctypes.CDLL(None, use_errno=True)
-_ROOT = Path(__file__).parents[2]
 _PATH = os.pathsep.join([os.environ.get("PATH", os.defpath), "/usr/local/sbin", "/usr/sbin", "/sbin"])
 
 
 def in_namespace(body: Callable[[], None]) -> Callable[[], None]:
+    """Run a test in a forked process with its own network namespace. Its traceback goes to the captured stderr."""
+
     @functools.wraps(body)
     def test() -> None:
-        user = [] if os.geteuid() == 0 else ["--user", "--map-root-user"]
-        module = ".".join(Path(inspect.getfile(body)).relative_to(_ROOT).with_suffix("").parts)
-        inner = [sys.executable, "-m", "tests.unit.links_net", module, body.__name__]
-        done = subprocess.run(
-            ["unshare", *user, "--net", *inner],
-            check=False,
-            cwd=_ROOT,
-            env={**os.environ, "PATH": _PATH},
-            capture_output=True,
-            text=True,
-            timeout=120,
-        )
-        assert done.returncode == 0, f"\n{done.stdout}{done.stderr}"
+        with warnings.catch_warnings():
+            # Python 3.12 warns about xdist's I/O thread, whose locks the child never takes.
+            warnings.filterwarnings("ignore", ".*multi-threaded.*fork", DeprecationWarning)
+            child = os.fork()
+        if child == 0:
+            _run_child(body)
+        try:
+            _, status = os.waitpid(child, 0)
+        except BaseException:  # the test timed out, or Ctrl-C
+            os.kill(child, signal.SIGKILL)
+            os.waitpid(child, 0)
+            raise
+        assert os.waitstatus_to_exitcode(status) == 0, "the test failed in its namespace; see the captured stderr"
 
     return test
+
+
+def _run_child(body: Callable[[], None]) -> NoReturn:
+    code = 1
+    try:
+        uid, gid = os.geteuid(), os.getegid()
+        if uid != 0:
+            _called(_libc.unshare(CLONE_NEWUSER))
+            for name, text in (("setgroups", "deny"), ("uid_map", f"0 {uid} 1"), ("gid_map", f"0 {gid} 1")):
+                Path("/proc/self", name).write_text(text)
+        _called(_libc.unshare(CLONE_NEWNET))
+        os.environ["PATH"] = _PATH
+        body()
+        code = 0
+    except BaseException:
+        traceback.print_exc()
+    finally:
+        os._exit(code)  # never return into the parent's pytest session
 
 
 def _called(result: int) -> None:
@@ -118,7 +139,3 @@ def until(condition: Callable[[], object], seconds: float = 60) -> None:
     while not condition():
         assert time.monotonic() < end, "it did not happen in time"
         time.sleep(0.005)
-
-
-if __name__ == "__main__":
-    getattr(importlib.import_module(sys.argv[1]), sys.argv[2]).__wrapped__()

@@ -17,6 +17,8 @@ from dbus_fast.aio import MessageBus
 from hbcore.agents.systemd import BUS, DROP_IN, MANAGER, PATH, SERVICE, Systemd
 from hbcore.engine.events import Outcome
 
+pytestmark = pytest.mark.needs("dbus-daemon")
+
 UNIT = "apache2.service"
 
 

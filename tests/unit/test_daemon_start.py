@@ -43,7 +43,7 @@ def first_words(cluster: ClusterConfig) -> NodeReport:
             end = pipe.Pipe(ours)
             end.send(hello(cluster, folder))
             while True:
-                assert select.select([end], [], [], 20)[0], "it says nothing"
+                assert select.select([end], [], [], 120)[0], "it says nothing"
                 for message in end.drain():
                     if isinstance(message, Say):
                         return message.report

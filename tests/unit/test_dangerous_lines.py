@@ -67,6 +67,7 @@ def test_a_real_server_that_answers(tmp_path: Path, label: str) -> None:
     assert line.startswith("warning: this machine has 192.168.100.100 on lo") and "hbctl lvs real-server" in line
 
 
+@pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/mysql")
 @pytest.mark.needs("ip", "unshare")
 @pytest.mark.parametrize(
     ("resource", "told"),
@@ -85,6 +86,7 @@ def test_a_parameter_that_an_agent_would_not_get(tmp_path: Path, resource: str, 
     assert [told in line for line in lines] == [True] * bool(told), lines
 
 
+@pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/mysql")
 @pytest.mark.parametrize("agent", ["Filesystem", "mysql", "apache", "nfsserver", "exportfs"])
 def test_the_source_of_an_agent_tells_what_the_agent_tells(agent: str) -> None:
     path, fault = ocf.find(f"heartbeat:{agent}")
@@ -131,6 +133,7 @@ def test_a_file_system_that_is_none(tmp_path: Path, kind: str, told: tuple[str, 
     assert found == ([told] if told else [])
 
 
+@pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/mysql")
 @pytest.mark.needs("ip", "unshare")
 @pytest.mark.parametrize(
     ("resources", "told"),

@@ -42,6 +42,7 @@ def texts(place: Path) -> dict[str, str]:
     return {name: (place / name).read_text() for name in NAMES if (place / name).exists()}
 
 
+@pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/mysql")
 def test_a_group_comes_changes_and_goes(place: Path) -> None:
     before = texts(place)
     shown = done(place, "group", "add", *SHOP, "--home", "node2", "--note", "the shop", "--dry-run")
@@ -72,6 +73,7 @@ def test_a_group_comes_changes_and_goes(place: Path) -> None:
     assert listed[3]["reason"] == "ticket 7" and listed[3]["what"].startswith("hbctl group add 192.168.100.110")
 
 
+@pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/mysql")
 def test_the_history_keeps_no_password(place: Path) -> None:
     word = f"{SHOP[2]}::test_passwd=hunter2::log=/var/log/mysql.log"
     done(place, "group", "add", "192.168.100.110", word)
@@ -99,6 +101,7 @@ def test_the_way_back(place: Path) -> None:
     assert "==> haresources <==" in done(place, "config", "show", "1")
 
 
+@pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/mysql")
 @pytest.mark.parametrize(
     ("words", "told"),
     [

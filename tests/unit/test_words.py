@@ -7,8 +7,6 @@ import re
 import string
 from pathlib import Path
 
-import pytest
-
 from hbcore.engine import planner
 from hbcore.engine.engine import PEER_NOTES
 from hbcore.engine.losses import Loss
@@ -53,11 +51,11 @@ def test_a_code_stands_in_one_part_only() -> None:
             seen[code] = part.__name__
 
 
-@pytest.mark.parametrize("code", sorted(CATALOGUE))
-def test_templates_can_be_filled(code: str) -> None:
-    names = {field for _, field, _, _ in string.Formatter().parse(CATALOGUE[code]) if field}
-    text = say(code, **dict.fromkeys(names, Anything()))
-    assert not names or "some" in text
+def test_templates_can_be_filled() -> None:
+    for code, template in CATALOGUE.items():
+        names = {field for _, field, _, _ in string.Formatter().parse(template) if field}
+        text = say(code, **dict.fromkeys(names, Anything()))
+        assert not names or "some" in text, code
 
 
 def test_what_the_engine_gives_as_reasons_has_words() -> None:
