@@ -17,12 +17,14 @@ GRACE_S = 2.0  # SIGHUP ends the app in order, in the common case
 
 def watch(fd: int) -> None:
     """Start a daemon thread that ends the process once `fd` has hung up."""
-    threading.Thread(target=_wait, args=(fd,), name="hangup", daemon=True).start()
+    if hasattr(select, "poll"):  # missing in some macOS builds of Python
+        threading.Thread(target=_wait, args=(fd,), name="hangup", daemon=True).start()
 
 
 def _wait(fd: int) -> None:
     poll = select.poll()
     poll.register(fd, 0)  # hang-up and error are always reported
-    poll.poll()
+    if any(events & select.POLLNVAL for _, events in poll.poll()):
+        return  # macOS cannot poll terminal devices; SIGHUP still ends the program
     time.sleep(GRACE_S)
     os._exit(129)  # as a shell reports a program that SIGHUP ended

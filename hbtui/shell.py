@@ -15,13 +15,13 @@ def waits() -> bool:
     parent = os.getppid()
     while parent > 1:
         try:
+            if os.getsid(parent) != os.getsid(0):
+                return False
+            if os.getpgid(parent) != os.getpgrp():
+                return True
+            # The parent is sudo or a script. Only this case needs /proc, which macOS lacks.
             with open(f"/proc/{parent}/stat", encoding="ascii", errors="replace") as stat:
-                _, above, group, session, *_ = stat.read().rpartition(")")[2].split()
+                parent = int(stat.read().rpartition(")")[2].split()[1])
         except OSError:
             return False
-        if int(session) != os.getsid(0):
-            return False
-        if int(group) != os.getpgrp():
-            return True
-        parent = int(above)  # sudo, or a script
     return False

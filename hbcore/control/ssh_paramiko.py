@@ -206,7 +206,8 @@ class ParamikoWire:
         except OSError as error:
             raise ControlError("unreachable", host=how.host, port=how.port, error=_what(error)) from None
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, _DEAD_MS)
+        if hasattr(socket, "TCP_USER_TIMEOUT"):  # Linux only; elsewhere request timeouts detect a dead path
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, _DEAD_MS)
         return sock
 
     def decide(self, how: Settings, name: str, key: paramiko.PKey) -> None:

@@ -448,3 +448,40 @@ def test_hbctl_from_afar(place: Place, way: str) -> None:
     place.run(place.server.close())
     done = hbctl("status")
     assert done.returncode == 3 and "hbcored does not run" in done.stderr and "Traceback" not in done.stderr
+
+
+# Run before the client's first import: removes what CPython's standard library lacks on macOS.
+WITHOUT_LINUX = """
+import importlib, os, re, select, selectors, signal, socket, sys, time
+for module, names in {
+    socket: "TCP_(USER_TIMEOUT|KEEPIDLE|CORK|QUICKACK|DEFER_ACCEPT|INFO|SYNCNT|CONGESTION)|SOCK_(NONBLOCK|CLOEXEC)"
+    "|SO_(PEERCRED|PASSCRED|BINDTODEVICE|MARK|PRIORITY|DOMAIN|PROTOCOL)|AF_(PACKET|NETLINK)|MSG_(MORE|ERRQUEUE)",
+    os: "pidfd_open|P_PIDFD|pipe2|eventfd|memfd_create|getrandom|fdatasync|splice|setns|unshare|posix_fa.*|.*xattr"
+    "|sched_[gs]et(affinity|scheduler|param)|[gs]etres[ug]id|waitid|O_(PATH|DIRECT|TMPFILE|NOATIME)",
+    select: "epoll|EPOLL.*|POLLRDHUP",
+    signal: "pidfd_send_signal|sigtimedwait|sigwaitinfo|SIGRTM..|SIGPWR",
+    time: "CLOCK_(BOOTTIME|TAI)|pthread_getcpuclockid",
+}.items():
+    for name in filter(re.compile(names).fullmatch, dir(module)):
+        delattr(module, name)
+importlib.reload(selectors)  # may have chosen epoll during interpreter startup
+"""
+HBCTL_MAIN = "from hbcore.cli.hbctl import main; sys.exit(main())"
+HBTUI_MAIN = """
+import asyncio
+import hbtui.__main__
+from hbtui.app import HbApp
+async def main():
+    app = HbApp(["node1"])
+    async with app.run_test() as pilot:
+        while "httpd" not in app.export_screenshot():
+            await pilot.pause(0.2)
+asyncio.run(asyncio.wait_for(main(), 40))
+"""
+
+
+@pytest.mark.parametrize("program", [HBCTL_MAIN, HBTUI_MAIN], ids=["hbctl", "hbtui"])
+def test_clients_connect_without_linux_only_names(place: Place, way: str, program: str) -> None:
+    argv = [sys.executable, "-c", WITHOUT_LINUX + program, "--host", "node1", "status"]
+    done = subprocess.run(argv, check=False, capture_output=True, text=True, cwd=TREE, timeout=LONG_S)
+    assert done.returncode == 0, done.stderr
