@@ -34,7 +34,9 @@ async def _main() -> None:
         tunnel.addresses = msgspec.json.decode(line, type=Addresses).addresses
     if running.done():
         running.result()
-    os._exit(0)  # the daemon is gone, and connections that end here need no goodbye
+    running.cancel()  # frees the ports and sockets for the next daemon
+    await tunnel.drain()
+    os._exit(0)
 
 
 if __name__ == "__main__":

@@ -26,6 +26,7 @@ from hbcore.channel.messages import Listener, Setup, Trouble, path_to
 from hbcore.channel.trust import Trust, node_of
 from hbcore.control import endpoint
 from hbcore.control.accepting import accept
+from hbcore.control.callers import peer_pid
 from hbcore.control.errors import ControlError
 from hbcore.control.greeting import greet, refusal
 from hbcore.control.jobs import first_of
@@ -38,6 +39,7 @@ MAX_CONNECTIONS = 4  # connections from one node at a time; a daemon needs one
 QUEUE = 8
 PRIVILEGED = 1024  # ports below it are root's, ip(7)
 SILENT_S = 10  # a connection whose other end does not answer for so long is dead
+DRAIN_S = 600.0
 _CHUNK = 65536
 
 Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
@@ -55,6 +57,8 @@ class Tunnel:
         self._trust = Trust(setup.node, setup.cluster, Keyring(setup.sign, keys))
         self._connections: dict[str, int] = {}  # by node: connections from there, shaken hands or not
         self._tasks: set[asyncio.Task[None]] = set()
+        self._daemon_pid = os.getppid()
+        self._clients: set[asyncio.Future[None]] = set()  # connections of local processes other than the daemon
 
     async def run(self) -> None:
         """Until it is cancelled."""
@@ -64,6 +68,14 @@ class Tunnel:
                 jobs.create_task(self._open(listener))
             for node in self._setup.others:
                 jobs.create_task(self._serve_local_socket(node))
+
+    async def drain(self) -> None:
+        """Wait up to DRAIN_S for local clients to disconnect.
+
+        `hbctl stop` needs its connection to outlive the daemon, to ask another node where the groups went.
+        """
+        if self._clients:
+            await asyncio.wait(self._clients, timeout=DRAIN_S)
 
     # -- from other nodes ----------------------------------------------------------------------------------------------
 
@@ -145,6 +157,10 @@ class Tunnel:
                 await asyncio.sleep(AGAIN_S)
 
         async def asked(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+            task = asyncio.current_task()
+            if task is not None and peer_pid(writer.get_extra_info("socket")) != self._daemon_pid:
+                self._clients.add(task)
+                task.add_done_callback(self._clients.discard)
             try:
                 far = await self._reach(node)
                 await _pass_on((reader, writer), far)
@@ -159,8 +175,9 @@ class Tunnel:
             finally:
                 writer.transport.abort()
 
-        async with await asyncio.start_unix_server(asked, sock=sock) as server:
-            await server.serve_forever()
+        # Not serve_forever(): newer Pythons close established connections when it is cancelled.
+        with contextlib.closing(await asyncio.start_unix_server(asked, sock=sock)):
+            await asyncio.Event().wait()
 
     async def _reach(self, node: str) -> Streams:
         """Raises ControlError channel-unheard, channel-unreachable."""

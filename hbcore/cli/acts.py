@@ -69,13 +69,11 @@ async def act(args: argparse.Namespace, target: Target, ask: Ask | None) -> int:
     async with connect(target, tool=args.tool, ask=ask) as client:
         action = build(args, await client.status())
         if args.dry_run:
-            return _show_plan(args, await client.plan(action))
-        if not args.yes and not args.json and sys.stdin.isatty() and sys.stderr.isatty():
+            return show_plan(args, await client.plan(action))
+        if interactive(args):
             plan = await client.plan(action)
             if plan.refused is None and plan.level >= 2:
-                put_lines(show.plan_lines(plan, show.Paint(sys.stdout)))
-                if not _agreed(plan, action):
-                    sys.stderr.write(say("act-nothing-done") + "\n")
+                if not confirm(plan, action):
                     return 1
                 action = msgspec.structs.replace(action, generation=plan.generation)
         outcome = await client.act(action)
@@ -89,7 +87,22 @@ async def _settle(args: argparse.Namespace, client: Client, outcome: Outcome) ->
     return await client.settled(outcome.ticket, args.timeout)
 
 
-def _show_plan(args: argparse.Namespace, plan: Plan) -> int:
+def interactive(args: argparse.Namespace) -> bool:
+    """Return whether the user should be asked for confirmation."""
+    return not args.yes and not args.json and sys.stdin.isatty() and sys.stderr.isatty()
+
+
+def confirm(plan: Plan, action: Action) -> bool:
+    """Show the plan and return whether the user confirms it."""
+    put_lines(show.plan_lines(plan, show.Paint(sys.stdout)))
+    if _agreed(plan, action):
+        return True
+    sys.stderr.write(say("act-nothing-done") + "\n")
+    return False
+
+
+def show_plan(args: argparse.Namespace, plan: Plan) -> int:
+    """Print the result of --dry-run and return its exit code."""
     if args.json:
         put_json(plan)
     else:

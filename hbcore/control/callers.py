@@ -90,3 +90,8 @@ def _name(uid: int) -> str:
     except OSError:
         pass
     return ""
+
+
+def peer_pid(sock: socket.socket) -> int:
+    """Return the process ID at the other end of a Unix socket (SO_PEERCRED, unix(7))."""
+    return int(_UCRED.unpack(sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _UCRED.size))[0])

@@ -186,7 +186,7 @@ def choices(views: Sequence[View], found: Sequence[Contradiction]) -> list[Choic
     off, confirm = ("split-fence", "") if device else ("split-off", " --confirm-off")
     return [
         choice("split-mend", "split-mend-twice" if twice else "split-mend-follows"),
-        choice("split-stop", "split-stop-idle" if idle else "split-stop-follows", f"ssh {goes} hbctl stop"),
+        choice("split-stop", "split-stop-idle" if idle else "split-stop-follows", f"ssh {goes} hbctl stop --force"),
         choice(
             off, f"{off}{by_votes or '-follows'}", f"ssh {stays} hbctl fence {goes}{confirm}",
             Action(verb="fence", node=goes, confirm_off=not device),

@@ -31,7 +31,7 @@ from hbcore.engine import events, planner
 from hbcore.engine.effects import Note
 from hbcore.engine.engine import Engine
 from hbcore.engine.group import Group
-from hbcore.engine.orders import Order, Plan, Verb
+from hbcore.engine.orders import PREVIEW_ONLY, Order, Plan, Verb
 from hbcore.host import clock
 from hbcore.words import say
 
@@ -131,7 +131,7 @@ class Backend:
         if isinstance(order, Said):
             return None, self._refused(action, order)
         plan = self._engine.plan(clock.now_ns(), order)
-        only_planned = plan.refused or order.verb is Verb.IF_OFF
+        only_planned = plan.refused or order.verb in PREVIEW_ONLY
         return None if only_planned else plan, self._shown(action, plan)
 
     async def act(self, action: Action, actor: Actor) -> Outcome:
@@ -270,6 +270,8 @@ def _command(action: Action) -> str:
         return shlex.join(["hbctl", "ack", *filter(None, [about or code])])
     if action.verb == "if-off":
         return " ".join(["hbctl whatif", action.node or "", *action.also])
+    if action.verb == Verb.SHUTDOWN:
+        return "hbctl stop"
     words = ["hbctl", *action.verb.split("-", 1)]
     if action.verb == "cleanup":
         words += [action.resource or "-", "--group"]

@@ -26,6 +26,10 @@ class Verb(StrEnum):
     CLEANUP = "cleanup"
     FENCE = "fence"
     IF_OFF = "if-off"  # only planned: what would follow
+    SHUTDOWN = "shutdown"  # only planned: the impact of stopping hbcored on this node
+
+
+PREVIEW_ONLY = (Verb.IF_OFF, Verb.SHUTDOWN)
 
 
 class Order(Struct, frozen=True):

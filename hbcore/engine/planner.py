@@ -196,7 +196,7 @@ def _with_related(world: World, made: Plan, now_ns: int) -> Plan:
     if made.order.verb in (Verb.IF_OFF, Verb.FENCE) or not (moves and world.related.named):
         return made
     at = {name: whereabouts(world, group, now_ns) for name, group in world.groups.items()}
-    whole = made.order.verb is Verb.STANDBY and made.order.scope == "all"
+    whole = made.order.verb in (Verb.STANDBY, Verb.SHUTDOWN) and made.order.scope == "all"
     leaving = {made.order.node or world.me} if whole else set()
     after = relations.settled(
         world.ranked, at | moves, moves, leaving,
@@ -236,6 +236,34 @@ def _elsewhere(world: World, group: Group, node: str, now_ns: int, but: Containe
 # -- the orders --------------------------------------------------------------------------------------------------------
 
 
+def _evacuate(world: World, groups: list[Group], node: str, now_ns: int) -> list[Line]:
+    """Plan moving `groups` off `node`. Raises Refused if one of them has nowhere to go."""
+    lines = [_line(world, group, node, _elsewhere(world, group, node, now_ns), now_ns) for group in groups]
+    for line in lines:
+        if line.kind == "blocked":
+            raise Refused("no-other-node", node=node, other=line.to, group=line.subject, why=line.code)
+    return lines
+
+
+def _shutdown(world: World, order: Order, now_ns: int) -> Plan:
+    """Plan stopping hbcored on this node. Unlike standby, this also removes the node's vote."""
+    me = world.me
+    forecast = _if_off(world, Order(Verb.IF_OFF, me), now_ns)
+    active = {
+        name: group for name, group in world.groups.items()
+        if world.wanted(name) and (group.phase is not Phase.IDLE or whereabouts(world, group, now_ns) != me)
+    }  # fmt: skip
+    lost = ", ".join(line.subject for line in forecast.lines if line.kind == "stop" and line.subject in active)
+    if lost and "majority-gone" in dict(forecast.warnings):
+        raise Refused("shutdown-loses-quorum", node=me, groups=lost)
+    here = _without_followers([group for group in active.values() if whereabouts(world, group, now_ns) == me])
+    lines = _evacuate(world, here, me, now_ns)
+    if lost:  # colocated groups that cannot follow
+        raise Refused("shutdown-stops-groups", node=me, groups=lost)
+    lines.append(Line("mode", me, me, "", -1, "mode-shutdown", (("node", me),)))
+    return Plan(order, tuple(lines), forecast.warnings)
+
+
 def _standby(world: World, order: Order, now_ns: int) -> Plan:
     node = order.node or world.me
     others = [one for one in world.config.runners if one != node]
@@ -246,11 +274,8 @@ def _standby(world: World, order: Order, now_ns: int) -> Plan:
     if whole and not active:
         raise Refused("other-standby", node=node, other=", ".join(others))
     here = _without_followers([g for g in _groups(world, order, node) if whereabouts(world, g, now_ns) == node])
-    to = {g.name: _elsewhere(world, g, node, now_ns) for g in here}
-    lines = [_line(world, g, node, to[g.name], now_ns) for g in here]
-    if any(line.kind == "blocked" for line in lines):
-        bad = next(line for line in lines if line.kind == "blocked")
-        raise Refused("no-other-node", node=node, other=to[bad.subject], group=bad.subject, why=bad.code)
+    lines = _evacuate(world, here, node, now_ns)
+    to = {line.subject: line.to for line in lines}
     if node != world.me and world.peers[node].state(now_ns) is not Peer.TWO_WAY:
         raise Refused("not-two-way", node=node)
     if not whole and not here:
@@ -528,4 +553,5 @@ PLANS: dict[Verb, Callable[[World, Order, int], Plan]] = {
     Verb.CLEANUP: _clear,
     Verb.FENCE: _fence,
     Verb.IF_OFF: _if_off,
+    Verb.SHUTDOWN: _shutdown,
 }

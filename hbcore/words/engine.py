@@ -340,6 +340,9 @@ SENTENCES: dict[str, str] = {
     "majority-left": "{left} of {votes} votes are left, and {majority} are a majority: the cluster goes on",
     "majority-gone": "{left} of {votes} votes are left, and {majority} are a majority: without it only what must not "
     "run twice goes on, and nothing starts",
+    "mode-shutdown": "hbcored stops on {node}",
+    "shutdown-loses-quorum": "without {node} the cluster has no quorum, and these groups would stop: {groups}",
+    "shutdown-stops-groups": "without {node} no node can run these groups: {groups}",
     "nobody-left": "no node is left",
     "state-changed": "the state changed since this plan was made: look at the new plan",
     "unknown-verb": "there is no order {verb}; there are: {known}",

@@ -21,17 +21,19 @@ SENTENCES: dict[str, str] = {
     "help-restart": "load the files and the program anew: a new hbcored takes the place of the one that runs, and no "
     "heartbeat, address or service is interrupted",
     "help-by-systemd": "act only where systemd stops the unit in order to start it again",
-    "help-stop": "hand over all groups of this node, and end hbcored here. `hbctl standby --dry-run` shows where they "
-    "go",
+    "help-stop": "move this node's groups to other nodes and stop hbcored; refused if a group would go down",
+    "help-stop-force": "stop without confirmation, even if groups go down",
     "help-stop-timeout": "how long to wait for the end (default 300)",
     "stop-waits": "hbctl: hbcored is still stopping its resources, after {seconds} s",
     "stop-late": "hbcored (process {pid}) has not ended within {seconds} s, and is still stopping its resources: "
     "`hbctl status` names the one that it waits for.",
     "stop-warns": "warning: {text}",
-    "stop-done-last": "hbcored has ended on this node after {took} s. Its groups are stopped. `systemctl start "
-    "hbcored` (or `hbcored`) starts it again.",
-    "stop-done": "hbcored has ended on this node after {took} s. Its groups are stopped here; another node that is up "
-    "runs them. `systemctl start hbcored` (or `hbcored`) starts it again.",
+    "stop-refused": "refused: {text}\nUse `hbctl stop --force` to stop hbcored anyway.",
+    "stop-no-preview": "cannot determine the impact of stopping hbcored: {error}",
+    "stop-done": "hbcored has ended on this node after {took} s. Start it again with `systemctl start hbcored`.",
+    "stop-group-running": "  {group}: running on {node}",
+    "stop-group-not-running": "  {group}: NOT RUNNING ({state})",
+    "stop-group-unknown": "  {group}: UNKNOWN; run `hbctl status` on another node",
     "root-only": "Only root may stop or replace hbcored.",
     "restart-done": "hbcored was replaced: process {new} runs instead of {old}, after {took} ms",
     "restart-refused": "hbcored was not replaced, and process {pid} goes on:\n{why}",

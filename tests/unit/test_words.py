@@ -10,6 +10,7 @@ from pathlib import Path
 from hbcore.engine import planner
 from hbcore.engine.engine import PEER_NOTES
 from hbcore.engine.losses import Loss
+from hbcore.engine.orders import PREVIEW_ONLY
 from hbcore.words import _PARTS, CATALOGUE, say
 
 ROOT = Path(__file__).resolve().parents[2] / "hbcore"
@@ -75,7 +76,7 @@ def test_what_the_engine_gives_as_reasons_has_words() -> None:
     stops = {r for r in reasons if re.search(rf'begin_stop\([^)]*"{r}"', ENGINE)} | set(Loss)
     assert stops and not {r for r in stops if f"cause-{r}" not in CATALOGUE}
     assert {code for code, _ in PEER_NOTES.values()} <= set(CATALOGUE)
-    assert {f"asked-{verb}" for verb in planner.PLANS if verb != "if-off"} <= set(CATALOGUE)  # which is only planned
+    assert {f"asked-{verb}" for verb in planner.PLANS if verb not in PREVIEW_ONLY} <= set(CATALOGUE)
     assert {f"why-{code}" for code in Loss} <= set(CATALOGUE)
 
 
