@@ -32,7 +32,7 @@ FACILITIES = (
 # they are installed or not, and not started. Any other command in `respawn` is run.
 BUILT_IN = ("ipfail", "pingd")
 UNNEEDED = (
-    "ccm", "cib", "crmd", "attrd", "lrmd", "stonithd", "stonith-ng", "pengine", "cibmon", "mgmtd", "dopd", "hbagent",
+    "ccm", "cib", "crmd", "attrd", "lrmd", "stonithd", "stonith-ng", "pengine", "cibmon", "mgmtd", "hbagent",
     "lha-snmpagent", "apphbd", "recoverymgrd", "quorumd", "ha_logd",
 )  # fmt: skip
 # What `crm` and `pacemaker` take besides a switch: ways to start Pacemaker.

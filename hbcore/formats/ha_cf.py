@@ -219,6 +219,8 @@ class _Reader:
         program = words[1].rpartition("/")[2]
         if program in directives.BUILT_IN:
             self.found.note(line, "respawn-built-in", program=program)
+        elif program == "dopd":
+            self.found.warning(line, "respawn-dopd")
         elif program in directives.UNNEEDED:
             self.found.note(line, "respawn-unneeded", program=program)
         elif len(self.programs) >= MAX_RESPAWN:

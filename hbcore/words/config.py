@@ -180,6 +180,8 @@ HA_CF = {
     "respawn-no-program": "there is no program {program} on this machine that can be run: install it, or correct the "
     "path",
     "respawn-built-in": "{program} is built in and needs only `ping`, so this line has no effect: remove it",
+    "respawn-dopd": "dopd is not started and nothing replaces it, so stale DRBD data can be promoted: follow the "
+    "section on DRBD in docs/setups.md, then remove this line",
     "respawn-unneeded": "{program} is a helper of the old heartbeat and is not started, so this line has no effect: "
     "remove it (docs/ha.cf.md says what does its work now)",
     "refused-media": "{option} does not exist in this version: write mcast or ucast",

@@ -67,7 +67,8 @@ def test_helpers_are_known_by_name_whether_they_are_there_or_not(helper: str, tm
     ha = BASE["ha.cf"] + f"respawn hacluster /nowhere/{helper} -x\n"
     examined = examine(write(tmp_path / "ha.d", {**BASE, "ha.cf": ha}), here=False)
     (line,) = [line for line in render(examined.problems) if line.startswith("ha.cf:10: ")]
-    assert line.startswith(f"ha.cf:10: note: {helper} ") and examined.config is not None
+    severity = "warning" if helper == "dopd" else "note"  # without dopd, stale DRBD data can be promoted
+    assert line.startswith(f"ha.cf:10: {severity}: {helper} ") and examined.config is not None
 
 
 def test_a_nodeinfo_is_not_passed_over(tmp_path: Path) -> None:
