@@ -51,7 +51,7 @@ def test_metrics_and_check_follow_a_takeover() -> None:
         assert HERE.findall(now) == ["1"]
         assert re.search(r'^hbcore_alarm\{.*about="node1\.xiaofei\.com",severity="critical".*\} 1$', now, re.M), now
 
-        assert c.hbctl("node2", "stop").code == 0
+        assert c.hbctl("node2", "stop", "--force").code == 0
         gone = c.hbctl("node2", "metrics")
         assert gone.code == 0 and "\nhbcore_up 0\n" in gone.out and "hbcore_group" not in gone.out
 
