@@ -1,6 +1,6 @@
 """`hbctl report`: what happened in the cluster, on one page that somebody understands who knows nothing of it yet.
 
-Owns the order of the page. Invariant: no password is on it, not even one that an older release wrote down; first
+Owns the order of the page. Invariant: no password is on it, not even one that is in the stored history; first
 whether one has to get up, then what went wrong, the first fault first, then what to do. Must not know what a fault is.
 """
 

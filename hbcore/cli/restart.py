@@ -23,7 +23,7 @@ from hbcore.words import say
 
 WAIT_S = 120.0  # a start or stop that is under way comes to its end first
 GONE_S = 2.0  # without a successor, before it is given up
-TOLD = ("successor-", "heir-")  # codes of what hbcored says of a restart; the second is of a former release
+EVENT_PREFIX = "successor-"  # of the codes that hbcored logs about a hot restart
 STEP_S = 0.02
 UNIT = "hbcored.service"
 
@@ -47,9 +47,10 @@ def restart(args: argparse.Namespace) -> int:
 def _told(since_s: float) -> list[Event]:
     """What hbcored says of the restart; nothing where it does not answer."""
     try:
-        return [event for event in local.ask(lambda client: client.events(since_s)) if event.code.startswith(TOLD)]
+        events = local.ask(lambda client: client.events(since_s))
     except ControlError:
         return []
+    return [event for event in events if event.code.startswith(EVENT_PREFIX)]
 
 
 def again(runtime: Path, *, managed: bool = False) -> tuple[int, int]:

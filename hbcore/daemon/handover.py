@@ -41,7 +41,7 @@ class HandOver:
         if wanted is None:
             return None
         self._engine.world.refresh(now_ns)  # else nodes of which pulse tells nothing, since all goes on, look late
-        if wanted.voters not in (None, self._engine.world.config.voters):
+        if wanted.voters != self._engine.world.config.voters:
             refused = self._unsafe(wanted, now_ns)
             if refused is None and (awaited := self._awaited(wanted, now_ns)):
                 if now_ns <= self._until_ns:
@@ -54,7 +54,7 @@ class HandOver:
         """Why this node may not go on with that list. It is judged once: afterwards others may have the new one
         already, and are not heard.
         """
-        if wanted.voters is None or self.ready_digest == wanted.digest:
+        if self.ready_digest == wanted.digest:
             return None
         code, what = refusal(self._engine.world, wanted.voters, wanted.digest, now_ns)
         if code:
@@ -65,7 +65,7 @@ class HandOver:
 
     def _awaited(self, wanted: Retire, now_ns: int) -> list[str]:
         """The nodes that are heard, and not ready yet."""
-        if self.ready_digest != wanted.digest or wanted.voters is None:
+        if self.ready_digest != wanted.digest:
             return []
         peers = self._engine.world.peers
         return [

@@ -13,7 +13,7 @@ from enum import IntEnum
 
 from msgspec import Struct
 
-VERSION = 2  # the newest form of heartbeats that this release writes and reads
+VERSION = 2  # wire version of UDP heartbeats; any other version is rejected
 MAX_NODES = 32
 MAX_GROUPS = 64
 MAX_RULES = 16
@@ -198,7 +198,7 @@ class Frame(Struct, frozen=True):
     seq: int
     nonce: int
     echoes: tuple[Echo, ...] = ()
-    reads: int = 1
+    reads: int = VERSION
     many: bytes = b""
 
     @property

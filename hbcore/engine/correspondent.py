@@ -65,7 +65,6 @@ class Correspondent(Struct):
     heard_ns: int = 0  # arrival of its newest proven beat
     echo_ns: int = 0  # when I sent the newest beat that it echoed
     left: bool = False
-    reads: int = 1  # the newest form of beats that its newest one says it reads
     beside: tuple[int, tuple[bytes, ...]] = (0, ())
     report: NodeReport | None = None  # of its newest beat
     votes: dict[int, int] = field(default_factory=dict)  # by group, as that report has them
@@ -95,7 +94,6 @@ class Correspondent(Struct):
             return Class.REPEAT
         life.heard_ns = self.heard_ns = max(self.heard_ns, at_ns)
         self.left = beat.report.mode is Mode.BYE
-        self.reads = frame.reads
         self.voted_ns = echo_ns
         if beat.report is not self.report:
             self.report = beat.report
@@ -142,12 +140,6 @@ class Correspondent(Struct):
         if life is None:
             return None
         return Echo(node, life.nonce, life.seq, min(2**32 - 1, max(0, now_ns - life.heard_ns) // 1000))
-
-    def version(self, now_ns: int) -> int:
-        """The newest form of beats that it reads for sure. Who is not heard may be of the former release, which knows
-        only the first: as soon as a new life of it may begin it has to hear this node, or it takes it for lost.
-        """
-        return self.reads if now_ns - self.heard_ns < LISTEN_BEATS * self.timing.keepalive_ns else 1
 
     def in_time(self, now_ns: int) -> bool:
         """Its heartbeats come in time."""

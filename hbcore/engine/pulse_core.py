@@ -12,9 +12,9 @@ from collections import OrderedDict
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.engine.beat import VERSION, Beat, Frame, LifeKey, Mode, NodeReport, Stand
+from hbcore.engine.beat import Beat, Frame, LifeKey, Mode, NodeReport, Stand
 from hbcore.engine.config import NEVER, SECOND, Timing
-from hbcore.engine.correspondent import Class, Correspondent, Kept, Life
+from hbcore.engine.correspondent import Class, Correspondent, Kept
 from hbcore.engine.effects import Hold, Prove, Say
 from hbcore.engine.elections import Claim, Elections
 from hbcore.engine.events import Abandoned, Answered, Elected, Heard, Listened
@@ -37,9 +37,7 @@ MANY = 8  # other nodes: then the daemon is not woken by each of their heartbeat
 
 
 class PulseState(Struct, frozen=True):
-    """All that a PulseCore knows, for one that goes on in its place: the same life, so that nobody notices. A former
-    release reads and writes it, too: for that one `lives`, `current`, `heard_ns`, `echo_ns` and `left` are those of the
-    other node, and it may leave out `others`.
+    """The state that a PulseCore passes to its successor in a hot restart. Peers see the same incarnation.
 
     `holders`: by group, which node has it, as far as this one knows.
     """
@@ -50,21 +48,16 @@ class PulseState(Struct, frozen=True):
     seq: int
     sent: dict[int, int]
     report: NodeReport | None
-    lives: tuple[tuple[LifeKey, Life], ...]
-    current: LifeKey | None
-    heard_ns: int
-    echo_ns: int
     asked: dict[str, int]
-    left: bool
     released: dict[str, int]
     leases: dict[str, Lease]
-    speaks_ns: int = LONG_AGO
-    proved_ns: int = LONG_AGO
-    controls: tuple[str, ...] = ()
-    others: dict[int, Kept] = {}
-    claims: dict[int, Claim] = {}
-    holders: dict[int, int] = {}
-    at_risk: tuple[str, ...] | None = None
+    speaks_ns: int
+    proved_ns: int
+    controls: tuple[str, ...]
+    others: dict[int, Kept]
+    claims: dict[int, Claim]
+    holders: dict[int, int]
+    at_risk: tuple[str, ...] | None
 
 
 class PulseCore:
@@ -92,7 +85,7 @@ class PulseCore:
         self._elections = Elections(me, nodes)
         self._renewed_ns, self._renew_ns = 0, NEVER  # by votes: when last, and when again
         self._timing = timing
-        self._frame = Frame(cluster, me, incarnation, generation, 0, nonce, reads=VERSION)  # of my newest beat
+        self._frame = Frame(cluster, me, incarnation, generation, 0, nonce)  # of my newest beat
         self._sent: OrderedDict[int, int] = OrderedDict()  # by seq, as far as it is echoed
         self._standstill = Standstill()
         self._sent_ns = 0  # when the newest beat was sent
@@ -105,14 +98,13 @@ class PulseCore:
         its name again, as a machine that booted.
         """
         frame, name, daemon = self._frame, self.name, self.daemon
-        peer = next(iter(self.others.values()))
         report, speaks_ns, proved_ns = daemon.report, name.speaks_ns, name.proved_ns
         if name.refused:
             report, speaks_ns, proved_ns = None, 0, 0
         return PulseState(
-            *frame.life, frame.seq, dict(self._sent), report, tuple(peer.lives.items()), peer.current, peer.heard_ns,
-            peer.echo_ns, dict(self.pings.asked_ns), peer.left, dict(self.released), dict(self.leases.by_group),
-            speaks_ns, proved_ns, daemon.controls, {node: other.keep() for node, other in self.others.items()},
+            *frame.life, frame.seq, dict(self._sent), report, dict(self.pings.asked_ns), dict(self.released),
+            dict(self.leases.by_group), speaks_ns, proved_ns, daemon.controls,
+            {node: other.keep() for node, other in self.others.items()},
             self._elections.claims, self._holders(), daemon.at_risk,
         )  # fmt: skip
 
@@ -129,10 +121,6 @@ class PulseCore:
             self._frame, incarnation=state.incarnation, generation=state.generation, seq=state.seq,
             nonce=state.nonce,
         )  # fmt: skip
-        if not state.others:
-            peer = next(iter(self.others.values()))
-            peer.lives, peer.current = OrderedDict(state.lives), state.current
-            peer.heard_ns, peer.echo_ns, peer.left = state.heard_ns, state.echo_ns, state.left
         for node, kept in state.others.items():
             self.others[node].go_on(kept)
         self._elections.claims = dict(state.claims)
@@ -427,9 +415,7 @@ class PulseCore:
             report = replace(report, mode=Mode.REFUSED, groups=(), rules=())
         controls = (*self.daemon.controls, *[""] * len(report.groups))[: len(report.groups)]
         beat = Beat(self._frame, report, self.pings.ages_ms(controls, now_ns, self.lease.lease_ns))
-        if self._quorate:  # no former release knows such a cluster
-            return [Send(beat, VERSION)]
-        return [Send(beat, min(VERSION, *(other.version(now_ns) for other in self.others.values())))]
+        return [Send(beat)]
 
     def say_bye(self, now_ns: int) -> list[PulseEffect]:
         """One more copy of the last words: sent a few times before a clean exit."""

@@ -25,10 +25,9 @@ from hbcore.engine.events import (
 
 
 class Send(Struct, frozen=True):
-    """Send this beat on every link, now, in this form (beat.VERSION)."""
+    """Send this beat on every link, now."""
 
     beat: Beat
-    version: int
 
 
 class AskPing(Struct, frozen=True):

@@ -41,7 +41,7 @@ def translated(state: PulseState, me: str, former: Voters, now: Voters) -> Pulse
         for place, kept in state.others.items() if place in places
     }  # fmt: skip
     return replace(
-        state, report=report, others=others, lives=(), current=None, heard_ns=0, echo_ns=0, left=False,
+        state, report=report, others=others,
         claims={group: state.claims.get(group) or Claim(1) for group in mine},
         leases={name: _lease(lease, now) for name, lease in state.leases.items()},
     )  # fmt: skip

@@ -13,10 +13,8 @@ import contextlib
 import errno
 import hashlib
 import os
-import shutil
 import threading
 import time
-from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import TypeVar
 
@@ -31,7 +29,6 @@ MAX_ASIDE = 5  # of each file, the newest
 SENSELESS = (msgspec.MsgspecError, UnicodeDecodeError, RecursionError)
 
 T = TypeVar("T")
-Migration = Callable[[bytes], bytes]
 
 _writing = threading.Lock()  # writes may come from worker threads; they reach the disk in the order they came
 
@@ -100,11 +97,10 @@ def write(path: Path, format: int, payload: object) -> None:
     put(path, data)
 
 
-def read(path: Path, format: int, type: type[T], migrations: Mapping[int, Migration] | None = None) -> T | None:
+def read(path: Path, format: int, type: type[T]) -> T | None:
     """The payload at `path`, None where there is no file.
 
-    An older format N is brought up by `migrations[N]`, N+1, ... (bytes of the payload in, bytes out) after a copy was
-    kept as `<name>.format<N>`; the file itself is rewritten at once. Raises NewerFormat, Damaged, Unreadable.
+    Raises NewerFormat, Damaged (also for a format below `format`), Unreadable.
     """
     data = _get(path)
     if data is None:
@@ -115,24 +111,23 @@ def read(path: Path, format: int, type: type[T], migrations: Mapping[int, Migrat
         raise Damaged(path, why=_printable(error)) from None
     if envelope.format > format:  # said before the checksum: a newer one may well have another envelope
         raise NewerFormat(path, found=str(envelope.format), known=str(format))
+    if envelope.format < format:
+        raise Damaged(path, why=f"unknown format {envelope.format}")
     raw = bytes(envelope.payload)
     if envelope.checksum != _checksum(raw):
         raise Damaged(path, why="checksum")
     try:
-        raw = _migrated(path, envelope.format, format, raw, migrations or {})
         return msgspec.json.decode(raw, type=type)
     except SENSELESS as error:
         raise Damaged(path, why=_printable(error)) from None
 
 
-def recover(
-    path: Path, format: int, type: type[T], unix_s: int, migrations: Mapping[int, Migration] | None = None
-) -> tuple[T | None, Kept | None]:
+def recover(path: Path, format: int, type: type[T], unix_s: int) -> tuple[T | None, Kept | None]:
     """As `read`, but a damaged file is set aside and counts as none; on a disk that takes nothing now it stays where it
     is. Raises NewerFormat, Unreadable, OSError.
     """
     try:
-        return read(path, format, type, migrations), None
+        return read(path, format, type), None
     except Damaged as trouble:
         try:
             aside = _set_aside(path, unix_s)
@@ -160,20 +155,6 @@ def _set_aside(path: Path, unix_s: int) -> Path:
 
 def _printable(error: Exception) -> str:
     return "".join(c if c.isprintable() else "?" for c in str(error)[:160])
-
-
-def _migrated(path: Path, found: int, known: int, raw: bytes, migrations: Mapping[int, Migration]) -> bytes:
-    if found == known:
-        return raw
-    if lost := next((str(step) for step in range(found, known) if step not in migrations), ""):
-        raise Damaged(path, why=f"no way from format {lost}")
-    kept = path.with_name(f"{path.name}.format{found}")
-    shutil.copyfile(path, kept)
-    kept.chmod(0o600)
-    for step in range(found, known):
-        raw = migrations[step](raw)
-    write(path, known, msgspec.Raw(raw))
-    return raw
 
 
 def _checksum(raw: bytes) -> str:

@@ -65,7 +65,7 @@ class Hello(Struct, frozen=True):
     keys: Keyring
     released: dict[str, int]
     votes: dict[int, int] = field(default_factory=dict)  # by group, as this node's heartbeats say them now
-    heard_of: dict[int, tuple[int, bool]] = field(default_factory=dict)  # PulseCore.heard_of; older ones do not tell
+    heard_of: dict[int, tuple[int, bool]] = field(default_factory=dict)  # PulseCore.heard_of
 
 
 class Ready(Struct, frozen=True):
@@ -133,47 +133,46 @@ class Retire(Struct, frozen=True):
     """
 
     groups: tuple[GroupDef, ...]
-    successor: int = 0
-    voters: Voters | None = None
-    digest: int = 0
+    successor: int
+    voters: Voters
+    digest: int
 
 
 class Retired(Struct, frozen=True):
     """The answer to Retire: the daemon ends now. Where `lacking`, it does not: the new files lack what runs here.
-    `successor`: as in Retire, 0 = the former release does not say.
+    `successor`: as in Retire.
     """
 
     lacking: bool
-    successor: int = 0
+    successor: int
 
 
 class Successor(Struct, frozen=True):
     """A pulse that is about to go on in the place of the one that started it: read its files, which have these groups,
-    and is ready. `name`: of the cluster; `digest`: ClusterConfig.digest().
+    and is ready. `cluster`: the cluster's name; `digest`: ClusterConfig.digest().
     """
 
     version: int
-    cluster: bytes
+    cluster: str
     node: str
-    groups: tuple[GroupDef, ...] = ()
-    name: str = ""
-    voters: Voters | None = None
-    digest: int = 0
+    groups: tuple[GroupDef, ...]
+    voters: Voters
+    digest: int
 
 
 class FormerPulse(Struct, frozen=True):
     """What it gets, once the former daemon is gone: from now on it beats, and the former pulse does not. `managed`: the
     service manager stops the former just now in order to start it again, and learns of the successor then. `voters`:
-    whom the numbers in `state` mean; a former release has the successor's own.
+    whom the numbers in `state` mean.
     """
 
-    state: PulseState = field(name="legacy")  # as former releases call it
+    state: PulseState
     places: tuple[Place, ...]
     installed: tuple[str, ...]
     lifted: tuple[str, ...]
     born_ns: int
     managed: bool
-    voters: Voters | None = None
+    voters: Voters
 
 
 class Told(Struct, frozen=True):
@@ -217,10 +216,8 @@ FromPulse = (
 FromDaemon = Ready | Say | Hold | Prove | Places | Lifted | Watch | Clients | Retired | Quit
 Message = FromPulse | FromDaemon | Successor | FormerPulse
 
-# What a running hbcored of a former release calls them: it hands over to this one, or starts this one's daemon.
-_FORMER = {Retire: "Rest", Retired: "Rested", Successor: "Heir", FormerPulse: "Inheritance"}
 _TYPES: dict[str, Any] = {
-    _FORMER.get(t, t.__name__): t
+    t.__name__: t
     for t in (
         Hello, Heard, Answered, Lapsed, Stalled, Abandoned, Elected, Guarded, Listened, Namesake, Asked, Retire, Told,
         Keys, Counts, Ready, Say, Hold, Prove, Places, Lifted, Watch, Clients, Retired, Quit, Successor, FormerPulse,

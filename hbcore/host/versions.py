@@ -19,7 +19,6 @@ from pathlib import Path
 from typing import Any
 
 import msgspec
-from msgspec.structs import replace
 
 from hbcore.host import files
 
@@ -75,12 +74,10 @@ def new_id() -> str:
 
 
 def digest(files: Texts) -> str:
-    """Of what is equal on all nodes. A node of an older version has the same, where there is no load balancer."""
+    """Hash the configuration files that must be equal on all nodes. A missing file counts as empty."""
     found = hashlib.sha256()
     for name in SHARED:
         data = files.get(name) or b""
-        if name == LDIRECTORD_CF and not data:
-            continue
         found.update(b"%d:" % len(data) + data)
     return found.hexdigest()[:16]
 
@@ -129,7 +126,7 @@ class Versions:
         found = []
         for number in sorted(self._numbers(), reverse=True):
             with contextlib.suppress(files.FileTrouble):
-                if version := _read(self._path(number)):
+                if version := files.read(self._path(number), FORMAT, Version):
                     found.append(version)
         return found
 
@@ -209,10 +206,10 @@ class Versions:
 
     def _finish(self) -> None:
         waiting = self._folder / _NEXT
-        version = _read(waiting)
+        version = files.read(waiting, FORMAT, Version)
         if version is None:
             return
-        former = _read(self._path(version.number - 1))
+        former = files.read(self._path(version.number - 1), FORMAT, Version)
         now = self.present()
         for name, data in version.files.items():
             if former is not None and now[name] == former.files[name] != data:  # else done, or edited by hand since
@@ -236,12 +233,6 @@ class Versions:
 
     def _path(self, number: int) -> Path:
         return self._folder / str(number)
-
-
-def _read(path: Path) -> Version | None:
-    """An older version of hbtui kept fewer files. Raises FileTrouble."""
-    found = files.read(path, FORMAT, Version)
-    return found and replace(found, files={name: found.files.get(name) for name in NAMES})
 
 
 def _content(path: Path) -> bytes | None:

@@ -70,9 +70,9 @@ class Carriers:
         self._udp.close()
         self._serial.close()
 
-    def send(self, beat: Beat, key: Key, version: int) -> None:
-        """One beat on every link, in this form where it is a network's; what cannot be sent is counted in `health`."""
-        self._udp.send(wire.encode(beat, key, version))
+    def send(self, beat: Beat, key: Key) -> None:
+        """Send one heartbeat on every link. Send errors are counted in `health`."""
+        self._udp.send(wire.encode(beat, key))
         self._serial.send(lambda rich: compact.encode(beat, key, rich=rich))
 
     def send_flows(self, node: int, life: LifeKey, flows: Flows, key: Key) -> None:

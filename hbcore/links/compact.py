@@ -35,8 +35,6 @@ from hbcore.links.fields import (
     clean,
     clean_enough,
     group_in,
-    reads_in,
-    reads_out,
     rule_in,
     rule_out,
     what_of,
@@ -61,7 +59,7 @@ def encode(beat: Beat, key: Key, *, rich: bool) -> bytes:
     head = bytes([VERSION << 4 | key.id])
     release = clean(words.release, MAX_RELEASE).encode()
     numbers = (
-        frame.incarnation, frame.generation, frame.seq, echo.seq, cap(echo.age_us, U32), reads_out(frame.reads),
+        frame.incarnation, frame.generation, frame.seq, echo.seq, cap(echo.age_us, U32), frame.reads,
         cap(words.deadtime_ms, U32), len(release),
     )  # fmt: skip
     body = _FIXED.pack(frame.node << 3 | words.mode, frame.nonce, echo.nonce, words.config, words.rules_digest)
@@ -158,9 +156,9 @@ class _Reader(Struct):
 def _beat(reader: _Reader, cluster: bytes) -> Beat:
     who, nonce, your_nonce, config, rules_digest = _FIXED.unpack(reader.piece(_FIXED.size))
     incarnation, generation, seq, echo_seq = (reader.number(U63) for _ in range(4))
-    echo_age_us, reads, deadtime_ms = (reader.number(most) for most in (U32, U16, U32))
+    echo_age_us, reads, deadtime_ms = (reader.number(most) for most in (U32, 255, U32))
     release = reader.piece(reader.number(MAX_RELEASE * 4)).decode()
-    if not nonce or not clean_enough(release):
+    if not nonce or not reads or not clean_enough(release):
         raise ValueError
     groups, ages_ms = [], []
     for _ in range(reader.number(MAX_GROUPS)):
@@ -172,7 +170,7 @@ def _beat(reader: _Reader, cluster: bytes) -> Beat:
     node = who >> 3
     echoes = (Echo(0 if node else 1, your_nonce, echo_seq, echo_age_us),) if your_nonce else ()
     return Beat(
-        Frame(cluster, node, incarnation, generation, seq, nonce, echoes, reads_in(reads)),
+        Frame(cluster, node, incarnation, generation, seq, nonce, echoes, reads),
         NodeReport(
             mode=Mode(who & 7),
             config=config,

@@ -1,4 +1,4 @@
-"""What the forms of a heartbeat have in common: the bounds of its fields, the bits of a group's word, operators' rules.
+"""Fields shared by UDP and serial heartbeats: their bounds, a group's status bits, and operator overrides.
 
 Owns how each of these is written and read. Invariant: whatever is read is within the bounds of engine/beat.py, or a
 ValueError. Must not know signatures, nor how a whole heartbeat is laid out.
@@ -37,11 +37,9 @@ _LAST_SECOND = 253402300799  # end of the year 9999: the last that datetime can 
 _PLAIN = rf"\A[^{HIDDEN}]*\Z"
 _hidden = re.compile(f"[{HIDDEN}]")
 
-Short = Annotated[int, Meta(ge=0, le=U16)]
 Number = Annotated[int, Meta(ge=0, le=U32)]
 Long = Annotated[int, Meta(ge=0, le=U63)]
 Nonce = Annotated[int, Meta(ge=1)]  # 0 means "never heard"; msgpack itself ends at 2**64 - 1
-NonceOrNone = Annotated[int, Meta(ge=0)]
 _Second = Annotated[int, Meta(ge=0, le=_LAST_SECOND)]
 _Name = Annotated[str, Meta(max_length=MAX_NAME, pattern=NAME)]
 _Subject = Annotated[str, Meta(min_length=1, max_length=MAX_NAME, pattern=NAME)]
@@ -51,10 +49,6 @@ Release = Annotated[str, Meta(max_length=MAX_RELEASE, pattern=_PLAIN)]
 
 # What a group's word says in bits
 _STAND, _CONTROL, _STATE, _FAILED, _READY, _VOTE, _ARMED = 0x0003, 0x000C, 0x0070, 0x0080, 0x0100, 0x7E00, 0x8000
-
-# The first forms of a heartbeat (version1, compact) say how many ms ago the daemon showed life, which no release reads.
-# That is 5 s and a few heartbeats at most, so this number says that the sender reads version 2, too.
-_READS_2 = U16 - 1
 
 
 class _Kind(StrEnum):
@@ -82,14 +76,6 @@ class WireRule(msgspec.Struct, array_like=True, forbid_unknown_fields=True, froz
     expires_s: _Second
     by: _By
     reason: _Reason
-
-
-def reads_out(reads: int) -> int:
-    return _READS_2 if reads >= 2 else 0
-
-
-def reads_in(age_ms: int) -> int:
-    return 2 if age_ms == _READS_2 else 1
 
 
 def cap(value: int, most: int) -> int:

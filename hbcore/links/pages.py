@@ -1,8 +1,8 @@
 """The bytes of a page of clients' connections (engine.flows), a datagram of its own kind beside the beats.
 
 Owns its layout and its bounds. Invariant: as for beats (wire.py): exactly one `Reject` or a page within the bounds, and
-nothing is parsed before its signature is found right. It is sealed as a beat is, under another magic, so a release that
-does not know it counts one datagram that is not ours. Must not know sockets, nor whether a page is new.
+nothing is parsed before its signature is found right. It is sealed as a beat is, under another magic.
+Must not know sockets, nor whether a page is new.
 
 The payload is one msgpack array (`_Payload`). By address: the address in 4 or 16 bytes, then for each connection its
 port here, the client's address (as long) and the client's port: 8 or 20 bytes.
@@ -79,11 +79,11 @@ def _shares(flows: Flows, room: int) -> Iterator[tuple[tuple[bytes, bytes], ...]
 
 def decode(data: bytes, keyring: Keyring, cluster: bytes, nodes: int) -> Page | Reject:
     """The page in a datagram that begins with MAGIC, or the one reason why there is none."""
-    found = opened(data, keyring, cluster, MAGIC, (VERSION,))
-    if isinstance(found, Reject):
-        return found
+    payload = opened(data, keyring, cluster, MAGIC, VERSION)
+    if isinstance(payload, Reject):
+        return payload
     try:
-        p = _unpack(found[1])
+        p = _unpack(payload)
         if p.nonce > U64 or p.part >= p.parts:
             raise ValueError
         flows = tuple(_flows_in(*entry) for entry in p.flows)

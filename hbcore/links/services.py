@@ -1,7 +1,7 @@
 """A node's service interfaces as bytes in a beat: a record of 10 bytes each, and how an IPv6 address goes into them.
 
-Owns those records. Invariant: what is unpacked has the MAC of one machine and a whole address or none; a reader that
-knows IPv4 only finds nothing in them that it would act on. Must not know beats.
+Owns those records. Invariant: what is unpacked has the MAC of one machine and a whole address or none.
+Must not know beats.
 """
 
 from __future__ import annotations
@@ -34,9 +34,7 @@ def pack(services: Sequence[Service]) -> bytes:
 
 
 def _six_out(ip: str) -> list[bytes]:
-    """An IPv6 address as four records behind its service. To a reader that knows IPv4 only (version 1 had it so at
-    first) they are interfaces without an address, whose MACs no machine can have: nothing it would ever act on.
-    """
+    """Encode an IPv6 address as four records that follow its interface. The MAC's group bit marks them."""
     spelled = inet_pton(AF_INET6, ip).ljust(len(_SIX) * _PIECE, b"\0")
     pieces = [spelled[at : at + _PIECE] for at in range(0, len(spelled), _PIECE)]
     return [_SERVICE.pack(bytes([first]) + piece, _NO_IP) for first, piece in zip(_SIX, pieces, strict=True)]

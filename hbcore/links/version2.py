@@ -1,4 +1,4 @@
-"""The second form of a heartbeat's payload: an echo for each other node, and a report that is parsed when it is new.
+"""The heartbeat payload, wire version 2: an echo for each other node, and a report that is parsed when it is new.
 
 Owns its layout. Invariant: as wire's; in the report's bytes nothing changes from heartbeat to heartbeat unless there is
 news, and equal bytes give the same object, so that whoever receives it sees at a glance that there is none. What always

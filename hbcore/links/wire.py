@@ -1,6 +1,6 @@
-"""The bytes of a beat: how it is signed, checked and refused, and in which form it is laid out.
+"""The bytes of a beat: how it is signed, checked and refused.
 
-Owns the envelope, and which forms there are. Invariant: whatever the bytes, `decode` returns a `Beat` within the bounds
+Owns the envelope. Invariant: whatever the bytes, `decode` returns a `Beat` within the bounds
 of engine/beat.py or exactly one `Reject`, and never raises; nothing of the payload is parsed before its signature is
 found right. Must not know sockets, the clock, or what a beat means (replays, echoes, one's own copies are the
 PulseCore's to judge).
@@ -9,7 +9,7 @@ Layout, big endian; the digest has 4, 16, 20 or 32 bytes by the key's method and
 
     magic 4 | version 1 | key id 1 | payload length 2 | cluster 8 | digest | payload
 
-The payload is version1's or version2's. So the longest beat there can be without rules (64 groups, 8 services, every
+version2.py defines the payload. The longest beat there can be without rules (64 groups, 8 services, every
 number at its bound, sha256) has 1390 bytes and always fits; only operators' rules may have to wait. In the tutorial's
 cluster (one group, one service interface, sha1) a beat has 130 bytes when young and 134 after years; each further group
 adds 18, sha256 adds 12.
@@ -20,15 +20,12 @@ from __future__ import annotations
 import hmac
 import struct
 import zlib
-from collections.abc import Callable, Collection, Iterator
 from enum import StrEnum
 from functools import lru_cache
 
-from msgspec import Struct
-
-from hbcore.engine.beat import MAX_BYTES, Beat
+from hbcore.engine.beat import MAX_BYTES, VERSION, Beat
 from hbcore.engine.keys import Key, Keyring, Method
-from hbcore.links import version1, version2
+from hbcore.links import version2
 
 
 class Reject(StrEnum):
@@ -51,24 +48,14 @@ _OLD = (b"###", b">>>")  # the two envelopes of heartbeat 2 and 3
 _HEADER = struct.Struct(">4sBBH8s")
 
 
-class Form(Struct, frozen=True):
-    """One version. `write`: the beat's payloads, from the one with all rules to that without any, which always fits."""
-
-    write: Callable[[Beat], Iterator[bytes]]
-    read: Callable[[bytes, bytes], Beat]
-
-
-FORMS = {1: Form(version1.write, version1.read), 2: Form(version2.write, version2.read)}
-
-
-def encode(beat: Beat, key: Key, version: int) -> bytes:
+def encode(beat: Beat, key: Key) -> bytes:
     """The datagram for `beat`, signed with `key`; at most MAX_BYTES long.
 
     Ages are capped and a person's free text is cleaned here. Where the rules do not fit, as many as do go now, the
     others with later beats; a rule that would not fit even alone goes without its reason.
     """
-    payload = next(p for p in FORMS[version].write(beat) if size(p, key) <= MAX_BYTES)
-    return seal(payload, beat.frame.cluster, key, version)
+    payload = next(p for p in version2.write(beat) if size(p, key) <= MAX_BYTES)
+    return seal(payload, beat.frame.cluster, key, VERSION)
 
 
 def seal(payload: bytes, cluster: bytes, key: Key, version: int, magic: bytes = MAGIC) -> bytes:
@@ -80,21 +67,18 @@ def seal(payload: bytes, cluster: bytes, key: Key, version: int, magic: bytes = 
 
 def decode(data: bytes, keyring: Keyring, cluster: bytes, nodes: int) -> Beat | Reject:
     """The beat in a datagram, or the one reason why there is none. `nodes` is how many the configuration has."""
-    found = opened(data, keyring, cluster, MAGIC, FORMS)
-    if isinstance(found, Reject):
-        return found
-    version, payload = found
+    payload = opened(data, keyring, cluster, MAGIC, VERSION)
+    if isinstance(payload, Reject):
+        return payload
     try:
-        beat = FORMS[version].read(payload, cluster)
+        beat = version2.read(payload, cluster)
     except ValueError:  # msgspec's errors and UnicodeDecodeError are ValueErrors, and so are ours
         return Reject.MALFORMED
     return beat if beat.frame.node < nodes else Reject.UNKNOWN_NODE
 
 
-def opened(
-    data: bytes, keyring: Keyring, cluster: bytes, magic: bytes, versions: Collection[int]
-) -> tuple[int, bytes] | Reject:
-    """Version and payload of a datagram of this kind (`magic`) that one of our keys signed for our cluster."""
+def opened(data: bytes, keyring: Keyring, cluster: bytes, magic: bytes, version: int) -> bytes | Reject:
+    """Verify a datagram's magic, version, signature and cluster, and return its payload."""
     if data.startswith(_OLD):
         return Reject.OLD_HEARTBEAT
     if len(data) > MAX_BYTES:
@@ -103,8 +87,8 @@ def opened(
         return Reject.NOT_OURS
     if len(data) < _HEADER.size:
         return Reject.TRUNCATED
-    _, version, key_id, length, sender_cluster = _HEADER.unpack_from(data)
-    if version not in versions:
+    _, sender_version, key_id, length, sender_cluster = _HEADER.unpack_from(data)
+    if sender_version != version:
         return Reject.VERSION
     key = keyring.find(key_id)
     if key is None:
@@ -115,7 +99,7 @@ def opened(
     header, digest, payload = data[: _HEADER.size], data[_HEADER.size : start], data[start:]
     if not hmac.compare_digest(digest, digest_of(key, header + payload)):
         return Reject.BAD_SIGNATURE
-    return (version, payload) if sender_cluster == cluster else Reject.FOREIGN_CLUSTER
+    return payload if sender_cluster == cluster else Reject.FOREIGN_CLUSTER
 
 
 def speaks_for(data: bytes) -> bytes:

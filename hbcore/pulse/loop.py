@@ -305,7 +305,7 @@ class Pulse:
     def _go_on_from(self, former: pipe.FormerPulse, now: int) -> None:
         self._gates.adopt(former.places, former.installed, former.lifted)
         config = self._start.config
-        state = translated(former.state, self._start.node, former.voters or config.voters, config.voters)
+        state = translated(former.state, self._start.node, former.voters, config.voters)
         self._core.adopt(state, now)
         self._start = replace(self._start, incarnation=state.incarnation, generation=state.generation)
         self._born_ns = former.born_ns
@@ -372,7 +372,7 @@ class Pulse:
                     self._core.pings.watch(pings, now)
                 case pipe.Clients():
                     self._lists.send(message, self._keys.signer)
-                case pipe.Retired(lacking, pid) if self._succession is not None and pid in (0, self._succession.pid):
+                case pipe.Retired(lacking, pid) if self._succession is not None and pid == self._succession.pid:
                     self._succession.agreed = not lacking
                     if lacking:
                         self._forget_successor(self._succession)
@@ -393,8 +393,8 @@ class Pulse:
     def _carry_out(self, effects: list[PulseEffect]) -> None:
         for effect in effects:
             match effect:
-                case Send(beat, version):
-                    self._links.send(beat, self._keys.signer, version)
+                case Send(beat):
+                    self._links.send(beat, self._keys.signer)
                     self._tell_calm()
                 case AskPing(ping):
                     self._pinger.send(ping, clock.now_ns())

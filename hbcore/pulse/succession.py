@@ -18,7 +18,7 @@ from hbcore.host import pipe, realtime, sole
 from hbcore.host.notify import Notifier
 from hbcore.host.spawn import spawn
 
-SUCCESSOR = "HBCORE_HEIR"  # a descriptor: the socket to the pulse that is to be succeeded
+SUCCESSOR = "HBCORE_SUCCESSOR"  # a descriptor: the socket to the pulse that is to be succeeded
 
 
 class Succession:
@@ -49,11 +49,10 @@ class Succession:
             return "successor-version"
         for message in messages:
             match message:
-                case pipe.Successor(version, cluster, name):
-                    if version != pipe.VERSION:
+                case pipe.Successor():
+                    if message.version != pipe.VERSION:
                         return "successor-version"
-                    listed = message.name == config.cluster or cluster == config.cluster_id  # of a former release
-                    if not listed or name != node:
+                    if message.cluster != config.cluster or message.node != node:
                         return "successor-cluster"
                     self.ready = message
                 case _:
@@ -75,16 +74,12 @@ class Succession:
 def adopt(fd: int, config: ClusterConfig, node: str, runtime: Path) -> pipe.FormerPulse | None:
     """The successor's side: says that it is ready, and waits. None where the former pulse goes on, or is gone.
 
-    `fd`: what HEIR told. Raises ValueError for what no version of ours sends.
+    `fd`: the descriptor that SUCCESSOR names. Raises ValueError for an undecodable message.
     """
     realtime.never_late()  # once the former is gone nothing may hold this process up
     with socket.socket(fileno=fd) as sock:
         former = pipe.Pipe(sock)
-        former.send(
-            pipe.Successor(
-                pipe.VERSION, config.cluster_id, node, config.groups, config.cluster, config.voters, config.digest()
-            )
-        )  # fmt: skip
+        former.send(pipe.Successor(pipe.VERSION, config.cluster, node, config.groups, config.voters, config.digest()))
         sock.setblocking(True)
         packet = sock.recv(pipe.MAX_PACKET)
         message = pipe.decode(packet) if packet else None

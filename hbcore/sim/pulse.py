@@ -154,7 +154,7 @@ class Pulse:
             if not self.alive:
                 return
             match effect:
-                case Send(beat, _):
+                case Send(beat):
                     machine.world.send(machine, beat)
                 case AskPing(name):
                     machine.world.ping(machine, name)

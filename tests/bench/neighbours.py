@@ -90,7 +90,7 @@ def play(folder: str) -> None:
         for core, ahead in zip(cores, clocks, strict=True):
             for effect in core.timer(now + ahead) if core.next_deadline(now + ahead) <= now + ahead else ():
                 if isinstance(effect, Send):
-                    sock.sendto(encode(effect.beat, keys.signer, 2), (GROUP, PORT))
+                    sock.sendto(encode(effect.beat, keys.signer), (GROUP, PORT))
 
 
 def main() -> None:

@@ -100,14 +100,7 @@ def fuzzed(count: int, seed: int, config: ClusterConfig, keys: Keyring) -> Itera
     for key in keys.keys:
         for _ in range(100):
             beat = some_beat(rng)
-            pool.append(
-                (
-                    encode(
-                        replace(beat, frame=replace(beat.frame, cluster=config.cluster_id)), key, rng.choice([1, 2])
-                    ),
-                    key,
-                )
-            )
+            pool.append((encode(replace(beat, frame=replace(beat.frame, cluster=config.cluster_id)), key), key))
         for _ in range(20):
             life = rng.getrandbits(63), 0, 1 + rng.getrandbits(63)
             listed = pages.encode(rng.choice([0, 1, 2]), life, rng.getrandbits(63), some(50, 5), config.cluster_id, key)
@@ -155,7 +148,7 @@ def forged(seconds: float, seed: int, wire: Wire, config: ClusterConfig, keys: K
         )  # fmt: skip
         said = replace(real.report, mode=rng.choice(list(Mode)), groups=words)
         ages_ms = tuple(rng.randrange(2000) for _ in words)
-        yield encode(Beat(frame, said, ages_ms), keys.signer, rng.choice([1, 2]))
+        yield encode(Beat(frame, said, ages_ms), keys.signer)
 
 
 def main(word: str, *arguments: str) -> None:

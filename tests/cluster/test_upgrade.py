@@ -1,4 +1,4 @@
-"""The former release and this one in one cluster: real daemons of both, upgraded and taken back one after the other."""
+"""Rolling upgrades and downgrades between the latest tag (HEAD until there is one) and the working tree."""
 
 from __future__ import annotations
 
@@ -29,8 +29,6 @@ from tests.cluster.harness import Cluster
 from tests.cluster.stalls import ROOT
 
 pytestmark = [pytest.mark.needs("nft"), pytest.mark.slow]
-FORMER = "a8f0dc5"  # the last one that knows only the first form of heartbeats
-FORMER_OF_THREE = "0bc9ac0"  # one that knows clusters of three
 THREE = ("node1", "node2", "node3")
 HA_CF = f"logfile /var/log/ha-log\nmcast eth0 225.100.0.1 694 1 0\nnode {' '.join(THREE)}\nping 192.168.100.254\n"
 ALARMING = {"peer-lost", "peer-one-way", "peer-restarted", "taken-over", "moving", "claiming"}
@@ -60,11 +58,18 @@ class Releases:
         return "sh", "-c", run
 
 
+def git(*arguments: str) -> str:
+    """Run git in this repository and return its output, or "" if it fails."""
+    done = subprocess.run(["git", *arguments], cwd=ROOT, capture_output=True, text=True, check=False)
+    return "" if done.returncode else done.stdout.strip()
+
+
 @contextmanager
-def installed(former: str, hosts: Iterable[str]) -> Iterator[Releases]:
-    """In a folder that the lab's nodes see, too."""
-    if subprocess.run(["git", "cat-file", "-e", former], cwd=ROOT, capture_output=True, check=False).returncode:
-        pytest.skip(f"this copy of the repository has no {former}")
+def installed(hosts: Iterable[str]) -> Iterator[Releases]:
+    """Install the latest tag, or HEAD while there is none, in a folder that the lab's nodes can read."""
+    former = git("describe", "--tags", "--abbrev=0") or git("rev-parse", "HEAD")
+    if not former:
+        pytest.skip("this copy of the source is not a git repository")
     (ROOT / "build").mkdir(exist_ok=True)
     with TemporaryDirectory(dir=ROOT / "build") as folder:
         yield Releases(Path(folder), former, hosts)
@@ -72,15 +77,8 @@ def installed(former: str, hosts: Iterable[str]) -> Iterator[Releases]:
 
 @pytest.fixture
 def releases() -> Iterator[Releases]:
-    with installed(FORMER, HOST.values()) as found:
+    with installed(HOST.values()) as found:
         yield found
-
-
-def spoken(c: Cluster, node: str) -> set[int]:
-    """In which versions heartbeats of the other node come here."""
-    heard = "/var/log/heard"
-    assert c.run(node, sys.executable, "-m", "tests.cluster.attacker", "record", "0.5", heard).code == 0
-    return {bytes.fromhex(line)[4] for line in (c.folder(node, "log") / "heard").read_text().split()}
 
 
 def replace_pulse(c: Cluster, node: str) -> None:
@@ -100,17 +98,10 @@ def test_an_upgrade_and_the_way_back_cost_no_answer(releases: Releases) -> None:
         at_home(c)
         begun = time.monotonic()
         with judged(c):
-            assert [spoken(c, node) for node in HOST] == [{1}, {1}]
-            for node in ("node2", "node1"):
-                releases.install(HOST[node], former=False)
-                replace_pulse(c, node)
-                if node == "node2":
-                    assert [spoken(c, n) for n in HOST] == [{1}, {1}]
-            until(lambda: [spoken(c, n) for n in HOST] == [{2}, {2}])
-            for node in ("node2", "node1"):
-                releases.install(HOST[node], former=True)
-                replace_pulse(c, node)
-                assert [spoken(c, n) for n in HOST] == [{1}, {1}]
+            for former in (False, True):
+                for node in ("node2", "node1"):
+                    releases.install(HOST[node], former=former)
+                    replace_pulse(c, node)
         assert_nothing_lost(c.report(begun))
 
 
@@ -120,20 +111,18 @@ def test_a_node_that_boots_with_the_former_release_hears_this_one(releases: Rele
     with Cluster(command=releases.command) as c:
         c.start()
         at_home(c)
-        until(lambda: [spoken(c, node) for node in HOST] == [{2}, {2}])
         begun = time.monotonic()
         with judged(c):
             c.power_off("node2")
             releases.install(HOST["node2"], former=True)
             c.power_on("node2")
             both_hear(c)
-            assert [spoken(c, node) for node in HOST] == [{1}, {1}]
         assert_nothing_lost(c.report(begun))
 
 
 def test_three_nodes_are_upgraded_one_after_the_other() -> None:
     """No answer is lost, and in the middle of it a node may lose its power."""
-    with installed(FORMER_OF_THREE, THREE) as releases, Cluster(nodes=THREE, command=releases.command) as c:
+    with installed(THREE) as releases, Cluster(nodes=THREE, command=releases.command) as c:
         for node in THREE:
             write(c.folder(node, "config") / "ha.cf", HA_CF)
             write(c.folder(node, "config") / "haresources", "node1 192.168.100.100/24/eth0 httpd\n")

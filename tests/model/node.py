@@ -289,7 +289,7 @@ class Node:
         assert self.heart is not None
         for effect in effects:
             match effect:
-                case Send(beat, _):
+                case Send(beat):
                     self.sent.append(beat)
                 case AskPing(name):
                     if self._answered:

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import msgspec
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine.beat import VERSION, Beat, Echo, Frame, GroupReport, Mode, NodeReport, Service, Stand
-from hbcore.engine.config import MS, SECOND, Timing
+from hbcore.engine.beat import Beat, Echo, Frame, GroupReport, Mode, NodeReport, Service, Stand
+from hbcore.engine.config import MS, SECOND, Timing, Voters
 from hbcore.engine.correspondent import LISTEN_BEATS, LIVES_KEPT, Class
 from hbcore.engine.effects import Held, Hold, Prove, Say
 from hbcore.engine.events import Abandoned, Answered, Heard, Lapsed, Listened, Namesake, Stalled
@@ -271,29 +270,6 @@ def test_who_wants_to_prove_itself_is_echoed_with_what_was_heard_of_it() -> None
     (sent,) = one.say_bye(START + 20 * MS)
     assert isinstance(sent, Send)
     assert sent.beat.frame.echoes == (Echo(1, PEERS, 7, 20_000),)
-
-
-@pytest.mark.rule("beats")
-def test_it_speaks_the_newest_form_that_the_peer_reads_and_the_first_where_it_is_not_heard() -> None:
-    """One that boots with the former release would take this node for lost."""
-
-    def spoken(after_ms: int) -> int:
-        (sent,) = one.say_bye(START + after_ms * MS)
-        assert isinstance(sent, Send)
-        return sent.version
-
-    def reading(seq: int, reads: int) -> Beat:
-        return replace(beat(seq), frame=replace(beat(seq).frame, reads=reads))
-
-    one = heart()
-    assert spoken(0) == 1
-    one.hear("eth0", START, replace(reading(5, 2), frame=replace(reading(5, 2).frame, echoes=())))
-    assert spoken(0) == 1, "it may be a recording"
-    for seq, reads, version in ((6, 2, 2), (7, 1, 1), (8, VERSION + 1, VERSION)):
-        one.hear("eth0", START, reading(seq, reads))
-        one.hear("eth1", START, reading(5, 1))
-        assert spoken(0) == version
-    assert (spoken(199), spoken(200)) == (2, 1), "from then on another life of it may begin"
 
 
 @pytest.mark.rule("beats")
@@ -642,7 +618,7 @@ def test_a_successor_is_the_same_life_and_keeps_what_was_proved() -> None:
     old.obey(START, Hold((HELD,)))
     sent = [e.beat.frame.seq for _, e in run(old, START, START + 250 * MS) if isinstance(e, Send)]
     now = START + 260 * MS
-    message = pipe.decode(pipe.encode(pipe.FormerPulse(old.export(), (), (), (), 0, False)))
+    message = pipe.decode(pipe.encode(pipe.FormerPulse(old.export(), (), (), (), 0, False, Voters(("a", "b"), False))))
     assert isinstance(message, pipe.FormerPulse)
     successor = PulseCore(
         me=0, cluster=ID, incarnation=0, generation=0, nonce=7, timing=Timing(), pings=("gw",), now_ns=now
@@ -655,22 +631,6 @@ def test_a_successor_is_the_same_life_and_keeps_what_was_proved() -> None:
     assert successor.hear("eth0", now, beat(6, echo=sent[-1]))[0] is Class.ACCEPTED
     abandoned = [t for t, e in run(successor, now, now + 6 * SECOND) if isinstance(e, TakeOff)]
     assert abandoned[0] >= now + 200 * MS, "it is good for what was proved, and vouches for a daemon that is to come"
-
-
-def test_an_older_release_can_be_succeeded() -> None:
-    """What it does not tell is what is true of one that has taken part for long."""
-    one = heart(words=KNOWN)
-    name, told = msgspec.msgpack.decode(pipe.encode(pipe.FormerPulse(one.export(), (), (), (), 0, False)))
-    for newer in ("speaks_ns", "proved_ns"):
-        del told["legacy"][newer]
-    message = pipe.decode(msgspec.msgpack.encode((name, told)))
-    assert isinstance(message, pipe.FormerPulse)
-    successor = born()
-    successor.adopt(message.state, START)
-    successor.daemon_changed(START)
-    assert successor.obey(START, Say(KNOWN, urgent=True)), "and goes on at once"
-    successor.hear("eth0", START, of_my_name(8))
-    assert successor.hear("eth0", START, of_my_name()) == (Class.NAMESAKE, Tell(Namesake(START, refused=False)))
 
 
 def test_the_time_until_the_first_look_is_no_stall() -> None:

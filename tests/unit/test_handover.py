@@ -18,7 +18,8 @@ from hbcore.engine.resource_state import Res
 from hbcore.host.pipe import Retire
 from tests.unit.duo import NAMES, config
 
-ALL, NONE = Retire(config().groups, 7), Retire((), 8)
+ALL = Retire(config().groups, 7, config().voters, config().digest())
+NONE = replace(ALL, groups=(), successor=8)
 
 
 class Old:

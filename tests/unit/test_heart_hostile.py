@@ -141,7 +141,7 @@ def test_whatever_is_well_formed_and_proven_breaks_no_heart(seed: int) -> None:
         assert kind not in (Class.ACCEPTED, Class.REPEAT) or (echo.node, echo.nonce) == (0, me.nonce)
         for effect in me.timer(now):
             if isinstance(effect, Send):
-                assert len(encode(effect.beat, KEY, effect.version)) < 1400
+                assert len(encode(effect.beat, KEY)) < 1400
 
 
 def test_no_beat_with_the_right_key_ends_pulse() -> None:

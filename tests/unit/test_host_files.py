@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import os
 import signal
 import subprocess
@@ -95,22 +94,11 @@ def test_a_folder_in_its_place_is_unreadable_not_absent(tmp_path: Path) -> None:
     assert caught.value.code == "state-unreadable"
 
 
-def test_migration_keeps_a_copy_and_rewrites(tmp_path: Path) -> None:
+def test_unknown_older_format_is_rejected(tmp_path: Path) -> None:
     path = tmp_path / "engine.json"
-    files.write(path, 1, {"epoch": 7})
-    old = path.read_bytes()
-
-    def two(raw: bytes) -> bytes:
-        return json.dumps({**json.loads(raw), "names": ["two"]}).encode()
-
-    def three(raw: bytes) -> bytes:
-        return json.dumps({**json.loads(raw), "names": [*json.loads(raw)["names"], "three"]}).encode()
-
-    assert files.read(path, 3, State, {1: two, 2: three}) == State(7, ["two", "three"])
-    assert (tmp_path / "engine.json.format1").read_bytes() == old
-    assert files.read(path, 3, State) == State(7, ["two", "three"])  # without migrations: it was rewritten
+    files.write(path, 0, State(7))
     with pytest.raises(files.Damaged):
-        files.read(path, 5, State, {3: two})
+        files.read(path, 1, State)
 
 
 def test_a_full_disk_leaves_the_old_file(tmp_path: Path) -> None:

@@ -43,15 +43,15 @@ def test_each_reason_is_told_apart_and_names_its_source() -> None:
     def beat(config: ClusterConfig) -> Beat:
         return Beat(Frame(config.cluster_id, 0, 1, 1, 1, 5), NodeReport())
 
-    assert told(a, encode(beat(OURS), OTHER, 2), node2) == ("link-wrong-key", "10.0.0.1", "1")
-    assert told(a, encode(beat(OURS), replace(KEY, id=2), 2), node2) == ("link-unknown-key", "10.0.0.1", "2")
-    assert told(a, encode(beat(THEIRS), KEY, 2), node2)[0] == "link-foreign-cluster"
-    assert told(a, encode(beat(THEIRS), OTHER, 2), node2)[0] == "link-stranger"
-    assert told(a, encode(beat(THEIRS), replace(OTHER, id=9), 2), node2)[0] == "link-stranger"
+    assert told(a, encode(beat(OURS), OTHER), node2) == ("link-wrong-key", "10.0.0.1", "1")
+    assert told(a, encode(beat(OURS), replace(KEY, id=2)), node2) == ("link-unknown-key", "10.0.0.1", "2")
+    assert told(a, encode(beat(THEIRS), KEY), node2)[0] == "link-foreign-cluster"
+    assert told(a, encode(beat(THEIRS), OTHER), node2)[0] == "link-stranger"
+    assert told(a, encode(beat(THEIRS), replace(OTHER, id=9)), node2)[0] == "link-stranger"
     assert told(a, b"###\nt=status\n", node2)[0] == "link-old-heartbeat"
     assert told(a, b"M-SEARCH * HTTP/1.1\r\n", node2)[0] == "link-no-beats"
     assert told(a, b"\x89hbc\x07" + bytes(60), node2)[0] == "link-other-version"
-    shout(a, encode(beat(OURS), KEY, 2), "10.0.0.255")
+    shout(a, encode(beat(OURS), KEY), "10.0.0.255")
     heard = []
     until(lambda: heard.extend(node2.drain(100, Keyring(1, (KEY,)))) or heard)  # type: ignore[func-returns-value]
     assert heard[0].link == "eth0" and heard[0].beat == beat(OURS)

@@ -69,9 +69,7 @@ def read(data: bytes, ring: Keyring = RING, cluster: bytes = CLUSTER) -> Beat | 
 @pytest.mark.parametrize("key", RING.keys, ids=[key.method.value for key in RING.keys])
 def test_a_rich_beat_says_all_that_a_datagram_says(key: Key) -> None:
     beat = with_rules(RULE)
-    assert (
-        read(compact.encode(beat, key, rich=True)) == beat == wire.decode(wire.encode(beat, key, 2), RING, CLUSTER, 2)
-    )
+    assert read(compact.encode(beat, key, rich=True)) == beat == wire.decode(wire.encode(beat, key), RING, CLUSTER, 2)
     plain = read(compact.encode(beat, key, rich=False))
     assert isinstance(plain, Beat)
     assert plain.frame == beat.frame
@@ -92,7 +90,7 @@ def test_it_is_as_small_as_check_believes() -> None:
         words = replace(YOUNG.report, groups=(group,) * groups, deadtime_ms=3_600_000)
         data = compact.encode(Beat(frame, words, (65535,) * groups), SHA1, rich=False)
         assert len(cobs.frame(data)) <= serial.frame_bytes(groups)
-    assert len(cobs.frame(compact.encode(YOUNG, SHA1, rich=False))) < len(wire.encode(YOUNG, SHA1, 1)) * 2 // 3
+    assert len(cobs.frame(compact.encode(YOUNG, SHA1, rich=False))) < len(wire.encode(YOUNG, SHA1)) * 2 // 3
 
 
 def test_the_longest_beat_fits() -> None:
@@ -115,7 +113,7 @@ def test_what_is_no_beat_has_one_reason() -> None:
     assert read(data, cluster=b"another1") is Reject.BAD_SIGNATURE
     assert read(data, Keyring(4, RING.keys[3:])) is Reject.UNKNOWN_KEY
     assert compact.decode(data, RING, CLUSTER, 1) is Reject.UNKNOWN_NODE
-    assert isinstance(read(wire.encode(YOUNG, SHA1, 1)), Reject)
+    assert isinstance(read(wire.encode(YOUNG, SHA1)), Reject)
     for at in range(len(data)):
         assert isinstance(read(data[:at] + bytes([data[at] ^ 1]) + data[at + 1 :]), Reject), at
 
@@ -183,7 +181,7 @@ class Station:
         self.heart.obey(now, Say(self.words, False))
         for effect in self.heart.timer(now):
             if isinstance(effect, Send):
-                self.links.send(effect.beat, self.keys.signer, effect.version)
+                self.links.send(effect.beat, self.keys.signer)
 
 
 @pytest.fixture

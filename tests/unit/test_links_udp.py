@@ -131,12 +131,12 @@ def test_each_kind_of_datagram_over_the_wire() -> None:
     node1 = opened(a, *BOTH)
     cluster, key = b"webpair1", Key(1, Method.SHA1, b"secret")
     beat = Beat(Frame(cluster, 1, 1, 1, 1, 5), NodeReport())
-    good = encode(beat, key, 2)
+    good = encode(beat, key)
     sent: dict[bytes, Beat | Reject] = {
         good: beat,
-        encode(beat, Key(1, Method.SHA1, b"another"), 2): Reject.BAD_SIGNATURE,
-        encode(beat, Key(2, Method.SHA1, b"secret"), 2): Reject.UNKNOWN_KEY,
-        encode(Beat(Frame(b"another1", 1, 1, 1, 1, 5), NodeReport()), key, 2): Reject.FOREIGN_CLUSTER,
+        encode(beat, Key(1, Method.SHA1, b"another")): Reject.BAD_SIGNATURE,
+        encode(beat, Key(2, Method.SHA1, b"secret")): Reject.UNKNOWN_KEY,
+        encode(Beat(Frame(b"another1", 1, 1, 1, 1, 5), NodeReport()), key): Reject.FOREIGN_CLUSTER,
         good[:-1]: Reject.TRUNCATED,
         b"": Reject.TRUNCATED,
         good + bytes(MAX_BYTES): Reject.OVERSIZED,

@@ -96,7 +96,7 @@ def test_many_addresses_fill_the_pages_and_no_more_than_there_may_be() -> None:
 def test_older_releases_count_it_as_another_protocol() -> None:
     (data,) = told(some(1))
     assert wire.decode(data, RING, CLUSTER, 2) is Reject.NOT_OURS
-    assert pages.decode(wire.encode(YOUNG, SHA1, 2), RING, CLUSTER, 2) is Reject.NOT_OURS
+    assert pages.decode(wire.encode(YOUNG, SHA1), RING, CLUSTER, 2) is Reject.NOT_OURS
 
 
 def record(client: str, port: int = 443, client_port: int = 1024) -> bytes:

@@ -19,7 +19,7 @@ from tests.unit.duo import config
 
 KEYS = Keyring(1, (Key(1, Method.SHA256, b"k" * 32),))
 CONFIG, NODE = config(), "node1"
-ID = CONFIG.cluster_id
+CLUSTER = CONFIG.cluster
 GROUP = {"name": "web", "prefer": [NODE, "node2"], "resources": [], "weight": "of another release"}
 
 
@@ -38,15 +38,15 @@ def test_a_successor_has_the_machines_name_of_now_unless_another_was_told(
 @pytest.mark.parametrize(
     ("version", "cluster", "node", "groups", "code"),
     [
-        (pipe.VERSION, ID, NODE, [], ""),
-        (pipe.VERSION + 1, ID, NODE, [], "successor-version"),
-        (pipe.VERSION + 1, ID, NODE, [GROUP], "successor-version"),
-        (pipe.VERSION, b"another!", NODE, [], "successor-cluster"),
-        (pipe.VERSION, ID, "node2", [], "successor-cluster"),
+        (pipe.VERSION, CLUSTER, NODE, [], ""),
+        (pipe.VERSION + 1, CLUSTER, NODE, [], "successor-version"),
+        (pipe.VERSION + 1, CLUSTER, NODE, [GROUP], "successor-version"),
+        (pipe.VERSION, "another", NODE, [], "successor-cluster"),
+        (pipe.VERSION, CLUSTER, "node2", [], "successor-cluster"),
     ],
 )
 def test_a_successor_of_another_release_is_not_our_end(
-    monkeypatch: pytest.MonkeyPatch, version: int, cluster: bytes, node: str, groups: list[Any], code: str
+    monkeypatch: pytest.MonkeyPatch, version: int, cluster: str, node: str, groups: list[Any], code: str
 ) -> None:
     successors: list[socket.socket] = []
 
@@ -56,8 +56,15 @@ def test_a_successor_of_another_release_is_not_our_end(
 
     monkeypatch.setattr("hbcore.pulse.succession.spawn", spawn)
     succession = Succession([], managed=False)
-    said = {"version": version, "cluster": cluster, "node": node, "groups": groups}
-    successors[0].send(msgspec.msgpack.encode(("Heir", said)))  # as it was called in former releases
+    said = {
+        "version": version,
+        "cluster": cluster,
+        "node": node,
+        "groups": groups,
+        "voters": CONFIG.voters,
+        "digest": 1,
+    }
+    successors[0].send(msgspec.msgpack.encode(("Successor", said)))
     assert (succession.heard(CONFIG, NODE), bool(succession.ready)) == (code, not code)
     successors[0].close()
     assert succession.heard(CONFIG, NODE) == "successor-failed"

@@ -21,6 +21,7 @@ from hbcore.engine.beat import (
     MAX_NAME,
     MAX_REASON,
     MAX_RULES,
+    VERSION,
     Beat,
     Echo,
     Frame,
@@ -35,7 +36,7 @@ from hbcore.engine.beat import (
 )
 from hbcore.engine.keys import Key, Keyring, Method
 from hbcore.links import wire
-from hbcore.links.wire import FORMS, Reject, decode, encode, seal
+from hbcore.links.wire import Reject, decode, encode, seal
 
 CLUSTER = b"webpair1"
 SHA1 = Key(2, Method.SHA1, b"0576e27920f46d92")
@@ -84,29 +85,10 @@ def longest() -> Beat:
     )
 
 
-each_version = pytest.mark.parametrize("version", FORMS)
-
 # -- layout ------------------------------------------------------------------------------------------------------------
 
 
-def test_layout_of_version_1_computed_by_hand() -> None:
-    """Also what the release before reads nothing of: that this one reads version 2."""
-    payload = msgspec.msgpack.encode(
-        [
-            *(1, 1_753_000_000, 1, 5, 2**63 + 5, 2**62 + 77, 5, 45_000),  # frame
-            *(1, 0xABCDEF12, 65534, 0xABCDEF01, "0.1.0"),  # mode, configuration, reads 2, rules' digest, release
-            bytes.fromhex("deadbeef cafebabe 0125 0138 0000 00000007"),
-            bytes.fromhex("020000000001 0a000001"),
-            [],
-            500,  # deadtime
-        ]
-    )
-    header = b"\x89hbc" + bytes([1, 2]) + len(payload).to_bytes(2, "big") + CLUSTER
-    digest = hmac.new(b"0576e27920f46d92", header + payload, hashlib.sha1).digest()
-    assert encode(YOUNG, SHA1, 1) == header + digest + payload
-
-
-def test_layout_of_version_2_computed_by_hand() -> None:
+def test_layout_computed_by_hand() -> None:
     report = [
         *(1, 0xABCDEF12, 0xABCDEF01, "0.1.0", 500),  # mode, configuration, rules' digest, release, deadtime
         bytes.fromhex("deadbeef cafebabe 0125 0000 00000007"),
@@ -123,12 +105,12 @@ def test_layout_of_version_2_computed_by_hand() -> None:
     )
     header = b"\x89hbc" + bytes([2, 2]) + len(payload).to_bytes(2, "big") + CLUSTER
     digest = hmac.new(b"0576e27920f46d92", header + payload, hashlib.sha1).digest()
-    assert encode(YOUNG, SHA1, 2) == header + digest + payload
+    assert encode(YOUNG, SHA1) == header + digest + payload
 
 
 def test_a_report_without_news_is_the_same_object() -> None:
     def heard(beat: Beat) -> Beat:
-        got = read(encode(beat, SHA1, 2))
+        got = read(encode(beat, SHA1))
         assert isinstance(got, Beat)
         return got
 
@@ -141,15 +123,14 @@ def test_a_report_without_news_is_the_same_object() -> None:
 
 def test_32_nodes_and_64_groups_fit_once_epochs_and_ages_are_left_out() -> None:
     """For a quorum each group has one byte more, the vote; every number is at its bound."""
-    two = len(encode(longest(), KEYS[3], 2))
+    two = len(encode(longest(), KEYS[3]))
     assert two + 30 * ECHO.size - MAX_GROUPS * (6 + 2) + MAX_GROUPS + 3 <= MAX_BYTES
 
 
-@each_version
 @pytest.mark.parametrize(("key", "length"), list(zip(KEYS, (4, 20, 16, 32), strict=True)))
-def test_every_method_signs_and_verifies(key: Key, length: int, version: int) -> None:
-    data = encode(YOUNG, key, version)
-    assert len(data) == len(encode(YOUNG, KEYS[0], version)) - 4 + length
+def test_every_method_signs_and_verifies(key: Key, length: int) -> None:
+    data = encode(YOUNG, key)
+    assert len(data) == len(encode(YOUNG, KEYS[0])) - 4 + length
     assert read(data) == YOUNG
 
 
@@ -160,23 +141,18 @@ def with_services(*services: Service) -> Beat:
     return replace(YOUNG, report=replace(YOUNG.report, services=services))
 
 
-def test_an_interface_with_ipv6_only_by_hand_and_as_the_first_readers_of_version_1_see_it() -> None:
+def test_an_interface_with_ipv6_only_computed_by_hand() -> None:
     beat = with_services(*YOUNG.report.services, V6)
-    data = encode(beat, SHA1, 1)
+    data = encode(beat, SHA1)
     spelled = bytes.fromhex(
         "020000000001 0a000001  020000000002 00000000"
         "03 20010db800 00000000  07 0000000000 00000000  0b 0000000000 00000000  0f 0500000000 00000000"
     )
     assert spelled in data
     assert read(data) == beat
-    # what they did with these bytes: a MAC and an IPv4 address each, none for 0.0.0.0
-    old = [(spelled[at : at + 6], spelled[at + 6 : at + 10]) for at in range(0, len(spelled), 10)]
-    assert [ip for _, ip in old if ip != bytes(4)] == [bytes([10, 0, 0, 1])], "they ask for no address that is none"
-    assert all(mac[0] & 1 for mac, _ in old[2:]), "and know no machine by what is no MAC of one"
 
 
-@each_version
-def test_a_base_address_of_ipv6_goes_where_there_is_room(version: int) -> None:
+def test_a_base_address_of_ipv6_goes_where_there_is_room() -> None:
     four = Service(b"\x02\0\0\0\0\3", "10.0.0.1")
     bare = Service(V6.mac, "")
     for sent, due in (
@@ -184,23 +160,22 @@ def test_a_base_address_of_ipv6_goes_where_there_is_room(version: int) -> None:
         ((V6, four, four, four), (V6, four, four, four)),
         ((four, four, four, four, V6), (four, four, four, four, bare)),
     ):
-        assert read(encode(with_services(*sent), SHA1, version)) == with_services(*due)
+        assert read(encode(with_services(*sent), SHA1)) == with_services(*due)
 
 
 def test_crc_is_plain_crc32() -> None:
-    data = encode(YOUNG, KEYS[0], 2)
+    data = encode(YOUNG, KEYS[0])
     assert data[16:20] == zlib.crc32(data[:16] + data[20:]).to_bytes(4, "big")
 
 
 def test_sizes_the_docstring_tells() -> None:
     echo = replace(YOUNG.frame.echoes[0], seq=2**31 + 5)
     old = replace(YOUNG, frame=replace(YOUNG.frame, seq=2**31 + 5, echoes=(echo,)))
-    assert (len(encode(YOUNG, SHA1, 2)), len(encode(old, SHA1, 2))) == (130, 134)
-    assert len(encode(with_groups(GROUP, GROUP), SHA1, 2)) == 148
-    for version in FORMS:
-        data = encode(longest(), KEYS[3], version)
-        assert len(data) == 1390 < MAX_BYTES
-        assert decode(data, RING, CLUSTER, 256) == longest()
+    assert (len(encode(YOUNG, SHA1)), len(encode(old, SHA1))) == (130, 134)
+    assert len(encode(with_groups(GROUP, GROUP), SHA1)) == 148
+    data = encode(longest(), KEYS[3])
+    assert len(data) == 1390 < MAX_BYTES
+    assert decode(data, RING, CLUSTER, 256) == longest()
     for figure in ("1390", "130 bytes", "134 after", "adds 18"):
         assert figure in (wire.__doc__ or "")
 
@@ -209,12 +184,12 @@ def test_rotation_both_keys_verify_whoever_signs() -> None:
     before, after = Keyring(2, KEYS), Keyring(4, KEYS)
     for signing in (before, after):
         for reading in (before, after):
-            assert read(encode(YOUNG, signing.signer, 2), reading) == YOUNG
+            assert read(encode(YOUNG, signing.signer), reading) == YOUNG
 
 
 # -- one class for every datagram --------------------------------------------------------------------------------------
 
-GOOD = encode(YOUNG, SHA1, 1)
+GOOD = encode(YOUNG, SHA1)
 PAYLOAD = GOOD[36:]
 
 
@@ -234,18 +209,18 @@ PAYLOAD = GOOD[36:]
         (b"x" * MAX_BYTES, Reject.NOT_OURS),
         (b"##", Reject.NOT_OURS),
         (GOOD[:4] + b"\3" + GOOD[5:], Reject.VERSION),
-        (seal(PAYLOAD, CLUSTER, SHA1, version=0), Reject.VERSION),
+        (seal(PAYLOAD, CLUSTER, SHA1, version=VERSION - 1), Reject.VERSION),
         (GOOD[:5] + b"\7" + GOOD[6:], Reject.UNKNOWN_KEY),
         (GOOD[:-1] + bytes([GOOD[-1] ^ 1]), Reject.BAD_SIGNATURE),
         (GOOD[:16] + bytes(20) + PAYLOAD, Reject.BAD_SIGNATURE),
         (GOOD[:8] + b"another1" + GOOD[16:], Reject.BAD_SIGNATURE),
-        (encode(YOUNG, Key(2, Method.SHA1, b"guess"), 2), Reject.BAD_SIGNATURE),
-        (encode(replace(YOUNG, frame=replace(YOUNG.frame, cluster=b"another1")), SHA1, 2), Reject.FOREIGN_CLUSTER),
-        (encode(replace(YOUNG, frame=replace(YOUNG.frame, node=2)), SHA1, 2), Reject.UNKNOWN_NODE),
-        (seal(b"", CLUSTER, SHA1, 1), Reject.MALFORMED),
-        (seal(b"\xdd\xff\xff\xff\xff", CLUSTER, SHA1, 1), Reject.MALFORMED),
-        (seal(PAYLOAD + b"\0", CLUSTER, SHA1, 1), Reject.MALFORMED),
-        (seal(b"\xdc\x00\x11" + PAYLOAD[3:] + b"\xc0", CLUSTER, SHA1, 1), Reject.MALFORMED),
+        (encode(YOUNG, Key(2, Method.SHA1, b"guess")), Reject.BAD_SIGNATURE),
+        (encode(replace(YOUNG, frame=replace(YOUNG.frame, cluster=b"another1")), SHA1), Reject.FOREIGN_CLUSTER),
+        (encode(replace(YOUNG, frame=replace(YOUNG.frame, node=2)), SHA1), Reject.UNKNOWN_NODE),
+        (seal(b"", CLUSTER, SHA1, VERSION), Reject.MALFORMED),
+        (seal(b"\xdd\xff\xff\xff\xff", CLUSTER, SHA1, VERSION), Reject.MALFORMED),
+        (seal(PAYLOAD + b"\0", CLUSTER, SHA1, VERSION), Reject.MALFORMED),
+        (seal(b"\x9a" + PAYLOAD[1:] + b"\xc0", CLUSTER, SHA1, VERSION), Reject.MALFORMED),
     ],
 )
 def test_class(data: bytes, reject: Reject) -> None:
@@ -254,7 +229,7 @@ def test_class(data: bytes, reject: Reject) -> None:
 
 def test_a_key_of_another_method_does_not_verify() -> None:
     """Whoever strips the key to crc, which needs none, is refused where crc is not listed under that number."""
-    assert read(encode(YOUNG, Key(2, Method.CRC), 2)) in {Reject.TRUNCATED, Reject.OVERSIZED, Reject.BAD_SIGNATURE}
+    assert read(encode(YOUNG, Key(2, Method.CRC))) in {Reject.TRUNCATED, Reject.OVERSIZED, Reject.BAD_SIGNATURE}
 
 
 SPELLED_WRONG = [  # addresses of IPv6 that are no such, or not whole
@@ -267,80 +242,58 @@ SPELLED_WRONG = [  # addresses of IPv6 that are no such, or not whole
     "020000000002 00000000 03 0000000000 0a000001 07 0000000000 00000000 0b 0000000000 00000000 0f 0100000000 00000000",
     "020000000002 00000000 03 0000000000 00000000 07 0000000000 00000000 0b 0000000000 00000000 0f 0100000001 00000000",
 ]
-OUT_OF_BOUNDS: list[tuple[int, object]] = [
-    *((i, v) for i in range(8) for v in (-1, 2**64 - 1, None, "1", 1.0, b"1") if not (i in (4, 5) and v == 2**64 - 1)),
-    (0, 256),
-    (4, 0),  # my nonce is never 0
-    (7, 2**32),
-    *((8, v) for v in (-1, 7, 255, True, "ONLINE")),
-    *((i, v) for i in (9, 11) for v in (-1, 2**32)),
-    *((10, v) for v in (-1, 65536)),
-    *((12, v) for v in ("x" * 25, "1\n", "1\x1b[2J", "\u202e1", "\x7f", 1)),
-    *(
-        (13, v)
-        for v in (b"x" * 17, bytes(18 * 65), bytes(8) + b"\xff\xff" + bytes(8), bytes(8) + b"\x00\x70" + bytes(8))
-    ),
-    *((14, v) for v in (b"x" * 9, bytes(90), "x" * 10)),
-    *((14, bytes.fromhex(v)) for v in SPELLED_WRONG),
-    (15, [["mode", "node1", "standby", 1, 0, 0, "", ""]] * (MAX_RULES + 1)),
-    *(
-        (15, [rule])
-        for rule in (
-            ["role", "node1", "standby", 1, 0, 0, "", ""],
-            ["mode", "node1", "asleep", 1, 0, 0, "", ""],
-            ["run", "web", "standby", 1, 0, 0, "", ""],
-            ["pin", "", "node1", 1, 0, 0, "", ""],
-            ["pin", "web", "no de", 1, 0, 0, "", ""],
-            ["pin", "web", "node1\n", 1, 0, 0, "", ""],
-            ["pin", "w" * 65, "node1", 1, 0, 0, "", ""],
-            ["pin", "web", "node1", -1, 0, 0, "", ""],
-            ["pin", "web", "node1", 1, 253402300800, 0, "", ""],
-            ["pin", "web", "node1", 1, 0, 2**62, "", ""],
-            ["pin", "web", "node1", 1, 0, 0, "a\x00", ""],
-            ["pin", "web", "node1", 1, 0, 0, "", "r" * 121],
-            ["pin", "web", "node1", 1, 0, 0, "", "\x1b]0;hello\x07"],
-            ["pin", "web", "node1", 1, 0, 0, ""],
-            ["pin", "web", "node1", 1, 0, 0, "", "", 0],
-        )
-    ),
+BAD_RULES = [
+    ["role", "node1", "standby", 1, 0, 0, "", ""],
+    ["mode", "node1", "asleep", 1, 0, 0, "", ""],
+    ["run", "web", "standby", 1, 0, 0, "", ""],
+    ["pin", "", "node1", 1, 0, 0, "", ""],
+    ["pin", "web", "no de", 1, 0, 0, "", ""],
+    ["pin", "web", "node1\n", 1, 0, 0, "", ""],
+    ["pin", "w" * 65, "node1", 1, 0, 0, "", ""],
+    ["pin", "web", "node1", -1, 0, 0, "", ""],
+    ["pin", "web", "node1", 1, 253402300800, 0, "", ""],
+    ["pin", "web", "node1", 1, 0, 2**62, "", ""],
+    ["pin", "web", "node1", 1, 0, 0, "a\x00", ""],
+    ["pin", "web", "node1", 1, 0, 0, "", "r" * 121],
+    ["pin", "web", "node1", 1, 0, 0, "", "\x1b]0;hello\x07"],
+    ["pin", "web", "node1", 1, 0, 0, ""],
+    ["pin", "web", "node1", 1, 0, 0, "", "", 0],
 ]
-
-
-@pytest.mark.parametrize(("field", "value"), OUT_OF_BOUNDS)
-def test_out_of_bounds_is_malformed(field: int, value: object) -> None:
-    fields: list[object] = msgspec.msgpack.decode(PAYLOAD, type=list[object])
-    assert read(seal(msgspec.msgpack.encode(fields), CLUSTER, SHA1, 1)) == YOUNG
-    fields[field] = value
-    assert read(seal(msgspec.msgpack.encode(fields), CLUSTER, SHA1, 1)) is Reject.MALFORMED
 
 
 def each(field: int, *values: object) -> list[tuple[int, object]]:
     return [(field, value) for value in values]
 
 
-PLACES = {8: 0, 9: 1, 11: 2, 12: 3, 16: 4, 14: 6, 15: 7}  # of version 1's fields in the report of version 2
 AGES = (b"\x7c\0", b"\x7e\0", b"\xfc\0", b"\xbc\0")  # without end, no number, below 0
 BITS = (b"\xff\xff", b"\x00\x70")
-HEAD_2 = [
-    *((field, value) for field, value in OUT_OF_BOUNDS if field < 5),
+BAD_HEAD = [
+    *((field, value) for field in range(5) for value in (-1, None, "1", 1.0, b"1")),
+    *((field, 2**64 - 1) for field in range(4)),
+    *each(0, 256),
+    *each(4, 0),  # a nonce is never 0
     *each(5, 0, 256, None),
-    *each(6, bytes(15), b"x" * 14, b"\1" * 15 * 32, "x" * 15),  # a nonce is never 0
+    *each(6, bytes(15), b"x" * 14, b"\1" * 15 * 32, "x" * 15),
     *each(6, *(bytes(8) + b"\1" + bytes(4) + age for age in AGES)),
     *each(7, b"", b"x", b"xxx", b"xxxx", "xx"),
     *each(8, b"", b"\xc0", b"\xdd\xff\xff\xff\xff", []),
 ]
-REPORT_2 = [
-    *((PLACES[field], value) for field, value in OUT_OF_BOUNDS if field in PLACES),
+BAD_REPORT = [
+    *each(0, -1, 7, 255, True, "ONLINE"),
+    *each(1, -1, 2**32),
+    *each(2, -1, 2**32),
+    *each(3, "x" * 25, "1\n", "1\x1b[2J", "\u202e1", "\x7f", 1),
     *each(5, b"x" * 15, bytes(16 * 65), *(bytes(8) + bits + bytes(6) for bits in BITS)),
     *each(5, b"", bytes(32)),  # another number of groups than of their ages
+    *each(6, b"x" * 9, bytes(90), "x" * 10, *map(bytes.fromhex, SPELLED_WRONG)),
+    *each(7, [["mode", "node1", "standby", 1, 0, 0, "", ""]] * (MAX_RULES + 1), *([rule] for rule in BAD_RULES)),
 ]
 
 
-@pytest.mark.parametrize(("part", "field", "value"), [*((0, *o) for o in HEAD_2), *((1, *o) for o in REPORT_2)])
-def test_out_of_bounds_is_malformed_in_version_2(part: int, field: int, value: object) -> None:
-    """All that is refused in version 1, and what only version 2 has."""
-    payload = encode(YOUNG, SHA1, 2)[36:]
-    head: list[object] = msgspec.msgpack.decode(payload, type=list[object])
+@pytest.mark.parametrize(("part", "field", "value"), [*((0, *o) for o in BAD_HEAD), *((1, *o) for o in BAD_REPORT)])
+def test_out_of_bounds_is_malformed(part: int, field: int, value: object) -> None:
+    head: list[object] = msgspec.msgpack.decode(PAYLOAD, type=list[object])
+    assert read(seal(msgspec.msgpack.encode(head), CLUSTER, SHA1, VERSION)) == YOUNG
     assert isinstance(head[8], bytes)
     report = msgspec.msgpack.decode(head[8], type=list[object])
     if part:
@@ -349,52 +302,46 @@ def test_out_of_bounds_is_malformed_in_version_2(part: int, field: int, value: o
     else:
         head[field] = value
     for _ in range(2):  # also when it is known
-        assert read(seal(msgspec.msgpack.encode(head), CLUSTER, SHA1, 2)) is Reject.MALFORMED
+        assert read(seal(msgspec.msgpack.encode(head), CLUSTER, SHA1, VERSION)) is Reject.MALFORMED
 
 
 def test_text_that_is_not_utf8_is_malformed() -> None:
-    for version in FORMS:
-        payload = encode(YOUNG, SHA1, version)[36:]
-        assert payload.count(b"\xa50.1.0") == 1
-        assert read(seal(payload.replace(b"\xa50.1.0", b"\xa5\xff.1.0"), CLUSTER, SHA1, version)) is Reject.MALFORMED
+    assert PAYLOAD.count(b"\xa50.1.0") == 1
+    assert read(seal(PAYLOAD.replace(b"\xa50.1.0", b"\xa5\xff.1.0"), CLUSTER, SHA1, VERSION)) is Reject.MALFORMED
 
 
 # -- what the sender does to stay within bounds ------------------------------------------------------------------------
 
 
-@each_version
-def test_ages_and_epochs_are_capped(version: int) -> None:
+def test_ages_and_epochs_are_capped() -> None:
     beat = with_groups(replace(GROUP, epoch=2**63 - 1))
     echo = replace(YOUNG.frame.echoes[0], age_us=10**15)
-    got = read(encode(replace(beat, frame=replace(YOUNG.frame, echoes=(echo,))), SHA1, version))
+    got = read(encode(replace(beat, frame=replace(YOUNG.frame, echoes=(echo,))), SHA1))
     assert isinstance(got, Beat)
-    assert got.frame.echoes[0].age_us == {1: 2**32 - 1, 2: 65_504_000}[version]
+    assert got.frame.echoes[0].age_us == 65_504_000
     assert got.report.groups[0].epoch == 2**48 - 1
 
 
-@each_version
-def test_free_text_is_cleaned_not_refused(version: int) -> None:
+def test_free_text_is_cleaned_not_refused() -> None:
     rude = replace(RULE, by="a\x1b[31mb", reason="line\nfeed \u202e" + "x" * 200)
-    got = read(encode(with_rules(rude), SHA1, version))
+    got = read(encode(with_rules(rude), SHA1))
     assert isinstance(got, Beat)
     assert got.report.rules[0].by == "a?[31mb"
     assert got.report.rules[0].reason == ("line?feed ?" + "x" * 200)[:MAX_REASON]
 
 
-@each_version
-def test_names_out_of_bounds_are_a_bug_of_ours(version: int) -> None:
+def test_names_out_of_bounds_are_a_bug_of_ours() -> None:
     for rule in (replace(RULE, subject="a b"), replace(RULE, value="asleep"), replace(RULE, subject="x" * 65)):
         with pytest.raises(AssertionError):
-            encode(with_rules(rule), SHA1, version)
+            encode(with_rules(rule), SHA1)
 
 
-@each_version
-def test_rules_that_do_not_fit_take_turns_and_keep_their_reasons(version: int) -> None:
+def test_rules_that_do_not_fit_take_turns_and_keep_their_reasons() -> None:
     rules = tuple(replace(RULE, subject=f"node{i}", version=i, reason=f"{i:02}" + "r" * 118) for i in range(MAX_RULES))
     seen: set[Rule] = set()
     for seq in range(200):
         beat = with_rules(*rules, seq=seq)
-        data = encode(beat, SHA1, version)
+        data = encode(beat, SHA1)
         assert len(data) <= MAX_BYTES
         got = read(data)
         assert isinstance(got, Beat)
@@ -404,23 +351,19 @@ def test_rules_that_do_not_fit_take_turns_and_keep_their_reasons(version: int) -
     assert seen == set(rules)
 
 
-@each_version
-def test_a_rule_too_long_beside_many_groups_goes_without_its_reason(version: int) -> None:
+def test_a_rule_too_long_beside_many_groups_goes_without_its_reason() -> None:
     groups = tuple(replace(GROUP, group=i) for i in range(MAX_GROUPS))
     rule = replace(RULE, reason="r" * MAX_REASON)
     beat = with_groups(*groups)
-    got = read(encode(replace(beat, report=replace(beat.report, rules=(rule,))), SHA1, version))
+    got = read(encode(replace(beat, report=replace(beat.report, rules=(rule,))), SHA1))
     assert isinstance(got, Beat)
     assert got.report.groups == groups
     assert got.report.rules == (replace(rule, reason=""),)
 
 
-@each_version
-def test_the_longest_beat_leaves_its_rules_for_later(version: int) -> None:
+def test_the_longest_beat_leaves_its_rules_for_later() -> None:
     beat = longest()
-    got = decode(
-        encode(replace(beat, report=replace(beat.report, rules=(RULE,))), KEYS[3], version), RING, CLUSTER, 256
-    )
+    got = decode(encode(replace(beat, report=replace(beat.report, rules=(RULE,))), KEYS[3]), RING, CLUSTER, 256)
     assert got == beat
 
 
@@ -479,12 +422,11 @@ beats = st.builds(
 )
 
 
-@given(beats, st.sampled_from(KEYS), st.sampled_from(list(FORMS)))
+@given(beats, st.sampled_from(KEYS))
 @settings(max_examples=300)
-def test_round_trip(beat: Beat, key: Key, version: int) -> None:
-    frame = beat.frame if version > 1 else replace(beat.frame, node=1, reads=2)  # all that version 1 can tell
-    beat = replace(beat, frame=frame, control_ages_ms=tuple(word.epoch % 65536 for word in beat.report.groups))
-    data = encode(beat, key, version)
+def test_round_trip(beat: Beat, key: Key) -> None:
+    beat = replace(beat, control_ages_ms=tuple(word.epoch % 65536 for word in beat.report.groups))
+    data = encode(beat, key)
     assert len(data) <= MAX_BYTES
     got = read(data)
     assert isinstance(got, Beat)
@@ -499,14 +441,14 @@ def test_any_bytes_get_one_class(data: bytes) -> None:
     assert isinstance(read(data), Reject)
 
 
-@given(st.binary(max_size=1300), st.sampled_from(KEYS), st.sampled_from(list(FORMS)))
+@given(st.binary(max_size=1300), st.sampled_from(KEYS))
 @settings(max_examples=300)
-def test_any_bytes_rightly_signed_get_one_class(payload: bytes, key: Key, version: int) -> None:
-    assert read(seal(payload, CLUSTER, key, version)) in {Reject.MALFORMED, Reject.UNKNOWN_NODE}
+def test_any_bytes_rightly_signed_get_one_class(payload: bytes, key: Key) -> None:
+    assert read(seal(payload, CLUSTER, key, VERSION)) in {Reject.MALFORMED, Reject.UNKNOWN_NODE}
 
 
 def test_of_many_echoes_each_is_found_as_it_was_sent() -> None:
     echoes = tuple(Echo(node, 2**63 + node, 2**31 + node, node * 1000) for node in range(31))
-    got = read(encode(replace(YOUNG, frame=replace(YOUNG.frame, echoes=echoes)), SHA1, 2))
+    got = read(encode(replace(YOUNG, frame=replace(YOUNG.frame, echoes=echoes)), SHA1))
     assert isinstance(got, Beat)
     assert [got.frame.echo(node) for node in range(32)] == [*echoes, None]

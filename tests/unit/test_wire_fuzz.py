@@ -123,7 +123,7 @@ def misused(payload: bytes, rng: random.Random) -> bytes:
     values += ["x" * rng.randrange(200), rng.randbytes(rng.randrange(200)), [rng.randrange(9)] * rng.randrange(40)]
     fields: list[object] = msgspec.msgpack.decode(payload, type=list[object])
     report = fields[-1]
-    if isinstance(report, bytes) and rng.random() < 0.7:  # version 2 has a part within
+    if isinstance(report, bytes) and rng.random() < 0.7:  # the report is a nested array
         return msgspec.msgpack.encode([*fields[:-1], misused(report, rng)])
     for _ in range(rng.choice([1, 1, 2, 3])):
         at = rng.randrange(len(fields) + 1)
@@ -210,7 +210,7 @@ def in_bounds(beat: Beat) -> bool:
 
 def test_one_class_for_each_of_a_hundred_thousand() -> None:
     rng = random.Random(694)
-    pool = [(encode(some_beat(rng), key, version), key) for key in KEYS for version in (1, 2) for _ in range(50)]
+    pool = [(encode(some_beat(rng), key), key) for key in KEYS for _ in range(100)]
     classes: Counter[str] = Counter()
     for n in range(DATAGRAMS):
         good, key = rng.choice(pool)
