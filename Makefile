@@ -4,7 +4,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
 .PHONY: help venv lint quick test test-system test-all unit sim cluster tui stories soak bench kernel61 \
-	debian13 demo lock deb rpm installed clean
+	debian13 golden demo lock deb rpm installed clean
 
 unexport PYTHONDONTWRITEBYTECODE # otherwise every daemon that a test starts compiles its modules again
 
@@ -48,6 +48,10 @@ unit sim cluster tui: ## one kind of tests, slow ones too (ARGS="-k word" picks 
 stories: ## regenerate the expected output in tests/stories; review it with `git diff`
 	@scripts/setup test
 	@$(BIN)/python -m tests.stories $(ARGS)
+
+golden: ## regenerate tests/data/golden after a deliberate change of a format; then read `git diff`
+	@scripts/setup test
+	@$(BIN)/python -m tests.golden
 
 soak: ## what takes hours, and docs/measurements.md made of it (stops and resumes; ARGS="--only KIND", ARGS=--fresh)
 	@scripts/setup test-system

@@ -2,7 +2,8 @@
 
 Owns the format: gzip, a JSON value a line; the first is a Beginning, each other one a step. Invariant: arguments of
 resources and options of devices, which may hold passwords, are never in it, only marks by which equal ones stay equal;
-a file of a stranger is read in bounded memory, and runs no code. Must not know what is done with it.
+a file of a stranger is read in bounded memory, and runs no code. Events and effects are JSON objects with
+their `tag` under the key "type".
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ import zlib
 from collections.abc import Iterator, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Any, BinaryIO, get_args
+from typing import Any, BinaryIO
 
 import msgspec
 from msgspec import Struct
@@ -59,18 +60,18 @@ class NoRecording(ValueError):
     """It is none, or this release cannot read it."""
 
 
-_Named = tuple[str, msgspec.Raw]
+class _Tagged(Struct):
+    type: str
 
 
 class _Line(Struct):
     at_ns: int
-    events: list[_Named]
-    effects: list[_Named]
+    events: list[Event]
+    effects: list[msgspec.Raw]
     failure: str = ""
 
 
-_EVENTS: dict[str, Any] = {kind.__name__: msgspec.json.Decoder(kind) for kind in get_args(Event)}
-_EFFECTS: dict[str, Any] = {kind.__name__: msgspec.json.Decoder(kind) for kind in get_args(Effect)}
+_effect_decoder: msgspec.json.Decoder[Effect] = msgspec.json.Decoder(Effect)
 _encoder = msgspec.json.Encoder()
 
 
@@ -78,12 +79,15 @@ _encoder = msgspec.json.Encoder()
 
 
 class Writer:
-    """One file's bytes. `size`: of all that it was given, before it became small."""
+    """One file's bytes. `size`: of all that it was given, before it became small.
 
-    def __init__(self) -> None:
+    `salt` keys the hashes that replace resource arguments. It is random unless given.
+    """
+
+    def __init__(self, salt: bytes | None = None) -> None:
         self.size = 0
         self._zip = zlib.compressobj(6, zlib.DEFLATED, GZIP)
-        self._salt = os.urandom(16)
+        self._salt = salt or os.urandom(16)
 
     def write(self, items: Sequence[Beginning | Step]) -> bytes:
         """What to append to the file. So far it can be read then, also where nothing follows."""
@@ -97,12 +101,10 @@ class Writer:
     def _line(self, item: Beginning | Step) -> bytes:
         if isinstance(item, Beginning):
             return self._without_secrets(item)
-        events = [(type(event).__name__, event) for event in item.events]
         effects = [
-            (type(one).__name__, msgspec.Raw(self._without_secrets(one)) if isinstance(one, Run | Persist) else one)
-            for one in item.effects
+            msgspec.Raw(self._without_secrets(one)) if isinstance(one, Run | Persist) else one for one in item.effects
         ]
-        line = {"at_ns": item.at_ns, "events": events, "effects": effects}
+        line = {"at_ns": item.at_ns, "events": item.events, "effects": effects}
         return _encoder.encode(line | {"failure": item.failure} if item.failure else line)
 
     def _without_secrets(self, item: object) -> bytes:
@@ -146,20 +148,17 @@ def has_begun(path: Path) -> bool:
 def _step(data: bytes) -> Step:
     try:
         line = msgspec.json.decode(data, type=_Line)
-        events = [_EVENTS[name].decode(raw) for name, raw in line.events]
-        return Step(line.at_ns, events, [_effect(name, raw) for name, raw in line.effects], line.failure)
-    except KeyError as error:
-        raise NoRecording(f"event {error}") from None
+        return Step(line.at_ns, line.events, [_effect(raw) for raw in line.effects], line.failure)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
         raise NoRecording(str(error)) from None
 
 
-def _effect(name: str, raw: msgspec.Raw) -> Any:
-    """One of another release may have another shape, and is then like none of ours."""
+def _effect(raw: msgspec.Raw) -> Any:
+    """Decode an effect. An unknown tag or shape, as another release may write, gives `Unknown`."""
     try:
-        return _EFFECTS[name].decode(raw)
-    except (KeyError, msgspec.ValidationError):
-        return Unknown(name)
+        return _effect_decoder.decode(raw)
+    except msgspec.ValidationError:
+        return Unknown(msgspec.json.decode(raw, type=_Tagged).type)
 
 
 def _lines(path: Path) -> Iterator[bytes]:

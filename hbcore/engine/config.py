@@ -10,7 +10,7 @@ from __future__ import annotations
 import hashlib
 from enum import StrEnum
 
-from msgspec import Struct
+from msgspec import Struct, msgpack
 
 MS = 1_000_000
 SECOND = 1_000_000_000
@@ -180,11 +180,6 @@ class Resource(Struct, frozen=True):
     address: Address | None = None
     care: Care = CARE
 
-    def __repr__(self) -> str:
-        """Without `care`: digests are made of this text, and GroupDef.digest has its own word for that."""
-        known = ("name", "agent", "kind", "args", "address")
-        return f"Resource({', '.join(f'{name}={getattr(self, name)!r}' for name in known)})"
-
     @property
     def notifies(self) -> bool:
         """It only tells somebody: a group runs whether that works or not."""
@@ -244,18 +239,49 @@ class GroupDef(Struct, frozen=True):
         return any(r.kind in DIRECTORS for r in self.resources)
 
     def digest(self) -> int:
-        """32-bit digest of what the group *is* (not where it was written), to compare nodes.
+        """Return a 32-bit digest of the group's definition, by which nodes compare it. See `_digest`."""
+        return _digest(
+            {
+                "name": self.name,
+                "title": self.title,
+                "preferred-nodes": self.prefer,
+                "resources": [_resource_settings(resource) for resource in self.resources],
+                "exclusive": self.weight is Weight.HEAVY,
+                "guard": self.guard.value,
+                "takeover-delay-ns": self.takeover_ns,
+                "failback": self.failback,
+                "together": self.together,
+                "apart": self.apart,
+                "after": self.after,
+            }
+        )
 
-        What nobody asked for leaves it as it was: a node of an older version shares the definition.
-        """
-        asked: tuple[object, ...] = () if self.guard is Guard.AUTO else (self.guard,)
-        asked += tuple((r.name, r.care) for r in self.resources if r.care != CARE)
-        asked += (("name", self.title),) if self.title else ()
-        asked += (("takeover", self.takeover_ns),) if self.takeover_ns else ()
-        asked += (("failback", self.failback),) if self.failback is not None else ()
-        asked += (("related", self.together, self.apart, self.after),) if self.related else ()
-        text = repr((self.name, self.prefer, self.resources, self.weight, *asked))
-        return int.from_bytes(hashlib.sha256(text.encode()).digest()[:4], "big")
+
+def _resource_settings(resource: Resource) -> dict[str, object]:
+    address, policy = resource.address, resource.care
+    return {
+        "name": resource.name,
+        "agent": resource.agent,
+        "type": resource.kind,
+        "args": resource.args,
+        "address": address and (address.ip, address.prefix, address.device, address.broadcast),
+        "monitor-interval-ns": policy.monitor_ns,
+        "start-timeout-ns": policy.start_ns,
+        "stop-timeout-ns": policy.stop_ns,
+        "status-timeout-ns": policy.status_ns,
+        "max-restarts": policy.restarts,
+        "failure-timeout-ns": policy.forget_ns,
+        "on-fail": policy.on_fail.value,
+    }
+
+
+def _digest(settings: dict[str, object]) -> int:
+    """Return the first 32 bits of the SHA-256 of `settings`, encoded as msgpack with sorted keys.
+
+    Heartbeats carry these digests, so the keys and values are part of the protocol. After the first release, include a
+    new setting only if it differs from its default. Otherwise nodes report a mismatch during a rolling upgrade.
+    """
+    return int.from_bytes(hashlib.sha256(msgpack.encode(settings, order="deterministic")).digest()[:4], "big")
 
 
 class PingGroup(Struct, frozen=True):
@@ -376,13 +402,26 @@ class ClusterConfig(Struct, frozen=True):
         return hashlib.sha256("\0".join((self.cluster, *sorted(self.nodes))).encode()).digest()[:8]
 
     def digest(self) -> int:
-        """32-bit digest of all that must be equal on the nodes: groups, nodes and timing; witnesses where there are."""
-        groups = tuple(g.digest() for g in self.groups)
-        asked: tuple[object, ...] = (sorted(self.witness),) if self.witness else ()
-        asked += ("majority",) if self.majority else ()
-        asked += tuple((one.node, one.agent, one.options, one.together) for one in self.fencing)
-        text = repr((sorted(self.nodes), self.timing, self.auto_failback, groups, *asked))
-        return int.from_bytes(hashlib.sha256(text.encode()).digest()[:4], "big")
+        """Return a 32-bit digest of the settings that must be equal on all nodes. See `_digest`."""
+        timing = self.timing
+        return _digest(
+            {
+                "nodes": sorted(self.nodes),
+                "witnesses": sorted(self.witness),
+                "majority": self.majority,
+                "auto-failback": self.auto_failback,
+                "groups": [group.digest() for group in self.groups],
+                "fencing": [(device.node, device.agent, device.options, device.together) for device in self.fencing],
+                "keepalive-ns": timing.keepalive_ns,
+                "warntime-ns": timing.warntime_ns,
+                "deadtime-ns": timing.deadtime_ns,
+                "initdead-ns": timing.initdead_ns,
+                "deadping-ns": timing.deadping_ns,
+                "lease-renewal-ns": timing.ticket_ns,
+                "lease-slack-ns": timing.slack_ns,
+                "lease-max-ns": timing.longest_ns,
+            }
+        )
 
     def name_of(self, number: int) -> str:
         """The node that a heartbeat's number means: its place in the sorted list of names."""

@@ -1,18 +1,19 @@
 """What the engine wants done: one closed union, executed in order by the daemon.
 
 Invariant: `Persist` is a barrier kept by the engine itself: what depends on it is emitted after `Persisted`.
+Each `tag` names the effect in IPC and recordings, and must not change when the class is renamed.
 """
 
 from __future__ import annotations
 
-from msgspec import Struct, field
+from msgspec import Struct
 
 from hbcore.engine.beat import NodeReport, Rule
 from hbcore.engine.config import GroupDef, Resource
 from hbcore.engine.events import Actor
 
 
-class Say(Struct, frozen=True):
+class Say(Struct, frozen=True, tag="publish-report"):
     """The daemon's half of the next heartbeats; `urgent`: send one now on every link.
 
     `controls`: for each group of the report the name of the ping node or gateway that proves its network, "" = none;
@@ -34,7 +35,7 @@ class Held(Struct, frozen=True):
     """
 
     group: str
-    number: int = field(name="word")  # as former releases call it
+    number: int
     control: str
     alone: bool
     light: bool
@@ -43,7 +44,7 @@ class Held(Struct, frozen=True):
     voted: bool = False  # only a majority of the votes prolongs it
 
 
-class Hold(Struct, frozen=True):
+class Hold(Struct, frozen=True, tag="set-leases"):
     """All leases that run. `unsure`: groups of which a new daemon does not know yet whether they run here; a lease that
     pulse has for them goes on. `at_risk`: heavy groups of which something may run here, with a lease or without.
     """
@@ -53,7 +54,7 @@ class Hold(Struct, frozen=True):
     at_risk: tuple[str, ...] = ()
 
 
-class Prove(Struct, frozen=True):
+class Prove(Struct, frozen=True, tag="report-evidence"):
     """Evidence the daemon found, for pulse's lease: kind "base" (peer's base address) | "neighbour"."""
 
     group: str
@@ -85,12 +86,12 @@ class Stored(Struct, frozen=True):
     own_macs: tuple[bytes, ...] = ()  # newest first, also of cards that are no more
 
 
-class Persist(Struct, frozen=True):
+class Persist(Struct, frozen=True, tag="persist-state"):
     number: int
     stored: Stored
 
 
-class Run(Struct, frozen=True):
+class Run(Struct, frozen=True, tag="run-operation"):
     """Run an agent. `operation`: start | stop | status. Not begun after `not_after_ns` (0 = any time)."""
 
     op: int
@@ -101,7 +102,7 @@ class Run(Struct, frozen=True):
     not_after_ns: int = 0
 
 
-class Probe(Struct, frozen=True):
+class Probe(Struct, frozen=True, tag="send-probe"):
     """One round of ARP probes on a device. `confirm`: MACs to ask again by unicast; `neighbours`: ask some too.
     `times`: how often each is asked, 30 ms apart.
     """
@@ -115,7 +116,7 @@ class Probe(Struct, frozen=True):
     times: int = 3
 
 
-class Fence(Struct, frozen=True):
+class Fence(Struct, frozen=True, tag="fence-node"):
     """Switch a node's machine off. `life`: the incarnation of it that this ends. `look`: only ask whether it is off."""
 
     node: str
@@ -123,14 +124,14 @@ class Fence(Struct, frozen=True):
     look: bool = False
 
 
-class Announce(Struct, frozen=True):
+class Announce(Struct, frozen=True, tag="announce-address"):
     """Send gratuitous ARP for an address of ours again."""
 
     device: str
     ip: str
 
 
-class Note(Struct, frozen=True):
+class Note(Struct, frozen=True, tag="log-event"):
     """Something a person should be able to read later. `kind` as in the control API's Event."""
 
     code: str
@@ -141,7 +142,7 @@ class Note(Struct, frozen=True):
     actor: Actor | None = None
 
 
-class Gone(Struct, frozen=True):
+class Gone(Struct, frozen=True, tag="shutdown"):
     """Everything is stopped and released (clean) or could not be (not clean): the daemon may end."""
 
     clean: bool

@@ -1,6 +1,7 @@
 """What can happen to the daemon's engine: one closed union of facts.
 
 Invariant: an event is a fact about the past with its own time; it never says what to do.
+Each `tag` names the event in IPC and recordings, and must not change when the class is renamed.
 """
 
 from __future__ import annotations
@@ -52,20 +53,20 @@ class GroupFacts(Struct, frozen=True):
     problem: str = ""
 
 
-class Facts(Struct, frozen=True):
+class Facts(Struct, frozen=True, tag="interfaces-read"):
     """The host's interfaces as they are now."""
 
     services: tuple[Service, ...]
     groups: tuple[GroupFacts, ...]
 
 
-class Wall(Struct, frozen=True):
+class Wall(Struct, frozen=True, tag="wall-clock-read"):
     """The wall clock, for dates shown and expiries only."""
 
     unix_ns: int
 
 
-class Heard(Struct, frozen=True):
+class Heard(Struct, frozen=True, tag="heartbeat-received"):
     """An accepted beat of the peer. `echo_sent_ns`: when I sent the beat it echoes (0 = it echoes none of mine).
 
     `repeat`: the same beat by another link; it proves the link, its words were taken already. `rtt_ns`: how long both
@@ -80,7 +81,7 @@ class Heard(Struct, frozen=True):
     rtt_ns: int = 0
 
 
-class Answered(Struct, frozen=True):
+class Answered(Struct, frozen=True, tag="ping-replied"):
     """A ping node answered the request sent at `sent_ns`."""
 
     ping: str
@@ -96,7 +97,7 @@ class Sighting(Struct, frozen=True):
     confirmed: bool
 
 
-class Probed(Struct, frozen=True):
+class Probed(Struct, frozen=True, tag="probe-finished"):
     """A probe round on one device is over. `neighbours`: at least one neighbour answered.
 
     `failed`: a frame did not leave, so the round says nothing, least of all by its silence.
@@ -110,7 +111,7 @@ class Probed(Struct, frozen=True):
     failed: bool = False
 
 
-class Seen(Struct, frozen=True):
+class Seen(Struct, frozen=True, tag="address-observed"):
     """Somebody else's ARP or NDP about a virtual IP of ours. kind: "announce" (says it has it) | "probe" (asks as nodes
     of this cluster do) | "question" (asks as anybody does).
     """
@@ -122,7 +123,7 @@ class Seen(Struct, frozen=True):
     at_ns: int
 
 
-class Done(Struct, frozen=True):
+class Done(Struct, frozen=True, tag="operation-finished"):
     """An agent's operation ended. `detail`: its last words, already bounded and clean. `sure`: it answers by an exit
     code or a state; else by what it prints, and some of these never say that they run.
     """
@@ -134,25 +135,25 @@ class Done(Struct, frozen=True):
     sure: bool = True
 
 
-class Persisted(Struct, frozen=True):
+class Persisted(Struct, frozen=True, tag="state-persisted"):
     number: int
     error: str = ""  # errno name where the disk refused
 
 
-class Stalled(Struct, frozen=True):
+class Stalled(Struct, frozen=True, tag="process-stalled"):
     """This node did not run between the two times (pulse or daemon paused, or the machine slept)."""
 
     from_ns: int
     to_ns: int
 
 
-class Listened(Struct, frozen=True):
+class Listened(Struct, frozen=True, tag="receive-queue-drained"):
     """Pulse had read all there was, and nobody had said anything: it does not stand still."""
 
     at_ns: int
 
 
-class Calm(Struct, frozen=True):
+class Calm(Struct, frozen=True, tag="steady-state-began"):
     """All goes on as it was told last, and will until pulse says otherwise (quiet.py): by these links other nodes are
     heard in time, by their numbers, and these ping nodes answer.
     """
@@ -162,7 +163,7 @@ class Calm(Struct, frozen=True):
     pings: tuple[str, ...]
 
 
-class Stirred(Struct, frozen=True):
+class Stirred(Struct, frozen=True, tag="steady-state-ended"):
     """It does not any more. `heard`: node, arrival of its newest heartbeat, and when the one was sent that it echoes.
     `asked`: when each ping node was asked what it answered last.
     """
@@ -171,7 +172,7 @@ class Stirred(Struct, frozen=True):
     asked: tuple[tuple[str, int], ...]
 
 
-class Lapsed(Struct, frozen=True):
+class Lapsed(Struct, frozen=True, tag="lease-expired"):
     """Pulse could not renew the lease of a group in time. `refused`: by the kernel, so pulse was late, not alone."""
 
     group: str
@@ -179,40 +180,40 @@ class Lapsed(Struct, frozen=True):
     refused: bool = False
 
 
-class Elected(Struct, frozen=True):
+class Elected(Struct, frozen=True, tag="election-won"):
     """A majority of the voters votes for this node to run a group. `group`: its number in heartbeats."""
 
     group: int
     at_ns: int
 
 
-class Guarded(Struct, frozen=True):
+class Guarded(Struct, frozen=True, tag="guard-status"):
     """The kernel's guard: "" it stands, "lost": somebody removed it, else an errno's name: this kernel gives none."""
 
     trouble: str
 
 
-class Abandoned(Struct, frozen=True):
+class Abandoned(Struct, frozen=True, tag="groups-abandoned"):
     """Pulse vouched no longer for this daemon and gave these groups away: (group, epoch of that release)."""
 
     released: tuple[tuple[str, int], ...]
 
 
-class AddressGone(Struct, frozen=True):
+class AddressGone(Struct, frozen=True, tag="address-removed"):
     """An address of ours is no longer on the host, and we did not take it off."""
 
     ip: str
     at_ns: int
 
 
-class Namesake(Struct, frozen=True):
+class Namesake(Struct, frozen=True, tag="duplicate-node-name"):
     """Another live machine has this node's name. `refused`: this one came later, and takes no part from now on."""
 
     at_ns: int
     refused: bool
 
 
-class Carrier(Struct, frozen=True):
+class Carrier(Struct, frozen=True, tag="carrier-changed"):
     """`other_mac`: it had a link before, and has got another hardware address."""
 
     device: str
@@ -220,7 +221,7 @@ class Carrier(Struct, frozen=True):
     other_mac: bool = False
 
 
-class Asked(Struct, frozen=True):
+class Asked(Struct, frozen=True, tag="command-received"):
     """An operator's order, allowed by role. The plan was made by this engine just now, and is not refused."""
 
     ticket: int
@@ -228,13 +229,13 @@ class Asked(Struct, frozen=True):
     actor: Actor
 
 
-class Watched(Struct, frozen=True):
+class Watched(Struct, frozen=True, tag="watchdog-status"):
     """`trouble`: why this machine's watchdog does not run, "" where it does."""
 
     trouble: str
 
 
-class Fenced(Struct, frozen=True):
+class Fenced(Struct, frozen=True, tag="fence-finished"):
     """A machine was switched off, as its device confirms; or, with `error`, it was not. `life`: as in effects.Fence."""
 
     node: str
@@ -242,23 +243,23 @@ class Fenced(Struct, frozen=True):
     error: str = ""
 
 
-class OtherList(Struct, frozen=True):
+class OtherList(Struct, frozen=True, tag="node-list-mismatch"):
     """A machine with our key sends heartbeats by another list of nodes."""
 
     at_ns: int
 
 
-class NextFiles(Struct, frozen=True):
+class NextFiles(Struct, frozen=True, tag="config-pending"):
     """This node is ready to go on by other files (ClusterConfig.digest()); 0: it is not any more."""
 
     digest: int
 
 
-class Leave(Struct, frozen=True):
+class Leave(Struct, frozen=True, tag="shutdown-requested"):
     """SIGTERM: release everything and hand over."""
 
 
-class Tick(Struct, frozen=True):
+class Tick(Struct, frozen=True, tag="tick"):
     """A deadline of the engine may have passed."""
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import zlib
 from collections.abc import Iterable
 
-from msgspec.structs import astuple
+import msgspec
 
 from hbcore.engine.beat import MAX_REASON, MAX_RULES, Rule, is_name
 
@@ -76,7 +76,8 @@ class RuleBook:
     def digest(self) -> int:
         """32 bits of all rules, to compare with the peer's."""
         if self._digest is None:
-            self._digest = zlib.crc32(repr([astuple(r)[:4] for r in self.all()]).encode())
+            rules = [(rule.kind, rule.subject, rule.value, rule.version) for rule in self.all()]
+            self._digest = zlib.crc32(msgspec.msgpack.encode(rules))
         return self._digest
 
     def share(self, turn: int) -> tuple[Rule, ...]:

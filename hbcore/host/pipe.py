@@ -2,7 +2,7 @@
 
 Owns the messages and their bytes. Invariant: the first message each way carries VERSION; every message is one packet,
 and one that cannot be sent now is dropped and counted, so neither process ever waits for the other.
-Must not know what a message leads to.
+A packet is a msgpack map of the message's fields, with its `tag` under the key "type". tests/data/golden pins both.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ import contextlib
 import os
 import socket
 from functools import lru_cache
-from typing import Any
+from typing import Any, get_args
 
 import msgspec
 from msgspec import Struct, field
@@ -44,7 +44,7 @@ BUFFER = 4 << 20  # holds what pulse tells a daemon that hangs for 5 s, and more
 LIFE_SIGN = b"\x00alive"  # the daemon's first packet, sent before it imports anything, and again after that
 
 
-class Hello(Struct, frozen=True):
+class Hello(Struct, frozen=True, tag="hello"):
     """Pulse's first message: all a daemon needs to begin or to go on. Times: ns of CLOCK_BOOTTIME.
 
     `heard_ns`: since when the peer's silence counts, 0 = never heard (PulseCore.silence_ns); `asked_ns`: of the ping
@@ -68,7 +68,7 @@ class Hello(Struct, frozen=True):
     heard_of: dict[int, tuple[int, bool]] = field(default_factory=dict)  # PulseCore.heard_of
 
 
-class Ready(Struct, frozen=True):
+class Ready(Struct, frozen=True, tag="daemon-ready"):
     """The daemon's first real message."""
 
     version: int
@@ -89,11 +89,11 @@ class Place(Struct, frozen=True):
     valid_s: int = 0
 
 
-class Places(Struct, frozen=True):
+class Places(Struct, frozen=True, tag="set-addresses"):
     places: tuple[Place, ...]
 
 
-class Lifted(Struct, frozen=True):
+class Lifted(Struct, frozen=True, tag="gates-removed"):
     """These addresses are off the host, and the daemon lifts their gates now. `back`: they are put on after all by the
     right that there is, and the daemon has gated them again.
     """
@@ -102,31 +102,31 @@ class Lifted(Struct, frozen=True):
     back: bool = False
 
 
-class Watch(Struct, frozen=True):
+class Watch(Struct, frozen=True, tag="add-ping-targets"):
     """More addresses to ping: gateways that vouch for a group's network."""
 
     pings: tuple[str, ...]
 
 
-class Clients(Struct, frozen=True):
+class Clients(Struct, frozen=True, tag="client-connections"):
     """Connections of clients: this node's on their way to the other, or the other's as it told them."""
 
     flows: Flows
 
 
-class Quit(Struct, frozen=True):
+class Quit(Struct, frozen=True, tag="daemon-exiting"):
     """The daemon is done; `clean`: everything was stopped and released."""
 
     clean: bool
 
 
-class Asked(Struct, frozen=True):
+class Asked(Struct, frozen=True, tag="signal-received"):
     """SIGTERM came to pulse: "leave"."""
 
     what: str
 
 
-class Retire(Struct, frozen=True):
+class Retire(Struct, frozen=True, tag="handover-request"):
     """There is a successor, whose files have these groups: end, as soon as no start or stop is under way. `successor`:
     its process, which comes back with the answer: that may be about one that died meanwhile. `voters`, `digest`: of its
     files.
@@ -138,7 +138,7 @@ class Retire(Struct, frozen=True):
     digest: int
 
 
-class Retired(Struct, frozen=True):
+class Retired(Struct, frozen=True, tag="handover-reply"):
     """The answer to Retire: the daemon ends now. Where `lacking`, it does not: the new files lack what runs here.
     `successor`: as in Retire.
     """
@@ -147,7 +147,7 @@ class Retired(Struct, frozen=True):
     successor: int
 
 
-class Successor(Struct, frozen=True):
+class Successor(Struct, frozen=True, tag="successor-ready"):
     """A pulse that is about to go on in the place of the one that started it: read its files, which have these groups,
     and is ready. `cluster`: the cluster's name; `digest`: ClusterConfig.digest().
     """
@@ -160,7 +160,7 @@ class Successor(Struct, frozen=True):
     digest: int
 
 
-class FormerPulse(Struct, frozen=True):
+class FormerPulse(Struct, frozen=True, tag="handover-state"):
     """What it gets, once the former daemon is gone: from now on it beats, and the former pulse does not. `managed`: the
     service manager stops the former just now in order to start it again, and learns of the successor then. `voters`:
     whom the numbers in `state` mean.
@@ -175,7 +175,7 @@ class FormerPulse(Struct, frozen=True):
     voters: Voters
 
 
-class Told(Struct, frozen=True):
+class Told(Struct, frozen=True, tag="pulse-log-event"):
     """Something pulse has to say to a person: a code for words, as engine.effects.Note."""
 
     code: str
@@ -184,13 +184,13 @@ class Told(Struct, frozen=True):
     kind: str = "other"
 
 
-class Keys(Struct, frozen=True):
+class Keys(Struct, frozen=True, tag="keys-reloaded"):
     """New keys are in force."""
 
     keys: Keyring
 
 
-class Counts(Struct, frozen=True):
+class Counts(Struct, frozen=True, tag="link-statistics"):
     """Once a second: datagrams by class, and what is wrong with each link ("" = nothing).
 
     `own`: ucast lines that name an address of this machine, harmless and no path to anybody. `refused`: by link, what
@@ -216,19 +216,17 @@ FromPulse = (
 FromDaemon = Ready | Say | Hold | Prove | Places | Lifted | Watch | Clients | Retired | Quit
 Message = FromPulse | FromDaemon | Successor | FormerPulse
 
-_TYPES: dict[str, Any] = {
-    t.__name__: t
-    for t in (
-        Hello, Heard, Answered, Lapsed, Stalled, Abandoned, Elected, Guarded, Listened, Namesake, Asked, Retire, Told,
-        Keys, Counts, Ready, Say, Hold, Prove, Places, Lifted, Watch, Clients, Retired, Quit, Successor, FormerPulse,
-        Watched, Calm, Stirred,
-    )
-}  # fmt: skip
-_NAMES = {t: name for name, t in _TYPES.items()}
+
+class _Tagged(Struct, frozen=True):
+    """The tag of a message. Decoding this skips all other fields."""
+
+    type: str
+
+
 _encoder = msgspec.msgpack.Encoder()
 _report = msgspec.msgpack.Decoder(NodeReport)
-_outer = msgspec.msgpack.Decoder(tuple[str, msgspec.Raw])
-_decoders: dict[str, msgspec.msgpack.Decoder[Any]] = {}
+_tag = msgspec.msgpack.Decoder(_Tagged)
+_decoders: dict[str, msgspec.msgpack.Decoder[Any]] = {}  # built on first use, to keep pulse's start fast
 
 
 class _Beat(Struct, frozen=True):
@@ -237,7 +235,7 @@ class _Beat(Struct, frozen=True):
     control_ages_ms: tuple[int, ...] = ()
 
 
-class _Heard(Struct, frozen=True):
+class _Heard(Struct, frozen=True, tag=Heard.__struct_config__.tag):
     """A Heard, byte for byte. Its report is the long part and seldom new: it is written and read only then."""
 
     link: str
@@ -246,6 +244,9 @@ class _Heard(Struct, frozen=True):
     echo_sent_ns: int = 0
     repeat: bool = False
     rtt_ns: int = 0
+
+
+_TYPES = {kind.__struct_config__.tag: _Heard if kind is Heard else kind for kind in get_args(Message)}
 
 
 @lru_cache(REPORTS_KEPT)
@@ -270,19 +271,19 @@ def _heard_in(told: _Heard) -> Heard:
 
 
 def encode(message: Message) -> bytes:
-    told = _heard_out(message) if isinstance(message, Heard) else message
-    return _encoder.encode((_NAMES[type(message)], told))
+    """Encode a message as one packet."""
+    return _encoder.encode(_heard_out(message) if isinstance(message, Heard) else message)
 
 
 def decode(packet: bytes) -> Message:
-    """Raises ValueError (msgspec's) for what no version of ours sends."""
-    name, raw = _outer.decode(packet)
-    decoder = _decoders.get(name)
+    """Decode one packet. Raises ValueError if it is malformed or has an unknown tag."""
+    tag = _tag.decode(packet).type
+    decoder = _decoders.get(tag)
     if decoder is None:
-        if name not in _TYPES:
-            raise ValueError(name)
-        decoder = _decoders[name] = msgspec.msgpack.Decoder(_Heard if name == Heard.__name__ else _TYPES[name])
-    message: Message | _Heard = decoder.decode(raw)
+        if tag not in _TYPES:
+            raise ValueError(f"unknown message type {tag!r}")
+        decoder = _decoders[tag] = msgspec.msgpack.Decoder(_TYPES[tag])
+    message: Message | _Heard = decoder.decode(packet)
     return _heard_in(message) if isinstance(message, _Heard) else message
 
 

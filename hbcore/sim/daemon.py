@@ -63,7 +63,7 @@ class Agent(Struct):
 
 
 class Edge(Struct):
-    """A crash or a stop between two effects: after `after` effects of these kinds.
+    """A crash or a stop between two effects: after `after` effects whose tag is in `kinds`.
 
     `what`: "power" | "daemon" | "pulse" | "freeze" | "hang".
     """
@@ -305,7 +305,7 @@ def _before(edge: Edge | None, effects: Sequence[Effect]) -> int:
     if edge is None:
         return len(effects)
     for number, effect in enumerate(effects):
-        if type(effect).__name__ in edge.kinds:
+        if effect.__struct_config__.tag in edge.kinds:
             if edge.after == 0:
                 return number
             edge.after -= 1

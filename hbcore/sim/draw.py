@@ -163,7 +163,14 @@ _GENTLE = (
     "hang",
     "freeze",
 )
-_EFFECTS = ("Say", "Hold", "Persist", "Run", "Persist Run", "Say Hold Persist Run Probe")
+_EFFECTS = (
+    "publish-report",
+    "set-leases",
+    "persist-state",
+    "run-operation",
+    "persist-state run-operation",
+    "publish-report set-leases persist-state run-operation send-probe",
+)
 
 
 def _felt(config: ClusterConfig, capable: tuple[bool, bool]) -> dict[str, float]:

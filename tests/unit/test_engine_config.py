@@ -7,11 +7,8 @@ from msgspec.structs import replace
 from hbcore.engine.config import MS, GroupDef, Guard, Link, Media, Resource, Timing
 from tests.unit.duo import config
 
-WEB, ALL = 1049586774, 365315065  # of the tutorial's cluster: another value parts nodes of two versions
 
-
-def test_a_digest_is_that_of_every_version_and_fits_into_a_beat() -> None:
-    assert config().groups[0].digest() == WEB and config().digest() == ALL
+def test_group_digests_are_distinct_and_fit_32_bits() -> None:
     digests = [GroupDef(f"g{n}", ("a", "b"), (Resource("x", "script", "x"),)).digest() for n in range(64)]
     assert len(set(digests)) == 64 and max(digests) < 2**32 and max(digests) > 2**31
 

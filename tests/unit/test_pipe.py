@@ -17,7 +17,7 @@ def test_a_heartbeat_without_news_brings_the_same_report_again() -> None:
     got = []
     for event in (first, again, news, first):
         packet = pipe.encode(event)
-        assert packet == msgspec.msgpack.encode(("Heard", event)), "as any release writes it"
+        assert packet == msgspec.msgpack.encode(event), "the cached encoding equals the plain one"
         told = pipe.decode(packet)
         assert isinstance(told, Heard) and told == event
         got.append(told.beat.report)

@@ -65,7 +65,7 @@ def test_no_secret_is_in_it(tmp_path: Path) -> None:
     recorder.close()
     (path,) = files(tmp_path)
     text = zlib.decompressobj(GZIP).decompress(path.read_bytes())  # it has no end, as a daemon leaves it
-    assert b'"mysql"' in text and b'["Run",' in text and b'["Persist",' in text
+    assert b'"mysql"' in text and b'"run-operation"' in text and b'"persist-state"' in text
     assert SECRET.encode() not in text
     assert play(path).same
 

@@ -64,7 +64,7 @@ def test_a_successor_of_another_release_is_not_our_end(
         "voters": CONFIG.voters,
         "digest": 1,
     }
-    successors[0].send(msgspec.msgpack.encode(("Successor", said)))
+    successors[0].send(msgspec.msgpack.encode({"type": "successor-ready", **said}))
     assert (succession.heard(CONFIG, NODE), bool(succession.ready)) == (code, not code)
     successors[0].close()
     assert succession.heard(CONFIG, NODE) == "successor-failed"

@@ -1,0 +1,253 @@
+"""Golden files that pin the formats which other nodes, other processes and later releases read.
+
+`make golden` rewrites tests/data/golden; tests/unit/test_golden.py compares. No Python name appears in those files
+unless it is serialised, so a rename changes them only if it changes a format.
+"""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any, get_args
+
+import msgspec
+from msgspec import inspect
+from msgspec.structs import replace
+
+from hbcore.channel import messages as tunnel
+from hbcore.daemon import recording
+from hbcore.director import door
+from hbcore.engine.beat import Beat, Echo, Frame, GroupReport, Mode, NodeReport, Rule, Service, Stand, State, Verdict
+from hbcore.engine.checkpoint import Checkpoint
+from hbcore.engine.config import Address, Care, ClusterConfig, Device, GroupDef, Guard, OnFail, Resource, Timing, Weight
+from hbcore.engine.effects import Effect, Stored
+from hbcore.engine.events import Event
+from hbcore.engine.flows import Flow
+from hbcore.engine.keys import Key, Method
+from hbcore.engine.rules import RuleBook
+from hbcore.host import files, pipe, state, versions
+from hbcore.links import cobs, compact, pages, wire
+
+FOLDER = Path(__file__).parent / "data/golden"
+
+RULES = (
+    Rule("mode", "node1", "standby", 1, 1_753_000_000, 1_753_003_600, "anna", "kernel update"),
+    Rule("run", "web", "stopped", 2),
+    Rule("pin", "web", "node2", 3),
+    Rule("clear", "web", "cleared", 4),
+    Rule("off", "node3", "77", 5),
+    Rule("reserved", "web", "node1", 6),
+)
+GROUPS = (  # every value of every enumeration, and every flag
+    GroupReport(1, Stand.NONE, 11, 21, False, State.STOPPED, False, Verdict.NONE),
+    GroupReport(2, Stand.CLAIMS, 12, 22, False, State.STARTING, True, Verdict.OK, 1),
+    GroupReport(3, Stand.HOLDS, 2**40, 23, False, State.STARTED, True, Verdict.NO, 2, True),
+    GroupReport(4, Stand.RELEASED, 14, 24, False, State.STOPPING, False, Verdict.SUSPENDED),
+    GroupReport(5, Stand.NONE, 15, 25, True, State.FAILED),
+    GroupReport(6, Stand.HOLDS, 16, 26, True, State.BLOCKED),
+    GroupReport(7, Stand.NONE, 17, 27, False, State.UNKNOWN),
+)
+INTERFACES = (Service(b"\2\0\0\0\0\1", "192.0.2.1"), Service(b"\2\0\0\0\0\2", "2001:db8::1"))
+HEARTBEAT = Beat(
+    Frame(b"cluster1", 1, 1_753_000_000, 3, 5, 2**63 + 5, (Echo(0, 2**62 + 77, 4, 45_000),)),
+    NodeReport(Mode.ONLINE, 0xABCDEF12, GROUPS, INTERFACES, 0xABCDEF01, RULES, "1.2.3", 500),
+    tuple(range(100, 107)),
+)
+KEY = Key(1, Method.SHA256, b"secret")
+
+RESOURCES = (
+    Resource("ip", "address", "IPaddr", ("192.0.2.9/24",), Address("192.0.2.9", 24, "eth0", "192.0.2.255")),
+    Resource("httpd", "script", "apache", ("a", "é"), None, Care(1, 2, 3, 4, 5, 6, OnFail.MOVE)),
+    Resource("mail", "ocf", "MailTo", (), None, Care(7, 8, 9, 10, 11, 12, OnFail.IGNORE)),
+)
+GROUP = GroupDef(
+    "web",
+    ("node2", "node1"),
+    RESOURCES,
+    Weight.LIGHT,
+    guard=Guard.REQUIRED,
+    title="shop",
+    takeover_ns=9,
+    failback=False,
+    together=("a",),
+    apart=("b",),
+    after=("c",),
+)
+CONFIG = ClusterConfig(
+    "cluster1",
+    ("node2", "node1", "node3"),
+    (),
+    (),
+    (GROUP,),
+    Timing(1, 2, 3, 4, 5, 6, 7, 8),
+    witness=("node3",),
+    fencing=(Device("node1", "fence_ipmilan", (("ip", "192.0.2.7"),), together=1),),
+)
+
+
+def example(kind: Any) -> Any:
+    """Build a value of a type with every field filled. Each value is derived from the field's serialised key."""
+    return _example(inspect.type_info(kind), "")
+
+
+def _example(kind: inspect.Type, key: str) -> Any:
+    value: Any
+    match kind:
+        case inspect.StructType():
+            value = kind.cls(**{field.name: _example(field.type, field.encode_name) for field in kind.fields})
+        case inspect.NamedTupleType():
+            value = kind.cls(*(_example(field.type, f"{key}{n}") for n, field in enumerate(kind.fields)))
+        case inspect.UnionType():
+            value = _example(next(one for one in kind.types if not isinstance(one, inspect.NoneType)), key)
+        case inspect.TupleType():
+            value = tuple(_example(item, f"{key}{n}") for n, item in enumerate(kind.item_types))
+        case inspect.VarTupleType():
+            value = (_example(kind.item_type, key),)
+        case inspect.DictType():
+            value = {_example(kind.key_type, "key"): _example(kind.value_type, key)}
+        case inspect.EnumType():
+            value = max(kind.cls, key=lambda member: member.value)
+        case inspect.LiteralType():
+            value = kind.values[0]
+        case _:
+            number = zlib.crc32(key.encode()) % 1000
+            scalars: dict[type, object] = {
+                inspect.IntType: number,
+                inspect.FloatType: number / 2,
+                inspect.BoolType: True,
+                inspect.StrType: key,
+                inspect.BytesType: key.encode(),
+            }
+            value = scalars[type(kind)]
+    return value
+
+
+def by_tag(union: Any) -> dict[str, Any]:
+    """Map each tag of a union of structs to its class, sorted by tag."""
+    return dict(sorted((kind.__struct_config__.tag, kind) for kind in get_args(union)))
+
+
+def heartbeats() -> Iterator[str]:
+    """Yield UDP heartbeats, serial frames and a connection list, in hex."""
+    yield f"udp {wire.encode(HEARTBEAT, KEY).hex()}"
+    for method in (Method.CRC, Method.MD5, Method.SHA1):
+        yield f"udp-{method} {wire.encode(Beat(HEARTBEAT.frame, NodeReport()), replace(KEY, method=method)).hex()}"
+    modes = (Mode.JOINING, Mode.ONLINE, Mode.STANDBY, Mode.LEAVING, Mode.BYE, Mode.UNMANAGED, Mode.REFUSED)
+    for number, mode in enumerate(modes):
+        yield f"udp-mode-{number} {wire.encode(Beat(HEARTBEAT.frame, NodeReport(mode)), KEY).hex()}"
+    yield f"serial {cobs.frame(compact.encode(HEARTBEAT, KEY, rich=False)).hex()}"
+    yield f"serial-full {cobs.frame(compact.encode(HEARTBEAT, KEY, rich=True)).hex()}"
+    flows = (("192.0.2.9", (Flow(80, bytes([192, 0, 2, 50]), 40_000),)),)
+    (page,) = pages.encode(1, HEARTBEAT.frame.life, 7, flows, HEARTBEAT.frame.cluster, KEY)
+    yield f"connections {page.hex()}"
+
+
+def digests() -> Iterator[str]:
+    """Yield the digests that nodes compare with each other."""
+    plain = GroupDef("web", ("node1",), (Resource("httpd", "script", "httpd"),))
+    yield f"cluster-id {CONFIG.cluster_id.hex()}"
+    yield f"cluster {CONFIG.digest():08x}"
+    yield f"cluster-defaults {ClusterConfig('cluster1', ('node1', 'node2'), (), (), (plain,)).digest():08x}"
+    yield f"group {GROUP.digest():08x}"
+    yield f"group-defaults {plain.digest():08x}"
+    yield f"group-guard-off {replace(plain, guard=Guard.OFF).digest():08x}"
+    yield f"overrides {RuleBook(RULES).digest():08x}"
+    yield f"files {versions.digest({name: name.encode() for name in versions.NAMES})}"
+
+
+def ipc() -> Iterator[str]:
+    """Yield one packet of each message between pulse, the daemon and a successor, in hex."""
+    yield f"version {pipe.VERSION}"
+    yield f"life-sign {pipe.LIFE_SIGN.hex()}"
+    for tag, kind in by_tag(pipe.Message).items():
+        yield f"{tag} {pipe.encode(example(kind)).hex()}"
+
+
+def recording_lines() -> Iterator[str]:
+    """Yield an uncompressed recording with one step for each event and effect."""
+    items: list[recording.Beginning | recording.Step] = [recording.Beginning("1.2.3", "node1", 5, msgspec.Raw(b"{}"))]
+    items += [recording.Step(1, [example(kind)]) for kind in by_tag(Event).values()]
+    items += [recording.Step(2, [], [example(kind)]) for kind in by_tag(Effect).values()]
+    items.append(recording.Step(3, [], [], "ValueError"))
+    data = recording.Writer(salt=b"fixed").write(items)
+    yield from zlib.decompressobj(recording.GZIP).decompress(data).decode().splitlines()
+
+
+def _state_file(name: str) -> Iterator[str]:
+    with TemporaryDirectory() as folder:
+        state.save(Path(folder), example(Stored))
+        state.keep(Path(folder), 1_753_000_000)
+        yield (Path(folder) / name).read_text()
+
+
+def schema() -> Iterator[str]:
+    """Yield every serialised key with its type. Covers what examples miss: enumerations, and optional keys."""
+    roots = {
+        "state.json": Stored,
+        "state-envelope": files.Envelope,
+        "state-lost": files.Kept,
+        "config-version": versions.Version,
+        **by_tag(pipe.Message | Event | Effect),
+        "checkpoint": Checkpoint,
+        "tunnel-setup": tunnel.Setup,
+        "tunnel-addresses": tunnel.Addresses,
+        "tunnel-error": tunnel.Trouble,
+        "director-command": door.Order,
+        "director-event": door.News,
+    }
+    seen: dict[type, str] = {}
+    for name, kind in zip(roots, inspect.multi_type_info(roots.values()), strict=True):
+        yield from _describe(kind, name, seen)
+
+
+def _describe(kind: inspect.Type, path: str, seen: dict[type, str]) -> Iterator[str]:
+    match kind:
+        case inspect.StructType() if kind.cls in seen:
+            yield f"{path}: as {seen[kind.cls]}"
+        case inspect.StructType():
+            seen[kind.cls] = path
+            yield f"{path}: {'array' if kind.array_like else 'object'}{f' tagged {kind.tag}' if kind.tag else ''}"
+            for field in kind.fields:
+                yield from _describe(field.type, f"{path}.{field.encode_name}{'' if field.required else '?'}", seen)
+        case inspect.NamedTupleType() | inspect.TupleType():
+            items = kind.item_types if isinstance(kind, inspect.TupleType) else [field.type for field in kind.fields]
+            for number, item in enumerate(items):
+                yield from _describe(item, f"{path}[{number}]", seen)
+        case inspect.UnionType():
+            for one in kind.types:
+                yield from _describe(one, path, seen)
+        case inspect.CollectionType():
+            yield from _describe(kind.item_type, f"{path}[]", seen)
+        case inspect.DictType():
+            yield from _describe(kind.key_type, f"{path}{{key}}", seen)
+            yield from _describe(kind.value_type, f"{path}{{}}", seen)
+        case inspect.EnumType():
+            yield f"{path}: one of {' '.join(str(member.value) for member in kind.cls)}"
+        case inspect.LiteralType():
+            yield f"{path}: one of {' '.join(map(str, kind.values))}"
+        case _:
+            yield f"{path}: {type(kind).__name__.removesuffix('Type').lower()}"
+
+
+FILES: dict[str, Callable[[], Iterator[str]]] = {
+    "heartbeats.txt": heartbeats,
+    "digests.txt": digests,
+    "ipc.txt": ipc,
+    "recording.jsonl": recording_lines,
+    "state.json": lambda: _state_file("state.json"),
+    "incarnation.json": lambda: _state_file("incarnation.json"),
+    "schema.txt": schema,
+}
+
+
+def main() -> None:
+    """Rewrite all golden files."""
+    FOLDER.mkdir(exist_ok=True)
+    for name, lines in FILES.items():
+        (FOLDER / name).write_text("".join(f"{line}\n" for line in lines()), encoding="utf-8")
+
+
+if __name__ == "__main__":
+    main()

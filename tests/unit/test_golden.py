@@ -1,0 +1,110 @@
+"""Serialised formats match tests/data/golden, and the configuration digest covers every shared setting."""
+
+from __future__ import annotations
+
+import gzip
+from collections.abc import Iterator
+from enum import Enum
+from pathlib import Path
+from typing import Any, get_args
+
+import msgspec
+import pytest
+from msgspec import Struct
+from msgspec.structs import fields, replace
+
+from hbcore.daemon import recording
+from hbcore.engine.config import ClusterConfig
+from hbcore.engine.effects import Effect, Stored
+from hbcore.engine.events import Event
+from hbcore.engine.keys import Keyring
+from hbcore.host import pipe, state
+from hbcore.links import wire
+from tests.golden import FILES, FOLDER, HEARTBEAT, KEY, by_tag, example
+
+# Fields that the configuration digest leaves out. A new field must go into the digest or into this set.
+NOT_IN_DIGEST = {
+    "cluster",  # part of the cluster id in every heartbeat
+    # may differ between nodes
+    *("links", "pings", "ping_groups", "logfile", "debugfile", "logfacility", "respawn", "watchdog", "alerts"),
+    *("fencing.secrets", "fencing.timeout_ns", "fencing.reboot"),
+    # say only where a setting came from
+    *("chosen", "groups.where", "groups.weight_why", "groups.weight_of", "fencing.where"),
+}
+
+
+def golden_lines(name: str) -> list[str]:
+    return (FOLDER / name).read_text(encoding="utf-8").splitlines()
+
+
+def golden_bytes(name: str, label: str) -> bytes:
+    return bytes.fromhex(dict(line.split() for line in golden_lines(name))[label])
+
+
+@pytest.mark.parametrize("name", FILES)
+def test_format_matches_golden_file(name: str) -> None:
+    assert list(FILES[name]()) == golden_lines(name), "a format changed; if that is intended, run `make golden`"
+
+
+def test_every_message_has_its_own_explicit_tag() -> None:
+    kinds = get_args(pipe.Message | Event | Effect)
+    tags = [kind.__struct_config__.tag for kind in kinds]
+    assert all(isinstance(tag, str) and tag.islower() for tag in tags), "tag=True would use the class name"
+    assert len(set(tags)) == len(kinds)
+
+
+def test_golden_heartbeat_decodes() -> None:
+    beat = wire.decode(golden_bytes("heartbeats.txt", "udp"), Keyring(KEY.id, (KEY,)), HEARTBEAT.frame.cluster, 2)
+    assert not isinstance(beat, wire.Reject)
+    rules = tuple(sorted(beat.report.rules, key=lambda rule: rule.version))  # the sender rotates them
+    assert replace(beat, report=replace(beat.report, rules=rules)) == HEARTBEAT
+
+
+def test_golden_ipc_messages_decode() -> None:
+    for tag, kind in by_tag(pipe.Message).items():
+        assert pipe.decode(golden_bytes("ipc.txt", tag)) == example(kind)
+
+
+def test_unknown_ipc_tag_is_rejected() -> None:
+    with pytest.raises(ValueError, match="from-the-future"):
+        pipe.decode(msgspec.msgpack.encode({"type": "from-the-future"}))
+
+
+def test_golden_recording_decodes_and_tolerates_an_unknown_effect(tmp_path: Path) -> None:
+    path = tmp_path / "recording.gz"
+    unknown = b'{"at_ns":4,"events":[],"effects":[{"type":"from-the-future"}]}\n'
+    path.write_bytes(gzip.compress((FOLDER / "recording.jsonl").read_bytes() + unknown))
+    steps = list(recording.read(path)[1])
+    assert [event for step in steps for event in step.events] == [example(kind) for kind in by_tag(Event).values()]
+    assert [type(effect) for step in steps for effect in step.effects] == [*by_tag(Effect).values(), recording.Unknown]
+
+
+def test_golden_state_file_loads(tmp_path: Path) -> None:
+    (tmp_path / "state.json").write_bytes((FOLDER / "state.json").read_bytes())
+    assert state.load(tmp_path, 0) == (example(Stored), None)
+
+
+def variants(value: Any, path: str = "") -> Iterator[tuple[str, Any]]:
+    """Yield copies of `value` that differ in exactly one leaf, each with the path of that field."""
+    if isinstance(value, Struct):
+        for field in fields(value):
+            for where, other in variants(getattr(value, field.name), f"{path}.{field.encode_name}".lstrip(".")):
+                yield where, replace(value, **{field.name: other})
+    elif isinstance(value, tuple):
+        for at, item in enumerate(value):
+            yield from ((where, (*value[:at], other, *value[at + 1 :])) for where, other in variants(item, path))
+    elif isinstance(value, Enum):
+        yield from ((path, member) for member in type(value) if member is not value)
+    elif isinstance(value, bool):
+        yield path, not value
+    else:
+        yield path, value + ("x" if isinstance(value, str) else 1)
+
+
+def test_digest_covers_every_field_that_is_not_listed_as_excluded() -> None:
+    config = example(ClusterConfig)
+    changed = list(variants(config))
+    assert len(changed) > 60
+    for path, other in changed:
+        excluded = any(f"{path}.".startswith(f"{name}.") for name in NOT_IN_DIGEST)
+        assert (other.digest() == config.digest()) == excluded, f"{path}: add it to the digest or to NOT_IN_DIGEST"
