@@ -14,6 +14,7 @@ from collections.abc import Generator
 
 import hypothesis
 import pytest
+from _pytest.unraisableexception import collect_unraisable
 
 from tests import programs, rules, tiers
 
@@ -77,6 +78,18 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
         pytest.fail(f"add {', '.join(unlisted)} to packages.apt: its level decides the tier of this test")
     if missing := [program for program in needed if programs.found(program) is None]:
         pytest.skip(f"missing {', '.join(missing)} (packages.apt)")
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_teardown(item: pytest.Item, nextitem: pytest.Item | None) -> Generator[None, None, None]:
+    """Collect garbage after each test, so that an unclosed resource fails the test that leaked it, in every run."""
+    yield
+    if isinstance(item, pytest.Function):
+        item.funcargs.clear()
+    gc.collect()
+    if nextitem is None or nextitem.path != item.path:
+        gc.freeze()  # later collections skip the survivors, which keeps them at about a millisecond
+    collect_unraisable(item.config)
 
 
 def _reason(report: pytest.CollectReport | pytest.TestReport) -> str:
