@@ -46,8 +46,8 @@ class Database:
         return said.strip() == f"kept {number}".encode()
 
     def close(self) -> None:
-        self._process.kill()
-        self._process.wait()
+        with self._process:  # closes the pipes and waits
+            self._process.kill()
 
 
 class Page:

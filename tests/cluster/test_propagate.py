@@ -211,7 +211,8 @@ def test_what_came_between_showing_and_replacing_is_noticed(pair: Pair) -> None:
     process.stdin.write('{"really": true}\n')
     process.stdin.flush()
     assert "changed here meanwhile" in json.loads(process.stdout.readline())["error"]
-    assert process.wait(10) == 1 and "150ms" in (pair.there / "ha.cf").read_text()
+    process.communicate(timeout=10)
+    assert process.returncode == 1 and "150ms" in (pair.there / "ha.cf").read_text()
 
 
 def test_a_file_too_large_to_keep_a_copy_of_stays(pair: Pair) -> None:

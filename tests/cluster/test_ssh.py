@@ -75,7 +75,8 @@ class Place:
         self._sshd: subprocess.Popen[bytes] | None = None
         self.start()
         self.loop = asyncio.new_event_loop()
-        threading.Thread(target=self.loop.run_forever, daemon=True).start()
+        self._thread = threading.Thread(target=self.loop.run_forever, daemon=True)
+        self._thread.start()
         self.server = Server(self.cluster, directory / "hbcore.sock")
         self.run(self.server.start())
 
@@ -137,6 +138,8 @@ class Place:
     def close(self) -> None:
         self.run(self.server.close())
         self.loop.call_soon_threadsafe(self.loop.stop)
+        self._thread.join()
+        self.loop.close()
         self.cut()
         self._held.close()
 
