@@ -10,7 +10,6 @@ unexport PYTHONDONTWRITEBYTECODE # otherwise every daemon that a test starts com
 
 BIN := .venv/bin
 PYTEST := $(BIN)/python -m pytest -q
-ALL := tests/unit tests/sim tests/cluster tests/tui
 LONG := %_monitors.py %_orders.py %_properties.py %_stories.py # too slow for `make quick`
 QUICK := $(filter-out $(LONG), $(wildcard tests/unit/test_engine_*.py tests/unit/test_formats*.py)) \
 	tests/sim/test_stories.py
@@ -39,7 +38,7 @@ test-system: ## tier 2: databases, Pacemaker, sshd, guest kernels and more fault
 
 test-all: ## every test; resumes an unfinished run (ARGS=--fresh or --across-commits); see docs/measurements/test-all.md
 	@scripts/setup test-all
-	@$(PYTEST) -n 2 --dist loadfile -p tests.resume --durations=30 $(ARGS)
+	@$(PYTEST) $(PARALLEL) $(REPORT) -p tests.resume $(ARGS)
 
 unit sim cluster tui: ## one kind of tests, slow ones too (ARGS="-k word" picks some)
 	@scripts/setup test-all
@@ -55,7 +54,7 @@ golden: ## regenerate tests/data/golden after a deliberate change of a format; t
 
 soak: ## what takes hours, and docs/measurements.md made of it (stops and resumes; ARGS="--only KIND", ARGS=--fresh)
 	@scripts/setup test-system
-	@$(PYTEST) -m hypothesis --hypothesis-profile=random
+	@$(if $(ARGS),,$(PYTEST) -m "hypothesis or soak" --hypothesis-profile=random --soak)
 	@$(BIN)/python -m tests.soak $(ARGS)
 	@$(if $(ARGS),,$(BIN)/python -m tests.soak.majority)
 

@@ -46,6 +46,13 @@ _tests: Counter[str] = Counter()
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--rules", action="store_true", help="list the safety rules with what guards them")
+    parser.addoption("--soak", action="store_true", help="run all repetitions in the tests that use the fixture `soak`")
+
+
+@pytest.fixture
+def soak(request: pytest.FixtureRequest) -> bool:
+    """Whether to run all repetitions of a test, as `make soak` does, instead of a sample."""
+    return bool(request.config.getoption("--soak"))
 
 
 @pytest.hookimpl(wrapper=True)
@@ -62,6 +69,8 @@ def pytest_collection() -> Generator[None, object, object]:
 
 def pytest_itemcollected(item: pytest.Item) -> None:
     tiers.add_tier_markers(item)
+    if "soak" in getattr(item, "fixturenames", ()):
+        item.add_marker("soak")
 
 
 def pytest_collection_finish(session: pytest.Session) -> None:

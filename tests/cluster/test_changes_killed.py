@@ -19,7 +19,6 @@ from tests.cluster.asking import HOST, acquainted, start_again, until
 from tests.cluster.harness import Cluster, Ran, Refused
 from tests.cluster.setups import strong
 
-ROUNDS = 20
 LONGEST_S = 5.0  # of a change on this machine
 GROUP = "192.168.100.101"
 
@@ -44,12 +43,12 @@ def _agree(c: Cluster) -> bool:
 
 @pytest.mark.slow
 @pytest.mark.timeout(900)
-def test_a_change_that_is_cut_off_is_whole_or_never_was(tmp_path: Path) -> None:
+def test_a_change_that_is_cut_off_is_whole_or_never_was(tmp_path: Path, soak: bool) -> None:
     config = strong(tmp_path, TEMPLATE)
-    done = 0
+    done, rounds = 0, 20 if soak else 10
     with Cluster(config=config) as c, ThreadPoolExecutor(1) as pool:
         c.start()
-        for number in range(ROUNDS):
+        for number in range(rounds):
             acquainted(c)
             until(lambda: _agree(c), 60)
             before = GROUP in _texts(c)[0]
@@ -76,4 +75,4 @@ def test_a_change_that_is_cut_off_is_whole_or_never_was(tmp_path: Path) -> None:
                 assert GROUP in newest["what"] and newest["by"] == "root", newest
             how = f"{victim} {'off' if power else 'killed'} after {wait_s:.1f} s"
             print(f"{number}: {how}, exit {ran.code}, in the files: {after}")
-    assert 0 < done < ROUNDS, "some were cut off early, some late"
+    assert 0 < done < rounds, "some were cut off early, some late"

@@ -95,10 +95,10 @@ def ordinary(seed: int) -> Course:
 
 
 @pytest.mark.timeout(3600)
-@pytest.mark.parametrize("runs", [pytest.param(2, marks=pytest.mark.system), pytest.param(40, marks=pytest.mark.slow)])
-def test_ordinary_takeovers_raise_no_alarm(runs: int) -> None:
-    """The slow one: a thousand of them."""
-    with ProcessPoolExecutor(len(os.sched_getaffinity(0)) if runs > 10 else 1) as pool:
+@pytest.mark.parametrize("runs", [pytest.param(2, marks=pytest.mark.system), pytest.param(8, marks=pytest.mark.slow)])
+def test_ordinary_takeovers_raise_no_alarm(runs: int, soak: bool) -> None:
+    runs *= 5 if soak else 1  # a thousand takeovers in `make soak`
+    with ProcessPoolExecutor(len(os.sched_getaffinity(0)) if soak else 1) as pool:
         courses = list(pool.map(ordinary, range(runs)))
     assert sum(one.takeovers for one in courses) >= runs * EACH
     assert sum(one.seen for one in courses) > runs * EACH // 2, "the statuses differ in each takeover"

@@ -50,7 +50,8 @@ def test_of_a_session_without_its_leader_only_what_runs_where_the_script_ran_is_
     """A number that was free may be given to a login or a job of cron, whose first process ends soon, too."""
     leader = subprocess.Popen(["/bin/sh", "-c", "sleep 300 & echo $!"], start_new_session=True, stdout=subprocess.PIPE)
     assert leader.stdout is not None
-    child = int(leader.stdout.readline())
+    with leader.stdout:
+        child = int(leader.stdout.readline())
     try:
         leader.wait(60)
         where = orphans._where(child) if ours else "0::/system.slice/cron.service"

@@ -286,7 +286,7 @@ def test_watch_prints_changes_as_they_come_and_comes_back(served: Served, runtim
         assert watch.wait(30) == 130
     finally:
         watch.kill()
-        watch.wait()
+        watch.communicate()
 
 
 def _until(stream: Any, word: str) -> None:

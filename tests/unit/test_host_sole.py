@@ -37,16 +37,16 @@ def holder(folder: Path, how: str) -> subprocess.Popen[bytes]:
 def test_a_second_one_is_told_who_is_first(tmp_path: Path) -> None:
     first = holder(tmp_path, "alone")
     assert sole.take(tmp_path) == first.pid
-    first.kill()
-    first.wait()
+    with first:
+        first.kill()
     assert sole.take(tmp_path) == 0
     assert (tmp_path / sole.NAME).read_text().strip() == f"{os.getpid()}"
 
 
 def test_it_is_held_until_the_daemon_is_gone_too(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     first = holder(tmp_path, "spawn")
-    first.kill()
-    first.wait()
+    with first:
+        first.kill()
     with monkeypatch.context() as patch:
         patch.setattr(sole, "WAIT_S", 0.5)
         begun = time.monotonic()
@@ -58,8 +58,8 @@ def test_it_is_held_until_the_daemon_is_gone_too(tmp_path: Path, monkeypatch: py
 def test_one_that_takes_the_place_is_waited_for(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sole, "WAIT_S", 60)
     first = holder(tmp_path, "spawn")
-    first.kill()
-    first.wait()
+    with first:
+        first.kill()
     write = f"sleep 0.3; echo $$ >{tmp_path}/{sole.NAME}; exec -a hbcored sleep 60"
     with subprocess.Popen(["bash", "-c", write], start_new_session=True) as successor:
         assert sole.take(tmp_path) == successor.pid
@@ -73,8 +73,8 @@ def test_the_number_in_a_file_that_is_left_over_is_nobodys(tmp_path: Path) -> No
     with subprocess.Popen(["bash", "-c", "exec -a 'less hbcored.log' sleep 60"]) as other:
         while b"hbcored" not in Path(f"/proc/{other.pid}/cmdline").read_bytes().split(b"\0")[0]:
             time.sleep(0.01)
-        first.kill()
-        first.wait()
+        with first:
+            first.kill()
         (tmp_path / sole.NAME).write_text(f"{other.pid}\n")  # it was given the number of the dead one
         assert sole.holder(tmp_path) == 0
         other.kill()
@@ -83,7 +83,7 @@ def test_the_number_in_a_file_that_is_left_over_is_nobodys(tmp_path: Path) -> No
 def test_a_service_that_outlives_us_does_not_hold_it(tmp_path: Path) -> None:
     first = holder(tmp_path, "script")
     service = next(int(p) for p in Path(f"/proc/{first.pid}/task/{first.pid}/children").read_text().split())
-    first.kill()
-    first.wait()
+    with first:
+        first.kill()
     assert sole.take(tmp_path) == 0
     os.kill(service, 9)

@@ -212,9 +212,9 @@ def test_no_damage_crashes_it_or_is_read_as_something_else(seed: int) -> None:
 
 
 @pytest.mark.slow
-def test_the_corpus_holds_every_outcome() -> None:
+def test_the_corpus_holds_every_outcome(tmp_path: Path) -> None:
     """Else the test above would not say much."""
-    folder = Path(TemporaryDirectory().name)
+    folder = tmp_path / "state"
     seen = set()
     for seed in range(3000):
         folder.mkdir()
