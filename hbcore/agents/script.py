@@ -123,9 +123,13 @@ class Run:
             hung = await self._left(process, (out, err))
             why = "hung" if hung else "killed" if self._killed else "timeout"
             return Result(Outcome.UNKNOWN, None, _since(begun), _both(out.tail(), out, err), why, hung=hung)
+        except asyncio.CancelledError:
+            self._kill_group()
+            await ended(process, REAP_S, ())  # or it would remain a zombie
+            raise
         finally:
             if self._process is not None and self._process.returncode is None:
-                self._kill_group()  # we were cancelled: nobody would ever look after it
+                self._kill_group()  # after an error nobody would ever look after it
             if self._process is not None and noted is not None and hung is None:
                 orphans.forget(noted, self._process.pid)
             if err is not out:

@@ -20,7 +20,7 @@ import sys
 import tempfile
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -36,6 +36,7 @@ from hbcore.control.target import parse_host
 from tests import programs
 from tests.cluster.asking import until
 from tests.unit.backend import Cluster, status
+from tests.unit.listeners import listening
 
 pytestmark = pytest.mark.needs("sshd", "ssh", "ssh-keygen", "ssh-agent", "ps", "setpriv")
 TREE = Path(__file__).parents[2]
@@ -203,7 +204,12 @@ async def test_our_own_wish_to_look_only_is_kept(place: Place, way: str) -> None
 
 async def _web_server(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
     writer.write(b"HTTP/1.1 400 no\r\n\r\n" * 20)
-    writer.close()
+
+
+@pytest.fixture
+async def web_port() -> AsyncIterator[int]:
+    async with listening(_web_server) as port:
+        yield port
 
 
 @pytest.mark.parametrize(
@@ -218,7 +224,7 @@ async def _web_server(reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ],
 )
 async def test_each_way_to_fail_has_its_sentence(
-    place: Place, way: str, monkeypatch: pytest.MonkeyPatch, breakage: str, codes: set[str]
+    place: Place, way: str, monkeypatch: pytest.MonkeyPatch, breakage: str, codes: set[str], web_port: int
 ) -> None:
     target = "node1"
     if breakage == "daemon":
@@ -232,8 +238,7 @@ async def test_each_way_to_fail_has_its_sentence(
     elif breakage == "name":
         target = "no-such-host.invalid"
     else:
-        other = await asyncio.start_server(_web_server, "127.0.0.1", 0)
-        target = f"127.0.0.1:{other.sockets[0].getsockname()[1]}"
+        target = f"127.0.0.1:{web_port}"
     start = time.monotonic()
     with pytest.raises(ControlError) as error:
         async with connect(target):

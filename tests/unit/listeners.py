@@ -7,6 +7,7 @@ import socket
 import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
 from contextlib import asynccontextmanager, contextmanager, suppress
+from pathlib import Path
 
 Manner = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
 
@@ -21,19 +22,45 @@ def reserved() -> Iterator[int]:
 
 
 @asynccontextmanager
-async def listening(manner: Manner, tls: ssl.SSLContext | None = None) -> AsyncIterator[int]:
-    """The port. A connection that is still open ends with the test."""
+async def serving(
+    manner: Manner, where: int | Path = 0, tls: ssl.SSLContext | None = None
+) -> AsyncIterator[asyncio.Server]:
+    """Serve on a loopback port or a Unix socket. On exit, close the server and every connection that is still open."""
+    connections: dict[asyncio.StreamWriter, asyncio.Task[None]] = {}
 
-    async def served(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        with suppress(OSError, EOFError, asyncio.CancelledError):
+    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        with suppress(OSError, EOFError):
             await manner(reader, writer)
         writer.close()
 
-    server = await asyncio.start_server(served, "127.0.0.1", 0, ssl=tls)
+    def connected(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        connections[writer] = asyncio.create_task(serve(reader, writer))
+
+    if isinstance(where, Path):
+        server = await asyncio.start_unix_server(connected, where, ssl=tls)
+    else:
+        server = await asyncio.start_server(connected, "127.0.0.1", where, ssl=tls)
     try:
-        yield server.sockets[0].getsockname()[1]
+        yield server
     finally:
+        await _run_ready_callbacks()  # asyncio needs several iterations to hand over a connection in the backlog
         server.close()
+        for writer, task in connections.items():
+            task.cancel()
+            writer.transport.abort()
+        await _run_ready_callbacks()
+
+
+async def _run_ready_callbacks() -> None:
+    for _ in range(10):
+        await asyncio.sleep(0)
+
+
+@asynccontextmanager
+async def listening(manner: Manner, tls: ssl.SSLContext | None = None) -> AsyncIterator[int]:
+    """Serve on a free loopback port and yield its number."""
+    async with serving(manner, tls=tls) as server:
+        yield server.sockets[0].getsockname()[1]
 
 
 def reciting(greeting: str, replies: Mapping[str, str], heard: list[str] | None = None) -> Manner:

@@ -269,6 +269,8 @@ async def test_what_could_not_be_sent_comes_later_and_says_so_also_after_a_resta
     await until(lambda: not msgspec.json.decode(kept.read_bytes(), type=Kept).waiting)
     second.cancel()
     await asyncio.gather(second, return_exceptions=True)
+    for server in servers:
+        server.close()
     by_hook, by_mail = letters(tmp_path / "letters")
     assert by_hook["title"] == by_mail["title"] == "alarm-lost" and "late" in by_mail["text"]
     assert [note.code for note in notes].count("alert-sent") == 1

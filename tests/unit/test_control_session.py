@@ -7,6 +7,7 @@ import shutil
 import tempfile
 import time
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from contextlib import AbstractAsyncContextManager
 from pathlib import Path
 
 import msgspec
@@ -18,6 +19,7 @@ from hbcore.control.schema import Action, Event
 from hbcore.control.server import Server
 from hbcore.control.session import BACKOFF_LOCAL_S
 from tests.unit.backend import Cluster, status
+from tests.unit.listeners import serving, silent
 
 
 @pytest.fixture
@@ -166,23 +168,21 @@ async def test_waking_tries_at_once(path: Path) -> None:
 
 
 async def test_closing_is_quick_while_connected_trying_and_waiting(path: Path) -> None:
-    silent = await asyncio.start_unix_server(lambda r, w: asyncio.sleep(60), path)
-    for delay in (0.0, 0.1):
-        window = Window(path)
-        await asyncio.sleep(delay)
-        await window.close()
-        trying = window.session._task
-        assert trying is None or trying.done(), "it was not given up"
-    silent.close()
+    async with serving(silent, path):
+        for delay in (0.0, 0.1):
+            window = Window(path)
+            await asyncio.sleep(delay)
+            await window.close()
+            trying = window.session._task
+            assert trying is None or trying.done(), "it was not given up"
 
 
-async def _impostor(path: Path, *lines: bytes) -> asyncio.Server:
+def _impostor(path: Path, *lines: bytes) -> AbstractAsyncContextManager[asyncio.Server]:
     async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(b"".join(lines))
         await reader.read()
-        writer.close()
 
-    return await asyncio.start_unix_server(answer, path)
+    return serving(answer, path)
 
 
 HELLO = b'{"product":"hbcore","version":"2.1.0","api":"1.9","role":"admin","node":"node1","cluster":"web","new":1}\n'
@@ -204,31 +204,28 @@ HELLO = b'{"product":"hbcore","version":"2.1.0","api":"1.9","role":"admin","node
 async def test_what_is_not_a_daemon_of_ours_is_named_in_a_sentence(
     path: Path, lines: list[bytes], code: str, words: str
 ) -> None:
-    server = await _impostor(path, *lines)
-    with pytest.raises(ControlError) as error:
-        async with connect(str(path)) as client:
-            await client.status()
-    assert error.value.code == code and words in str(error.value)
-    assert "\x1b" not in str(error.value) and "{" not in str(error.value).replace("{}", "")
-    server.close()
+    async with _impostor(path, *lines):
+        with pytest.raises(ControlError) as error:
+            async with connect(str(path)) as client:
+                await client.status()
+        assert error.value.code == code and words in str(error.value)
+        assert "\x1b" not in str(error.value) and "{" not in str(error.value).replace("{}", "")
 
 
 async def test_noise_before_the_hello_and_news_of_a_newer_minor_are_passed_over(path: Path) -> None:
     answers = b'{"id":1,"result":' + HELLO.strip() + b',"more":true}\n{"method":"weather","params":{"sun":1}}\n'
-    server = await _impostor(path, b"Welcome to node1!\n\n", HELLO, answers)
-    async with connect(str(path)) as client:
-        assert client.hello.api == "1.9"
-    server.close()
+    async with _impostor(path, b"Welcome to node1!\n\n", HELLO, answers):
+        async with connect(str(path)) as client:
+            assert client.hello.api == "1.9"
 
 
 async def test_a_daemon_that_says_nothing_is_named(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(connection, "HELLO_S", 0.2)
-    server = await _impostor(path)
-    with pytest.raises(ControlError) as error:
-        async with connect(str(path)):
-            pass
-    assert error.value.code == "no-answer"
-    server.close()
+    async with _impostor(path):
+        with pytest.raises(ControlError) as error:
+            async with connect(str(path)):
+                pass
+        assert error.value.code == "no-answer"
 
 
 async def test_who_waits_hears_of_the_end(path: Path) -> None:
@@ -247,8 +244,7 @@ async def test_who_waits_hears_of_the_end(path: Path) -> None:
 
 
 async def test_a_call_has_its_time(path: Path) -> None:
-    server = await _impostor(path, HELLO, b'{"id":1,"result":' + HELLO.strip() + b"}\n")
-    async with connect(str(path)) as client:
-        with pytest.raises(ControlError, match=r"did not answer ping within 0\.1 s"):
-            await client.ping(0.1)
-    server.close()
+    async with _impostor(path, HELLO, b'{"id":1,"result":' + HELLO.strip() + b"}\n"):
+        async with connect(str(path)) as client:
+            with pytest.raises(ControlError, match=r"did not answer ping within 0\.1 s"):
+                await client.ping(0.1)

@@ -20,6 +20,7 @@ from hbcore.director.ours import Ours
 from hbcore.director.source import Source
 from hbcore.director.watch import SLACK_S, Health, Watch
 from hbcore.host.ipvs import Service
+from tests.unit.listeners import listening
 
 GOOD = b"HTTP/1.1 200 OK\r\nConnection: close\r\n\r\nTest Page"
 GOOD_FILE = "virtual=10.0.0.100:80\n\treal=10.0.0.1:80 gate\n"
@@ -39,11 +40,9 @@ async def server(reply: Callable[[], bytes]) -> AsyncIterator[int]:
         if not said:
             await asyncio.Event().wait()
         writer.write(said)
-        writer.close()
 
-    listening = await asyncio.start_server(served, "127.0.0.1", 0)
-    yield listening.sockets[0].getsockname()[1]
-    listening.close()
+    async with listening(served) as port:
+        yield port
 
 
 async def test_a_server_that_hangs_delays_no_other() -> None:
