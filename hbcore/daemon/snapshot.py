@@ -298,6 +298,8 @@ def _args(world: World, group: Group, extra: Extra, now_ns: int) -> dict[str, st
         "peer": peer,
         "node": world.me,
         "vote": group.ballot.vote or group.ballot.unlisted,
+        "active": listed(world.active_nodes(group, now_ns)) or "-",
+        "unprobed": listed(world.unprobed_nodes(group, now_ns)) or "-",
         "home": world.home(group),
         **related(group.definition),
         "later": clock(reserved.open_from_s(world, group)),
@@ -385,7 +387,7 @@ ALARMING = {
     "start-failed-here": "critical", "config-differs": "warning", "script-missing-here": "warning",
     "one-way": "warning", "failback-damped": "warning", "address-no-subnet": "warning", "address-no-prefix": "warning",
     "address-device-down": "warning", "address-on-port": "critical", "takeover-waits": "critical",
-    "unlisted": "critical",
+    "unlisted": "critical", "unprobed": "warning",
     "takeover-later": "critical",
 }  # fmt: skip
 
@@ -503,6 +505,15 @@ def _group_alarms(world: World, group: Group, extra: Extra, now_ns: int, alarm: 
         code = "start-failed-here"
     if code in ALARMING:
         alarm(f"why-{code}", name, ALARMING[code], group.sequence.since_ns, **_args(world, group, extra, now_ns))
+    for node, theirs in world.said_of(group).items() if world.quorate else ():
+        peer = world.peers[node]  # a node that is lost or still joining is reported as such
+        if (
+            theirs.state is State.UNKNOWN
+            and peer.state(now_ns) is Peer.TWO_WAY
+            and peer.report.mode is not Mode.JOINING
+        ):
+            alarm("alarm-unprobed", name, "warning", group=name, node=node)
+            break
     spares = [world.peers[node] for node in group.definition.prefer if node in world.peers]
     none_left = bool(spares) and all(_failed(peer, group) for peer in spares)
     if none_left and group.sequence.state is State.STARTED:

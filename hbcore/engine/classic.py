@@ -40,7 +40,7 @@ def evaluate(world: World, group: Group, now_ns: int) -> None:
     if world.presence.leaving:
         _leave(world, group, now_ns)
         return
-    chosen = _choose(world, group, now_ns)
+    chosen = ownership.switch_definition(world, group, now_ns)
     if group.phase is Phase.PROBING:
         return
     if chosen or group.standing != before:
@@ -104,19 +104,6 @@ def _finish(world: World, group: Group, i: Inputs, now_ns: int) -> None:
 def _release_now(world: World, group: Group, i: Inputs) -> bool:
     """A planned hand-over is only given to a peer that still listens; a lapse or an isolation is final."""
     return i.heard or group.sequence.why[0] in FINAL or world.presence.leaving
-
-
-def _choose(world: World, group: Group, now_ns: int) -> bool:
-    """At rest a group goes by this node's files, or, while the peer's differ, by the definition both had last. True
-    where that is another one now: host and network are to be asked about what would start, long before it has to.
-    """
-    definition = group.agreed if group.agreed is not None and world.mismatch(group) else group.written
-    if group.phase is not Phase.IDLE or not group.sequence.stopped or definition == group.definition:
-        return False
-    group.use(definition)
-    if not group.sequence.known:
-        group.sequence.enter(Phase.PROBING, now_ns)
-    return True
 
 
 def _leave(world: World, group: Group, now_ns: int) -> None:

@@ -158,7 +158,10 @@ class Engine:
         world.presence.mute_until_ns = min(peer.born_ns for peer in world.peers.values()) + world.lease.deadtime_ns
         for group in world.groups.values():
             if vote := votes.get(group.number):
-                group.ballot.give(world.config.name_of(vote - 1), now_ns)
+                group.ballot.give(world.config.name_of(vote - 1), now_ns - 1)  # it predates every event of this engine
+            # A server that was reconfigured as a witness may still run the groups that it held.
+            if world.is_witness and not group.right.mine and group.ballot.vote != world.me:
+                group.sequence.skip_probe()
 
     # -- the funnel ----------------------------------------------------------------------------------------------------
 
@@ -249,8 +252,7 @@ class Engine:
     @property
     def definitions(self) -> tuple[GroupDef, ...]:
         """What the groups run by here now; the host is looked at, guarded and refreshed by these. None of a witness."""
-        groups = self.world.groups.values()
-        return tuple(group.definition for group in groups if self.world.me not in self.world.config.witness)
+        return () if self.world.is_witness else tuple(group.definition for group in self.world.groups.values())
 
     def next_deadline(self) -> int:
         """When to send a Tick at the latest (ns)."""

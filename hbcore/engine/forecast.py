@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 
 from hbcore.engine import relations
+from hbcore.engine.beat import State
 from hbcore.engine.config import BY_ORDER
 from hbcore.engine.group import Group
 from hbcore.engine.lease import RESET_NS
@@ -32,9 +33,18 @@ def if_off(world: World, order: Order, now_ns: int, at: Callable[[Group], str], 
     )  # fmt: skip
     lines = [
         line for name, group in world.groups.items()
-        for line in _line(world, group, now[name], after[name], left, decides)
+        for line in _line(world, group, now[name], after[name], left, decides and _can_elect(world, group, left))
     ]  # fmt: skip
     return Plan(order, tuple(lines), (_votes(world, left, decides),), level=0)
+
+
+def _can_elect(world: World, group: Group, left: list[str]) -> bool:
+    """True if enough of the remaining nodes can vote for the group. A node votes only after a conclusive probe."""
+    states = {node: theirs.state for node, theirs in world.said_of(group).items()} | {world.me: group.sequence.state}
+    return (
+        not world.quorate
+        or sum(states.get(node, State.UNKNOWN) is not State.UNKNOWN for node in left) >= world.majority
+    )
 
 
 def _votes(world: World, left: list[str], decides: bool) -> tuple[str, Args]:

@@ -22,6 +22,7 @@ class Obstacle(StrEnum):
     TOGETHER = "follows-group"
     APART = "keeps-apart"
     UNLISTED = "unlisted"  # a node that is not in the list any more may still run it
+    UNPROBED = "unprobed"  # another server has not established that the exclusive group is stopped there
     UNSEEN = "host-unseen"  # this host was not looked at yet for the definition in use
     DIFFERS = "config-differs"
     PEER_LEFT = "peer-left"
@@ -38,7 +39,15 @@ DISK_LOCKED = "disk-locked"  # a disk that did not answer once is no reason to s
 SCRIPT_MISSING = "script-missing-here"  # somebody may just be replacing it, and a stop needs it, too
 # What runs already goes on.
 ONLY_STARTS = frozenset(
-    {Obstacle.UNSEEN, Obstacle.NAMESAKE, Obstacle.AFTER, Obstacle.UNLISTED, DISK_LOCKED, SCRIPT_MISSING}
+    {
+        Obstacle.UNSEEN,
+        Obstacle.NAMESAKE,
+        Obstacle.AFTER,
+        Obstacle.UNLISTED,
+        Obstacle.UNPROBED,
+        DISK_LOCKED,
+        SCRIPT_MISSING,
+    }
 )
 # What a move of other groups takes away.
 RELATIONS = frozenset({Obstacle.AFTER, Obstacle.TOGETHER, Obstacle.APART})

@@ -30,6 +30,23 @@ def adopt(world: World, group: Group, now_ns: int) -> None:
         group.notes.add("group-found", kind="start", resources=listed([m.resource.name for m in running]))
 
 
+def switch_definition(world: World, group: Group, now_ns: int) -> bool:
+    """Apply a pending configuration change to a group that is stopped on this node.
+
+    The group uses this node's configuration or, while another node's differs, the last definition shared with a peer.
+    Added resources are probed first. Returns True if the definition changed.
+    """
+    definition = group.agreed if group.agreed is not None and world.mismatch(group) else group.written
+    if group.phase is not Phase.IDLE or not group.sequence.stopped or definition == group.definition:
+        return False
+    group.use(definition)
+    if world.is_witness:
+        group.sequence.skip_probe()
+    elif not group.sequence.known:
+        group.sequence.enter(Phase.PROBING, now_ns)
+    return True
+
+
 def abandoned(world: World, group: Group, epoch: int, now_ns: int) -> None:
     """Pulse gave the group away while this daemon showed no life: stop what is left of it."""
     group.right.lose(max(group.right.epoch, epoch))

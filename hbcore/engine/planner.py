@@ -141,7 +141,7 @@ def whereabouts(world: World, group: Group, now_ns: int) -> str:
     """The node that holds the group as far as I know, "" = none. Where a majority decides, a node that is lost has
     stopped a light group by then.
     """
-    if group.owner or (group.holding and not world.quorate):
+    if group.owner or (group.holding and not (world.quorate and group.light)):
         return world.me
     holders = [
         peer for peer in world.peers.values()

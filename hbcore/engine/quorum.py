@@ -8,10 +8,11 @@ judges whether there is a majority (elections.py), since it renews the lease. Mu
 from __future__ import annotations
 
 from hbcore.engine import ownership
+from hbcore.engine.ballot import NOBODY
 from hbcore.engine.beat import GroupReport, Stand, State, Verdict
 from hbcore.engine.config import SECOND
 from hbcore.engine.group import Group
-from hbcore.engine.lease import RESET_NS, valid_s
+from hbcore.engine.lease import valid_s
 from hbcore.engine.losses import Loss
 from hbcore.engine.obstacles import Obstacle
 from hbcore.engine.peer import PeerView
@@ -19,7 +20,7 @@ from hbcore.engine.placement import BY_ITSELF, place
 from hbcore.engine.reserved import lost_owner, may_be_reserved
 from hbcore.engine.sequence import ACTIVE, Phase, Then
 from hbcore.engine.table import Peer
-from hbcore.engine.world import World
+from hbcore.engine.world import ACTIVE_STATES, World
 
 SILENT = (Peer.LOST, Peer.BYE, Peer.NEVER)
 CLAIM_BEATS = 3  # rule 8: longer than a heartbeat and its echo need
@@ -33,12 +34,17 @@ def evaluate(world: World, group: Group, now_ns: int) -> None:
         if group.sequence.busy or not group.sequence.known:
             return
         group.sequence.settle(now_ns)
-        if group.sequence.running and group.ballot.vote == world.me:  # the daemon before this one ran it, by right
+        # A vote for a non-exclusive group comes from the running pulse, which enforces its lease. A vote for an
+        # exclusive group may come from the disk and predate a fencing, so only a new majority confirms it.
+        if group.light and group.sequence.running and group.ballot.vote == world.me:
             group.right.prove(group.right.epoch, "found")
     _compare_networks(world, group, now_ns)
     for peer in world.peers.values():
         peer.rival(group.number).able(not world.cannot(peer.name, group, now_ns), now_ns)
     _finish(world, group, now_ns)
+    ownership.switch_definition(world, group, now_ns)
+    if group.phase is Phase.PROBING:
+        return
     _yield_to_newer(world, group, now_ns)
     ballot = group.ballot
     if ballot.vote == world.me:
@@ -49,13 +55,47 @@ def evaluate(world: World, group: Group, now_ns: int) -> None:
         ballot.take_back()
     if not ballot.vote:
         _vote(world, group, now_ns)
-    if group.phase is not Phase.FOUND or ballot.vote == world.me:
+    _stop_unowned(world, group, now_ns)
+
+
+def _stop_unowned(world: World, group: Group, now_ns: int) -> None:
+    """Stop resources that were found running here if this node is not going to own the group."""
+    ballot, sequence = group.ballot, group.sequence
+    if group.phase is Phase.SHUT and ballot.vote != world.me:  # the lease expired before this node could claim it
+        sequence.begin_stop(now_ns, Then.RELEASE, Loss.NO_QUORUM)
+    if group.phase is not Phase.FOUND or group.owner:
         return
-    if ballot.vote:
-        group.notes.add("yielded", "error", "failure", peer=ballot.vote)
-        group.sequence.begin_stop(now_ns, Then.YIELD, Loss.YIELDED)
+    winner = ballot.vote if ballot.vote not in (world.me, NOBODY) else _stronger_holder(world, group, now_ns)
+    if winner:
+        group.notes.add("yielded", "error", "failure", peer=winner)
+        sequence.begin_stop(now_ns, Then.YIELD, Loss.YIELDED)
     elif world.presence.leaving:
-        group.sequence.begin_stop(now_ns, Then.YIELD, "leaving")
+        sequence.begin_stop(now_ns, Then.YIELD, "leaving")
+    elif not world.wanted(group.name):
+        sequence.begin_stop(now_ns, Then.YIELD, Obstacle.STOPPED)
+    elif group.waits and not group.light:
+        sequence.begin_stop(now_ns, Then.YIELD, Obstacle.RESERVED)
+    else:
+        return
+    if ballot.vote == world.me:
+        ballot.take_back()
+
+
+def _stronger_holder(world: World, group: Group, now_ns: int) -> str:
+    """Return the node that should keep an exclusive group that is active both there and here; "" if there is none.
+
+    A majority decides. Without one, the higher epoch wins, and then the better placed node.
+    """
+    reports = _heard_reports(world, group, now_ns)
+    for node in _heard_active(world, group, now_ns):
+        theirs, vote = reports[node], world.vote_for(node)
+        if theirs.vote != vote:
+            continue
+        elected = sum(report.vote == vote for report in reports.values()) >= world.majority
+        outranks = (theirs.epoch, world.is_before(group, node)) > (group.right.epoch, False)
+        if elected or (outranks and not group.ballot.elected_ns):
+            return node
+    return ""
 
 
 def _compare_networks(world: World, group: Group, now_ns: int) -> None:
@@ -101,13 +141,27 @@ def _says(peer: PeerView, group: Group) -> GroupReport | None:
     return None if theirs is None or theirs.state is State.UNKNOWN else theirs
 
 
+def _heard_reports(world: World, group: Group, now_ns: int) -> dict[str, GroupReport]:
+    reports = world.said_of(group).items()
+    return {node: theirs for node, theirs in reports if world.peers[node].state(now_ns) not in SILENT}
+
+
+def _heard_active(world: World, group: Group, now_ns: int) -> list[str]:
+    """Return the live nodes on which an exclusive group is active, the strongest claim first."""
+    if group.light:
+        return []
+    reports = _heard_reports(world, group, now_ns)
+    active = [node for node, theirs in reports.items() if theirs.state in ACTIVE_STATES]
+    return sorted(active, key=lambda node: (reports[node].vote != world.vote_for(node), -reports[node].epoch))
+
+
 def _wants(world: World, group: Group, node: str, now_ns: int) -> bool:
-    """It votes for itself, as far as was heard within D (rule 4)."""
+    """True if the node was heard within D (rule 4), and votes for itself or has not stopped an exclusive group."""
     peer = world.peers[node]
     if peer.state(now_ns) in SILENT:
         return False
     theirs = _says(peer, group)
-    return theirs is None or theirs.vote == world.vote_for(node)
+    return theirs is None or theirs.vote == world.vote_for(node) or node in _heard_active(world, group, now_ns)
 
 
 def _may_forget(world: World, group: Group, now_ns: int) -> bool:
@@ -119,12 +173,11 @@ def _may_forget(world: World, group: Group, now_ns: int) -> bool:
     silent = peer.state(now_ns) in (Peer.LOST, Peer.NEVER)
     if not silent or world.is_off(peer, group.ballot.life):
         return True
+    if not group.light:
+        return world.is_down(peer, group, now_ns, group.ballot.life)
     theirs = peer.says_of(group.number)
-    armed = theirs is not None and theirs.armed
-    lost_ns = now_ns - peer.lost_at_ns()
-    if group.light:
-        return armed or theirs is None or not group.definition.addresses or lost_ns >= valid_s(world.lease) * SECOND
-    return armed and lost_ns >= RESET_NS
+    expired = now_ns - peer.lost_at_ns() >= valid_s(world.lease) * SECOND
+    return theirs is None or theirs.armed or not group.definition.addresses or expired
 
 
 def _wanting(world: World, group: Group, now_ns: int) -> list[str]:
@@ -155,8 +208,16 @@ def _vote(world: World, group: Group, now_ns: int) -> None:
     if now_ns < world.presence.mute_until_ns or world.presence.leaving or ballot.unlisted:
         group.row = "mute"
         return
-    if wanting := _wanting(world, group, now_ns):
-        _give(world, group, wanting[0], now_ns)
+    if not group.light and not group.sequence.stopped:  # this node votes for another one only after its stop
+        if group.phase is Phase.FOUND:
+            _give(world, group, world.me, now_ns)
+        group.row = "claims"
+        return
+    if candidates := _heard_active(world, group, now_ns) or _wanting(world, group, now_ns):
+        reports = _heard_reports(world, group, now_ns)
+        unknown = any(theirs.state is State.UNKNOWN for theirs in reports.values())
+        if group.light or not unknown or reports[candidates[0]].state in ACTIVE_STATES:
+            _give(world, group, candidates[0], now_ns)
         group.row = "votes"
         return
     group.row = "free"
@@ -167,6 +228,7 @@ def _vote(world: World, group: Group, now_ns: int) -> None:
     ballot.free_ns = ballot.free_ns or now_ns
     if (
         world.cannot_here(group, now_ns)
+        or _may_run_elsewhere(world, group, now_ns)
         or now_ns < ballot.rest_until_ns
         or may_be_reserved(world, group, now_ns)
         or group.phase not in (Phase.IDLE, Phase.FOUND)
@@ -181,6 +243,11 @@ def _vote(world: World, group: Group, now_ns: int) -> None:
         group.sequence.enter(Phase.CLAIMING, now_ns)
 
 
+def _may_run_elsewhere(world: World, group: Group, now_ns: int) -> list[str]:
+    """Return the other nodes on which an exclusive group is not known to be stopped."""
+    return [] if group.light else [*world.active_nodes(group, now_ns), *world.unprobed_nodes(group, now_ns)]
+
+
 def _give(world: World, group: Group, node: str, now_ns: int) -> None:
     """The vote for a heavy group is on the disk before anybody hears of it (rule 11)."""
     group.ballot.give(node, now_ns, 0 if group.light else world.next_persist)
@@ -190,7 +257,9 @@ def _give(world: World, group: Group, node: str, now_ns: int) -> None:
 def _claim(world: World, group: Group, now_ns: int) -> None:
     """I vote for myself and have no majority yet: rules 7 and 8."""
     ballot = group.ballot
-    if ballot.elected_ns:
+    # Adopting a group that runs completely starts nothing, so it need not wait for the other nodes.
+    exclusive = group.sequence.fully_running or not _may_run_elsewhere(world, group, now_ns)
+    if ballot.elected_ns and exclusive and (group.light or not group.waits):
         if lost_owner(world, group, now_ns):
             group.failback.taken_over(world.unix_s(now_ns), away=not world.preferred(group))
         group.right.prove(world.next_epoch(group), "votes")
@@ -198,6 +267,8 @@ def _claim(world: World, group: Group, now_ns: int) -> None:
         group.sequence.lapse(0)
         group.row = "majority"
         _run(world, group, now_ns)
+        return
+    if not group.light and group.phase is Phase.FOUND:  # the claim lasts until it succeeds or the group is stopped
         return
     better = next((node for node in _wanting(world, group, now_ns) if world.is_before(group, node)), "")
     waited_ns = now_ns - ballot.since_ns
@@ -224,7 +295,8 @@ def _run(world: World, group: Group, now_ns: int) -> None:
             _let_go(world, group, now_ns)
         return
     if group.phase is Phase.SHUT:
-        if ballot.elected_ns > sequence.lapsed_ns and not sequence.busy:
+        contested = _heard_active(world, group, now_ns)
+        if ballot.elected_ns > sequence.lapsed_ns and not sequence.busy and not contested:
             group.notes.add("lapse-reopened", "warning", "start")
             sequence.begin_start(now_ns)
         elif now_ns - sequence.lapsed_ns >= world.lease.deadtime_ns:
@@ -283,4 +355,6 @@ def why_not(world: World, group: Group, now_ns: int) -> str:
         return "no-majority"
     if now_ns < world.presence.mute_until_ns:
         return "votes-soon"
+    if not group.light and world.active_nodes(group, now_ns):
+        return "active-elsewhere"
     return world.cannot_here(group, now_ns)

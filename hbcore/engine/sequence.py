@@ -95,6 +95,11 @@ class Sequence:
         """What runs was started by the daemon before this one."""
         self.resumed, self.failed = True, failed
 
+    def skip_probe(self) -> None:
+        """Mark all resources as stopped without probing them. Only for a witness, which never runs any."""
+        for one in self.resources:
+            one.state = Res.STOPPED
+
     # -- what it is ----------------------------------------------------------------------------------------------------
 
     @property
@@ -114,6 +119,11 @@ class Sequence:
     @property
     def running(self) -> list[ResourceState]:
         return [one for one in self.resources if one.state is Res.STARTED]
+
+    @property
+    def fully_running(self) -> bool:
+        """True if every resource is known to run, so that starting the group would start nothing."""
+        return all(one.state is Res.STARTED and not one.unproved for one in self.resources)
 
     @property
     def ailing(self) -> bool:

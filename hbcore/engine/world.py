@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterator
 from dataclasses import dataclass, field
-from itertools import chain
+from itertools import chain, takewhile
 
 from msgspec.structs import replace
 
@@ -19,7 +19,7 @@ from hbcore.engine.effects import Note, Stored
 from hbcore.engine.events import Stirred
 from hbcore.engine.group import Group
 from hbcore.engine.isolation import Control
-from hbcore.engine.lease import LeaseTiming
+from hbcore.engine.lease import RESET_NS, LeaseTiming
 from hbcore.engine.obstacles import Obstacle
 from hbcore.engine.own_files import OwnFiles
 from hbcore.engine.peer import PeerView
@@ -35,6 +35,7 @@ NEIGHBOUR_FRESH_NS = 400 * MS  # four rounds
 CARDS_KEPT = 16  # of this node, remembered over restarts
 
 HEARD = (Peer.TWO_WAY, Peer.ONE_WAY)
+ACTIVE_STATES = (State.STARTING, State.STARTED, State.STOPPING, State.BLOCKED)
 UNHEARD = {Peer.BYE: Obstacle.PEER_LEFT, Peer.LOST: Obstacle.PEER_LOST}
 
 
@@ -83,6 +84,10 @@ class World:
         return self.config.quorate
 
     @property
+    def is_witness(self) -> bool:
+        return self.me in self.config.witness
+
+    @property
     def majority(self) -> int:
         """Votes that are more than half of all."""
         return len(self.config.nodes) // 2 + 1
@@ -104,12 +109,46 @@ class World:
     def is_before(self, group: Group, node: str) -> bool:
         """That one is better placed than this node."""
         rank = self.rank(group)
-        return rank.index(node) < rank.index(self.me)
+        return node in rank and (self.me not in rank or rank.index(node) < rank.index(self.me))
 
     def is_off(self, peer: PeerView, life: int = 0) -> bool:
         """It was proved that this life of its machine is over, and the one that was heard last."""
         proof = self.book.value("off", peer.name)
         return proof.isdecimal() and int(proof) >= max(life, peer.incarnation, 1)
+
+    def is_down(self, peer: PeerView, group: Group, now_ns: int, life: int = 0) -> bool:
+        """True if a silent node cannot be running the exclusive group: it is fenced, or its watchdog has reset it."""
+        if peer.state(now_ns) not in (Peer.LOST, Peer.NEVER):
+            return False
+        theirs = peer.says_of(group.number)
+        reset = theirs is not None and theirs.armed and now_ns - peer.lost_at_ns() >= RESET_NS
+        return reset or self.is_off(peer, life)
+
+    def active_nodes(self, group: Group, now_ns: int) -> list[str]:
+        """Return the other nodes whose last report shows resources of the group as active, and that are not down."""
+        return [
+            name
+            for name, theirs in self.said_of(group).items()
+            if theirs.state in ACTIVE_STATES and not self.is_down(self.peers[name], group, now_ns)
+        ]
+
+    def unprobed_nodes(self, group: Group, now_ns: int) -> list[str]:
+        """Return the other servers that have not established whether the group runs there, and that are not down.
+
+        A server whose probe is pending, has failed or hangs counts. So does one that has not reported yet, until
+        initdead has passed.
+        """
+        nodes = []
+        for name, peer in self.peers.items():
+            theirs = peer.says_of(group.number)
+            if theirs is not None:
+                unknown = theirs.state is State.UNKNOWN
+            else:
+                awaited = not peer.report.config and peer.state(now_ns) not in UNHEARD
+                unknown = awaited and name not in self.config.witness
+            if unknown and not self.is_down(peer, group, now_ns):
+                nodes.append(name)
+        return nodes
 
     def present_life(self, peer: PeerView, now_ns: int) -> int:
         """What a proof that this machine is off now has to name. A node that started since it was lost knows of its
@@ -276,7 +315,7 @@ class World:
     def ahead(self, group: Group, now_ns: int) -> list[str]:
         """The nodes that are to have this group rather than this one, the best placed first."""
         order = self.free_first(self.rank(group), group, now_ns)
-        return order[: order.index(self.me)]
+        return list(takewhile(lambda node: node != self.me, order))
 
     def node_of(self, name: str, now_ns: int) -> str:
         """Return the heard node that has started this group; "" if there is none.
@@ -315,6 +354,10 @@ class World:
             yield Obstacle.DIFFERS
         if self.quorate and self._cut_off(group, now_ns):
             yield Obstacle.CUT_OFF
+        acquires = self.quorate and not group.light and not group.owner
+        # The node that has our vote is excluded: the vote already blocks a start, and leads to fencing if it is lost.
+        if acquires and any(node != group.ballot.vote for node in self.unprobed_nodes(group, now_ns)):
+            yield Obstacle.UNPROBED
 
     def _cut_off(self, group: Group, now_ns: int) -> bool:
         """Another node that could run the group reaches its ping node or gateway, and this one does not."""

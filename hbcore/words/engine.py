@@ -115,6 +115,7 @@ SENTENCES: dict[str, str] = {
     "cause-start-unready": "the network device of its address is not there",
     "cause-script-missing-here": "a script is missing here",
     "cause-unlisted": "a node that is not in the list any more may still run it",
+    "cause-unprobed": "its state on another node is unknown",
     "cause-disk-locked": "this node may not write to the shared disk",
     "cause-waits-for-group": "it waits for another group",
     "cause-follows-group": "it runs where another group runs",
@@ -157,6 +158,10 @@ SENTENCES: dict[str, str] = {
     "why-disk-locked": "this node may not write to the shared disk yet: an alarm in `hbctl status` says why",
     "why-unlisted": "{vote}, which is not in the list of nodes any more, may still run it. Make sure that it does "
     "not, then `hbctl group clear {group}` on this node",
+    "why-unprobed": "its state on {unprobed} is unknown, so it is not started elsewhere. Run `hbctl status` there, or "
+    "`hbctl fence NODE` if that node is down",
+    "why-active-elsewhere": "it has not stopped on {active} yet. Run `hbctl status` there, or `hbctl fence NODE` if "
+    "that node is down",
     "why-waits-for-group": "it starts after {after}, which does not run yet",
     "why-follows-group": "it runs on the node where {together} runs",
     "why-keeps-apart": "it keeps apart from {apart}, and another node can take it",
@@ -255,6 +260,8 @@ SENTENCES: dict[str, str] = {
     "alarm-unheard": "no heartbeat from {node} arrives by {link}: {reason}",
     "alarm-link": "no heartbeat from {node} arrives by {link}, only by {left}. If {left} fails too, neither node can "
     "tell whether the other one is down: check the cable, the switch and the firewall of {link}",
+    "alarm-unprobed": "{node} has not established whether {group} runs there, which can block a failover. Run "
+    "`hbctl status` on {node}",
     "alarm-no-spare": "{peer} cannot take over {group} now: {failed_there}. Correct that, then: `hbctl group clear "
     "{group}`",
     "alarm-unmanaged": "hbcored on {node} died. Its services still run there, but nobody looks after them: start "

@@ -8,23 +8,26 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.engine.beat import GroupReport, NodeReport, Stand
-from hbcore.engine.config import MS, SECOND, ClusterConfig, Guard
+from hbcore.engine.config import MS, SECOND, ClusterConfig, Guard, Resource
 from hbcore.engine.correspondent import Correspondent
-from hbcore.engine.effects import Say
+from hbcore.engine.effects import Say, Stored
 from hbcore.engine.elections import Elections
+from hbcore.engine.orders import Order, Verb
 from hbcore.engine.pulse_core import PulseCore
+from hbcore.sim.daemon import Agent
 from hbcore.sim.machine import Machine
 from hbcore.sim.majority import Majority
-from hbcore.sim.many import DEVICE, cluster, controlled
+from hbcore.sim.many import DEVICE, cluster, controlled, waiting, watched
 from hbcore.sim.world import World
 
 
 class Play:
     """All nodes are on, and have settled."""
 
-    def __init__(self, config: ClusterConfig) -> None:
+    def __init__(self, config: ClusterConfig, prepare: Callable[[Play], object] = lambda _: None) -> None:
         self.judge = Majority()
         self.world = World(config, self.judge)
+        prepare(self)
         for machine in self.world.machines:
             machine.boot()
         self.run(2)
@@ -265,6 +268,233 @@ def test_after_its_start_a_node_gives_no_vote_for_a_deadtime() -> None:
         assert play.votes()[2] in ("off", "")
     play.run(0.3)
     assert play.votes()[2] == "node1"
+
+
+# -- probing and adoption ----------------------------------------------------------------------------------------------
+
+DB, PROXY = ("mysqld0", "mysqld"), ("mysqld0", "proxy")
+STATUS = frozenset({"status"})
+BROKEN_PROBES = [pytest.param(Agent(fails=STATUS), id="fails"), pytest.param(Agent(hangs=STATUS), id="hangs")]
+
+
+def database(nodes: int = 3, *, witnesses: int = 0, services: tuple[str, ...] = ("mysqld", "proxy")) -> ClusterConfig:
+    """Return a cluster with one exclusive group: an address and these services, without automatic failback."""
+    config = cluster(nodes, witnesses=witnesses, heavy=1)
+    (group,) = config.groups
+    resources = (group.resources[0], *(Resource(name, "script", name) for name in services))
+    return replace(config, groups=(replace(group, resources=resources, failback=False),))
+
+
+def running(play: Play, service: tuple[str, str] = DB) -> list[str]:
+    return [machine.name for machine in play.world.machines if service in machine.kernel.services]
+
+
+def run_exclusively(play: Play, seconds: float) -> None:
+    """Advance the simulation and check that the database never runs twice; other resources of the group may."""
+    for _ in range(round(seconds * 100)):
+        play.world.run(0.01)
+        assert len(running(play)) <= 1
+
+
+def cold_start(config: ClusterConfig) -> Play:
+    """Return a cluster whose nodes have all just been powered off and have lost their state."""
+    play = Play(config)
+    for machine in play.world.machines:
+        machine.power_off()
+        machine.kernel.stored = Stored()
+    return play
+
+
+def boot(play: Play, *numbers: int) -> None:
+    for number in numbers:
+        play.node(number).boot()
+
+
+@pytest.mark.parametrize("agent", BROKEN_PROBES)
+def test_witness_without_the_service_votes(agent: Agent) -> None:
+    play = Play(cluster(3, witnesses=1), lambda play: play.node(3).agents.update({("httpd0", "httpd"): agent}))
+    play.node(1).power_off()
+    play.run(2)
+    assert play.owners() == ["node2"]
+
+
+def test_witness_leaves_its_own_service_alone() -> None:
+    play = cold_start(database(witnesses=1))
+    play.node(3).kernel.services.add(PROXY)
+    boot(play, 1, 2, 3)
+    run_exclusively(play, 3)
+    assert (running(play), running(play, PROXY)) == (["node1"], ["node1", "node3"])
+
+
+def test_owner_reconfigured_as_witness_stops_the_group_first() -> None:
+    play = Play(database())
+    (group,) = play.world.config.groups
+    config = replace(play.world.config, witness=("node1",), groups=(replace(group, prefer=("node2", "node3")),))
+    for machine in play.world.machines:
+        machine.end_ours()
+        machine.config = config
+        machine.start_ours()
+    run_exclusively(play, 4)
+    assert running(play) == ["node2"]
+
+
+@pytest.mark.parametrize("partitioned", [False, True])
+@pytest.mark.parametrize("daemon_restarts", [False, True])
+def test_rebooted_owner_starts_nothing_on_its_stored_vote(partitioned: bool, daemon_restarts: bool) -> None:
+    play = Play(database())
+    play.node(1).power_off()
+    play.run(1)
+    assert play.node(3).order("fence", "node1") == ""
+    play.run(2)
+    if partitioned:
+        play.part(1)
+    play.node(1).kernel.services.add(PROXY)
+    boot(play, 1)
+    if daemon_restarts:
+        run_exclusively(play, 1)
+        play.node(1).kill_daemon()
+    run_exclusively(play, 3)
+    play.world.network.heal()
+    run_exclusively(play, 2)
+    assert (running(play), running(play, PROXY)) == (["node2"], ["node2"])
+
+
+@pytest.mark.parametrize("watchdog", [False, True])
+def test_group_found_running_stops_before_it_starts_elsewhere(watchdog: bool) -> None:
+    config = database()
+    config = replace(config, groups=(replace(config.groups[0], failback=True),))
+    play = cold_start(watched(config) if watchdog else config)
+    play.node(2).agents[DB] = Agent(stop_ns=3 * SECOND)
+    play.node(2).kernel.services.add(DB)
+    boot(play, 1, 3)
+    run_exclusively(play, 2)
+    boot(play, 2)
+    run_exclusively(play, 8)
+    assert running(play) == ["node1"]
+
+
+@pytest.mark.parametrize("nodes", [(1, 2), (1, 2, 3)])
+def test_two_nodes_that_find_resources_running_agree_on_one_owner(nodes: tuple[int, ...]) -> None:
+    play = cold_start(database())
+    play.node(1).kernel.services.add(PROXY)
+    play.node(2).kernel.services.add(DB)
+    play.node(2).agents[DB] = Agent(stop_ns=3 * SECOND)
+    boot(play, *nodes)
+    run_exclusively(play, 14)
+    assert len(running(play)) == 1
+    assert running(play, PROXY) == running(play)
+
+
+@pytest.mark.parametrize("fault", ["stop fails", "partition"])
+def test_group_found_running_blocks_a_start_until_its_node_is_off(fault: str) -> None:
+    play = cold_start(database())
+    play.node(2).kernel.services.add(DB)
+    play.node(2).agents[DB] = Agent(fails=frozenset({"stop"})) if fault == "stop fails" else Agent(stop_ns=60 * SECOND)
+    boot(play, 1, 2, 3)
+    run_exclusively(play, 2)
+    assert play.node(1).order("standby", "node2") == ""
+    run_exclusively(play, 1)
+    if fault == "partition":
+        play.part(2)
+    run_exclusively(play, 13)
+    play.node(2).power_off()
+    run_exclusively(play, 1)
+    assert running(play) == []
+    assert play.node(3).order("fence", "node2") == ""
+    run_exclusively(play, 2)
+    assert running(play) == ["node1"]
+
+
+def test_owner_that_lost_its_state_keeps_the_group() -> None:
+    play = Play(database())
+    assert play.node(1).order("group-move", "node2", "mysqld0") == ""
+    play.run(1)
+    assert play.node(1).order("group-clear", "", "mysqld0") == ""
+    play.run(1)
+    play.judge.gaps.clear()
+    play.node(2).end_ours()
+    play.node(2).kernel.stored = Stored()
+    play.node(2).start_ours()
+    play.run(4)
+    assert (running(play), play.votes("mysqld0"), play.judge.gaps) == (["node2"], ["node2"] * 3, [])
+
+
+@pytest.mark.parametrize("partitioned", [False, True])
+@pytest.mark.parametrize("kill", [Machine.kill_daemon, Machine.kill_pulse])
+def test_restarted_owner_obeys_a_stop_command(kill: Callable[[Machine], None], partitioned: bool) -> None:
+    play = Play(database())
+    if partitioned:
+        play.part(1)
+    kill(play.node(1))
+    play.run(2)
+    engine = play.node(1).engine
+    assert engine is not None
+    assert (running(play), engine.world.groups["mysqld0"].owner) == (["node1"], not partitioned)
+    assert play.node(1).order("group-stop", "", "mysqld0") == ""
+    play.run(0.5)
+    assert running(play) == []
+
+
+def test_found_resource_does_not_override_a_manual_takeover() -> None:
+    play = Play(waiting(database(5)))
+    play.node(1).power_off()
+    play.run(3)
+    assert play.node(3).order("fence", "node1") == ""
+    play.node(2).power_off()
+    play.node(2).kernel.services.add(PROXY)
+    boot(play, 2)
+    run_exclusively(play, 4)
+    assert (running(play), running(play, PROXY)) == ([], [])
+
+
+@pytest.mark.parametrize("agent", BROKEN_PROBES)
+def test_inconclusive_probe_blocks_an_exclusive_group(agent: Agent) -> None:
+    play = cold_start(database())
+    play.node(2).kernel.services.add(DB)
+    play.node(2).agents[DB] = agent
+    boot(play, 1, 2, 3)
+    run_exclusively(play, 14)
+    play.part(2)
+    run_exclusively(play, 2)
+    play.node(2).power_off()
+    assert play.node(3).order("fence", "node2") == ""
+    run_exclusively(play, 2)
+    assert running(play) == ["node1"]
+
+
+def test_planned_move_is_refused_while_a_probe_is_inconclusive() -> None:
+    play = Play(database())
+    play.node(3).agents[DB] = Agent(fails=STATUS)
+    play.node(3).kill_daemon()
+    play.run(2)
+    assert play.node(1).order("group-move", "node2", "mysqld0") != ""
+    play.run(1)
+    assert (running(play), play.judge.gaps) == (["node1"], [])
+
+
+def test_what_if_counts_only_nodes_that_can_vote_for_the_group() -> None:
+    play = Play(cluster(3), lambda play: play.node(3).agents.update({("httpd0", "httpd"): Agent(fails=STATUS)}))
+    engine = play.node(2).engine
+    assert engine is not None
+    assert [line.kind for line in engine.plan(play.node(2).now, Order(Verb.IF_OFF, "node1")).lines] == ["stop"]
+
+
+@pytest.mark.parametrize("witnesses", [0, 1])
+def test_edited_group_uses_its_new_definition_after_a_stop(witnesses: int) -> None:
+    play = Play(database(witnesses=witnesses))
+    (old,) = play.world.config.groups
+    owner = play.node(1)
+    for machine in play.world.machines:
+        if machine is owner:  # as the daemon does before a hot restart
+            stored = owner.kernel.stored
+            owner.kernel.stored = replace(stored, groups=(replace(stored.groups[0], used=old),))
+        assert machine.succeed(database(witnesses=witnesses, services=("proxy",))) == ""
+        play.run(0.5)
+    assert (running(play), play.judge.gaps) == (["node1"], [])
+    for verb in ("group-stop", "group-start"):
+        assert owner.order(verb, "", "mysqld0") == ""
+        run_exclusively(play, 2)
+    assert (running(play), running(play, PROXY)) == ([], ["node1"])
 
 
 # -- whose votes count -------------------------------------------------------------------------------------------------

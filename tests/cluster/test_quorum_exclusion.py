@@ -1,0 +1,87 @@
+"""Three real daemons never run an exclusive service twice, judged by a ledger that the service writes on all nodes."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.cluster.asking import GROUP, HBCORED, alarms, group, until, write
+from tests.cluster.harness import Cluster
+
+NODES = ("node1", "node2", "node3")
+HA_CF = "logfile /var/log/ha-log\nmcast eth0 225.100.0.1 694 1 0\nnode node1 node2 node3\nping 192.168.100.254\n"
+TIMING = "keepalive 200ms\ndeadtime 1500ms\ninitdead 60\n"
+SERVICE = """#!/bin/sh
+name=${0##*/}
+case $1 in
+start) [ -e /run/$name ] || { touch /run/$name; echo "$name start $(hostname)" >>/var/log/ledger; } ;;
+stop) [ ! -e /run/$name ] || { sleep 1; rm /run/$name; echo "$name stop $(hostname)" >>/var/log/ledger; } ;;
+status) [ -e /run/$name ] && echo running || { echo stopped; exit 3; } ;;
+esac
+"""
+BOOT = ("sh", "-c", '[ ! -e /var/log/at-boot ] || . /var/log/at-boot; exec "$@"', "boot", *HBCORED)
+
+
+@pytest.fixture
+def c() -> Iterator[Cluster]:
+    with Cluster(nodes=NODES, command=BOOT) as cluster:
+        ledger_file(cluster).touch()
+        for node in NODES:
+            folder = cluster.folder(node, "config")
+            write(folder / "ha.cf", HA_CF + TIMING)
+            write(folder / "haresources", f"node1 {GROUP}/24/eth0 db proxy\n")
+            write(folder / "authkeys", f"auth 1\n1 sha256 {'5d9a8133' * 2}{'0e52d4c7b1a98e00d1f2a32b'}\n")
+            for name in ("db", "db2", "proxy"):
+                write(folder / "resource.d" / name, SERVICE, 0o755)
+            if node != "node1":
+                os.link(ledger_file(cluster), cluster.folder(node, "log") / "ledger")
+        yield cluster
+
+
+def ledger_file(c: Cluster) -> Path:
+    return c.folder("node1", "log") / "ledger"
+
+
+def ledger(c: Cluster, service: str = "db") -> list[str]:
+    """Return the starts and completed stops of a service in order, such as "start node1"."""
+    records = (line.split(maxsplit=1) for line in ledger_file(c).read_text().splitlines())
+    return [what for name, what in records if name == service]
+
+
+def start_at_boot(c: Cluster, node: str, service: str) -> None:
+    write(c.folder(node, "log") / "at-boot", f"/etc/ha.d/resource.d/{service} start\n")
+
+
+def wait_started(c: Cluster, node: str) -> None:
+    until(lambda: (group(c, node)["node"], group(c, node)["state"]) == (node, "started"), 60)
+
+
+def test_witness_without_the_services_votes_and_keeps_its_own(c: Cluster) -> None:
+    for node in NODES:
+        write(c.folder(node, "config") / "hbcore.yaml", "schema: 1\nwitness: [node3]\n")
+    (c.folder("node3", "config") / "resource.d/db").unlink()
+    start_at_boot(c, "node3", "proxy")
+    c.start()
+    wait_started(c, "node1")
+    until(lambda: c.status("node2")["quorum"]["votes"] == 3)
+    c.power_off("node1")
+    until(lambda: "alarm-lost-of-many" in alarms(c, "node2"))
+    assert c.hbctl("node2", "fence", "node1", "--confirm-off", "--yes").code == 0
+    wait_started(c, "node2")
+    assert ledger(c, "proxy") == ["start node3", "start node1", "start node2"]
+
+
+def test_found_database_stops_before_it_moves_and_an_edit_then_applies(c: Cluster) -> None:
+    start_at_boot(c, "node2", "db")
+    c.start()
+    wait_started(c, "node1")
+    assert ledger(c) == ["start node2", "stop node2", "start node1"]
+
+    for command in (("edit", GROUP, "--set", "db", "db2"), ("stop", GROUP, "--wait"), ("start", GROUP)):
+        done = c.hbctl("node1", "group", *command, "--yes")
+        assert done.code == 0, done
+    until(lambda: ledger(c, "db2"), 60)
+    assert ledger(c)[3:] == ["stop node1"]
