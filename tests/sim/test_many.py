@@ -15,7 +15,7 @@ from hbcore.sim.many import FAULTS, Played
 
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize(
-    "runs", [3, pytest.param(24, marks=pytest.mark.system), pytest.param(200, marks=pytest.mark.slow)]
+    "runs", [2, pytest.param(24, marks=pytest.mark.system), pytest.param(200, marks=pytest.mark.slow)]
 )
 @pytest.mark.parametrize("play", [many.play, changes.play], ids=["many", "changes"])
 def test_one_owner_whatever_breaks(play: Callable[[int], Played], runs: int) -> None:

@@ -75,11 +75,13 @@ def test_a_hole_is_one_when_the_takeover_was_licensed(
     assert {o.hole for o in result.overlaps} == holes
 
 
+@pytest.mark.system
 def test_a_run_is_a_function_of_its_seed() -> None:
     one, two = run(plan(8)), run(plan(8))
     assert one.counts == two.counts and one.plan == two.plan
 
 
+@pytest.mark.system
 def test_a_fault_taken_out_changes_nothing_before_it() -> None:
     """Shrinking depends on it: what else is drawn while a run goes on is drawn from streams of its own."""
     whole = plan(8)

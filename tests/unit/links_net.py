@@ -10,15 +10,13 @@ import ctypes
 import functools
 import os
 import select
-import signal
 import socket
 import subprocess
 import time
-import traceback
-import warnings
 from collections.abc import Callable
 from pathlib import Path
-from typing import NoReturn
+
+from tests.forking import run_forked
 
 CLONE_NEWUSER = 0x10000000
 CLONE_NEWNET = 0x40000000
@@ -29,41 +27,25 @@ _PATH = os.pathsep.join([os.environ.get("PATH", os.defpath), "/usr/local/sbin", 
 def in_namespace(body: Callable[[], None]) -> Callable[[], None]:
     """Run a test in a forked process with its own network namespace. Its traceback goes to the captured stderr."""
 
+    def isolated() -> None:
+        _enter_namespace()
+        body()
+
     @functools.wraps(body)
     def test() -> None:
-        with warnings.catch_warnings():
-            # Python 3.12 warns about xdist's I/O thread, whose locks the child never takes.
-            warnings.filterwarnings("ignore", ".*multi-threaded.*fork", DeprecationWarning)
-            child = os.fork()
-        if child == 0:
-            _run_child(body)
-        try:
-            _, status = os.waitpid(child, 0)
-        except BaseException:  # the test timed out, or Ctrl-C
-            os.kill(child, signal.SIGKILL)
-            os.waitpid(child, 0)
-            raise
-        assert os.waitstatus_to_exitcode(status) == 0, "the test failed in its namespace; see the captured stderr"
+        assert run_forked(isolated) == 0, "the test failed in its namespace; see the captured stderr"
 
     return test
 
 
-def _run_child(body: Callable[[], None]) -> NoReturn:
-    code = 1
-    try:
-        uid, gid = os.geteuid(), os.getegid()
-        if uid != 0:
-            _called(_libc.unshare(CLONE_NEWUSER))
-            for name, text in (("setgroups", "deny"), ("uid_map", f"0 {uid} 1"), ("gid_map", f"0 {gid} 1")):
-                Path("/proc/self", name).write_text(text)
-        _called(_libc.unshare(CLONE_NEWNET))
-        os.environ["PATH"] = _PATH
-        body()
-        code = 0
-    except BaseException:
-        traceback.print_exc()
-    finally:
-        os._exit(code)  # never return into the parent's pytest session
+def _enter_namespace() -> None:
+    uid, gid = os.geteuid(), os.getegid()
+    if uid != 0:
+        _called(_libc.unshare(CLONE_NEWUSER))
+        for name, text in (("setgroups", "deny"), ("uid_map", f"0 {uid} 1"), ("gid_map", f"0 {gid} 1")):
+            Path("/proc/self", name).write_text(text)
+    _called(_libc.unshare(CLONE_NEWNET))
+    os.environ["PATH"] = _PATH
 
 
 def _called(result: int) -> None:

@@ -17,6 +17,7 @@ import pytest
 from hbcore.cli import cl_status
 from hbcore.cli.cl_status import Asked, answer, holding
 from hbcore.control import schema as api
+from tests.forking import run_module
 from tests.unit.backend import status
 from tests.unit.test_hbctl import NODE1, NODE2, Served
 
@@ -37,8 +38,7 @@ def served() -> Iterator[Served]:
 
 
 def ask(served: Served, *words: str) -> tuple[int, str, str]:
-    argv = [sys.executable, "-m", "hbcore.cli.cl_status", *words]
-    done = subprocess.run(argv, env=served.env, capture_output=True, text=True, timeout=60, check=False)
+    done = run_module("hbcore.cli.cl_status", words, env=served.env)
     return done.returncode, done.stdout, done.stderr
 
 

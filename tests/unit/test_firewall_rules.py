@@ -22,8 +22,9 @@ from hbcore.engine.config import ClusterConfig, Link, Media
 from hbcore.host import clock
 from hbcore.host.firewall import Packet
 from hbcore.links.ping import Pinger
+from tests.forking import run_module
 from tests.unit.links_net import Net, in_namespace, two_nodes, until
-from tests.unit.test_hbctl import HBCTL, TREE
+from tests.unit.test_hbctl import TREE
 from tests.unit.test_links_many import BCAST, GROUP6, mcast6, six, ucast6
 from tests.unit.test_links_udp import GROUP, Node, arrived, mcast, opened, shout, silent, ucast
 
@@ -309,7 +310,7 @@ def test_answers_of_ping_nodes_need_no_opening() -> None:
 
 
 def hbctl(*words: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run([*HBCTL, *words], cwd=TREE, capture_output=True, text=True, timeout=60, check=False)
+    return run_module("hbcore.cli.hbctl", words)
 
 
 def test_it_reads_the_files_and_says_where_they_are_wrong(tmp_path: Path) -> None:

@@ -24,6 +24,7 @@ from msgspec.structs import replace
 
 from hbcore.control.server import Server
 from hbcore.words import formerly
+from tests.forking import run_module
 from tests.unit.backend import Cluster, status
 
 HBCTL = [sys.executable, "-m", "hbcore.cli.hbctl"]
@@ -61,9 +62,7 @@ class Served:
         return {**os.environ, "HBCORE_RUNTIME": str(self.runtime), "PYTHONPATH": str(TREE), "TERM": "xterm"}
 
     def hbctl(self, *words: str, stdin: str = "") -> subprocess.CompletedProcess[str]:
-        return subprocess.run(
-            [*HBCTL, *words], env=self.env, input=stdin, capture_output=True, text=True, timeout=60, check=False
-        )
+        return run_module("hbcore.cli.hbctl", words, env=self.env, stdin=stdin)
 
 
 @pytest.fixture

@@ -8,7 +8,6 @@ import shutil
 import socket
 import string
 import subprocess
-import sys
 import time
 from collections.abc import Iterable
 from pathlib import Path
@@ -40,6 +39,7 @@ from hbcore.formats.load import load
 from hbcore.host import proc
 from hbcore.host.firewall import Packet
 from hbcore.words import CATALOGUE, say
+from tests.forking import run_module
 from tests.unit.mistakes import BASE, write
 
 TREE = Path(__file__).parents[2]
@@ -47,11 +47,7 @@ RESOURCES = "node1 192.168.100.100/24/eth0 Filesystem::/dev/sdb1::/srv/www::ext4
 
 
 def hbctl(*words: str, stdin: str = "", **env: str) -> subprocess.CompletedProcess[str]:
-    argv = [sys.executable, "-m", "hbcore.cli.hbctl", *words]
-    environment = {**os.environ, **env}
-    return subprocess.run(
-        argv, cwd=TREE, env=environment, input=stdin, capture_output=True, text=True, timeout=60, check=False
-    )
+    return run_module("hbcore.cli.hbctl", words, env={**os.environ, **env}, stdin=stdin)
 
 
 # -- what a machine shows ----------------------------------------------------------------------------------------------

@@ -24,6 +24,7 @@ from hbcore.sim.fault import Fault
 from hbcore.sim.judge import Judge
 from hbcore.sim.run import bound_ns, build, run
 from hbcore.sim.shrink import shrink
+from tests.forking import run_module
 from tests.unit.mistakes import BASE, write
 
 TREE = Path(__file__).parents[2]
@@ -31,8 +32,7 @@ HBCTL = [sys.executable, "-m", "hbcore.cli.hbctl"]
 
 
 def drill(directory: Path, *words: str) -> subprocess.CompletedProcess[str]:
-    line = [*HBCTL, "drill", "--config", str(directory), *words]
-    return subprocess.run(line, cwd=TREE, capture_output=True, text=True, timeout=120, check=False)
+    return run_module("hbcore.cli.hbctl", ["drill", "--config", str(directory), *words])
 
 
 # -- what cannot be drilled --------------------------------------------------------------------------------------------
@@ -189,6 +189,7 @@ def test_two_owners_are_two_as_long_as_they_are(tmp_path: Path) -> None:
     assert lengths and all(13 * SECOND < length < 17 * SECOND for length in lengths), lengths
 
 
+@pytest.mark.system
 def test_a_slow_cluster_is_given_as_much_more_time(tmp_path: Path) -> None:
     """heartbeat's own times: with two minutes for all of it nobody would have to take over."""
     slow = BASE["ha.cf"] + "keepalive 2\ndeadtime 30\ninitdead 120\n"

@@ -7,16 +7,15 @@ from __future__ import annotations
 
 import json
 import subprocess
-import sys
 from collections.abc import Set
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from tests.forking import run_module
 from tests.unit.mistakes import BASE, write
 
-TREE = Path(__file__).parents[2]
 FAULTS = {
     "when-power", "when-frozen", "when-process", "when-paused", "when-one-link", "when-all-links", "when-idle",
     "when-boot", "when-leave", "when-service", "when-start", "when-stop",
@@ -26,8 +25,7 @@ QUIET = BASE["ha.cf"].replace("keepalive 100ms\ndeadtime 500ms\ninitdead 12\n", 
 
 
 def hbctl(*words: str) -> subprocess.CompletedProcess[str]:
-    argv = [sys.executable, "-m", "hbcore.cli.hbctl", *words]
-    return subprocess.run(argv, cwd=TREE, capture_output=True, text=True, timeout=30, check=False)
+    return run_module("hbcore.cli.hbctl", words)
 
 
 def told(tmp_path: Path, least: Set[str] = FAULTS, **changed: str) -> tuple[dict[str, Any], dict[str, str]]:

@@ -14,6 +14,7 @@ import pytest
 
 from hbcore.cli.preflight import examine, failed
 from hbcore.host.versions import NAMES, Versions
+from tests.forking import run_module
 from tests.unit.mistakes import BASE, write
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -28,8 +29,7 @@ def place(tmp_path: Path) -> Path:
 
 
 def hbctl(place: Path, *words: str) -> subprocess.CompletedProcess[str]:
-    argv = [sys.executable, "-m", "hbcore.cli.hbctl", *words, "--config", str(place)]
-    return subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, timeout=30, check=False)
+    return run_module("hbcore.cli.hbctl", [*words, "--config", str(place)])
 
 
 def done(place: Path, *words: str) -> str:

@@ -7,7 +7,6 @@ import json
 import os
 import pickle
 import subprocess
-import sys
 from collections.abc import Callable
 from pathlib import Path
 
@@ -19,16 +18,14 @@ from hbcore import __version__
 from hbcore.daemon.recording import Beginning, Step, Writer, read
 from hbcore.engine.effects import Note
 from hbcore.engine.events import Leave, Tick
+from tests.forking import run_module
 from tests.unit.lone import START
 from tests.unit.test_recorder import begun, files
-
-TREE = Path(__file__).parents[2]
 
 
 def replay(*words: str | Path, state: Path | None = None) -> subprocess.CompletedProcess[str]:
     environment = os.environ | ({"HBCORE_STATE": str(state)} if state else {})
-    line = [sys.executable, "-m", "hbcore.cli.hbctl", "replay", *map(str, words)]
-    return subprocess.run(line, cwd=TREE, env=environment, capture_output=True, text=True, timeout=60, check=False)
+    return run_module("hbcore.cli.hbctl", ["replay", *map(str, words)], env=environment)
 
 
 @pytest.fixture

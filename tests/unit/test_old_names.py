@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 
 from hbcore.host import frames
+from tests.forking import run_module
 from tests.unit.links_net import in_namespace, two_nodes, until
 from tests.unit.test_hbctl import NODE1, TREE, Served
 
@@ -31,7 +32,7 @@ def served() -> Iterator[Served]:
 
 
 def old(served: Served, *words: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run([*COMPAT, *words], env=served.env, capture_output=True, text=True, timeout=60, check=False)
+    return run_module("hbcore.cli.compat", words, env=served.env)
 
 
 @pytest.mark.parametrize("scope", ["", "all", "local", "foreign", "failback"])
