@@ -152,14 +152,19 @@ class Group:
         """Go on from there. `resumed`: this daemon follows one that died just now, so what runs was started by that."""
         self.right = Right(old.epoch, old.mine)
         self.failback = Failback(old.failbacks, old.manual)
-        self.agreed = old.agreed
+        self.agreed = old.agreed and self._with_current_nodes(old.agreed)
         if not self.light:
             self.ballot.vote, self.ballot.life = old.vote, old.vote_life
         self.sequence.doubted = old.doubted or (old.failed and not resumed)
         if resumed:
             self.sequence.resume(failed=old.failed)
             if old.used is not None:  # what runs is asked, kept and stopped by what it was started by
-                self.use(old.used)
+                self.use(self._with_current_nodes(old.used))
+
+    def _with_current_nodes(self, stored: GroupDef) -> GroupDef:
+        """Adapt a stored definition to servers that were added or removed since it was written."""
+        prefer = self.written.prefer
+        return stored if set(stored.prefer) == set(prefer) else replace(stored, prefer=prefer)
 
     # -- what happened -------------------------------------------------------------------------------------------------
 
