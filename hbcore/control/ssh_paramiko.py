@@ -15,6 +15,7 @@ import logging
 import os
 import queue
 import socket
+import subprocess
 import threading
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -177,6 +178,8 @@ class ParamikoWire:
             raise ControlError("host-key-changed", name=name, fingerprint=error.key.fingerprint) from None
         except paramiko.AuthenticationException:
             raise _not_let_in(how, keys) from None
+        finally:
+            keys.agent.close()
         transport = client.get_transport()
         if transport is None or not transport.is_authenticated():
             raise _not_let_in(how, keys)
@@ -198,7 +201,7 @@ class ParamikoWire:
             command = how.proxy_command
             for token, value in tokens.items():
                 command = command.replace(token, value)
-            return paramiko.ProxyCommand(command)
+            return _ProxyCommand(command)
         try:
             sock = socket.create_connection((how.host, how.port), timeout=CONNECT_S)
         except socket.gaierror:
@@ -231,6 +234,17 @@ class ParamikoWire:
             raise ControlError("host-key-refused", name=name)
 
 
+class _ProxyCommand(paramiko.ProxyCommand):
+    def close(self) -> None:
+        """End the command, reap it and close its pipes. paramiko only sends the signal."""
+        with self.process:
+            self.process.terminate()
+            try:
+                self.process.wait(1.0)
+            except subprocess.TimeoutExpired:
+                self.process.kill()
+
+
 class _Policy(paramiko.MissingHostKeyPolicy):
     def __init__(self, wire: ParamikoWire, how: Settings) -> None:
         self._wire = wire
@@ -247,12 +261,13 @@ class _Keys(AuthStrategy):
         super().__init__(ssh_config=paramiko.SSHConfig())
         self._how = how
         self.tried: list[str] = []
+        self.agent = paramiko.Agent()
 
     def get_sources(self) -> Iterator[AuthSource]:
         how = self._how
         named = {blob for path in how.identities if (blob := _public(path)) is not None}
         seen: set[bytes] = set()
-        for key in paramiko.Agent().get_keys():
+        for key in self.agent.get_keys():
             blob = key.asbytes()
             if len(seen) < _MAX_KEYS and (not how.identities_only or blob in named):
                 seen.add(blob)

@@ -10,6 +10,7 @@ import contextlib
 import os
 import socket
 import time
+import weakref
 from collections.abc import Mapping
 
 from hbcore.engine.config import NEVER
@@ -35,6 +36,7 @@ class Notifier:
         self._due_ns = 0 if self._period_ns else NEVER
         if where.startswith(("/", "@")):
             self._sock = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC)
+            weakref.finalize(self, self._sock.close)
 
     def ready(self) -> None:
         """We serve; also after `reloading`."""
