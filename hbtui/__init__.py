@@ -1,0 +1,1 @@
+"""The terminal user interface (TUI). Its screens are in the `screens` package."""

@@ -17,7 +17,8 @@ import sys
 from collections.abc import Sequence
 
 from hbcore import __version__, command, fill_streams
-from hbcore.words import language, say
+from hbcore.messages import i18n as language
+from hbcore.messages import say
 
 LAB = "hbcore.lab"
 SCENARIOS = ("failover",)
@@ -77,12 +78,12 @@ def main(argv: Sequence[str] | None = None) -> int:
             as_json = ["--json"] if arguments.json else []
             named = ["--nodes", names(arguments.nodes)] if arguments.nodes > 2 else []
             os.execv(sys.executable, command(LAB, "--demo", "--once", *as_json, *named))
-    from hbtui.glyphs import choose
+    from hbtui.views.glyphs import choose
 
     glyphs = choose("ascii" if arguments.ascii else "auto", sys.stdout.encoding)
     targets = arguments.targets or [""]
     if not screen:
-        from hbtui import once
+        from hbtui import text_mode as once
 
         return once.run(targets, arguments.json, glyphs)
     term = os.environ.get("TERM", "")
@@ -93,10 +94,11 @@ def main(argv: Sequence[str] | None = None) -> int:
         print(say("tui-background"), file=sys.stderr)
         return 2
     logging.getLogger().addHandler(logging.NullHandler())  # a library's complaint must not land on the screen
-    from hbcore.control.client import ControlError, parse
-    from hbcore.control.schema import Role
-    from hbtui import hangup, settings
+    from hbcore.api.client.public import ControlError, parse
+    from hbcore.api.schema import Role
+    from hbtui import settings
     from hbtui.app import run
+    from hbtui.terminal import hangup
 
     hangup.watch(sys.stdout.fileno())
     try:

@@ -19,42 +19,44 @@ from textual.binding import BindingType
 from textual.command import CommandPalette
 from textual.screen import Screen
 
-from hbcore.control.client import ControlError, Question, hosts
-from hbcore.control.schema import Action, Role
-from hbcore.words import say
-from hbcore.words.language import here
-from hbtui import keymap, settings, shell, templates, theme
-from hbtui.bar import Bar
-from hbtui.clipboard import copy
+from hbcore.api.client.public import ControlError, Question, hosts
+from hbcore.api.schema import Action, Role
+from hbcore.messages import say
+from hbcore.messages.i18n import here
+from hbtui import keymap, settings, theme
 from hbtui.demo import COMMAND, PACEMAKER, Demo
-from hbtui.feed import Feed
-from hbtui.glyphs import Glyphs
-from hbtui.glyphs import choose as choose_glyphs
-from hbtui.line_view import LineView
-from hbtui.model import Model
-from hbtui.rows import Column, Row, cell, moved
 from hbtui.settings import Settings
-from hbtui.sheet import Sheet
-from hbtui.travel import Moment, Travel
-from hbtui.typed import TypedApp
+from hbtui.state.feed import Feed
+from hbtui.state.history_cursor import Moment, Travel
+from hbtui.state.model import Model
+from hbtui.terminal import job_control as shell
+from hbtui.terminal.clipboard import copy
+from hbtui.terminal.typeahead import TypedApp
+from hbtui.views.glyphs import Glyphs
+from hbtui.views.glyphs import choose as choose_glyphs
+from hbtui.views.rows import Column, Row, cell, moved
+from hbtui.widgets.bar import Bar
+from hbtui.widgets.line_view import LineView
+from hbtui.wizard import templates
+from hbtui.wizard.form import Sheet
 from screens.alarms import AlarmsPage
-from screens.change import Change
-from screens.choose import Choose
+from screens.base import ObjectPage, Page
+from screens.clusters import Fleet
+from screens.command_log import RanPage
 from screens.dashboard import Dashboard
-from screens.fleet import Fleet
+from screens.dialogs.host_key import HostKey
+from screens.dialogs.palette import Commands
+from screens.dialogs.picker import Choose
+from screens.dialogs.plan import PlanScreen
+from screens.dialogs.review_change import Change
 from screens.group_form import GroupForm
-from screens.host_key import HostKey
 from screens.links import Links
 from screens.output import OutputPage
 from screens.overrides import Overrides
-from screens.page import ObjectPage, Page
-from screens.palette import Commands
-from screens.plan import PlanScreen
-from screens.ran import RanPage
-from screens.servers import Servers
+from screens.real_servers import Servers
 from screens.settings import SettingsPage
 from screens.welcome import Welcome
-from screens.whatif import WhatIf
+from screens.what_if import WhatIf
 
 FRAME_S = 0.1  # a burst of news is one paint
 IDLE_S = 1.5  # nodes speak once a second

@@ -1,6 +1,6 @@
 """The demo: a lab of real nodes as a child process, and what its client sees.
 
-Owns the child, its JSON lines (protocol: hbcore/lab/serve.py, not imported) and the wording of the demo bar.
+Owns the child, its JSON lines (protocol: hbcore/lab/protocol.py, not imported) and the wording of the demo bar.
 Invariant: the lab ends with us, however we end, since it reads our pipe; its stderr never reaches the screen.
 Must not know widgets.
 """
@@ -19,11 +19,11 @@ from typing import Any
 import msgspec
 
 from hbcore import command
-from hbcore.words import say
-from hbcore.words.language import here, retold
-from hbtui.footer import demo_keys
-from hbtui.rows import Cell
-from hbtui.spark import Run
+from hbcore.messages import say
+from hbcore.messages.i18n import here, retold
+from hbtui.views.footer import demo_keys
+from hbtui.views.rows import Cell
+from hbtui.views.sparkline import Run
 
 COMMAND = tuple(command("hbcore.lab", "--demo"))
 COROSYNC = 5405  # the port of its heartbeats (corosync.conf(5), mcastport)

@@ -19,7 +19,7 @@ from pathlib import Path
 
 from msgspec import Struct, field
 
-from hbcore.words import say
+from hbcore.messages import say
 from hbtui.keymap import BY_ID
 
 GLYPHS = ("auto", "unicode", "ascii")

@@ -1,0 +1,1 @@
+"""Full screens of the TUI, one module per screen."""

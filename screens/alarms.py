@@ -10,15 +10,16 @@ from textual import work
 from textual.binding import Binding
 from textual.widgets import Input
 
-from hbcore.control.client import ControlError
-from hbcore.control.schema import Action, Alarm
-from hbcore.words import say
-from hbtui import beliefs, detail
-from hbtui.clipboard import copy
-from hbtui.model import Model
-from hbtui.rows import Cell, View
-from screens.page import FieldPage, TextPage
-from screens.plan import PlanScreen
+from hbcore.api.client.public import ControlError
+from hbcore.api.schema import Action, Alarm
+from hbcore.messages import say
+from hbtui.state.model import Model
+from hbtui.terminal.clipboard import copy
+from hbtui.views import alarm_list as beliefs
+from hbtui.views import detail
+from hbtui.views.rows import Cell, View
+from screens.base import FieldPage, TextPage
+from screens.dialogs.plan import PlanScreen
 
 
 class AlarmsPage(FieldPage, TextPage):

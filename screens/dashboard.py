@@ -15,21 +15,22 @@ from textual.containers import Container
 from textual.screen import Screen
 from textual.widgets import Input
 
-from hbcore.words import say
-from hbcore.words.language import here
-from hbcore.words.moments import clock
-from hbtui import figures, header, rows
-from hbtui.bar import Bar
+from hbcore.messages import say
+from hbcore.messages.i18n import here
+from hbcore.messages.time_format import clock
 from hbtui.demo import Demo
-from hbtui.detail import detail, protection
-from hbtui.footer import footer
-from hbtui.glyphs import LEVEL
-from hbtui.line_view import LineView
-from hbtui.live_table import LiveTable
-from hbtui.model import Model
-from hbtui.text_pane import TextPane
-from hbtui.travel import timeline
-from hbtui.typed import unseen
+from hbtui.state.history_cursor import timeline
+from hbtui.state.model import Model
+from hbtui.terminal.typeahead import unseen
+from hbtui.views import formatting as figures
+from hbtui.views import header, rows
+from hbtui.views.detail import detail, protection
+from hbtui.views.footer import footer
+from hbtui.views.glyphs import LEVEL
+from hbtui.widgets.bar import Bar
+from hbtui.widgets.line_view import LineView
+from hbtui.widgets.live_table import LiveTable
+from hbtui.widgets.text_pane import TextPane
 
 PANES = {1: "nodes", 2: "groups", 3: "detail", 4: "events", 5: "protection"}
 TITLES = {

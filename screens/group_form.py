@@ -21,20 +21,21 @@ from textual.screen import ModalScreen
 from textual.timer import Timer
 from textual.widgets import Input
 
-from hbcore.control.client import ControlError
-from hbcore.control.schema import Drafted, Surveyed
-from hbcore.words import say
-from hbcore.words.language import here
-from hbtui import choices, findings, templates
-from hbtui.bar import Bar
-from hbtui.field_row import FieldRow
-from hbtui.footer import key_hints
-from hbtui.model import Model
-from hbtui.rows import Column, Row, cell
-from hbtui.sheet import ABOUT, Sheet
-from hbtui.wrap import wrap
-from screens.change import Change
-from screens.choose import Choose
+from hbcore.api.client.public import ControlError
+from hbcore.api.schema import Drafted, Surveyed
+from hbcore.messages import say
+from hbcore.messages.i18n import here
+from hbtui.state.model import Model
+from hbtui.views import validation as findings
+from hbtui.views.footer import key_hints
+from hbtui.views.rows import Column, Row, cell
+from hbtui.views.wrap import wrap
+from hbtui.widgets.bar import Bar
+from hbtui.widgets.field_row import FieldRow
+from hbtui.wizard import choices, templates
+from hbtui.wizard.form import ABOUT, Sheet
+from screens.dialogs.picker import Choose
+from screens.dialogs.review_change import Change
 
 PAUSE_S = 0.8  # without a key, before the nodes are asked
 SENTENCES = 2  # of theirs, below the form

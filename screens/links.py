@@ -1,16 +1,16 @@
 """Who hears whom, by which link, and how fast: a full screen.
 
-Must not know what the table is made of (hbtui.matrix), nor how nodes are reached.
+Must not know what the table is made of (hbtui.views.link_matrix), nor how nodes are reached.
 """
 
 from __future__ import annotations
 
-from hbcore.words import say
-from hbtui import matrix
-from hbtui.detail import Lines
-from hbtui.model import Model
-from hbtui.rows import Column, Row, View
-from screens.page import ChoicePage
+from hbcore.messages import say
+from hbtui.state.model import Model
+from hbtui.views import link_matrix as matrix
+from hbtui.views.detail import Lines
+from hbtui.views.rows import Column, Row, View
+from screens.base import ChoicePage
 
 
 class Links(ChoicePage):

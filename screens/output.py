@@ -7,12 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from hbcore.control.client import Client
-from hbcore.words import say
-from hbtui import detail
-from hbtui.model import Model
-from hbtui.rows import View
-from screens.page import TextPage
+from hbcore.api.client.public import Client
+from hbcore.messages import say
+from hbtui.state.model import Model
+from hbtui.views import detail
+from hbtui.views.rows import View
+from screens.base import TextPage
 
 
 class OutputPage(TextPage):

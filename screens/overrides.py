@@ -1,19 +1,19 @@
 """The manual overrides, with who, when and why; a key clears the chosen one.
 
-Invariant: that opens the plan first. Must not know what an override is (hbtui.overrides).
+Invariant: that opens the plan first. Must not know what an override is (hbtui.views.overrides).
 """
 
 from __future__ import annotations
 
 from textual.binding import Binding
 
-from hbcore.words import say
-from hbtui import overrides
-from hbtui.live_table import LiveTable
-from hbtui.model import Model
-from hbtui.rows import Column, Row, View
-from screens.page import TablePage
-from screens.plan import PlanScreen
+from hbcore.messages import say
+from hbtui.state.model import Model
+from hbtui.views import overrides
+from hbtui.views.rows import Column, Row, View
+from hbtui.widgets.live_table import LiveTable
+from screens.base import TablePage
+from screens.dialogs.plan import PlanScreen
 
 
 class Overrides(TablePage):

@@ -16,17 +16,17 @@ from textual.containers import Vertical
 from textual.content import Content
 from textual.screen import ModalScreen
 
-from hbcore.words import say
-from hbcore.words.language import here
+from hbcore.messages import say
+from hbcore.messages.i18n import here
 from hbtui import settings
-from hbtui.bar import Bar
 from hbtui.keymap import BY_ID, KEYS, keys_of
-from hbtui.live_table import LiveTable
-from hbtui.model import Model
-from hbtui.rows import Column, Row, View, cell, paragraph
 from hbtui.settings import GLYPHS, Settings
-from screens.choose import Choose
-from screens.page import TablePage
+from hbtui.state.model import Model
+from hbtui.views.rows import Column, Row, View, cell, paragraph
+from hbtui.widgets.bar import Bar
+from hbtui.widgets.live_table import LiveTable
+from screens.base import TablePage
+from screens.dialogs.picker import Choose
 
 WITH_IDS = 100  # cells: from here there is room for the names of keys in the file
 

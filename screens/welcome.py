@@ -11,13 +11,13 @@ from typing import Protocol, cast
 
 from textual.widgets import Input
 
-from hbcore.control.client import parse
-from hbcore.words import say
-from hbtui.clipboard import copy
-from hbtui.live_table import LiveTable
-from hbtui.model import Model
-from hbtui.rows import Column, Row, View, cell, paragraph
-from screens.page import FieldPage, TablePage
+from hbcore.api.client.public import parse
+from hbcore.messages import say
+from hbtui.state.model import Model
+from hbtui.terminal.clipboard import copy
+from hbtui.views.rows import Column, Row, View, cell, paragraph
+from hbtui.widgets.live_table import LiveTable
+from screens.base import FieldPage, TablePage
 
 INIT = "hbctl init"
 

@@ -19,7 +19,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from hbcore import __version__
-from hbcore.cli import service
+from hbcore.cli.install import service
 
 TREE = Path(__file__).resolve().parents[1]
 OURS = TREE / "scripts/package"

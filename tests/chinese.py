@@ -4,9 +4,9 @@
     python -m tests.chinese FILE     takes lines of code, TAB, Chinese (\\n is a line break), and drops what is old:
                                      with /dev/null it only does that, and the changed sentences are shown in English
 
-Owns hbcore/words/zh. The labels of the window stand in its own tables, so that a new key or column is one line there;
-they are found by the place that a label has in a call, and the code of one is = and itself. docs/zh/terms.md has the
-terms.
+Owns hbcore/messages/zh. The labels of the window stand in its own tables, so that a new key or column is one line
+there; they are found by the place that a label has in a call, and the code of one is = and itself. docs/zh/terms.md has
+the terms.
 """
 
 from __future__ import annotations
@@ -19,7 +19,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from string import Formatter
 
-from hbcore.words import _PARTS, CATALOGUE, language
+from hbcore.messages import _PARTS, CATALOGUE
+from hbcore.messages import i18n as language
 
 ROOT = Path(__file__).parents[1]
 LABELS = {  # function -> which of its arguments a person reads
@@ -33,14 +34,18 @@ ONLY_ENGLISH = ("cl-", "send-arp-", "metric-")  # old scripts read what these sa
 
 
 def labels() -> dict[str, str]:
-    files = [path for room in ("hbtui", "screens", "hbcore/cli") for path in sorted((ROOT / room).rglob("*.py"))]
+    files = [
+        path
+        for room in ("hbtui", "screens", "hbcore/cli", "hbcore/admin", "hbcore/alerts")
+        for path in sorted((ROOT / room).rglob("*.py"))
+    ]
     found: dict[str, str] = {}
-    for path in [*files, ROOT / "hbcore/words/formerly.py"]:
+    for path in [*files, ROOT / "hbcore/messages/command_aliases.py"]:
         for node in ast.walk(ast.parse(path.read_text("utf-8"))):
             if (
                 isinstance(node, ast.Tuple)
                 and len(node.elts) == 2
-                and "cli" not in path.parts
+                and path.relative_to(ROOT).parts[0] != "hbcore"
                 and HINT.fullmatch("".join(_texts(node.elts[0])))
             ):
                 found |= {f"={text}": text for text in _texts(node.elts[1])}

@@ -16,19 +16,37 @@ import msgspec
 from msgspec import inspect
 from msgspec.structs import replace
 
-from hbcore.channel import messages as tunnel
-from hbcore.daemon import recording
-from hbcore.director import door
-from hbcore.engine.beat import Beat, Echo, Frame, GroupReport, Mode, NodeReport, Rule, Service, Stand, State, Verdict
 from hbcore.engine.checkpoint import Checkpoint
-from hbcore.engine.config import Address, Care, ClusterConfig, Device, GroupDef, Guard, OnFail, Resource, Timing, Weight
-from hbcore.engine.effects import Effect, Stored
-from hbcore.engine.events import Event
-from hbcore.engine.flows import Flow
-from hbcore.engine.keys import Key, Method
-from hbcore.engine.rules import RuleBook
-from hbcore.host import files, pipe, state, versions
-from hbcore.links import cobs, compact, pages, wire
+from hbcore.engine.operator.overrides import RuleBook
+from hbcore.history import recording_format as recording
+from hbcore.host.storage import atomic_file as files
+from hbcore.host.storage import config_versions as versions
+from hbcore.host.storage import node_state as state
+from hbcore.ipc import protocol as pipe
+from hbcore.links.codec import cobs
+from hbcore.links.codec import envelope as wire
+from hbcore.links.codec import serial_payload as compact
+from hbcore.links.codec import tcp_flows as pages
+from hbcore.lvs import control_socket as door
+from hbcore.model.config import Address, Care, ClusterConfig, Device, GroupDef, Guard, OnFail, Resource, Timing, Weight
+from hbcore.model.effects import Effect, Stored
+from hbcore.model.events import Event
+from hbcore.model.heartbeat import (
+    Beat,
+    Echo,
+    Frame,
+    GroupReport,
+    Mode,
+    NodeReport,
+    Rule,
+    Service,
+    Stand,
+    State,
+    Verdict,
+)
+from hbcore.model.keys import Key, Method
+from hbcore.model.tcp_flows import Flow
+from hbcore.tunnel import protocol as tunnel
 
 FOLDER = Path(__file__).parent / "data/golden"
 

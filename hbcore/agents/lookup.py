@@ -16,9 +16,9 @@ from pathlib import Path
 from msgspec import Struct
 
 from hbcore.agents import ocf
-from hbcore.agents.places import fault_of, interpreter_fault, listing
-from hbcore.agents.verdict import Kind
-from hbcore.engine.config import Resource
+from hbcore.agents.exit_status import Kind
+from hbcore.agents.search_path import fault_of, interpreter_fault, listing
+from hbcore.model.config import Resource
 
 INIT_DIR = Path("/etc/init.d")
 LDIRECTORD, IPVSADM = "ldirectord", "ipvsadm"

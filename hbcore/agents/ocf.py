@@ -12,7 +12,7 @@ import os
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
-from hbcore.agents.places import fault_of, listing
+from hbcore.agents.search_path import fault_of, listing
 
 ROOT = Path("/usr/lib/ocf")
 PROVIDER = "heartbeat"  # whose agents heartbeat's wrappers called

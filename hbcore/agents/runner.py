@@ -17,16 +17,17 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
-from hbcore.agents import capture, ocf, orphans
+from hbcore.agents import ocf, orphans
+from hbcore.agents import output as capture
+from hbcore.agents.exit_status import Kind
 from hbcore.agents.hung import Hung
 from hbcore.agents.lookup import Agent, Missing, Places, find
-from hbcore.agents.outputs import Output, Outputs, raw_of
+from hbcore.agents.output_store import Output, Outputs, raw_of
 from hbcore.agents.script import Result, Run, environment
-from hbcore.agents.verdict import Kind
-from hbcore.engine import effects
-from hbcore.engine.config import Address, Resource
-from hbcore.engine.events import Done, Outcome
-from hbcore.masking import masked
+from hbcore.model import effects
+from hbcore.model.config import Address, Resource
+from hbcore.model.events import Done, Outcome
+from hbcore.redact import masked
 
 if TYPE_CHECKING:
     from hbcore.agents.systemd import Systemd

@@ -18,11 +18,12 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from hbcore.agents import ocf, orphans, verdict
-from hbcore.agents.capture import Capture
+from hbcore.agents import exit_status as verdict
+from hbcore.agents import ocf, orphans
+from hbcore.agents.exit_status import Kind
 from hbcore.agents.hung import Hung, members
-from hbcore.agents.verdict import Kind
-from hbcore.engine.events import Outcome
+from hbcore.agents.output import Capture
+from hbcore.model.events import Outcome
 
 BOUND_S = 0.02  # how often a growing output is looked at
 REAP_S = 2.0  # a killed process that does not end by then hangs in the kernel

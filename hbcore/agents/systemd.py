@@ -19,9 +19,10 @@ from dbus_fast import BusType, Message, MessageType
 from dbus_fast.aio import MessageBus
 from dbus_fast.errors import DBusError
 
-from hbcore.agents import orphans, verdict
-from hbcore.agents.capture import last_words
-from hbcore.engine.events import Outcome
+from hbcore.agents import exit_status as verdict
+from hbcore.agents import orphans
+from hbcore.agents.output import last_words
+from hbcore.model.events import Outcome
 
 SERVICE = "org.freedesktop.systemd1"
 MANAGER = f"{SERVICE}.Manager"

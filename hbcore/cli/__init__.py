@@ -1,0 +1,1 @@
+"""The hbctl and hbcored commands: argument parsing, prompts and terminal output."""

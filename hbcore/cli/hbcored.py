@@ -19,20 +19,25 @@ from typing import NoReturn
 from msgspec.structs import replace
 
 from hbcore import __version__, be_called
-from hbcore.cli.preflight import examine, render
-from hbcore.engine.config import ClusterConfig, Severity
-from hbcore.engine.keys import Keyring
-from hbcore.formats.load import load
-from hbcore.host import clock, files, outlet, proc, sole, state
-from hbcore.host.notify import Notifier
-from hbcore.host.pipe import Told, left_behind
-from hbcore.host.versions import Versions
+from hbcore.admin.check.preflight import examine, render
+from hbcore.config.load import load
+from hbcore.host import clock
+from hbcore.host import procfs as proc
+from hbcore.host.process import async_writer as outlet
+from hbcore.host.process import instance_lock as sole
+from hbcore.host.sd_notify import Notifier
+from hbcore.host.storage import atomic_file as files
+from hbcore.host.storage import node_state as state
+from hbcore.host.storage.config_versions import Versions
+from hbcore.ipc.protocol import Told, left_behind
 from hbcore.links.sockets import LinkError
 from hbcore.links.udp import UdpLinks
-from hbcore.pulse.child import Child
+from hbcore.messages import say
+from hbcore.model.config import ClusterConfig, Severity
+from hbcore.model.keys import Keyring
+from hbcore.pulse.hot_restart import SUCCESSOR, adopt
 from hbcore.pulse.loop import SUCCEED, Pulse, Start, arguments
-from hbcore.pulse.succession import SUCCESSOR, adopt
-from hbcore.words import say
+from hbcore.pulse.supervisor import Child
 
 MAX_SOCKET_PATH = 107
 RIVALS = ("heartbeat", "hbcored")  # names of processes, as ps shows them

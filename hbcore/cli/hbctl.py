@@ -18,11 +18,12 @@ from collections.abc import Coroutine, Sequence
 from typing import TYPE_CHECKING
 
 from hbcore import fill_streams
-from hbcore.cli import grammar
-from hbcore.words import language, say
+from hbcore.cli import parser as grammar
+from hbcore.messages import i18n as language
+from hbcore.messages import say
 
 if TYPE_CHECKING:
-    from hbcore.control.errors import ControlError
+    from hbcore.api.errors import ControlError
 
 DONE, FAILED, USAGE, NO_DAEMON, NOT_PERMITTED = range(5)
 ONLY_HERE = (
@@ -64,7 +65,7 @@ def main(argv: Sequence[str] | None = None, tool: str = "hbctl") -> int:
     """`tool`: the name it was called by, for messages and the event's actor."""
     fill_streams()
     if "HBCTL_COMPLETE" in os.environ:
-        from hbcore.cli import complete
+        from hbcore.cli import completion as complete
 
         return complete.main()
     typed = list(sys.argv[1:] if argv is None else argv)
@@ -101,7 +102,7 @@ def _hush() -> None:
 
 
 def _run(args: argparse.Namespace) -> int:
-    from hbcore.control.errors import ControlError
+    from hbcore.api.errors import ControlError
 
     try:
         here = args.command in ONLY_HERE or (args.command == "lvs" and args.act != "status")
@@ -109,97 +110,97 @@ def _run(args: argparse.Namespace) -> int:
             raise ControlError("only-here", command=args.command)
         match args.command:
             case "group" if args.act in grammar.EDITS and not _configured_there(args):
-                from hbcore.cli import group
+                from hbcore.cli.configure import group
 
                 return group.group(args)
             case "lvs" if args.act in grammar.LVS_EDITS:
-                from hbcore.cli import lvs_edit
+                from hbcore.cli.configure import lvs as lvs_edit
 
                 return lvs_edit.change(args)
             case "config":
-                from hbcore.cli import history
+                from hbcore.cli.configure import config as history
 
                 return history.history(args)
             case "node":
-                from hbcore.cli import node_list
+                from hbcore.cli.configure import node as node_list
 
                 return node_list.change(args)
             case "lvs" if args.act == "real-server":
-                from hbcore.cli import real_server
+                from hbcore.cli.install import real_server
 
                 return real_server.real_server(args)
             case "key":
-                from hbcore.cli import keys
+                from hbcore.cli.configure import key as keys
 
                 return keys.renew(args)
             case "alert":
-                from hbcore.cli import alerts
+                from hbcore.alerts import delivery as alerts
 
                 return alerts.test(args)
             case "metrics":
-                from hbcore.cli import metrics
+                from hbcore.cli.operate import metrics
 
                 return metrics.metrics(args)
             case "health":
-                from hbcore.cli import health
+                from hbcore.cli.operate import health
 
                 return health.health(args)
             case "check":
-                from hbcore.cli import look
+                from hbcore.cli.operate import status as look
 
                 return look.check(args)
             case "init":
-                from hbcore.cli import init
+                from hbcore.cli.configure import init
 
                 return init.init(args)
             case "explain":
-                from hbcore.cli import explain
+                from hbcore.cli.diagnose import explain
 
                 return explain.explain(args)
             case "doctor":
-                from hbcore.cli import doctor
+                from hbcore.cli.diagnose import doctor
 
                 return doctor.doctor(args)
             case "facts":
-                from hbcore.cli import doctor
+                from hbcore.cli.diagnose import doctor
 
                 return doctor.serve()
             case "drill":
-                from hbcore.cli import drill
+                from hbcore.cli.diagnose import drill
 
                 return drill.drill(args)
             case "replay":
-                from hbcore.cli import replay
+                from hbcore.cli.diagnose import replay
 
                 return replay.replay(args)
             case "stdio":
                 return _bridge(args)
             case "install-compat":
-                from hbcore.cli import install
+                from hbcore.cli.install import files as install
 
                 return install.compat(args)
             case "install-service":
-                from hbcore.cli import service
+                from hbcore.cli.install import service
 
                 return service.service(args)
             case "install-monitoring":
-                from hbcore.cli import monitoring
+                from hbcore.cli.install import monitoring
 
                 return monitoring.monitoring(args)
             case "firewall":
-                from hbcore.cli import firewall
+                from hbcore.cli.install import firewall
 
                 return firewall.firewall(args)
             case "stop":
-                from hbcore.cli import stop
+                from hbcore.cli.operate import stop
 
                 return stop.stop(args)
             case "restart":
-                from hbcore.cli import restart
+                from hbcore.cli.operate import restart
 
                 return restart.restart(args)
             case "receive":
-                from hbcore.cli import receive
+                from hbcore.admin.change import receive
 
                 return receive.run()
             case _:
@@ -215,14 +216,14 @@ def _run(args: argparse.Namespace) -> int:
 
 def _configured_there(args: argparse.Namespace) -> bool:
     """Groups are in the cluster's own configuration, or another machine's, and not in files here."""
-    from hbcore.control.stand_in import pacemaker_here
+    from hbcore.api.client.pacemaker_launcher import pacemaker_here
 
     return bool(args.host or args.socket) or (args.config == grammar.default_config() and pacemaker_here())
 
 
 def _refused(args: argparse.Namespace, error: ControlError) -> int:
     if args.json:
-        from hbcore.cli.look import put_json
+        from hbcore.cli.operate.status import put_json
 
         put_json({"error": error.said})
     else:
@@ -231,9 +232,9 @@ def _refused(args: argparse.Namespace, error: ControlError) -> int:
 
 
 def _bridge(args: argparse.Namespace) -> int:
-    from hbcore.cli import bridge
-    from hbcore.control.errors import ControlError
-    from hbcore.control.target import parse
+    from hbcore.api.client.target import parse
+    from hbcore.api.errors import ControlError
+    from hbcore.cli.operate import stdio as bridge
 
     path = parse(args.socket).socket
     if path is None or args.host:
@@ -246,9 +247,14 @@ def _bridge(args: argparse.Namespace) -> int:
 def _ask_daemon(args: argparse.Namespace) -> int:
     import asyncio
 
-    from hbcore.cli import ack, acts, configured, look, lvs, report, scripts
-    from hbcore.cli.trust import asker
-    from hbcore.control.target import Target, parse, parse_host
+    from hbcore.api.client.target import Target, parse, parse_host
+    from hbcore.cli.configure import group_pacemaker as configured
+    from hbcore.cli.diagnose import report
+    from hbcore.cli.operate import ack, lvs
+    from hbcore.cli.operate import actions as acts
+    from hbcore.cli.operate import agents as scripts
+    from hbcore.cli.operate import status as look
+    from hbcore.cli.prompts import asker
 
     target: Target = parse_host(args.host) if args.host else parse(args.socket)
     looking = {

@@ -11,8 +11,8 @@ import re
 import sys
 from collections.abc import Sequence
 
-from hbcore.formats.haresources import is_secret
-from hbcore.words import say
+from hbcore.config.parsers.haresources import is_secret
+from hbcore.messages import say
 
 _WANTED = re.compile(r"(?<![\w-])([\w-]+)=-(?=::|$)")
 

@@ -22,12 +22,12 @@ def main() -> NoReturn:
     sock.send(b"\x00alive")  # host.pipe.LIFE_SIGN
     _import_asyncio()
     from hbcore import be_called
-    from hbcore.host import realtime
+    from hbcore.host.process import realtime
 
     be_called("hbcored-daemon")
 
     realtime.ordinary()  # pulse's place is not for us, still less for the services we start
-    from hbcore.daemon.start import run
+    from hbcore.daemon.startup import run
 
     run(sock, sys.argv[1:])
 

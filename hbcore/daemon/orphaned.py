@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from hbcore.engine.config import GroupDef, Resource
-from hbcore.engine.group import Group
-from hbcore.engine.resource_state import Res
+from hbcore.engine.groups.group import Group
+from hbcore.engine.groups.resource_state import Res
+from hbcore.model.config import GroupDef, Resource
 
 
 def orphaned(groups: Iterable[Group], named: Iterable[GroupDef]) -> list[tuple[str, tuple[str, ...]]]:

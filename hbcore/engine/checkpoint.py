@@ -11,11 +11,11 @@ from typing import Any
 import msgspec
 from msgspec import Struct
 
-from hbcore.engine.beat import NodeReport, Rule
-from hbcore.engine.effects import Hold, Stored
-from hbcore.engine.rules import RuleBook
-from hbcore.engine.table import Peer
-from hbcore.engine.world import World
+from hbcore.engine.operator.overrides import RuleBook
+from hbcore.engine.policy.two_node_table import Peer
+from hbcore.engine.state import World
+from hbcore.model.effects import Hold, Stored
+from hbcore.model.heartbeat import NodeReport, Rule
 
 
 class Checkpoint(Struct, frozen=True):

@@ -12,12 +12,28 @@ from copy import deepcopy
 
 from msgspec.structs import replace
 
-from hbcore.engine import classic, fencing, planner, quorum, reserved, rest, senses, speech
-from hbcore.engine.beat import NodeReport, Verdict
+from hbcore.engine import event_handlers as senses
+from hbcore.engine import idle_groups as rest
+from hbcore.engine import node_report as speech
 from hbcore.engine.checkpoint import Checkpoint
-from hbcore.engine.config import SECOND, ClusterConfig, GroupDef
-from hbcore.engine.effects import Announce, Effect, Gone, Hold, Note, Persist, Stored, StoredGroup
-from hbcore.engine.events import (
+from hbcore.engine.config_digests import OwnFiles
+from hbcore.engine.groups.group import Group
+from hbcore.engine.groups.lifecycle import Phase
+from hbcore.engine.membership.peer import Path, PeerView
+from hbcore.engine.operator import planner
+from hbcore.engine.operator.overrides import RuleBook
+from hbcore.engine.policy import delayed_takeover as reserved
+from hbcore.engine.policy import fencing
+from hbcore.engine.policy import majority as quorum
+from hbcore.engine.policy import two_node as classic
+from hbcore.engine.policy.constraints import Related
+from hbcore.engine.policy.two_node_table import Peer
+from hbcore.engine.pulse_status import PulseTold
+from hbcore.engine.state import World
+from hbcore.model.commands import Order, Plan
+from hbcore.model.config import SECOND, ClusterConfig, GroupDef
+from hbcore.model.effects import Announce, Effect, Gone, Hold, Note, Persist, Stored, StoredGroup
+from hbcore.model.events import (
     Abandoned,
     Answered,
     Asked,
@@ -32,17 +48,8 @@ from hbcore.engine.events import (
     Stirred,
     Tick,
 )
-from hbcore.engine.group import Group
-from hbcore.engine.lease import lease_of
-from hbcore.engine.orders import Order, Plan
-from hbcore.engine.own_files import OwnFiles
-from hbcore.engine.peer import Path, PeerView
-from hbcore.engine.pulse_told import PulseTold
-from hbcore.engine.relations import Related
-from hbcore.engine.rules import RuleBook
-from hbcore.engine.sequence import Phase
-from hbcore.engine.table import Peer
-from hbcore.engine.world import World
+from hbcore.model.heartbeat import NodeReport, Verdict
+from hbcore.model.timing import lease_of
 
 ROUNDS = 6  # evaluations that may follow from one event before it must have settled
 OWN = (Done, Seen, Probed)  # events that are about some groups only

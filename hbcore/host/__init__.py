@@ -1,0 +1,1 @@
+"""Interfaces to the local Linux host: clock, watchdog, network, firewall, processes and storage."""

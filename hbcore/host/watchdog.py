@@ -13,8 +13,8 @@ import os
 import struct
 from pathlib import Path
 
-from hbcore.engine.config import SECOND
-from hbcore.engine.lease import WATCHDOG_NS
+from hbcore.model.config import SECOND
+from hbcore.model.timing import WATCHDOG_NS
 
 SETTIMEOUT = 0xC0045706  # WDIOC_SETTIMEOUT
 MISC = 10  # major number of /dev/watchdog, which is the first of them

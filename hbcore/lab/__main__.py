@@ -14,12 +14,12 @@ import signal
 import sys
 from pathlib import Path
 
+from hbcore.lab.demo import PATIENCE_S, Play
+from hbcore.lab.errors import LabError
 from hbcore.lab.lab import TEMPLATE, Lab, Plan, hbcored
-from hbcore.lab.once import PATIENCE_S, Play
-from hbcore.lab.room import Room, enter
-from hbcore.lab.serve import Server, write
-from hbcore.lab.trouble import LabError
-from hbcore.words import language
+from hbcore.lab.machines.sandbox import Room, enter
+from hbcore.lab.protocol import Server, write
+from hbcore.messages import i18n as language
 
 
 def parse(argv: list[str] | None = None) -> argparse.Namespace:

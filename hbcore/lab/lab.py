@@ -23,15 +23,15 @@ from typing import Any, Literal
 from msgspec import Struct, field
 
 from hbcore import command
-from hbcore.lab import cell as cells
-from hbcore.lab.capture import Capture
-from hbcore.lab.cell import HOST_KINDS, PATH, Cell
-from hbcore.lab.client import Client
-from hbcore.lab.disk import Disk
-from hbcore.lab.node import ECHO_PORT, Machine, Node, Off
-from hbcore.lab.room import PLACE, Room
-from hbcore.lab.switch import Cut, Switch
-from hbcore.lab.trouble import LabError
+from hbcore.lab.errors import LabError
+from hbcore.lab.machines import namespace as cells
+from hbcore.lab.machines.namespace import HOST_KINDS, PATH, Cell
+from hbcore.lab.machines.node import ECHO_PORT, Machine, Node, Off
+from hbcore.lab.machines.rootfs import Disk
+from hbcore.lab.machines.sandbox import PLACE, Room
+from hbcore.lab.machines.switch import Cut, Switch
+from hbcore.lab.probes.capture import Capture
+from hbcore.lab.probes.client import Client
 
 NET, NET6 = "192.168.100", "fd00:100:"
 TEMPLATE = Path(__file__).with_name("ha.d")

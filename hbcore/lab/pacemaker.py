@@ -15,7 +15,7 @@ import time
 from pathlib import Path
 
 from hbcore import command
-from hbcore.lab import kernel
+from hbcore.lab.machines import syscalls as kernel
 
 AGENT = "fence_lab"
 PROGRAMS = Path("/usr/sbin")  # where Pacemaker looks for agents
@@ -135,7 +135,7 @@ def agent() -> None:
     for folder in (upper, work):
         folder.mkdir(parents=True)
     script = upper / AGENT
-    shutil.copy(Path(__file__).with_name("fence.py"), script)
+    shutil.copy(Path(__file__).with_name("fence_agent.py"), script)
     script.chmod(0o755)
     data = f"lowerdir={PROGRAMS},upperdir={upper},workdir={work}"
     kernel.mount("overlay", str(PROGRAMS), "overlay", data=data)

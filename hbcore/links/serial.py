@@ -16,12 +16,12 @@ import struct
 import termios
 from collections.abc import Callable, Iterable
 
-from hbcore.engine.config import Link, Media
-from hbcore.engine.serial import wire_ns
-from hbcore.links import cobs
-from hbcore.links.compact import MAX_FRAME
-from hbcore.links.health import Datagram, Health
+from hbcore.links.codec import cobs
+from hbcore.links.codec.serial_payload import MAX_FRAME
 from hbcore.links.sockets import CHECK_NS, Clock, LinkError, reason
+from hbcore.links.stats import Datagram, Health
+from hbcore.model.config import Link, Media
+from hbcore.model.serial_timing import wire_ns
 
 RICH = 8  # every so many frames say what need not be said all the time
 CHUNK = 4096  # what a terminal's queue holds

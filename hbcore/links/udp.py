@@ -14,11 +14,8 @@ import select
 import socket
 from collections.abc import Callable, Collection, Iterable, Mapping
 
-from hbcore.engine.beat import MAX_BYTES
-from hbcore.engine.config import Link, Media, Timing
-from hbcore.links import strangers
-from hbcore.links.families import Family, Ipv4, Ipv6
-from hbcore.links.health import Datagram, Health
+from hbcore.links import flood_filter as strangers
+from hbcore.links.address_family import Family, Ipv4, Ipv6
 from hbcore.links.sockets import (
     ANCILLARY,
     CHECK_NS,
@@ -34,6 +31,9 @@ from hbcore.links.sockets import (
     reason,
     stamp,
 )
+from hbcore.links.stats import Datagram, Health
+from hbcore.model.config import Link, Media, Timing
+from hbcore.model.heartbeat import MAX_BYTES
 
 BATCH = 64  # datagrams read from one socket before the others have their turn
 BUFFER_DEADTIMES = 4  # a receive buffer holds the beats of so many deadtimes...

@@ -13,14 +13,14 @@ import socket
 import sys
 from collections.abc import Mapping
 
-from hbcore.control.callers import OPERATORS, VIEWERS
-from hbcore.control.errors import ControlError
-from hbcore.control.greeting import refusal
-from hbcore.control.jobs import first_of
-from hbcore.control.schema import Role
-from hbcore.control.server import Server
-from hbcore.pacemaker.archive import Archive
+from hbcore.api.client.relay import refusal
+from hbcore.api.errors import ControlError
+from hbcore.api.schema import Role
+from hbcore.api.server.auth import OPERATORS, VIEWERS
+from hbcore.api.server.server import Server
+from hbcore.api.tasks import first_of
 from hbcore.pacemaker.backend import Backend
+from hbcore.pacemaker.event_store import Archive
 
 GROUPS: Mapping[str, Role] = {OPERATORS: "admin", VIEWERS: "viewer"}  # Pacemaker lets haclient do everything
 ARCHIVE_S = 2.0

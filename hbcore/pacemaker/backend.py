@@ -21,19 +21,23 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore import modest
-from hbcore.control import schema
-from hbcore.control.errors import ControlError, unrefused
-from hbcore.control.said import said
-from hbcore.control.schema import Abilities, Action, Actor, Event, Outcome, Said, Settled, Status
-from hbcore.control.server import Server
-from hbcore.host.asking import end, told
-from hbcore.pacemaker import history, picture, plans, reasons, relations
-from hbcore.pacemaker.archive import Archive
-from hbcore.pacemaker.picture import Picture
-from hbcore.pacemaker.plans import LOOK_S, TRIES
-from hbcore.pacemaker.reasons import bare
+from hbcore.api import schema
+from hbcore.api.errors import ControlError, unrefused
+from hbcore.api.message import said
+from hbcore.api.schema import Abilities, Action, Actor, Event, Outcome, Said, Settled, Status
+from hbcore.api.server.server import Server
+from hbcore.host.process.run import end, told
+from hbcore.messages import say
+from hbcore.pacemaker import history
+from hbcore.pacemaker import planner as plans
+from hbcore.pacemaker import snapshot as picture
+from hbcore.pacemaker import stop_reasons as reasons
+from hbcore.pacemaker.cib import constraint_edit as relations
+from hbcore.pacemaker.event_store import Archive
+from hbcore.pacemaker.planner import LOOK_S, TRIES
+from hbcore.pacemaker.snapshot import Picture
 from hbcore.pacemaker.status import links, status_of
-from hbcore.words import say
+from hbcore.pacemaker.stop_reasons import bare
 
 # One more crm_mon, which paints anew at each change; since version 3 on a terminal only, so it gets one. With
 # an interval below 100 ms it would spin while Pacemaker is down; it joins changes that are less than two seconds apart.
@@ -369,7 +373,7 @@ def _broken_off(asked: Ticket) -> Iterator[Said]:
 
 async def _in_own_process(method: str, params: schema.Struct) -> msgspec.Raw:
     """Answered by a process of its own, since it takes its time. Raises ControlError."""
-    argv, seconds = modest("hbcore.cli.config_cib", method), APPLY_S if method == "apply" else PATIENCE_S
+    argv, seconds = modest("hbcore.admin.change.cib_worker", method), APPLY_S if method == "apply" else PATIENCE_S
     try:
         return unrefused(await told(argv, msgspec.json.encode(params), seconds, goes_on=method == "apply"))
     except TimeoutError:

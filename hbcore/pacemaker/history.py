@@ -14,7 +14,7 @@ from xml.etree.ElementTree import Element
 
 from msgspec import Struct
 
-from hbcore.masking import masked
+from hbcore.redact import masked
 
 # Exit codes of OCF agents (https://github.com/ClusterLabs/OCF-spec, resource agent API 1.1, section 3.6).
 RESULTS = {

@@ -13,8 +13,8 @@ from xml.etree.ElementTree import Element
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.control.said import said
-from hbcore.control.schema import (
+from hbcore.api.message import said
+from hbcore.api.schema import (
     API,
     Alarm,
     Group,
@@ -31,13 +31,14 @@ from hbcore.control.schema import (
     Status,
     Value,
 )
-from hbcore.formats.haresources import is_secret, without_secrets
-from hbcore.pacemaker import constraints, history
-from hbcore.pacemaker.constraints import BANNED, MOVED, Place
+from hbcore.config.parsers.haresources import is_secret, without_secrets
+from hbcore.messages import say
+from hbcore.pacemaker import history
+from hbcore.pacemaker.cib import constraints
+from hbcore.pacemaker.cib.constraints import BANNED, MOVED, Place
 from hbcore.pacemaker.history import Operation, whole
-from hbcore.pacemaker.picture import HERE, Picture
-from hbcore.pacemaker.reasons import Causes, bare, causes_of, why_stopped
-from hbcore.words import say
+from hbcore.pacemaker.snapshot import HERE, Picture
+from hbcore.pacemaker.stop_reasons import Causes, bare, causes_of, why_stopped
 
 TOKEN_MS = "1000"  # corosync's own default (corosync.conf(5), token)
 FENCING = "stonith:"

@@ -17,8 +17,8 @@ from xml.etree.ElementTree import Element
 
 from msgspec import Struct
 
-from hbcore.control.errors import ControlError
-from hbcore.host.asking import end
+from hbcore.api.errors import ControlError
+from hbcore.host.process.run import end
 
 PATIENCE_S = 20.0  # the scheduler takes 0.8 s for 500 resources
 MOST_BYTES = 64 << 20

@@ -19,15 +19,8 @@ from pathlib import Path
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.engine.config import SECOND, ClusterConfig
-from hbcore.engine.correspondent import Class
-from hbcore.engine.effects import Hold, Prove, Say
-from hbcore.engine.events import Answered, Guarded, Namesake, Stalled, Watched
-from hbcore.engine.flows import Page
-from hbcore.engine.keys import Keyring
-from hbcore.engine.leases import Answer, Answers
-from hbcore.engine.pulse_core import PulseCore
-from hbcore.engine.pulse_effects import (
+from hbcore.engine.pulse.core import PulseCore
+from hbcore.engine.pulse.effects import (
     AskPing,
     PulseEffect,
     Rebuild,
@@ -39,20 +32,29 @@ from hbcore.engine.pulse_effects import (
     TakeOff,
     Tell,
 )
-from hbcore.engine.renumbering import translated
-from hbcore.host import clock, pipe, realtime
-from hbcore.host.beside import Beside
-from hbcore.host.notify import Notifier
+from hbcore.engine.pulse.leases import Answer, Answers
+from hbcore.engine.pulse.peer_session import Class
+from hbcore.engine.pulse.renumbering import translated
+from hbcore.host import clock
+from hbcore.host.process import realtime
+from hbcore.host.process.worker_thread import Beside
+from hbcore.host.sd_notify import Notifier
 from hbcore.host.watchdog import Watchdog
-from hbcore.links.carriers import Carriers
+from hbcore.ipc import protocol as pipe
+from hbcore.links.codec.envelope import Reject
+from hbcore.links.link_set import Carriers
 from hbcore.links.ping import Pingers
-from hbcore.links.wire import Reject
-from hbcore.pulse.child import Child
-from hbcore.pulse.counts import Counts
-from hbcore.pulse.gates import Gates
-from hbcore.pulse.lists import Lists
-from hbcore.pulse.succession import Succession
-from hbcore.words import say
+from hbcore.messages import say
+from hbcore.model.config import SECOND, ClusterConfig
+from hbcore.model.effects import Hold, Prove, Say
+from hbcore.model.events import Answered, Guarded, Namesake, Stalled, Watched
+from hbcore.model.keys import Keyring
+from hbcore.model.tcp_flows import Page
+from hbcore.pulse.counters import Counts
+from hbcore.pulse.flow_relay import Lists
+from hbcore.pulse.guard_renewal import Gates
+from hbcore.pulse.hot_restart import Succession
+from hbcore.pulse.supervisor import Child
 
 SUCCEED = frozenset({signal.SIGUSR1, signal.SIGUSR2})
 BYES = 3

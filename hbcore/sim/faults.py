@@ -11,15 +11,15 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from hbcore.engine.config import MS, SECOND
-from hbcore.engine.effects import Stored
-from hbcore.engine.events import Wall
-from hbcore.sim import wires
-from hbcore.sim.daemon import UNIX, Agent, Edge
-from hbcore.sim.fault import Fault
-from hbcore.sim.machine import Machine
-from hbcore.sim.wires import Undo
-from hbcore.sim.world import World
+from hbcore.model.config import MS, SECOND
+from hbcore.model.effects import Stored
+from hbcore.model.events import Wall
+from hbcore.sim import network_faults as wires
+from hbcore.sim.cluster.daemon import UNIX, Agent, Edge
+from hbcore.sim.cluster.machine import Machine
+from hbcore.sim.cluster.world import World
+from hbcore.sim.fault_spec import Fault
+from hbcore.sim.network_faults import Undo
 
 VARIED = frozenset({"beats", "card", "noise", "power", "disk", "agent", "ping"})
 

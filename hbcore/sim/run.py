@@ -13,12 +13,12 @@ from functools import partial
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.engine.config import SECOND
+from hbcore.model.config import SECOND
 from hbcore.sim import faults
-from hbcore.sim.draw import Plan
-from hbcore.sim.judge import AFTERMATH_NS, Broken, Judge, Overlap
-from hbcore.sim.outages import Outage
-from hbcore.sim.world import Happened, World
+from hbcore.sim.cluster.world import Happened, World
+from hbcore.sim.invariants.checker import AFTERMATH_NS, Broken, Judge, Overlap
+from hbcore.sim.invariants.outages import Outage
+from hbcore.sim.scenario import Plan
 
 SAMPLE_S, MEASURE_S = 0.5, 0.01
 QUIET_NS = 5 * SECOND  # at least, of a cluster that is well again

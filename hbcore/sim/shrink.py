@@ -9,11 +9,11 @@ from collections.abc import Callable, Iterator
 
 from msgspec.structs import replace
 
-from hbcore.engine.config import MS
-from hbcore.sim.draw import Plan
-from hbcore.sim.fault import Fault
+from hbcore.model.config import MS
+from hbcore.sim.cluster.world import Noise
+from hbcore.sim.fault_spec import Fault
 from hbcore.sim.run import run
-from hbcore.sim.world import Noise
+from hbcore.sim.scenario import Plan
 
 ROUND_NS = (1000 * MS, 100 * MS, 10 * MS)
 MOST = 400  # runs at most

@@ -17,9 +17,9 @@ import time
 from collections.abc import Iterator
 from contextlib import suppress
 
-from hbcore.host import frames
-from hbcore.lab.kernel import hurry
-from hbcore.lab.sniff import SO_RCVBUFFORCE
+from hbcore.host.neighbor import arp_frames as frames
+from hbcore.lab.machines.syscalls import hurry
+from hbcore.lab.probes.pcap import SO_RCVBUFFORCE
 
 EVERY_S = 0.02  # a turn: a part of all that are missing is asked
 TURNS = 2  # so many turns ask everyone: a tenth of a processor for 500

@@ -13,8 +13,8 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from hbcore.daemon import next_life
-from hbcore.lab.node import ECHO_PORT, KINDS
+from hbcore.daemon.monitors import installation as next_life
+from hbcore.lab.machines.node import ECHO_PORT, KINDS
 from tests.bench.pair import Asker, Shape, progress, running
 from tests.cluster.harness import Cluster
 

@@ -20,15 +20,15 @@ from pathlib import Path
 
 from msgspec.structs import asdict
 
-from hbcore.engine.beat import GroupReport, Mode, NodeReport, Service, Stand, State, Verdict
-from hbcore.engine.config import SECOND, ClusterConfig
-from hbcore.engine.effects import Say
-from hbcore.engine.pulse_core import PulseCore
-from hbcore.engine.pulse_effects import Send
-from hbcore.engine.rules import RuleBook
-from hbcore.formats.load import load
+from hbcore.config.load import load
+from hbcore.engine.operator.overrides import RuleBook
+from hbcore.engine.pulse.core import PulseCore
+from hbcore.engine.pulse.effects import Send
 from hbcore.host import clock
-from hbcore.links.wire import Reject, decode, encode
+from hbcore.links.codec.envelope import Reject, decode, encode
+from hbcore.model.config import SECOND, ClusterConfig
+from hbcore.model.effects import Say
+from hbcore.model.heartbeat import GroupReport, Mode, NodeReport, Service, Stand, State, Verdict
 from tests.bench import idle
 from tests.bench.pair import eyes
 from tests.cluster.asking import until, write

@@ -32,7 +32,7 @@ from tests.cluster.setups import strong
 from tests.cluster.stalls import ROOT
 
 NET, PING = "10.0.100", "10.0.100.200"
-EYES = ("hbcore.lab.watch", "hbcore.lab.page", "hbcore.lab.arp")
+EYES = ("hbcore.lab.probes.udp", "hbcore.lab.probes.http", "hbcore.lab.probes.arp")
 BOOT = f'n=$(uname -n); n=${{n%%.*}}; n=${{n#node}}; ip addr add {NET}.$n/16 brd + dev eth0; exec "$@"'
 KEEPALIVED = ("keepalived", "--dont-fork", "--log-console", "--use-file", "/etc/ha.d/keepalived.conf")
 THERE_S = 10.0

@@ -101,7 +101,7 @@ def main() -> None:
         ]
         program, ipvsadm = shutil.which("ldirectord"), shutil.which("ipvsadm")
         theirs = f"mount --bind {stub} {ipvsadm} && exec {program} -d {file} start"
-        programs = {"ours": [sys.executable, "-m", "hbcore.cli.director", str(file)]}
+        programs = {"ours": [sys.executable, "-m", "hbcore.lvs", str(file)]}
         if program and ipvsadm:
             programs["ldirectord"] = ["unshare", "--mount", "sh", "-c", theirs]
         try:

@@ -14,7 +14,7 @@ import sys
 import time
 from contextlib import suppress
 
-PORT = 7007  # hbcore.lab.node
+PORT = 7007  # hbcore.lab.machines.node
 EVERY_S = 0.005
 LAST_S = 0.5  # for the last answers
 

@@ -24,14 +24,14 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from hbcore.engine.beat import Beat, Echo, GroupReport, Mode, Stand, State, Verdict
-from hbcore.engine.config import ClusterConfig
-from hbcore.engine.flows import Page
-from hbcore.engine.keys import Keyring
-from hbcore.formats.load import load
-from hbcore.links import pages
-from hbcore.links.carriers import read
-from hbcore.links.wire import decode, encode, seal
+from hbcore.config.load import load
+from hbcore.links.codec import tcp_flows as pages
+from hbcore.links.codec.envelope import decode, encode, seal
+from hbcore.links.link_set import read
+from hbcore.model.config import ClusterConfig
+from hbcore.model.heartbeat import Beat, Echo, GroupReport, Mode, Stand, State, Verdict
+from hbcore.model.keys import Keyring
+from hbcore.model.tcp_flows import Page
 from tests.unit.test_pages import some
 from tests.unit.test_wire_fuzz import damaged, misused, some_beat, unsigned
 

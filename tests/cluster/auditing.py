@@ -12,12 +12,13 @@ from pathlib import Path
 
 import msgspec
 
-from hbcore.cli.replay import play, playable
-from hbcore.control.schema import Record
-from hbcore.daemon import disk_share
-from hbcore.daemon.disk_share import RECORDINGS
-from hbcore.engine.effects import Stored
-from hbcore.host import files, state
+from hbcore.api.schema import Record
+from hbcore.cli.diagnose.replay import play, playable
+from hbcore.history import quota as disk_share
+from hbcore.history.quota import RECORDINGS
+from hbcore.host.storage import atomic_file as files
+from hbcore.host.storage import node_state as state
+from hbcore.model.effects import Stored
 from tests.cluster.asking import HOST, alarms, group, has_address, until, web
 from tests.cluster.harness import Cluster
 

@@ -15,7 +15,7 @@ import sys
 import time
 from contextlib import suppress
 
-from hbcore.host.guard import Gate, Guard
+from hbcore.host.firewall.guard import Gate, Guard
 from tests.cluster.stalls import SHORTEST_S
 
 PATIENCE_S = 5.0

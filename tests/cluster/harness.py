@@ -40,7 +40,7 @@ BUILD_S = 20.0
 
 
 class Refused(Exception):
-    """The lab said no. `code` stands in hbcore.words.lab."""
+    """The lab said no. `code` stands in hbcore.messages.en.lab."""
 
     def __init__(self, code: str, text: str) -> None:
         super().__init__(f"{code}: {text}")
@@ -221,7 +221,7 @@ class Cluster:
         return self.ask(node, "status", timeout=timeout)
 
     def ask(self, node: str, method: str, /, timeout: float = 2.0, **params: Any) -> dict[str, Any]:
-        """One request of the control API (hbcore.control.schema), spoken here without the client under test."""
+        """One request of the control API (hbcore.api.schema), spoken here without the client under test."""
         with socket.socket(socket.AF_UNIX) as s:
             s.settimeout(timeout)
             s.connect(self.socket(node))

@@ -18,11 +18,11 @@ from typing import Any
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.cli.replay import Played, play, playable
-from hbcore.daemon.disk_share import RECORDINGS
-from hbcore.daemon.recording import Beginning, Step, Writer, read
+from hbcore.cli.diagnose.replay import Played, play, playable
 from hbcore.engine import checkpoint
 from hbcore.engine.engine import Engine
+from hbcore.history.quota import RECORDINGS
+from hbcore.history.recording_format import Beginning, Step, Writer, read
 from tests.cluster.asking import GROUP, HOST, both_hear, heard, told, until
 from tests.cluster.harness import VIP, Cluster
 from tests.cluster.stalls import ROOT

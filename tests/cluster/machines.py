@@ -27,9 +27,9 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
-from hbcore.host import frames
-from hbcore.lab.disk import programs
-from hbcore.lab.owners import Sighting, verdict
+from hbcore.host.neighbor import arp_frames as frames
+from hbcore.lab.machines.rootfs import programs
+from hbcore.lab.probes.address_owners import Sighting, verdict
 from tests.cluster.asking import until
 from tests.cluster.stalls import ROOT
 

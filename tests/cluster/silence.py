@@ -15,7 +15,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from hbcore.lab import owners
+from hbcore.lab.probes import address_owners as owners
 from tests.cluster.asking import assert_one_owner, at_home
 from tests.cluster.harness import Cluster
 

@@ -33,20 +33,22 @@ from msgspec.structs import replace
 
 from hbcore.agents.lookup import Places
 from hbcore.agents.runner import Runner
-from hbcore.daemon.gatekeeper import Gatekeeper
-from hbcore.engine.config import MS, SECOND, Address, GroupDef, Resource, Timing, Weight
-from hbcore.engine.effects import Run
-from hbcore.engine.events import Done, Outcome, Seen
-from hbcore.engine.leases import Answer
-from hbcore.host import clock, frames, rtnl, sysctl
-from hbcore.host.address import Addresses, Finding, gateway
-from hbcore.host.arp import ArpBook
-from hbcore.host.asking import end
-from hbcore.host.guard import Guard
-from hbcore.host.netlink import AddressEvent, LinkEvent, Netlink, Overrun, Put, Report
-from hbcore.host.placing import HostAddress, Refused, Resolved
-from hbcore.host.round import ProbeResult
-from hbcore.words import say
+from hbcore.daemon.drivers.guard import Gatekeeper
+from hbcore.engine.pulse.leases import Answer
+from hbcore.host import clock, sysctl
+from hbcore.host.firewall.guard import Guard
+from hbcore.host.neighbor import arp_frames as frames
+from hbcore.host.neighbor.probe import ProbeResult
+from hbcore.host.neighbor.service import ArpBook
+from hbcore.host.net.vip import Addresses, Finding, gateway
+from hbcore.host.net.vip_placement import HostAddress, Refused, Resolved
+from hbcore.host.netlink import rtnetlink as rtnl
+from hbcore.host.netlink.client import AddressEvent, LinkEvent, Netlink, Overrun, Put, Report
+from hbcore.host.process.run import end
+from hbcore.messages import say
+from hbcore.model.config import MS, SECOND, Address, GroupDef, Resource, Timing, Weight
+from hbcore.model.effects import Run
+from hbcore.model.events import Done, Outcome, Seen
 from tests.unit.guard_net import owned_by_another, swap, ticket
 from tests.unit.patience import until
 
@@ -410,10 +412,10 @@ async def refused_without_the_right_to() -> None:
     """Both ways of changing an address say EPERM instead of success."""
     body = (
         "import asyncio\n"
-        "from hbcore.host import rtnl\n"
-        "from hbcore.host.netlink import Netlink\n"
-        "from hbcore.host.address import Addresses\n"
-        "from hbcore.engine.config import Address\n"
+        "from hbcore.host.netlink import rtnetlink as rtnl\n"
+        "from hbcore.host.netlink.client import Netlink\n"
+        "from hbcore.host.net.vip import Addresses\n"
+        "from hbcore.model.config import Address\n"
         "async def main():\n"
         f"    addresses = Addresses(Netlink(), [{VIP!r}])\n"
         f"    (up,) = await addresses.up([(Address({OTHER!r}), 0, None)])\n"
@@ -960,8 +962,8 @@ async def memory_and_time_of_the_import() -> None:
         "import sys, time, asyncio\n"
         "def pss(): return next(int(l.split()[1]) for l in open('/proc/self/smaps_rollup') if l.startswith('Pss:'))\n"
         "before, modules, begun = pss(), len(sys.modules), time.perf_counter()\n"
-        "from hbcore.host.netlink import Netlink\n"
-        "import hbcore.host.address, hbcore.host.arp\n"
+        "from hbcore.host.netlink.client import Netlink\n"
+        "import hbcore.host.net.vip, hbcore.host.neighbor.service\n"
         "async def main():\n"
         "    netlink = Netlink(); await netlink.links(); await netlink.addresses()\n"
         "    netlink.close()\n"

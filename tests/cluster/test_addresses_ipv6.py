@@ -25,18 +25,20 @@ if __name__ == "__main__":
 
 import pytest
 
-from hbcore.daemon import facts
-from hbcore.daemon.gatekeeper import Gatekeeper
-from hbcore.engine.beat import Service
-from hbcore.engine.config import SECOND, Address, ClusterConfig, GroupDef, Guard, Link, Media, Resource, Timing, Weight
-from hbcore.engine.effects import Run
-from hbcore.engine.events import Outcome
-from hbcore.host import clock, ndp, rtnl, sysctl
-from hbcore.host.address import Addresses
-from hbcore.host.guard import Gate
-from hbcore.host.guard import Guard as KernelGuard
-from hbcore.host.netlink import AddressEvent, Report
-from hbcore.host.round import ProbeResult
+from hbcore.daemon.drivers.guard import Gatekeeper
+from hbcore.daemon.monitors import host_facts as facts
+from hbcore.host import clock, sysctl
+from hbcore.host.firewall.guard import Gate
+from hbcore.host.firewall.guard import Guard as KernelGuard
+from hbcore.host.neighbor import ndp
+from hbcore.host.neighbor.probe import ProbeResult
+from hbcore.host.net.vip import Addresses
+from hbcore.host.netlink import rtnetlink as rtnl
+from hbcore.host.netlink.client import AddressEvent, Report
+from hbcore.model.config import SECOND, Address, ClusterConfig, GroupDef, Guard, Link, Media, Resource, Timing, Weight
+from hbcore.model.effects import Run
+from hbcore.model.events import Outcome
+from hbcore.model.heartbeat import Service
 from tests.cluster import test_addresses as four
 from tests.cluster.test_addresses import GHOST, Case, Host, ip, put, quick
 from tests.unit.guard_net import ruleset

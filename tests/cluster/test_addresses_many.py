@@ -13,12 +13,13 @@ if __name__ == "__main__":
 
 import pytest
 
-from hbcore.engine.config import SECOND, Address, Resource
-from hbcore.engine.effects import Run
-from hbcore.engine.events import Outcome
-from hbcore.host import announcing, clock
-from hbcore.host.address import Finding, Wanted
-from hbcore.host.netlink import AddressEvent, Report
+from hbcore.host import clock
+from hbcore.host.neighbor import announcer as announcing
+from hbcore.host.net.vip import Finding, Wanted
+from hbcore.host.netlink.client import AddressEvent, Report
+from hbcore.model.config import SECOND, Address, Resource
+from hbcore.model.effects import Run
+from hbcore.model.events import Outcome
 from tests.cluster import test_addresses as four
 from tests.cluster.test_addresses import BASE, Case, captured, ip, ip_batch, put
 from tests.unit.patience import until

@@ -20,12 +20,12 @@ from typing import Any
 
 import pytest
 
-from hbcore.engine.beat import Beat
-from hbcore.engine.flows import Page
-from hbcore.engine.keys import Keyring
-from hbcore.formats.load import Loaded, load
-from hbcore.lab import owners
-from hbcore.links.carriers import read
+from hbcore.config.load import Loaded, load
+from hbcore.lab.probes import address_owners as owners
+from hbcore.links.link_set import read
+from hbcore.model.heartbeat import Beat
+from hbcore.model.keys import Keyring
+from hbcore.model.tcp_flows import Page
 from tests.cluster.asking import logged, until, write
 from tests.cluster.copied import copied
 from tests.cluster.harness import Cluster, Ran
@@ -103,7 +103,7 @@ class Lab:
         return self.python("-m", "hbcore.cli.hbctl", *words)
 
     def cl_status(self, *words: str) -> tuple[int, str]:
-        done = self.python("-m", "hbcore.cli.compat", "cl_status", *words)
+        done = self.python("-m", "hbcore.cli.compat.main", "cl_status", *words)
         return done.code, done.out.strip()
 
     def events(self) -> list[str]:

@@ -35,7 +35,7 @@ from tests.cluster.asking import (
 from tests.cluster.harness import Cluster
 from tests.cluster.moving import TEMPLATE
 
-DATAGRAMS, RATE = 20_000, 400  # a second; of a flood (hbcore.links.strangers) most would not be read
+DATAGRAMS, RATE = 20_000, 400  # a second; of a flood (hbcore.links.flood_filter) most would not be read
 NODES = (*HOST.values(), "node3.xiaofei.com")
 GROUP_PORT = "016464E1:02B6"  # 225.100.0.1:694 in /proc/net/udp
 KEEPALIVE_S = 0.1

@@ -17,9 +17,9 @@ import pytest_asyncio
 from msgspec.structs import replace
 
 from hbcore.agents.systemd import Systemd
-from hbcore.engine.config import SECOND
-from hbcore.engine.events import Outcome
-from hbcore.host.netlink import Netlink
+from hbcore.host.netlink.client import Netlink
+from hbcore.model.config import SECOND
+from hbcore.model.events import Outcome
 from tests.cluster.asking import GROUP, HOST, at_home, codes, group, own_ms, until
 from tests.cluster.harness import Cluster
 from tests.cluster.moving import TEMPLATE

@@ -122,7 +122,7 @@ def test_a_node_is_a_machine_of_its_own(lab: Cluster) -> None:
         assert lab.run("node2", "test", "-e", path).code == 1
         assert not Path(path).exists()
     assert lab.run("node1", "stat", "-c", "%a", "/etc/ha.d/authkeys").out == "600\n"
-    assert lab.run("node1", PYTHON, "-c", f"import sys; sys.path[0] = {str(ROOT)!r}; import hbcore.words").code == 0
+    assert lab.run("node1", PYTHON, "-c", f"import sys; sys.path[0] = {str(ROOT)!r}; import hbcore.messages").code == 0
     assert lab.run("node1", "getent", "hosts", "node2").out.split()[0] == "192.168.100.2"
 
 

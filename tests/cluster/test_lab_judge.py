@@ -12,10 +12,10 @@ from socket import AF_INET6, inet_pton
 
 import pytest
 
-from hbcore.host import ndp
-from hbcore.lab.gaps import Record, Tally
-from hbcore.lab.owners import Sighting, capture, episodes, two_owners
-from hbcore.lab.switch import Cut, ruleset
+from hbcore.host.neighbor import ndp
+from hbcore.lab.machines.switch import Cut, ruleset
+from hbcore.lab.probes.address_owners import Sighting, capture, episodes, two_owners
+from hbcore.lab.probes.outages import Record, Tally
 
 A, B, C = "02:00:00:00:00:0a", "02:00:00:00:00:0b", "02:00:00:00:00:0c"
 

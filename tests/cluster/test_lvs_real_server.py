@@ -14,8 +14,8 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.host.real_server import SCRIPT
-from hbcore.lab.node import ECHO_PORT
+from hbcore.host.net.real_server import SCRIPT
+from hbcore.lab.machines.node import ECHO_PORT
 from tests.cluster.asking import HOST, alarms, both_hear, codes, judged, newest, start_again, told, until
 from tests.cluster.harness import VIP, Cluster
 from tests.cluster.machines import Machines

@@ -37,10 +37,10 @@ serve() {
 BEGIN = f"""{MODULES % "ip_vs ip_vs_rr ip_vs_wrr"}{WEB}
 serve 127.0.0.2; serve 127.0.0.3
 python - <<END
-from hbcore.host.ipvs import Balancer, Manner, Service
+from hbcore.host.netlink.ipvs import Balancer, Manner, Service
 Balancer().service("add", Service("10.9.0.200", 80, 6), Manner("rr"))
 END
-setsid python -m hbcore.cli.director /run/host/ldirectord.cf >/run/host/director.err 2>&1 &
+setsid python -m hbcore.lvs /run/host/ldirectord.cf >/run/host/director.err 2>&1 &
 """
 
 

@@ -18,7 +18,7 @@ HOME, AWAY = HOST["node1"], HOST["node2"]
 
 
 def old(c: Cluster, node: str, *words: str) -> Ran:
-    return c.run(node, sys.executable, "-m", "hbcore.cli.compat", *words)
+    return c.run(node, sys.executable, "-m", "hbcore.cli.compat.main", *words)
 
 
 def said(c: Cluster, node: str, *words: str) -> tuple[int, str]:

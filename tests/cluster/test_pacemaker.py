@@ -172,8 +172,8 @@ def test_what_runs_nowhere_says_why_for_each_node(c: Cluster) -> None:
 
 FOLLOW = """
 import asyncio, sys
-from hbcore.control.client import Snapshot, connect
-from hbcore.control.schema import Action
+from hbcore.api.client.public import Snapshot, connect
+from hbcore.api.schema import Action
 async def main():
     async with connect() as client, asyncio.timeout(60):
         plan = await client.plan(Action(verb="standby", node="node2"))
@@ -197,8 +197,8 @@ def test_a_change_made_elsewhere_is_seen_and_an_older_plan_refused(c: Cluster) -
 
 TOGETHER = """
 import asyncio
-from hbcore.control.client import connect
-from hbcore.control.schema import Action
+from hbcore.api.client.public import connect
+from hbcore.api.schema import Action
 written, over, done, refused = 0, False, 0, 0
 async def tool(*argv):
     pipe = asyncio.subprocess.PIPE
@@ -241,7 +241,7 @@ def test_two_people_at_once_lose_no_change_of_each_other(c: Cluster) -> None:
 
 AS_NOBODY = """
 import asyncio, os
-from hbcore.control.errors import ControlError
+from hbcore.api.errors import ControlError
 from hbcore.pacemaker import picture
 os.setgroups([]); os.setgid(65534); os.setuid(65534)
 try:

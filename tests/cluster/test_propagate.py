@@ -58,7 +58,7 @@ class Pair:
         }
 
     def run(self, *words: str) -> subprocess.CompletedProcess[str]:
-        argv = [sys.executable, "-m", "hbcore.cli.compat", "ha_propagate", *words]
+        argv = [sys.executable, "-m", "hbcore.cli.compat.main", "ha_propagate", *words]
         done = subprocess.run(
             argv, env=self.env, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=LONG_S, check=False
         )
@@ -67,7 +67,7 @@ class Pair:
         return done
 
     def at_a_terminal(self, answer: str) -> tuple[int, str]:
-        argv = [sys.executable, "-m", "hbcore.cli.compat", "ha_propagate"]
+        argv = [sys.executable, "-m", "hbcore.cli.compat.main", "ha_propagate"]
         leader, follower = pty.openpty()
         process = subprocess.Popen(argv, env=self.env, stdin=follower, stdout=follower, stderr=follower)
         os.close(follower)

@@ -17,7 +17,8 @@ from pathlib import Path
 import pytest
 from msgspec import Struct
 
-from hbcore.host import files, sole
+from hbcore.host.process import instance_lock as sole
+from hbcore.host.storage import atomic_file as files
 from tests.cluster.stalls import ROOT
 from tests.unit.mistakes import BASE, MISTAKES, Mistake, write
 

@@ -26,13 +26,13 @@ from typing import Any
 
 import pytest
 
-from hbcore.control.client import Connected, ControlError, Lost, Question, Session, Snapshot, connect
-from hbcore.control.schema import Action
-from hbcore.control.server import Server
-from hbcore.control.ssh_end import CONNECT_S
-from hbcore.control.ssh_paramiko import AUTH_S
-from hbcore.control.ssh_settings import settings
-from hbcore.control.target import parse_host
+from hbcore.api.client.public import Connected, ControlError, Lost, Question, Session, Snapshot, connect
+from hbcore.api.client.ssh_config import settings
+from hbcore.api.client.ssh_end import CONNECT_S
+from hbcore.api.client.ssh_paramiko import AUTH_S
+from hbcore.api.client.target import parse_host
+from hbcore.api.schema import Action
+from hbcore.api.server.server import Server
 from tests import programs
 from tests.cluster.asking import until
 from tests.unit.backend import Cluster, status
@@ -425,7 +425,7 @@ def test_the_process_ends_at_once_while_ssh_still_hangs(tmp_path: Path) -> None:
         deaf.bind(("127.0.0.1", 0))
         deaf.listen()
         code = (
-            "import asyncio, time\nfrom hbcore.control.client import Session\n"
+            "import asyncio, time\nfrom hbcore.api.client.public import Session\n"
             f"async def main():\n s = Session('127.0.0.1:{deaf.getsockname()[1]}')\n n = s.news()\n"
             " t = asyncio.create_task(anext(n, None))\n await asyncio.sleep(0.7)\n"
             " print(time.monotonic(), flush=True)\n await s.close()\nasyncio.run(main())"

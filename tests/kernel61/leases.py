@@ -14,8 +14,8 @@ import struct
 import sys
 import time
 
-from hbcore.engine.leases import Answer, Swap
-from hbcore.host.guard import MS, Gate, Guard
+from hbcore.engine.pulse.leases import Answer, Swap
+from hbcore.host.firewall.guard import MS, Gate, Guard
 
 V4, V6 = "10.9.0.100", "fd09::100"
 BOTH = (V4, V6)

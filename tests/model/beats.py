@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from hbcore.engine.beat import AGE_MAX_MS, Beat, Echo, Frame, Mode, NodeReport, Stand, State, Verdict
+from hbcore.model.heartbeat import AGE_MAX_MS, Beat, Echo, Frame, Mode, NodeReport, Stand, State, Verdict
 from tests.model.fields import DEAD, EPOCH, OLD
 from tests.model.node import LIFE, SEQS, TICK, Settings
 

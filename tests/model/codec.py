@@ -12,16 +12,16 @@ from collections import OrderedDict
 
 from msgspec.structs import replace
 
-from hbcore.engine.correspondent import Correspondent, Life
-from hbcore.engine.effects import Held, Hold, Probe, Run, Stored
 from hbcore.engine.engine import Engine
-from hbcore.engine.events import Done, Event, Probed, Seen, Sighting
-from hbcore.engine.leases import Lease, Leases
-from hbcore.engine.own_daemon import OwnDaemon
-from hbcore.engine.own_name import OwnName
-from hbcore.engine.pings import Pings
-from hbcore.engine.pulse_core import PulseCore
-from hbcore.engine.standstill import Standstill
+from hbcore.engine.pulse.core import PulseCore
+from hbcore.engine.pulse.daemon_liveness import OwnDaemon
+from hbcore.engine.pulse.duplicate_name import OwnName
+from hbcore.engine.pulse.leases import Lease, Leases
+from hbcore.engine.pulse.peer_session import Correspondent, Life
+from hbcore.engine.pulse.ping_schedule import Pings
+from hbcore.engine.pulse.stall_detector import Standstill
+from hbcore.model.effects import Held, Hold, Probe, Run, Stored
+from hbcore.model.events import Done, Event, Probed, Seen, Sighting
 from tests.model.beats import Beats, tick_of
 from tests.model.daemon_codec import DaemonCodec
 from tests.model.fields import COUNT, DEAD, EPOCH, LEASE, NOW, OLD, Code, age, get, put, time, until

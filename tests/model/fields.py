@@ -12,29 +12,29 @@ from typing import Any
 
 from msgspec import Struct
 
-from hbcore.engine.claim import Claim
-from hbcore.engine.config import NEVER
-from hbcore.engine.correspondent import Correspondent
-from hbcore.engine.failback import Failback
-from hbcore.engine.group import Conflict, Group
-from hbcore.engine.isolation import Control
-from hbcore.engine.leases import Lease, Leases
-from hbcore.engine.notes import Notes
-from hbcore.engine.own_daemon import OwnDaemon
-from hbcore.engine.own_files import OwnFiles
-from hbcore.engine.own_name import OwnName
-from hbcore.engine.peer import PeerView, Shot
-from hbcore.engine.pings import Pings
-from hbcore.engine.presence import Presence
-from hbcore.engine.probing import Probing
-from hbcore.engine.pulse_core import PulseCore
-from hbcore.engine.pulse_told import PulseTold
-from hbcore.engine.resource_state import ResourceState
-from hbcore.engine.right import Right
-from hbcore.engine.rival import Rival
-from hbcore.engine.sequence import Sequence
-from hbcore.engine.standstill import Standstill
-from hbcore.engine.world import World
+from hbcore.engine.config_digests import OwnFiles
+from hbcore.engine.groups.address_probe import Probing
+from hbcore.engine.groups.claim import Claim
+from hbcore.engine.groups.failback import Failback
+from hbcore.engine.groups.group import Conflict, Group
+from hbcore.engine.groups.lifecycle import Sequence
+from hbcore.engine.groups.log_buffer import Notes
+from hbcore.engine.groups.ownership import Right
+from hbcore.engine.groups.resource_state import ResourceState
+from hbcore.engine.membership.connectivity import Control
+from hbcore.engine.membership.peer import PeerView, Shot
+from hbcore.engine.membership.peer_group_state import Rival
+from hbcore.engine.participation import Presence
+from hbcore.engine.pulse.core import PulseCore
+from hbcore.engine.pulse.daemon_liveness import OwnDaemon
+from hbcore.engine.pulse.duplicate_name import OwnName
+from hbcore.engine.pulse.leases import Lease, Leases
+from hbcore.engine.pulse.peer_session import Correspondent
+from hbcore.engine.pulse.ping_schedule import Pings
+from hbcore.engine.pulse.stall_detector import Standstill
+from hbcore.engine.pulse_status import PulseTold
+from hbcore.engine.state import World
+from hbcore.model.config import NEVER
 from tests.model.node import TICK, Node, Restless, Settings
 
 NOW = 100_000 * TICK  # when a node is that is made from what was written down

@@ -18,8 +18,24 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from hbcore.engine import engine
-from hbcore.engine.beat import Beat, Service
-from hbcore.engine.config import (
+from hbcore.engine.effect_dispatch import carry_out
+from hbcore.engine.engine import Engine
+from hbcore.engine.groups.group import Group
+from hbcore.engine.pulse.core import PulseCore
+from hbcore.engine.pulse.effects import (
+    AskPing,
+    PulseEffect,
+    Rebuild,
+    Refresh,
+    Renew,
+    RenewAll,
+    Send,
+    Shut,
+    TakeOff,
+    Tell,
+)
+from hbcore.engine.pulse.leases import Answers, Swap, Ticket, renewals
+from hbcore.model.config import (
     MS,
     SECOND,
     Address,
@@ -32,9 +48,8 @@ from hbcore.engine.config import (
     Timing,
     Weight,
 )
-from hbcore.engine.effects import Effect, Fence, Hold, Note, Persist, Probe, Prove, Run, Say
-from hbcore.engine.engine import Engine
-from hbcore.engine.events import (
+from hbcore.model.effects import Effect, Fence, Hold, Note, Persist, Probe, Prove, Run, Say
+from hbcore.model.events import (
     AddressGone,
     Answered,
     Done,
@@ -50,24 +65,9 @@ from hbcore.engine.events import (
     Tick,
     Wall,
 )
-from hbcore.engine.group import Group
-from hbcore.engine.interpreter import carry_out
-from hbcore.engine.lease import lease_of
-from hbcore.engine.leases import Answers, Swap, Ticket, renewals
-from hbcore.engine.pulse_core import PulseCore
-from hbcore.engine.pulse_effects import (
-    AskPing,
-    PulseEffect,
-    Rebuild,
-    Refresh,
-    Renew,
-    RenewAll,
-    Send,
-    Shut,
-    TakeOff,
-    Tell,
-)
-from hbcore.sim.kernel import Kernel
+from hbcore.model.heartbeat import Beat, Service
+from hbcore.model.timing import lease_of
+from hbcore.sim.cluster.kernel import Kernel
 
 TICK = 100 * MS
 TIMING = Timing(TICK, 250 * MS, 490 * MS, 790 * MS, 490 * MS)  # off the grid of ticks: < and <= mean the same

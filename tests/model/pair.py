@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from msgspec import Struct, field
 
-from hbcore.engine.beat import Beat
+from hbcore.model.heartbeat import Beat
 from tests.model.beats import Said
 from tests.model.codec import Codec
 from tests.model.fields import EPOCH, NOW, Code

@@ -9,9 +9,9 @@ from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import Any
 
-from hbcore.engine.config import SECOND
-from hbcore.sim.judge import Judge
-from hbcore.sim.world import World
+from hbcore.model.config import SECOND
+from hbcore.sim.cluster.world import World
+from hbcore.sim.invariants.checker import Judge
 from tests.model.node import TICK
 from tests.model.runs import Run
 from tests.model.topology import SERVICE, TOPOLOGIES

@@ -17,7 +17,13 @@ from tests.model.search import Finding, Result, Search
 from tests.model.topology import T1, T2, T3B, TOPOLOGIES, WIRE, Topology
 
 PARTS = ("topology", "node", "fields", "beats", "codec", "daemon_codec", "pair", "search")
-CODE = ("hbcore/engine/*.py", "hbcore/sim/kernel.py", "hbcore/sim/network.py", *(f"tests/model/{p}.py" for p in PARTS))
+CODE = (
+    "hbcore/engine/**/*.py",
+    "hbcore/model/*.py",
+    "hbcore/sim/cluster/kernel.py",
+    "hbcore/sim/cluster/network.py",
+    *(f"tests/model/{p}.py" for p in PARTS),
+)
 
 
 class Run(Struct, frozen=True):

@@ -10,7 +10,7 @@ from collections.abc import Callable
 
 from msgspec import Struct, field
 
-from hbcore.sim.network import Network
+from hbcore.sim.cluster.network import Network
 
 SERVICE, WIRE = "eth0", "eth1"  # WIRE: a cross-over cable in T1, the management switch in T3b
 Break = tuple[str, ...]

@@ -10,11 +10,11 @@ from __future__ import annotations
 
 import argparse
 
-from hbcore.cli import tale
-from hbcore.sim.draw import plan
+from hbcore.admin.explain import drill_transcript as tale
+from hbcore.sim.cluster.world import Happened, World
 from hbcore.sim.run import run
+from hbcore.sim.scenario import plan
 from hbcore.sim.shrink import shrink
-from hbcore.sim.world import Happened, World
 
 
 def main() -> int:

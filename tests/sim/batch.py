@@ -14,9 +14,9 @@ from collections.abc import Iterable
 
 from msgspec import Struct, field
 
-from hbcore.engine.config import SECOND
-from hbcore.sim.draw import LENGTH_NS, plan
+from hbcore.model.config import SECOND
 from hbcore.sim.run import run
+from hbcore.sim.scenario import LENGTH_NS, plan
 
 RUN_S = LENGTH_NS // SECOND
 # how often in 1000 runs each has to have happened, at least: far less than what is usual

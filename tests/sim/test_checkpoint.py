@@ -9,16 +9,16 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from hbcore.cli.replay import play
-from hbcore.daemon.recorder import files
-from hbcore.daemon.recording import Beginning, Step, Writer
+from hbcore.cli.diagnose.replay import play
 from hbcore.engine import checkpoint
-from hbcore.engine.effects import Effect
 from hbcore.engine.engine import Engine
-from hbcore.engine.events import Event
-from hbcore.sim.draw import plan
-from hbcore.sim.many import cluster, fenceable, trial
+from hbcore.history.recorder import files
+from hbcore.history.recording_format import Beginning, Step, Writer
+from hbcore.model.effects import Effect
+from hbcore.model.events import Event
+from hbcore.sim.majority_scenario import cluster, fenceable, trial
 from hbcore.sim.run import run
+from hbcore.sim.scenario import plan
 
 EVERY = 97  # steps; a run has some thousands
 STEP = Engine.step

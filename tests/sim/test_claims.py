@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine.lease import PROFILES
-from hbcore.sim import story
+from hbcore.model.timing import PROFILES
+from hbcore.sim import scenario_file as story
 
 CUT_S = 14
 

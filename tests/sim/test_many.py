@@ -9,8 +9,9 @@ from concurrent.futures import ProcessPoolExecutor
 
 import pytest
 
-from hbcore.sim import changes, many
-from hbcore.sim.many import FAULTS, Played
+from hbcore.sim import majority_scenario as many
+from hbcore.sim import membership_scenario as changes
+from hbcore.sim.majority_scenario import FAULTS, Played
 
 
 @pytest.mark.timeout(1800)
@@ -19,7 +20,8 @@ from hbcore.sim.many import FAULTS, Played
 )
 @pytest.mark.parametrize("play", [many.play, changes.play], ids=["many", "changes"])
 def test_one_owner_whatever_breaks(play: Callable[[int], Played], runs: int) -> None:
-    """`python -m hbcore.sim.many SEED` tells one of them; `changes`: the list of nodes changes meanwhile."""
+    """`python -m hbcore.sim.majority_scenario SEED` tells one of them; `changes`: the list of nodes changes meanwhile.
+    """
     counts = Counter[str]()
     broken = list[str]()
     with ProcessPoolExecutor(len(os.sched_getaffinity(0)) if runs > 100 else 1) as pool:

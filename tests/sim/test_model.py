@@ -11,13 +11,16 @@ from collections.abc import Callable
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine import leases, ownership, probing, table
-from hbcore.engine.beat import Beat, Echo, Stand
 from hbcore.engine.engine import Engine
-from hbcore.engine.lease import Evidence, lease_of
-from hbcore.engine.table import Act, Row
-from hbcore.sim import story
-from hbcore.sim.kernel import Kernel
+from hbcore.engine.groups import address_probe as probing
+from hbcore.engine.policy import ownership_transfer as ownership
+from hbcore.engine.policy import two_node_table as table
+from hbcore.engine.policy.two_node_table import Act, Row
+from hbcore.engine.pulse import leases
+from hbcore.model.heartbeat import Beat, Echo, Stand
+from hbcore.model.timing import Evidence, lease_of
+from hbcore.sim import scenario_file as story
+from hbcore.sim.cluster.kernel import Kernel
 from tests.model import pair as pairs
 from tests.model.fields import NOW, OLD, unknown_fields
 from tests.model.node import TICK, TIMING, Node, Running

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from hbcore.engine.engine import Engine
-from hbcore.engine.group import Group
-from hbcore.sim.draw import plan
+from hbcore.engine.groups.group import Group
+from hbcore.sim.cluster.world import World
 from hbcore.sim.run import run
-from hbcore.sim.world import World
+from hbcore.sim.scenario import plan
 
 SEEDS = [pytest.param(seed, marks=pytest.mark.system if seed >= 3 else ()) for seed in range(24)]
 

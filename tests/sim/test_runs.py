@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine.config import MS, SECOND, GroupDef
-from hbcore.sim.draw import NAMES, PING, Plan, group, plan
-from hbcore.sim.fault import Fault
+from hbcore.model.config import MS, SECOND, GroupDef
+from hbcore.sim.cluster.world import World
+from hbcore.sim.fault_spec import Fault
 from hbcore.sim.run import run
-from hbcore.sim.world import World
+from hbcore.sim.scenario import NAMES, PING, Plan, group, plan
 from tests.sim.batch import play
 
 

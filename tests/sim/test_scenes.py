@@ -12,10 +12,10 @@ import pytest
 from _pytest.mark import ParameterSet
 
 from hbcore.sim.run import run
-from hbcore.sim.story import parse
+from hbcore.sim.scenario_file import parse
 from tests.rules import GUARDS, case
 
-# a name, then a scenario as hbcore.sim.story reads it
+# a name, then a scenario as hbcore.sim.scenario_file reads it
 SCENE = re.compile(r"^\[([\w-]+)\]\n((?:.+\n)+)", re.MULTILINE)
 SCENES = SCENE.findall(Path(__file__).with_name("scenes.txt").read_text())
 

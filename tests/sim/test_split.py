@@ -10,14 +10,15 @@ from functools import partial
 import pytest
 from msgspec import Struct
 
-from hbcore.engine.config import SECOND
-from hbcore.sim import many, story
-from hbcore.sim.chance import Stream
-from hbcore.sim.judge import Judge
-from hbcore.sim.machine import Machine
-from hbcore.sim.majority import Majority
+from hbcore.model.config import SECOND
+from hbcore.sim import majority_scenario as many
+from hbcore.sim import scenario_file as story
+from hbcore.sim.cluster.machine import Machine
+from hbcore.sim.cluster.world import World
+from hbcore.sim.invariants.checker import Judge
+from hbcore.sim.invariants.majority import Majority
+from hbcore.sim.rng import Stream
 from hbcore.sim.run import boot, build
-from hbcore.sim.world import World
 from tests.sim.window import LATE_NS, Window
 
 EACH = 25  # takeovers of a run, and a little more

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from msgspec import Struct, field
 
-from hbcore.control.split import Contradiction, View, judge, view_of
-from hbcore.daemon.snapshot import Extra, snapshot
-from hbcore.engine.config import MS, SECOND
-from hbcore.sim.chance import Stream
-from hbcore.sim.machine import Machine
-from hbcore.sim.world import World
+from hbcore.api.analysis.split_brain import Contradiction, View, judge, view_of
+from hbcore.daemon.api.status import Extra, snapshot
+from hbcore.model.config import MS, SECOND
+from hbcore.sim.cluster.machine import Machine
+from hbcore.sim.cluster.world import World
+from hbcore.sim.rng import Stream
 
 LOOK_NS = 50 * MS
 BURST_NS = 100 * MS  # hbcored publishes changes that are closer together once

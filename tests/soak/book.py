@@ -23,8 +23,8 @@ from tests.digest import RAW_RESULTS, ROOT, commit, digest
 
 LINES = RAW_RESULTS / "soak.jsonl"
 TABLE = ROOT / "docs/measurements.md"
-SIMULATED = ("engine", "sim")
-REAL = ("engine", "pulse", "daemon", "host", "links", "agents", "lab", "control")
+SIMULATED = ("model", "engine", "sim")
+REAL = ("model", "engine", "pulse", "daemon", "host", "ipc", "links", "agents", "lab", "api", "alerts", "history")
 Line = dict[str, Any]
 
 
@@ -73,7 +73,7 @@ TITLES = {
 @cache
 def code(kind: str) -> str:
     """Digest of the source that a result of this kind is about: one of another source counts for nothing."""
-    return digest(f"hbcore/{room}/*.py" for room in (SIMULATED if kind == "sim" else REAL))
+    return digest(f"hbcore/{room}/**/*.py" for room in (SIMULATED if kind == "sim" else REAL))
 
 
 def lines(kind: str) -> list[Line]:

@@ -14,9 +14,9 @@ import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from hbcore.engine.leases import Answer, Swap
-from hbcore.host import realtime
-from hbcore.host.guard import MS, Gate, Guard
+from hbcore.engine.pulse.leases import Answer, Swap
+from hbcore.host.firewall.guard import MS, Gate, Guard
+from hbcore.host.process import realtime
 from tests.unit.guard_net import shut, swap, ticket
 
 PAGE = Path(__file__).parents[2] / "docs/measurements/guard.md"

@@ -10,9 +10,9 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-from hbcore.cli import tale
-from hbcore.engine.config import MS
-from hbcore.sim import story
+from hbcore.admin.explain import drill_transcript as tale
+from hbcore.model.config import MS
+from hbcore.sim import scenario_file as story
 
 FOLDER = Path(__file__).parent
 LINE = "---\n"

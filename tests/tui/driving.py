@@ -14,9 +14,9 @@ from textual import events
 from textual.keys import _character_to_key
 from textual.pilot import Pilot
 
-from hbcore.control.schema import Role, Status
+from hbcore.api.schema import Role, Status
 from hbtui.app import HbApp
-from hbtui.glyphs import Glyphs
+from hbtui.views.glyphs import Glyphs
 from tests.tui.fixtures import Cluster, serving, two_nodes
 
 WIDE, NARROW = (120, 36), (80, 24)

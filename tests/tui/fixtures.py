@@ -16,7 +16,7 @@ from typing import Any
 
 import msgspec
 
-from hbcore.control.schema import (
+from hbcore.api.schema import (
     API,
     Abilities,
     Action,
@@ -48,8 +48,8 @@ from hbcore.control.schema import (
     Struct,
     Value,
 )
-from hbcore.control.server import Server
-from hbcore.daemon.backend import ABILITIES
+from hbcore.api.server.server import Server
+from hbcore.daemon.api.backend import ABILITIES
 
 ONE, TWO = "node1.xiaofei.com", "node2.xiaofei.com"
 HOLES = [

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from hbcore.control.schema import Status
+from hbcore.api.schema import Status
 from tests.tui.fixtures import Cluster, many, serving, troubled, two_nodes
 from tests.tui.test_hostile import hostile_status
 

@@ -7,11 +7,11 @@ import asyncio
 import msgspec
 import pytest
 
-from hbcore.control.client import ControlError
-from hbcore.control.schema import Abilities, Action, Plan, Said, Status
+from hbcore.api.client.public import ControlError
+from hbcore.api.schema import Abilities, Action, Plan, Said, Status
 from hbtui.keymap import KEYS
-from screens.palette import commands
-from screens.plan import ARM_S, PlanScreen
+from screens.dialogs.palette import commands
+from screens.dialogs.plan import ARM_S, PlanScreen
 from tests.tui.driving import NARROW, WIDE, Window, window
 from tests.tui.fixtures import ONE, TWO, two_nodes
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import pytest
 from rich.cells import cell_len
 
-from hbcore.words import language
+from hbcore.messages import i18n as language
 from tests.tui.driving import NARROW, WIDE, window
 from tests.tui.fixtures import troubled
 from tests.tui.test_terminal import node

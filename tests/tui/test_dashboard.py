@@ -14,7 +14,7 @@ import msgspec
 import pytest
 
 from hbtui.app import FRAME_S, HbApp
-from hbtui.glyphs import ASCII
+from hbtui.views.glyphs import ASCII
 from tests.tui.driving import NARROW, WIDE, Window, window
 from tests.tui.fixtures import TWO, Cluster, many, serving, troubled, two_nodes
 

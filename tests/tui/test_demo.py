@@ -10,7 +10,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from hbcore.control.client import Question
+from hbcore.api.client.public import Question
 from hbtui.demo import Demo, LabState, NodeState, Seen
 from tests.tui.driving import window
 from tests.tui.test_terminal import Terminal

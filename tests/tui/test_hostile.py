@@ -7,7 +7,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from hbcore.control.schema import Action, Plan, Status
+from hbcore.api.schema import Action, Plan, Status
 from tests.tui.driving import NARROW, WIDE, window
 from tests.tui.fixtures import troubled
 

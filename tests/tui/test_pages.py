@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.control.schema import Standing, Status
+from hbcore.api.schema import Standing, Status
 from tests.tui.driving import NARROW, WIDE, Window, window
 from tests.tui.fixtures import ONE, TWO, group, troubled, two_nodes
 

@@ -8,10 +8,10 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from hbcore.control.client import ControlError
-from hbcore.control.past import changes, steady
-from hbcore.control.schema import Action, Event, Past, Record
-from hbtui.travel import Travel
+from hbcore.api.analysis.status_delta import changes, steady
+from hbcore.api.client.public import ControlError
+from hbcore.api.schema import Action, Event, Past, Record
+from hbtui.state.history_cursor import Travel
 from tests.tui.driving import NARROW, WIDE, Window, window
 from tests.tui.fixtures import ONE, TWO, troubled, two_nodes
 

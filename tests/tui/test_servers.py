@@ -6,7 +6,7 @@ import time
 
 from msgspec.structs import replace
 
-from hbcore.control.schema import LvsDirector, LvsServer, LvsService, Said
+from hbcore.api.schema import LvsDirector, LvsServer, LvsService, Said
 from tests.tui.driving import NARROW, WIDE, window
 from tests.tui.fixtures import ONE, TWO
 

@@ -11,12 +11,12 @@ from textual.containers import Vertical
 from textual.events import Key
 from textual.widgets import Input
 
-from hbcore.control.client import Question
-from hbtui.typed import TypedApp
-from screens.choose import Choose
+from hbcore.api.client.public import Question
+from hbtui.terminal.typeahead import TypedApp
 from screens.dashboard import Dashboard
-from screens.host_key import HostKey
-from screens.plan import PlanScreen
+from screens.dialogs.host_key import HostKey
+from screens.dialogs.picker import Choose
+from screens.dialogs.plan import PlanScreen
 from tests.tui.driving import WIDE, Window, window
 
 STEPS = (0, 5)  # turns of the event loop, while something opens

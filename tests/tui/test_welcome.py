@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.control.client import hosts
+from hbcore.api.client.public import hosts
 from tests.tui.driving import window
 from tests.tui.test_terminal import node
 from tests.tui.tmux import NARROW, Tmux

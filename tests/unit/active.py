@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from hbcore.engine.config import CARE, Address, Care, ClusterConfig, GroupDef, Resource, Weight
+from hbcore.model.config import CARE, Address, Care, ClusterConfig, GroupDef, Resource, Weight
 from tests.unit.duo import NAMES, Duo, config
 
 A, B = NAMES

@@ -14,8 +14,8 @@ from typing import Any
 
 import msgspec
 
-from hbcore.control import schema as api
-from hbcore.daemon.backend import ABILITIES
+from hbcore.api import schema as api
+from hbcore.daemon.api.backend import ABILITIES
 
 LEVEL = {"online": 1, "group-clear": 1, "group-start": 1, "group-stop": 3, "fence": 4}
 

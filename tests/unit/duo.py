@@ -8,16 +8,16 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from hbcore.engine.config import MS, SECOND, Address, ClusterConfig, GroupDef, Link, Media, Resource, Timing, Weight
-from hbcore.engine.effects import Note, Stored
 from hbcore.engine.engine import Engine
-from hbcore.engine.events import Actor, Asked, Event
-from hbcore.engine.orders import Order, Plan, Verb
-from hbcore.engine.pulse_core import PulseCore
-from hbcore.sim.daemon import Agent
-from hbcore.sim.judge import Judge
-from hbcore.sim.machine import Machine
-from hbcore.sim.world import World
+from hbcore.engine.pulse.core import PulseCore
+from hbcore.model.commands import Order, Plan, Verb
+from hbcore.model.config import MS, SECOND, Address, ClusterConfig, GroupDef, Link, Media, Resource, Timing, Weight
+from hbcore.model.effects import Note, Stored
+from hbcore.model.events import Actor, Asked, Event
+from hbcore.sim.cluster.daemon import Agent
+from hbcore.sim.cluster.machine import Machine
+from hbcore.sim.cluster.world import World
+from hbcore.sim.invariants.checker import Judge
 from tests.unit.notes import assert_fit
 
 NAMES = ("node1", "node2")

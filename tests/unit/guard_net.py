@@ -19,9 +19,9 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import TypeVar
 
-from hbcore.engine.leases import Answer, Swap
-from hbcore.host import frames
-from hbcore.host.guard import Guard
+from hbcore.engine.pulse.leases import Answer, Swap
+from hbcore.host.firewall.guard import Guard
+from hbcore.host.neighbor import arp_frames as frames
 from tests import programs
 from tests.unit.links_net import Net, ip, until
 

@@ -9,10 +9,12 @@ from collections import Counter
 
 from msgspec.structs import replace
 
-from hbcore.engine import speech
-from hbcore.engine.beat import Beat, Frame, GroupReport, Mode, NodeReport, Service, Stand, State, Verdict
-from hbcore.engine.config import MS, SECOND, Resource, Weight
-from hbcore.engine.effects import (
+from hbcore.engine import node_report as speech
+from hbcore.engine.engine import Engine
+from hbcore.engine.groups.group import Group
+from hbcore.engine.groups.lifecycle import Phase
+from hbcore.model.config import MS, SECOND, Resource, Weight
+from hbcore.model.effects import (
     Effect,
     Note,
     Persist,
@@ -22,8 +24,7 @@ from hbcore.engine.effects import (
     Stored,
     StoredGroup,
 )
-from hbcore.engine.engine import Engine
-from hbcore.engine.events import (
+from hbcore.model.events import (
     Answered,
     Done,
     Event,
@@ -38,8 +39,7 @@ from hbcore.engine.events import (
     Sighting,
     Wall,
 )  # fmt: skip
-from hbcore.engine.group import Group
-from hbcore.engine.sequence import Phase
+from hbcore.model.heartbeat import Beat, Frame, GroupReport, Mode, NodeReport, Service, Stand, State, Verdict
 from tests.unit.duo import NAMES, PING, VIP, config
 from tests.unit.notes import assert_fit
 

@@ -8,10 +8,10 @@ from __future__ import annotations
 import re
 import string
 
-from hbcore.engine.config import ClusterConfig
-from hbcore.engine.effects import Note
-from hbcore.engine.table import OTHER, OWNER
-from hbcore.words import CATALOGUE
+from hbcore.engine.policy.two_node_table import OTHER, OWNER
+from hbcore.messages import CATALOGUE
+from hbcore.model.config import ClusterConfig
+from hbcore.model.effects import Note
 
 SAYS = """
 persist-failed      error    failure  error

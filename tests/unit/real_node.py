@@ -21,7 +21,7 @@ from typing import Any
 
 from msgspec import Struct
 
-from hbcore.host import sole
+from hbcore.host.process import instance_lock as sole
 from tests.unit.links_net import ip, until
 
 HBCORED = str(Path(sys.executable).with_name("hbcored"))

@@ -7,11 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.agents import catalogue, metadata
-from hbcore.agents.catalogue import Catalogue
+from hbcore.agents import catalog as catalogue
+from hbcore.agents import metadata
+from hbcore.agents.catalog import Catalogue
 from hbcore.agents.lookup import Places
 from hbcore.agents.script import environment
-from hbcore.formats.haresources import UNITS
+from hbcore.config.parsers.haresources import UNITS
 
 XML = """<?xml version="1.0"?>
 <!DOCTYPE resource-agent SYSTEM "ra-api-1.dtd">

@@ -17,9 +17,10 @@ from typing import Any
 
 import pytest
 
-from hbcore.agents import children, orphans
-from hbcore.agents.children import MOST_SHORT, Children, Fate, fate
-from hbcore.engine.config import Respawn
+from hbcore.agents import orphans
+from hbcore.agents import respawn as children
+from hbcore.agents.respawn import MOST_SHORT, Children, Fate, fate
+from hbcore.model.config import Respawn
 
 ME = pwd.getpwuid(os.geteuid()).pw_name
 ENVIRONMENT = {"PATH": "/usr/bin:/bin", "HA_CURHOST": "node1"}
@@ -90,7 +91,7 @@ async def test_they_end_in_reverse_order_each_after_the_one_before(tmp_path: Pat
 
 
 async def test_one_that_does_not_listen_is_killed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("hbcore.agents.children.STOP_S", 0.3)
+    monkeypatch.setattr("hbcore.agents.respawn.STOP_S", 0.3)
     kept = Kept(tmp_path, f"trap '' TERM; echo $$ >{tmp_path}/pid; while :; do sleep 0.1; done")
     await kept.until(lambda: (tmp_path / "pid").exists() and (tmp_path / "pid").read_text())
     await kept.children.stop()

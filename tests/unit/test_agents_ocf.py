@@ -9,15 +9,15 @@ import pytest
 import pytest_asyncio
 
 from hbcore.agents import ocf
+from hbcore.agents.exit_status import Kind
 from hbcore.agents.lookup import Agent, Missing, Places, find
 from hbcore.agents.runner import Runner
-from hbcore.agents.verdict import Kind
-from hbcore.engine.config import SECOND, Resource
-from hbcore.engine.events import Outcome
 from hbcore.host import clock
-from hbcore.host.address import Addresses
-from hbcore.host.netlink import Netlink
-from hbcore.words import say
+from hbcore.host.net.vip import Addresses
+from hbcore.host.netlink.client import Netlink
+from hbcore.messages import say
+from hbcore.model.config import SECOND, Resource
+from hbcore.model.events import Outcome
 
 LIMIT = 20 * SECOND
 TELLS = """#!/bin/sh

@@ -10,17 +10,17 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from hbcore.agents import capture
+from hbcore.agents import output as capture
 from hbcore.agents.lookup import Places
-from hbcore.agents.outputs import Output, Outputs, raw_of
+from hbcore.agents.output_store import Output, Outputs, raw_of
 from hbcore.agents.runner import Runner
-from hbcore.engine.config import SECOND, Address, Resource
-from hbcore.engine.effects import Run
-from hbcore.engine.events import Done, Outcome
 from hbcore.host import clock
-from hbcore.host.address import Addresses
-from hbcore.host.netlink import Netlink
-from hbcore.words import say
+from hbcore.host.net.vip import Addresses
+from hbcore.host.netlink.client import Netlink
+from hbcore.messages import say
+from hbcore.model.config import SECOND, Address, Resource
+from hbcore.model.effects import Run
+from hbcore.model.events import Done, Outcome
 from tests.unit.patience import until
 
 LIMIT = 60 * SECOND

@@ -11,11 +11,11 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.agents import capture
+from hbcore.agents import output as capture
+from hbcore.agents.exit_status import Kind
 from hbcore.agents.script import Result, Run, environment
-from hbcore.agents.verdict import Kind
-from hbcore.engine.config import SECOND
-from hbcore.engine.events import Outcome
+from hbcore.model.config import SECOND
+from hbcore.model.events import Outcome
 from tests.unit.patience import later, until
 
 ENV = environment("node1.xiaofei.com", Path("/etc/ha.d"), {"logfile": "/var/log/ha-log", "debugfile": None})

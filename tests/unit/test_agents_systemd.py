@@ -15,7 +15,7 @@ from dbus_fast import Message, MessageType, Variant
 from dbus_fast.aio import MessageBus
 
 from hbcore.agents.systemd import BUS, DROP_IN, MANAGER, PATH, SERVICE, Systemd
-from hbcore.engine.events import Outcome
+from hbcore.model.events import Outcome
 
 pytestmark = pytest.mark.needs("dbus-daemon")
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.agents.verdict import Kind, of_exit, of_status
-from hbcore.engine.events import Outcome
+from hbcore.agents.exit_status import Kind, of_exit, of_status
+from hbcore.model.events import Outcome
 
 RUNNING, STOPPED, UNKNOWN = Outcome.RUNNING, Outcome.STOPPED, Outcome.UNKNOWN
 

@@ -12,15 +12,16 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from hbcore.cli import alerts as sending
-from hbcore.control.schema import Acknowledged, Alarm, Event, Status
-from hbcore.daemon import alerts, incidents
-from hbcore.daemon.alert_messages import Errand, Message, written
-from hbcore.daemon.alerts import Alerts, Kept
-from hbcore.daemon.incidents import CALM_S, TAKEN, TURN_S, Book, Incident, judge
-from hbcore.engine.config import AlertTarget, Severity, Where
-from hbcore.engine.effects import Note
-from hbcore.formats import hbcore_yaml
+from hbcore.alerts import delivery as sending
+from hbcore.alerts import dispatcher as alerts
+from hbcore.alerts import incidents
+from hbcore.alerts.compose import Errand, Message, written
+from hbcore.alerts.dispatcher import Alerts, Kept
+from hbcore.alerts.incidents import CALM_S, TAKEN, TURN_S, Book, Incident, judge
+from hbcore.api.schema import Acknowledged, Alarm, Event, Status
+from hbcore.config.parsers import hbcore_yaml
+from hbcore.model.config import AlertTarget, Severity, Where
+from hbcore.model.effects import Note
 from tests.cluster.letterbox import Letterbox, letters
 from tests.unit.listeners import reserved
 from tests.unit.patience import until

@@ -7,12 +7,12 @@ import tempfile
 
 from msgspec.structs import replace
 
-from hbcore.daemon.manager import Manager
-from hbcore.engine.config import SECOND, Address, Resource
-from hbcore.engine.effects import Announce, Effect, Note, Probe, Run
-from hbcore.engine.events import Done, Event, Outcome
-from hbcore.engine.interpreter import alike
-from hbcore.host import pipe
+from hbcore.daemon.loop import Manager
+from hbcore.engine.effect_dispatch import alike
+from hbcore.ipc import protocol as pipe
+from hbcore.model.config import SECOND, Address, Resource
+from hbcore.model.effects import Announce, Effect, Note, Probe, Run
+from hbcore.model.events import Done, Event, Outcome
 from tests.unit.duo import config
 from tests.unit.links_net import in_namespace, ip
 from tests.unit.test_daemon_start import hello

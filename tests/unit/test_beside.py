@@ -7,7 +7,7 @@ from queue import SimpleQueue
 
 import pytest
 
-from hbcore.host.beside import Beside
+from hbcore.host.process.worker_thread import Beside
 
 
 def test_nobody_waits_and_of_one_thing_no_more_than_one_does() -> None:

@@ -10,9 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.engine.config import Severity
-from hbcore.formats import haresources, haresources_edit, hbcore_yaml
-from hbcore.formats.change import Edit, Files, add, delete, edit
+from hbcore.config.edit import haresources_edit
+from hbcore.config.edit.group_edit import Edit, Files, add, delete, edit
+from hbcore.config.parsers import haresources, hbcore_yaml
+from hbcore.model.config import Severity
 
 TREES = Path(__file__).parents[1] / "data/trees"
 OWN = {

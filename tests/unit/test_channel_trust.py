@@ -8,8 +8,8 @@ import threading
 
 import pytest
 
-from hbcore.channel.trust import Trust, node_of
-from hbcore.engine.keys import Key, Keyring, Method
+from hbcore.model.keys import Key, Keyring, Method
+from hbcore.tunnel.tls import Trust, node_of
 
 CLUSTER = b"12345678"
 FIRST, SECOND, OTHER = (Key(n, Method.SHA256, letter * 40) for n, letter in ((1, b"a"), (2, b"b"), (1, b"c")))

@@ -13,11 +13,13 @@ from unicodedata import east_asian_width
 
 import pytest
 
-from hbcore.cli import alerts
-from hbcore.control import schema
-from hbcore.control.retold import retold
-from hbcore.daemon.alert_messages import Message
-from hbcore.words import CATALOGUE, cells, language, say
+from hbcore.alerts import delivery as alerts
+from hbcore.alerts.compose import Message
+from hbcore.api import schema
+from hbcore.api.client.translate import retold
+from hbcore.messages import CATALOGUE, say
+from hbcore.messages import i18n as language
+from hbcore.messages import text_width as cells
 from tests import chinese
 
 PAIRS = language.read()

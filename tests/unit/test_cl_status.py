@@ -14,9 +14,9 @@ from typing import Any
 import msgspec
 import pytest
 
-from hbcore.cli import cl_status
-from hbcore.cli.cl_status import Asked, answer, holding
-from hbcore.control import schema as api
+from hbcore.api import schema as api
+from hbcore.cli.compat import cl_status
+from hbcore.cli.compat.cl_status import Asked, answer, holding
 from tests.forking import run_module
 from tests.unit.backend import status
 from tests.unit.test_hbctl import NODE1, NODE2, Served
@@ -38,7 +38,7 @@ def served() -> Iterator[Served]:
 
 
 def ask(served: Served, *words: str) -> tuple[int, str, str]:
-    done = run_module("hbcore.cli.cl_status", words, env=served.env)
+    done = run_module("hbcore.cli.compat.cl_status", words, env=served.env)
     return done.returncode, done.stdout, done.stderr
 
 
@@ -100,7 +100,7 @@ def test_what_is_wrong_or_not_there_is_said(served: Served, line: str, code: int
 
 
 def test_without_a_daemon(served: Served, tmp_path: Path) -> None:
-    argv = [sys.executable, "-m", "hbcore.cli.cl_status"]
+    argv = [sys.executable, "-m", "hbcore.cli.compat.cl_status"]
     env = {**served.env, "HBCORE_RUNTIME": str(tmp_path)}
     done = subprocess.run([*argv, "hbstatus"], env=env, capture_output=True, text=True, timeout=60, check=False)
     assert (done.returncode, done.stdout) == (1, "Heartbeat is stopped on this machine.\n")
@@ -115,7 +115,7 @@ def test_one_who_takes_the_connection_and_says_nothing(served: Served) -> None:
         mute.bind(str(runtime / "hbcore.sock"))
         mute.listen()
         env = {**served.env, "HBCORE_RUNTIME": str(runtime)}
-        argv = [sys.executable, "-m", "hbcore.cli.cl_status", "hbstatus"]
+        argv = [sys.executable, "-m", "hbcore.cli.compat.cl_status", "hbstatus"]
         done = subprocess.run(argv, env=env, capture_output=True, text=True, timeout=60, check=False)
     shutil.rmtree(runtime)
     assert done.returncode == 12 and done.stdout == "" and "has said nothing" in done.stderr
@@ -127,7 +127,7 @@ def test_one_who_is_no_daemon(served: Served) -> None:
         other.bind(str(runtime / "hbcore.sock"))
         other.listen()
         env = {**served.env, "HBCORE_RUNTIME": str(runtime)}
-        argv = [sys.executable, "-m", "hbcore.cli.cl_status", "hbstatus"]
+        argv = [sys.executable, "-m", "hbcore.cli.compat.cl_status", "hbstatus"]
         with subprocess.Popen(argv, env=env, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as asking:
             caller, _ = other.accept()
             with caller:

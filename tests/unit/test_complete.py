@@ -10,7 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.cli import complete, grammar
+from hbcore.cli import completion as complete
+from hbcore.cli import parser as grammar
 from tests.tui.tmux import Tmux
 from tests.unit.test_hbctl import NODE1, TREE, Served, runtime, served
 

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from hbcore.engine.beat import Verdict
-from hbcore.engine.config import MS, SECOND, Timing
-from hbcore.engine.isolation import Control
-from hbcore.engine.lease import lease_of
+from hbcore.engine.membership.connectivity import Control
+from hbcore.model.config import MS, SECOND, Timing
+from hbcore.model.heartbeat import Verdict
+from hbcore.model.timing import lease_of
 
 MINUTE_NS = 60 * SECOND
 

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from hbcore.control.export import breaks, exported, main
+from hbcore.api.json_schema import breaks, exported, main
 
 API = Path(__file__).parents[2] / "docs" / "api.json"
 Schema = dict[str, Any]
@@ -21,7 +21,7 @@ def test_nothing_that_programs_rely_on_has_changed() -> None:
 
 
 def test_the_exported_file_is_complete() -> None:
-    assert breaks(exported(), json.loads(API.read_text())) == [], "run: python -m hbcore.control.export docs/api.json"
+    assert breaks(exported(), json.loads(API.read_text())) == [], "run: python -m hbcore.api.json_schema docs/api.json"
 
 
 def _drop(schema: Schema) -> None:

@@ -20,23 +20,24 @@ from typing import Any
 import msgspec
 import pytest
 
-from hbcore.agents.catalogue import Catalogue
+from hbcore.agents.catalog import Catalogue
 from hbcore.agents.lookup import Places
-from hbcore.agents.outputs import Outputs
-from hbcore.control import sanitise, server
-from hbcore.control.client import ControlError, connect
-from hbcore.control.methods import LONGEST
-from hbcore.control.peer import Peer
-from hbcore.control.schema import Action, Plan, Role, Status
-from hbcore.control.server import KEPT_FOR_ADMIN, MAX_CLIENTS, Server
-from hbcore.daemon.backend import Backend
-from hbcore.daemon.chronicle import Chronicle
-from hbcore.daemon.config_files import ConfigFiles
-from hbcore.daemon.directors import Directors
-from hbcore.daemon.journal import Journal
-from hbcore.daemon.other_nodes import OtherNodes
-from hbcore.engine.keys import Key, Keyring, Method
-from hbcore.engine.planner import Ticket
+from hbcore.agents.output_store import Outputs
+from hbcore.api import sanitize as sanitise
+from hbcore.api.client.public import ControlError, connect
+from hbcore.api.methods import LONGEST
+from hbcore.api.schema import Action, Plan, Role, Status
+from hbcore.api.server import server
+from hbcore.api.server.connection import Peer
+from hbcore.api.server.server import KEPT_FOR_ADMIN, MAX_CLIENTS, Server
+from hbcore.daemon.api.backend import Backend
+from hbcore.daemon.api.config_worker import ConfigFiles
+from hbcore.daemon.api.peer_clients import OtherNodes
+from hbcore.daemon.drivers.lvs import Directors
+from hbcore.daemon.event_log import Journal
+from hbcore.engine.operator.planner import Ticket
+from hbcore.history.store import Chronicle
+from hbcore.model.keys import Key, Keyring, Method
 from tests.unit.backend import Cluster, Raw, raw, status
 from tests.unit.duo import NAMES
 from tests.unit.lone import Lone

@@ -5,9 +5,9 @@ from __future__ import annotations
 import msgspec
 from msgspec.structs import replace
 
-from hbcore.control.recall import Recall
-from hbcore.control.sanitise import decode
-from hbcore.control.schema import Status
+from hbcore.api.client.status_decoder import Recall
+from hbcore.api.sanitize import decode
+from hbcore.api.schema import Status
 from tests.tui.fixtures import many, troubled
 
 

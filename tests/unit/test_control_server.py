@@ -21,14 +21,14 @@ from typing import Any
 import msgspec
 import pytest
 
-from hbcore.control import callers
-from hbcore.control.callers import Caller, role_of
-from hbcore.control.client import ControlError, connect
-from hbcore.control.endpoint import listen
-from hbcore.control.methods import LONGEST, METHODS
-from hbcore.control.peer import Peer
-from hbcore.control.schema import Action, Event, Response, Role, Status
-from hbcore.control.server import KEPT_FOR_ADMIN, MAX_CLIENTS, Server
+from hbcore.api.client.public import ControlError, connect
+from hbcore.api.methods import LONGEST, METHODS
+from hbcore.api.schema import Action, Event, Response, Role, Status
+from hbcore.api.server import auth as callers
+from hbcore.api.server.auth import Caller, role_of
+from hbcore.api.server.connection import Peer
+from hbcore.api.server.listener import listen
+from hbcore.api.server.server import KEPT_FOR_ADMIN, MAX_CLIENTS, Server
 from tests.unit.backend import Cluster, raw, status
 from tests.unit.patience import until
 

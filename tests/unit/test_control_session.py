@@ -13,11 +13,11 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from hbcore.control import connection
-from hbcore.control.client import Connected, ControlError, EventSeen, Lost, News, Session, Snapshot, connect
-from hbcore.control.schema import Action, Event
-from hbcore.control.server import Server
-from hbcore.control.session import BACKOFF_LOCAL_S
+from hbcore.api.client import connection
+from hbcore.api.client.public import Connected, ControlError, EventSeen, Lost, News, Session, Snapshot, connect
+from hbcore.api.client.session import BACKOFF_LOCAL_S
+from hbcore.api.schema import Action, Event
+from hbcore.api.server.server import Server
 from tests.unit.backend import Cluster, status
 from tests.unit.listeners import serving, silent
 

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.control.errors import ControlError
-from hbcore.control.target import Target, parse, parse_host
+from hbcore.api.client.target import Target, parse, parse_host
+from hbcore.api.errors import ControlError
 
 
 @pytest.mark.parametrize(

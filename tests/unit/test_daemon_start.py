@@ -15,13 +15,15 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from hbcore.daemon.manager import Manager
-from hbcore.engine.beat import MAX_GROUPS, Beat, Frame, NodeReport
-from hbcore.engine.config import MS, SECOND, ClusterConfig, GroupDef, Resource, Timing
-from hbcore.engine.effects import Say
-from hbcore.engine.events import Heard
-from hbcore.engine.keys import Key, Keyring, Method
-from hbcore.host import clock, outlet, pipe
+from hbcore.daemon.loop import Manager
+from hbcore.host import clock
+from hbcore.host.process import async_writer as outlet
+from hbcore.ipc import protocol as pipe
+from hbcore.model.config import MS, SECOND, ClusterConfig, GroupDef, Resource, Timing
+from hbcore.model.effects import Say
+from hbcore.model.events import Heard
+from hbcore.model.heartbeat import MAX_GROUPS, Beat, Frame, NodeReport
+from hbcore.model.keys import Key, Keyring, Method
 from tests.unit.duo import NAMES, config
 from tests.unit.links_net import in_namespace, ip
 

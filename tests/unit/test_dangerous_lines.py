@@ -12,9 +12,9 @@ from pathlib import Path
 
 import pytest
 
+from hbcore.admin.check import mounts
 from hbcore.agents import metadata, ocf
-from hbcore.cli import mounts
-from hbcore.formats.load import load
+from hbcore.config.load import load
 from tests.unit.mistakes import BASE, write
 
 ROOT = Path(__file__).resolve().parents[2]

@@ -9,14 +9,14 @@ import tracemalloc
 import pytest
 from msgspec.structs import replace
 
-from hbcore.cli.preflight import failed, render
-from hbcore.director.asker import Asker
-from hbcore.director.check import Check
-from hbcore.director.checks.answer import Answer
-from hbcore.director.plan import check_of
-from hbcore.formats.ldirectord import CHECKS, STRANGE, parse
-from hbcore.formats.ports import SERVICES
-from hbcore.words import CATALOGUE, say
+from hbcore.admin.check.preflight import failed, render
+from hbcore.config.lvs.ldirectord import CHECKS, STRANGE, parse
+from hbcore.config.syntax.ports import SERVICES
+from hbcore.lvs.checks.base import Answer
+from hbcore.lvs.checks.request import Check
+from hbcore.lvs.checks.runner import Asker
+from hbcore.lvs.desired_table import check_of
+from hbcore.messages import CATALOGUE, say
 from tests.unit.listeners import Manner, flooding, leaving, listening, saying, silent
 
 ASKED = sorted({*SERVICES.values(), "simpletcp"} - {*STRANGE})

@@ -17,7 +17,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.director.checks.pgsql import Proofs
+from hbcore.lvs.checks.pgsql import Proofs
 from tests.programs import found
 from tests.unit.listeners import listening, reserved
 from tests.unit.test_director_checks import ask, check

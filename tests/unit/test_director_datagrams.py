@@ -14,8 +14,8 @@ import dns.rcode
 import dns.rrset
 import pytest
 
-from hbcore.director.asker import Asker
-from hbcore.director.check import Check
+from hbcore.lvs.checks.request import Check
+from hbcore.lvs.checks.runner import Asker
 from tests.unit.links_net import in_namespace, ip, two_nodes
 from tests.unit.listeners import listening
 from tests.unit.test_director_checks import ask, check

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
-from hbcore.director import plan
-from hbcore.director.plan import changes, check_of, located, manner_of, servers_of, service_of
-from hbcore.formats.director import Place, Virtual
-from hbcore.formats.ldirectord import parse
-from hbcore.host.ipvs import PERSISTENT, Entry, Manner, Server, Service, Table, Way
+from hbcore.config.lvs.ldirectord import parse
+from hbcore.config.lvs.model import Place, Virtual
+from hbcore.host.netlink.ipvs import PERSISTENT, Entry, Manner, Server, Service, Table, Way
+from hbcore.lvs import desired_table as plan
+from hbcore.lvs.desired_table import changes, check_of, located, manner_of, servers_of, service_of
 
 HEAD = "fallback=127.0.0.1:80\nvirtual=10.0.0.100:80\n"
 WEB = HEAD + "\treal=10.0.0.1:80 gate 3\n\treal=10.0.0.2:80 gate\n"

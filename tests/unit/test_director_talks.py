@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.words import say
+from hbcore.messages import say
 from tests.unit.listeners import Manner, leaving, listening, reciting
 from tests.unit.test_director_checks import ask, check
 

@@ -13,13 +13,13 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from hbcore.director.asker import Asker, Unasked
-from hbcore.director.check import Check
-from hbcore.director.checks.answer import Failure, answer, found
-from hbcore.director.ours import Ours
-from hbcore.director.source import Source
-from hbcore.director.watch import SLACK_S, Health, Watch
-from hbcore.host.ipvs import Service
+from hbcore.host.netlink.ipvs import Service
+from hbcore.lvs.checks.base import Failure, answer, found
+from hbcore.lvs.checks.request import Check
+from hbcore.lvs.checks.runner import Asker, Unasked
+from hbcore.lvs.config_watcher import Source
+from hbcore.lvs.health_monitor import SLACK_S, Health, Watch
+from hbcore.lvs.owned_services import Ours
 from tests.unit.listeners import listening
 
 GOOD = b"HTTP/1.1 200 OK\r\nConnection: close\r\n\r\nTest Page"

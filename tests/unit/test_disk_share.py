@@ -7,8 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.daemon import disk_share, recordings
-from hbcore.daemon.disk_share import HISTORY, MOST, MOST_HISTORY, RECORDINGS, shares
+from hbcore.history import quota as disk_share
+from hbcore.history import recording_retention as recordings
+from hbcore.history.quota import HISTORY, MOST, MOST_HISTORY, RECORDINGS, shares
 
 MB = 1 << 20
 

@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.cli import names
-from hbcore.cli.draft import Draft
-from hbcore.control.errors import ControlError
-from hbcore.host.versions import Versions
+from hbcore.admin import name_matching as names
+from hbcore.admin.change.changeset import Draft
+from hbcore.api.errors import ControlError
+from hbcore.host.storage.config_versions import Versions
 
 
 def draft(place: Path, before: str, after: str) -> Draft:

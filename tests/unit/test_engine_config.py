@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from hbcore.engine.config import MS, GroupDef, Guard, Link, Media, Resource, Timing
+from hbcore.model.config import MS, GroupDef, Guard, Link, Media, Resource, Timing
 from tests.unit.duo import config
 
 

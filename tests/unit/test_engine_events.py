@@ -6,13 +6,13 @@ from copy import deepcopy
 
 import pytest
 
-from hbcore.engine import senses
-from hbcore.engine.beat import Stand, State
-from hbcore.engine.config import MS, SECOND
-from hbcore.engine.effects import Probe
-from hbcore.engine.events import Answered, Done, Listened, Outcome, Probed, Seen, Tick
-from hbcore.engine.sequence import Phase
-from hbcore.engine.table import Peer
+from hbcore.engine import event_handlers as senses
+from hbcore.engine.groups.lifecycle import Phase
+from hbcore.engine.policy.two_node_table import Peer
+from hbcore.model.config import MS, SECOND
+from hbcore.model.effects import Probe
+from hbcore.model.events import Answered, Done, Listened, Outcome, Probed, Seen, Tick
+from hbcore.model.heartbeat import Stand, State
 from tests.unit.duo import PING, VIP
 from tests.unit.lone import PEERS, Lone, owner, standby
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.engine import fencing
-from hbcore.engine.events import Actor, Asked, Fenced
-from hbcore.engine.orders import Order, Verb
-from hbcore.sim.changes import among
-from hbcore.sim.many import cluster, fenceable, watched
+from hbcore.engine.policy import fencing
+from hbcore.model.commands import Order, Verb
+from hbcore.model.events import Actor, Asked, Fenced
+from hbcore.sim.majority_scenario import cluster, fenceable, watched
+from hbcore.sim.membership_scenario import among
 from tests.unit.test_engine_quorum import Play
 
 THREE = fenceable(cluster(3, 1, heavy=1))

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.engine.config import SECOND, ClusterConfig
-from hbcore.engine.orders import Order, Plan, Verb
-from hbcore.sim.many import cluster, fenceable, waiting, watched
+from hbcore.model.commands import Order, Plan, Verb
+from hbcore.model.config import SECOND, ClusterConfig
+from hbcore.sim.majority_scenario import cluster, fenceable, waiting, watched
 from tests.unit.test_engine_quorum import Play
 
 

@@ -7,13 +7,13 @@ from collections.abc import Callable
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine.classic import why_not
-from hbcore.engine.config import MS, SECOND, Guard, Timing, Weight
-from hbcore.engine.events import Carrier
-from hbcore.engine.holes import Hole, holes, level
-from hbcore.engine.lease import STANDARD, lease_of, real_time
-from hbcore.engine.peer import LATE_WINDOW_NS, Path
-from hbcore.engine.sequence import Phase
+from hbcore.engine.groups.lifecycle import Phase
+from hbcore.engine.membership.peer import LATE_WINDOW_NS, Path
+from hbcore.engine.policy.protection_gaps import Hole, holes, level
+from hbcore.engine.policy.two_node import why_not
+from hbcore.model.config import MS, SECOND, Guard, Timing, Weight
+from hbcore.model.events import Carrier
+from hbcore.model.timing import STANDARD, lease_of, real_time
 from tests.unit.duo import PING, Duo, config
 from tests.unit.test_engine_stories import group, up
 

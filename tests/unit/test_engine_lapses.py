@@ -4,23 +4,23 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.engine.beat import Stand
-from hbcore.engine.config import MS, Address, Resource, Weight
-from hbcore.engine.effects import (
+from hbcore.engine.groups.lifecycle import Phase
+from hbcore.engine.groups.resource_state import Res
+from hbcore.engine.policy.two_node_table import Peer
+from hbcore.model.config import MS, Address, Resource, Weight
+from hbcore.model.effects import (
     Hold,
     Note,
     Run,
 )
-from hbcore.engine.events import (
+from hbcore.model.events import (
     Abandoned,
     Done,
     Guarded,
     Lapsed,
     Outcome,
 )  # fmt: skip
-from hbcore.engine.resource_state import Res
-from hbcore.engine.sequence import Phase
-from hbcore.engine.table import Peer
+from hbcore.model.heartbeat import Stand
 from tests.unit.duo import VIP
 from tests.unit.lone import Lone, found, owner, shut
 

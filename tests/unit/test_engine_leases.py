@@ -5,14 +5,14 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine.beat import GroupReport, Mode, NodeReport, Stand
-from hbcore.engine.config import MS, SECOND, Timing
-from hbcore.engine.effects import Held, Hold, Say
-from hbcore.engine.events import Guarded, Lapsed
-from hbcore.engine.lease import lease_of
-from hbcore.engine.leases import Answer, Leases, Swap, Ticket, renewal, renewals
-from hbcore.engine.pulse_core import PulseCore
-from hbcore.engine.pulse_effects import PulseEffect, Rebuild, Refresh, Renew, RenewAll, Shut, TakeOff, Tell
+from hbcore.engine.pulse.core import PulseCore
+from hbcore.engine.pulse.effects import PulseEffect, Rebuild, Refresh, Renew, RenewAll, Shut, TakeOff, Tell
+from hbcore.engine.pulse.leases import Answer, Leases, Swap, Ticket, renewal, renewals
+from hbcore.model.config import MS, SECOND, Timing
+from hbcore.model.effects import Held, Hold, Say
+from hbcore.model.events import Guarded, Lapsed
+from hbcore.model.heartbeat import GroupReport, Mode, NodeReport, Stand
+from hbcore.model.timing import lease_of
 
 LEASE = lease_of(Timing())
 START = 1000 * SECOND

@@ -7,12 +7,12 @@ from collections.abc import Sequence
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine.config import MS, ClusterConfig, Voters
-from hbcore.engine.leases import Lease
-from hbcore.engine.list_change import refusal
-from hbcore.engine.renumbering import ECHO_ONLY, translated
-from hbcore.sim.changes import among
-from hbcore.sim.many import cluster
+from hbcore.engine.policy.reconfiguration import refusal
+from hbcore.engine.pulse.leases import Lease
+from hbcore.engine.pulse.renumbering import ECHO_ONLY, translated
+from hbcore.model.config import MS, ClusterConfig, Voters
+from hbcore.sim.majority_scenario import cluster
+from hbcore.sim.membership_scenario import among
 from tests.unit.test_engine_quorum import Play
 
 WHOLE = cluster(5, 2, witnesses=1)

@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine.beat import Mode, Stand, State
-from hbcore.engine.config import MS, SECOND, Address, Care, OnFail, Resource
-from hbcore.engine.effects import Run
-from hbcore.engine.events import Actor, Asked, Done, Outcome
-from hbcore.engine.orders import Order, Verb
-from hbcore.engine.resource_state import STATUS_RETRY_NS, Res, ResourceState
-from hbcore.engine.sequence import Phase
+from hbcore.engine.groups.lifecycle import Phase
+from hbcore.engine.groups.resource_state import STATUS_RETRY_NS, Res, ResourceState
+from hbcore.model.commands import Order, Verb
+from hbcore.model.config import MS, SECOND, Address, Care, OnFail, Resource
+from hbcore.model.effects import Run
+from hbcore.model.events import Actor, Asked, Done, Outcome
+from hbcore.model.heartbeat import Mode, Stand, State
 from tests.unit.lone import Lone, owner
 
 EVERY_MS = 10_000

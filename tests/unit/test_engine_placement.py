@@ -7,22 +7,22 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine import classic
-from hbcore.engine.beat import Mode, Stand, State, Verdict
-from hbcore.engine.config import MS, Weight
-from hbcore.engine.effects import StoredGroup
-from hbcore.engine.events import (
+from hbcore.engine.groups.blockers import SCRIPT_MISSING, Obstacle
+from hbcore.engine.groups.lifecycle import Phase
+from hbcore.engine.operator.planner import whereabouts
+from hbcore.engine.policy import two_node as classic
+from hbcore.engine.policy.placement import place
+from hbcore.engine.policy.two_node_table import Peer
+from hbcore.model.commands import Order, Verb
+from hbcore.model.config import MS, Weight
+from hbcore.model.effects import StoredGroup
+from hbcore.model.events import (
     Answered,
     Listened,
     Outcome,
     Tick,
 )  # fmt: skip
-from hbcore.engine.obstacles import SCRIPT_MISSING, Obstacle
-from hbcore.engine.orders import Order, Verb
-from hbcore.engine.placement import place
-from hbcore.engine.planner import whereabouts
-from hbcore.engine.sequence import Phase
-from hbcore.engine.table import Peer
+from hbcore.model.heartbeat import Mode, Stand, State, Verdict
 from tests.unit.duo import PING
 from tests.unit.lone import KNOWN, Lone, owner, resting, standby
 

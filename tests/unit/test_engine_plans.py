@@ -14,12 +14,12 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine.beat import Service
-from hbcore.engine.config import SECOND, GroupDef, Resource, Weight
-from hbcore.engine.events import Actor, Asked, Facts, GroupFacts
-from hbcore.engine.orders import Line, Order, Plan, Verb
-from hbcore.engine.planner import MAX_TICKETS
-from hbcore.engine.rules import PIN_S
+from hbcore.engine.operator.overrides import PIN_S
+from hbcore.engine.operator.planner import MAX_TICKETS
+from hbcore.model.commands import Line, Order, Plan, Verb
+from hbcore.model.config import SECOND, GroupDef, Resource, Weight
+from hbcore.model.events import Actor, Asked, Facts, GroupFacts
+from hbcore.model.heartbeat import Service
 from tests.unit.duo import NAMES, PING, Duo, config
 
 A, B = NAMES

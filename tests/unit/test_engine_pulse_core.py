@@ -5,17 +5,17 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine.beat import Beat, Echo, Frame, GroupReport, Mode, NodeReport, Service, Stand
-from hbcore.engine.config import MS, SECOND, Timing, Voters
-from hbcore.engine.correspondent import LISTEN_BEATS, LIVES_KEPT, Class
-from hbcore.engine.effects import Held, Hold, Prove, Say
-from hbcore.engine.events import Abandoned, Answered, Heard, Lapsed, Listened, Namesake, Stalled
-from hbcore.engine.lease import PROFILES, SILENT_NS, Evidence, lease_of, renewed_until
-from hbcore.engine.leases import Answer
-from hbcore.engine.peer import Path, PeerView
-from hbcore.engine.pulse_core import SENT_KEPT, PulseCore
-from hbcore.engine.pulse_effects import AskPing, PulseEffect, RenewAll, Send, TakeOff, Tell
-from hbcore.host import pipe
+from hbcore.engine.membership.peer import Path, PeerView
+from hbcore.engine.pulse.core import SENT_KEPT, PulseCore
+from hbcore.engine.pulse.effects import AskPing, PulseEffect, RenewAll, Send, TakeOff, Tell
+from hbcore.engine.pulse.leases import Answer
+from hbcore.engine.pulse.peer_session import LISTEN_BEATS, LIVES_KEPT, Class
+from hbcore.ipc import protocol as pipe
+from hbcore.model.config import MS, SECOND, Timing, Voters
+from hbcore.model.effects import Held, Hold, Prove, Say
+from hbcore.model.events import Abandoned, Answered, Heard, Lapsed, Listened, Namesake, Stalled
+from hbcore.model.heartbeat import Beat, Echo, Frame, GroupReport, Mode, NodeReport, Service, Stand
+from hbcore.model.timing import PROFILES, SILENT_NS, Evidence, lease_of, renewed_until
 
 ID = b"cluster!"
 NONCE, PEERS = 1111, 2222

@@ -7,18 +7,18 @@ from collections.abc import Callable
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine.beat import GroupReport, NodeReport, Stand
-from hbcore.engine.config import MS, SECOND, ClusterConfig, Guard, Resource
-from hbcore.engine.correspondent import Correspondent
-from hbcore.engine.effects import Say, Stored
-from hbcore.engine.elections import Elections
-from hbcore.engine.orders import Order, Verb
-from hbcore.engine.pulse_core import PulseCore
-from hbcore.sim.daemon import Agent
-from hbcore.sim.machine import Machine
-from hbcore.sim.majority import Majority
-from hbcore.sim.many import DEVICE, cluster, controlled, waiting, watched
-from hbcore.sim.world import World
+from hbcore.engine.pulse.core import PulseCore
+from hbcore.engine.pulse.elections import Elections
+from hbcore.engine.pulse.peer_session import Correspondent
+from hbcore.model.commands import Order, Verb
+from hbcore.model.config import MS, SECOND, ClusterConfig, Guard, Resource
+from hbcore.model.effects import Say, Stored
+from hbcore.model.heartbeat import GroupReport, NodeReport, Stand
+from hbcore.sim.cluster.daemon import Agent
+from hbcore.sim.cluster.machine import Machine
+from hbcore.sim.cluster.world import World
+from hbcore.sim.invariants.majority import Majority
+from hbcore.sim.majority_scenario import DEVICE, cluster, controlled, waiting, watched
 
 
 class Play:

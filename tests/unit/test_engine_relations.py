@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine.config import ClusterConfig
-from hbcore.engine.orders import Order, Plan, Verb
-from hbcore.sim.many import cluster
+from hbcore.model.commands import Order, Plan, Verb
+from hbcore.model.config import ClusterConfig
+from hbcore.sim.majority_scenario import cluster
 from tests.unit.test_engine_quorum import Play
 
 SIZES = pytest.mark.parametrize("nodes", [2, 3])

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.daemon.snapshot import Extra, snapshot
-from hbcore.engine.config import BY_ORDER, SECOND
-from hbcore.sim.many import cluster, waiting
+from hbcore.daemon.api.status import Extra, snapshot
+from hbcore.model.config import BY_ORDER, SECOND
+from hbcore.sim.majority_scenario import cluster, waiting
 from tests.unit.duo import Duo, config
 from tests.unit.test_engine_quorum import Play
 

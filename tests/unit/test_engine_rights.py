@@ -5,11 +5,13 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine import ownership
-from hbcore.engine.beat import Mode, Stand, State, Verdict
-from hbcore.engine.classic import why_not
-from hbcore.engine.config import MS, SECOND, Weight
-from hbcore.engine.effects import (
+from hbcore.engine.groups.lifecycle import Phase
+from hbcore.engine.policy import ownership_transfer as ownership
+from hbcore.engine.policy.two_node import why_not
+from hbcore.engine.policy.two_node_table import Peer
+from hbcore.engine.state import CARDS_KEPT
+from hbcore.model.config import MS, SECOND, Weight
+from hbcore.model.effects import (
     Announce,
     Hold,
     Probe,
@@ -17,7 +19,7 @@ from hbcore.engine.effects import (
     Stored,
     StoredGroup,
 )
-from hbcore.engine.events import (
+from hbcore.model.events import (
     Abandoned,
     AddressGone,
     Done,
@@ -30,9 +32,7 @@ from hbcore.engine.events import (
     Seen,
     Stalled,
 )  # fmt: skip
-from hbcore.engine.sequence import Phase
-from hbcore.engine.table import Peer
-from hbcore.engine.world import CARDS_KEPT
+from hbcore.model.heartbeat import Mode, Stand, State, Verdict
 from tests.unit.duo import PING, VIP
 from tests.unit.lone import KNOWN, MINE, PEERS, START, Lone, owner, resting, standby
 

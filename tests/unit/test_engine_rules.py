@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from hbcore.engine.beat import MAX_REASON, MAX_RULES, Rule
-from hbcore.engine.rules import MAX_KEPT, RuleBook
+from hbcore.engine.operator.overrides import MAX_KEPT, RuleBook
+from hbcore.model.heartbeat import MAX_REASON, MAX_RULES, Rule
 
 
 def rule(version: int, value: str = "standby", by: str = "root", *, subject: str = "node1") -> Rule:

@@ -7,14 +7,14 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine.beat import Beat, Frame, Mode, NodeReport, Verdict, age_ms
-from hbcore.engine.config import MS, SECOND, Timing
-from hbcore.engine.events import Heard, Probed, Sighting
-from hbcore.engine.isolation import ALONE_NS, Control
-from hbcore.engine.lease import lease_of
-from hbcore.engine.peer import Path, PeerView
-from hbcore.engine.probing import Probing
-from hbcore.engine.table import Peer, Vip
+from hbcore.engine.groups.address_probe import Probing
+from hbcore.engine.membership.connectivity import ALONE_NS, Control
+from hbcore.engine.membership.peer import Path, PeerView
+from hbcore.engine.policy.two_node_table import Peer, Vip
+from hbcore.model.config import MS, SECOND, Timing
+from hbcore.model.events import Heard, Probed, Sighting
+from hbcore.model.heartbeat import Beat, Frame, Mode, NodeReport, Verdict, age_ms
+from hbcore.model.timing import lease_of
 
 LEASE = lease_of(Timing())
 START = 1000 * SECOND

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from hbcore.engine.config import Address, Resource
-from hbcore.engine.effects import Run
-from hbcore.engine.events import Done, Outcome
-from hbcore.engine.notes import Notes
-from hbcore.engine.sequence import Phase, Sequence, Then
+from hbcore.engine.groups.lifecycle import Phase, Sequence, Then
+from hbcore.engine.groups.log_buffer import Notes
+from hbcore.model.config import Address, Resource
+from hbcore.model.effects import Run
+from hbcore.model.events import Done, Outcome
 
 ORDER = ("10.0.0.1", "10.0.0.2", "disk", "httpd", "10.0.0.3", "10.0.0.4")
 

@@ -8,12 +8,14 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine import classic, speech
-from hbcore.engine.beat import GroupReport, Mode, Service, Stand, State, Verdict
-from hbcore.engine.config import MS, SECOND
-from hbcore.engine.effects import Announce, Gone, Hold, Note, Persist, Probe, Prove, Run, Say
+from hbcore.engine import node_report as speech
 from hbcore.engine.engine import HEALTHY_PROBE_NS, OWNER_PROBE_NS
-from hbcore.engine.events import (
+from hbcore.engine.groups.address_probe import Probing
+from hbcore.engine.groups.lifecycle import Phase
+from hbcore.engine.policy import two_node as classic
+from hbcore.model.config import MS, SECOND
+from hbcore.model.effects import Announce, Gone, Hold, Note, Persist, Probe, Prove, Run, Say
+from hbcore.model.events import (
     Answered,
     Carrier,
     Done,
@@ -29,8 +31,7 @@ from hbcore.engine.events import (
     Tick,
     Wall,
 )  # fmt: skip
-from hbcore.engine.probing import Probing
-from hbcore.engine.sequence import Phase
+from hbcore.model.heartbeat import GroupReport, Mode, Service, Stand, State, Verdict
 from tests.unit.duo import PING, VIP
 from tests.unit.lone import BASE, MINE, PEERS, START, Lone, owner, resting, standby
 

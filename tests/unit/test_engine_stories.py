@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine.beat import Verdict
-from hbcore.engine.config import SECOND, Address, GroupDef, Resource, Weight
-from hbcore.engine.effects import Stored
-from hbcore.engine.events import Guarded, Wall
-from hbcore.engine.obstacles import Obstacle
-from hbcore.engine.sequence import Phase
-from hbcore.engine.table import Peer
+from hbcore.engine.groups.blockers import Obstacle
+from hbcore.engine.groups.lifecycle import Phase
+from hbcore.engine.policy.two_node_table import Peer
+from hbcore.model.config import SECOND, Address, GroupDef, Resource, Weight
+from hbcore.model.effects import Stored
+from hbcore.model.events import Guarded, Wall
+from hbcore.model.heartbeat import Verdict
 from tests.unit.duo import NAMES, VIP, Duo, config
 
 

@@ -7,8 +7,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from hbcore.engine.beat import Verdict
-from hbcore.engine.table import OTHER, OWNER, Act, Inputs, Peer, Vip, decide
+from hbcore.engine.policy.two_node_table import OTHER, OWNER, Act, Inputs, Peer, Vip, decide
+from hbcore.model.heartbeat import Verdict
 
 CALM = Inputs(peer=Peer.TWO_WAY, control=Verdict.OK, vip=Vip.FREE, machine=False, light=True, control_steady=True)
 ALONE = replace(CALM, peer=Peer.LOST)

@@ -8,16 +8,19 @@ from itertools import pairwise
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine import classic, senses
-from hbcore.engine.beat import Mode, Service, Stand, State, Verdict
-from hbcore.engine.config import MS, SECOND, Weight
-from hbcore.engine.effects import (
+from hbcore.engine import event_handlers as senses
+from hbcore.engine.groups.group import CONFLICT_OVER_NS
+from hbcore.engine.groups.lifecycle import Phase
+from hbcore.engine.policy import two_node as classic
+from hbcore.engine.policy.two_node_table import Peer, Vip
+from hbcore.model.config import MS, SECOND, Weight
+from hbcore.model.effects import (
     Announce,
     Note,
     Prove,
     Run,
 )
-from hbcore.engine.events import (
+from hbcore.model.events import (
     AddressGone,
     Carrier,
     Done,
@@ -34,9 +37,7 @@ from hbcore.engine.events import (
     Stalled,
     Tick,
 )  # fmt: skip
-from hbcore.engine.group import CONFLICT_OVER_NS
-from hbcore.engine.sequence import Phase
-from hbcore.engine.table import Peer, Vip
+from hbcore.model.heartbeat import Mode, Service, Stand, State, Verdict
 from tests.unit.duo import PING, VIP
 from tests.unit.lone import BASE, MINE, PEERS, START, Lone, found, owner, resting, standby
 

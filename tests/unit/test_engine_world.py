@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine.beat import Mode, Stand, State
-from hbcore.engine.config import MS, SECOND
-from hbcore.engine.effects import Note, Stored, StoredGroup
-from hbcore.engine.events import Outcome, Probed, Sighting
-from hbcore.engine.obstacles import Obstacle
-from hbcore.engine.table import Inputs
-from hbcore.engine.world import NEIGHBOUR_FRESH_NS
+from hbcore.engine.groups.blockers import Obstacle
+from hbcore.engine.policy.two_node_table import Inputs
+from hbcore.engine.state import NEIGHBOUR_FRESH_NS
+from hbcore.model.config import MS, SECOND
+from hbcore.model.effects import Note, Stored, StoredGroup
+from hbcore.model.events import Outcome, Probed, Sighting
+from hbcore.model.heartbeat import Mode, Stand, State
 from tests.unit.duo import PING, VIP
 from tests.unit.lone import KNOWN, PEERS, Lone, owner, standby
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.daemon.power import sets
-from hbcore.engine.config import SECOND, Device
-from hbcore.formats import ha_cf, hbcore_yaml
-from hbcore.words import say
+from hbcore.config.parsers import ha_cf, hbcore_yaml
+from hbcore.daemon.drivers.fencing import sets
+from hbcore.messages import say
+from hbcore.model.config import SECOND, Device
 
 HEAD = "schema: 1\nfencing:\n"
 

@@ -17,11 +17,11 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.cli import firewall
-from hbcore.engine.config import ClusterConfig, Link, Media
+from hbcore.cli.install import firewall
 from hbcore.host import clock
-from hbcore.host.firewall import Packet
+from hbcore.host.firewall.inspect_nftables import Packet
 from hbcore.links.ping import Pinger
+from hbcore.model.config import ClusterConfig, Link, Media
 from tests.forking import run_module
 from tests.unit.links_net import Net, in_namespace, two_nodes, until
 from tests.unit.test_hbctl import TREE

@@ -12,9 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.cli import judge
-from hbcore.cli.facts import Checked, Facts
-from hbcore.words import say
+from hbcore.admin.doctor import rules as judge
+from hbcore.admin.doctor.facts import Checked, Facts
+from hbcore.messages import say
 from tests.unit.mistakes import BASE, write
 
 TREE = Path(__file__).parents[2]

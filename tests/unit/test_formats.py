@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.cli.preflight import as_json, examine, render
-from hbcore.engine.config import MS, SECOND, Address, Chosen, Media, Timing, Weight
-from hbcore.engine.keys import Method
-from hbcore.formats.load import load
+from hbcore.admin.check.preflight import as_json, examine, render
+from hbcore.config.load import load
+from hbcore.model.config import MS, SECOND, Address, Chosen, Media, Timing, Weight
+from hbcore.model.keys import Method
 
 TUTORIAL = Path(__file__).resolve().parents[1] / "data" / "tutorial"
 SUMS = {

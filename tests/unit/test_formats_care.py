@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.engine.config import BY_ORDER, CARE, SECOND, Care, OnFail
+from hbcore.model.config import BY_ORDER, CARE, SECOND, Care, OnFail
 from tests.unit.test_formats_profiles import accepted, told
 
 

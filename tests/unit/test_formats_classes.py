@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.engine.config import Resource, Weight
-from hbcore.formats import haresources
-from hbcore.formats.haresources import written
-from hbcore.formats.weights import weigh
+from hbcore.config.exclusivity import weigh
+from hbcore.config.parsers import haresources
+from hbcore.config.parsers.haresources import written
+from hbcore.model.config import Resource, Weight
 
 
 def resource(word: str) -> Resource:

@@ -7,11 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.engine.config import MS, SECOND, Chosen, Media, Severity, Timing
-from hbcore.engine.lease import lease_of
-from hbcore.formats import directives, ha_cf, values
-from hbcore.formats.text import Findings
-from hbcore.formats.timing import Source, complete
+from hbcore.config.parsers import ha_cf
+from hbcore.config.parsers import ha_cf_directives as directives
+from hbcore.config.syntax import values
+from hbcore.config.syntax.lines import Findings
+from hbcore.config.timing import Source, complete
+from hbcore.model.config import MS, SECOND, Chosen, Media, Severity, Timing
+from hbcore.model.timing import lease_of
 
 NODES = "node node1 node2\nmcast eth0 225.0.0.1 694 1 0\n"
 ROOT = Path(__file__).resolve().parents[2]

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.engine.beat import MAX_NAME
-from hbcore.engine.config import Address, Severity, Weight
-from hbcore.formats import address, haresources
-from hbcore.formats.cluster import Texts, assemble
-from hbcore.formats.ha_cf import parse as parse_ha_cf
-from hbcore.formats.hbcore_yaml import parse as parse_yaml
-from hbcore.formats.values import Fault
+from hbcore.config.cluster import Texts, assemble
+from hbcore.config.parsers import haresources
+from hbcore.config.parsers.ha_cf import parse as parse_ha_cf
+from hbcore.config.parsers.hbcore_yaml import parse as parse_yaml
+from hbcore.config.syntax import address
+from hbcore.config.syntax.values import Fault
+from hbcore.model.config import Address, Severity, Weight
+from hbcore.model.heartbeat import MAX_NAME
 
 HA_CF = "node node1 node2\nmcast eth0 225.0.0.1 694 1 0\nping 10.0.0.254\n"
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.cli.preflight import render
-from hbcore.formats.balancing import parse
-from hbcore.formats.director import Forward, Place
+from hbcore.admin.check.preflight import render
+from hbcore.config.lvs.load import parse
+from hbcore.config.lvs.model import Forward, Place
 
 SAVED = """-A -t 192.168.100.100:80 -s rr -p 360 -M 255.255.255.0
 -a -t 192.168.100.100:80 -r 192.168.100.11:80 -g -w 1

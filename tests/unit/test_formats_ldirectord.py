@@ -12,9 +12,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from hbcore.cli.preflight import render
-from hbcore.formats.director import Director, Forward, Place, Virtual
-from hbcore.formats.ldirectord import KNOWN, parse
+from hbcore.admin.check.preflight import render
+from hbcore.config.lvs.ldirectord import KNOWN, parse
+from hbcore.config.lvs.model import Director, Forward, Place, Virtual
 
 TUTORIAL = Path(__file__).resolve().parents[1] / "data/tutorial/5-ldirectord"
 WEB = "virtual=10.0.0.100:80\n\treal=10.0.0.1:80 gate\n\treal=10.0.0.2:80 gate 3\n"

@@ -7,12 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.cli.preflight import render
-from hbcore.engine.config import Severity
-from hbcore.engine.keys import Key, Keyring, Method
-from hbcore.formats import authkeys
-from hbcore.formats.load import MAX_FILE, Loaded, load
-from hbcore.formats.text import MAX_PROBLEMS
+from hbcore.admin.check.preflight import render
+from hbcore.config.load import MAX_FILE, Loaded, load
+from hbcore.config.parsers import authkeys
+from hbcore.config.syntax.lines import MAX_PROBLEMS
+from hbcore.model.config import Severity
+from hbcore.model.keys import Key, Keyring, Method
 from tests.unit.mistakes import BASE, write
 
 HEX = "0576e27920f46d92"

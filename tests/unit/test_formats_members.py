@@ -11,12 +11,12 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.cli import unicast
-from hbcore.cli.preflight import examine, render
-from hbcore.engine.beat import MAX_NODES
-from hbcore.engine.config import ClusterConfig, Severity
-from hbcore.formats import members
-from hbcore.formats.load import Loaded, load
+from hbcore.admin.check import unicast
+from hbcore.admin.check.preflight import examine, render
+from hbcore.config import members
+from hbcore.config.load import Loaded, load
+from hbcore.model.config import ClusterConfig, Severity
+from hbcore.model.heartbeat import MAX_NODES
 from tests.unit.mistakes import BASE, write
 
 ROOT = Path(__file__).resolve().parents[2]

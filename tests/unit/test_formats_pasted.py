@@ -12,10 +12,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from hbcore.cli.preflight import render
-from hbcore.formats import authkeys, ha_cf, haresources
-from hbcore.formats.load import load
-from hbcore.formats.pasted import MARKS, trace
+from hbcore.admin.check.preflight import render
+from hbcore.config.load import load
+from hbcore.config.parsers import authkeys, ha_cf, haresources
+from hbcore.config.syntax.paste_artifacts import MARKS, trace
 from tests.unit.mistakes import BASE, write
 
 FOREIGN = {

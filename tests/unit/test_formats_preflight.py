@@ -9,14 +9,14 @@ from pathlib import Path
 
 import pytest
 
+from hbcore.admin.check.preflight import examine, render
 from hbcore.agents.lookup import ALIASES, Missing, find_script
-from hbcore.cli.preflight import examine, render
-from hbcore.engine import serial
-from hbcore.engine.config import Severity
-from hbcore.engine.lease import STANDARD
-from hbcore.formats.load import load
-from hbcore.host.network import arp_ignore, device_of, own_addresses, own_devices, own_subnets, speaks_ipv6
-from hbcore.host.placing import some
+from hbcore.config.load import load
+from hbcore.host.net.procfs_net import arp_ignore, device_of, own_addresses, own_devices, own_subnets, speaks_ipv6
+from hbcore.host.net.vip_placement import some
+from hbcore.model import serial_timing as serial
+from hbcore.model.config import Severity
+from hbcore.model.timing import STANDARD
 from tests.unit.mistakes import BASE, SCRIPT, write
 
 

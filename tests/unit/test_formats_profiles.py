@@ -11,11 +11,12 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from hbcore.cli.preflight import render
-from hbcore.engine.config import MS, SECOND, Chosen, ClusterConfig, Guard, Problem, Severity, Timing
-from hbcore.engine.lease import PROFILES
-from hbcore.formats import ha_cf, haresources, hbcore_yaml, values
-from hbcore.formats.cluster import Texts, assemble
+from hbcore.admin.check.preflight import render
+from hbcore.config.cluster import Texts, assemble
+from hbcore.config.parsers import ha_cf, haresources, hbcore_yaml
+from hbcore.config.syntax import values
+from hbcore.model.config import MS, SECOND, Chosen, ClusterConfig, Guard, Problem, Severity, Timing
+from hbcore.model.timing import PROFILES
 
 HA_CF = "node node1 node2\nmcast eth0 225.0.0.1 694 1 0\nping 10.0.0.254\n"  # times begin in line 4
 LIGHT = "node1 10.0.0.1 httpd\n"

@@ -10,15 +10,16 @@ from pathlib import Path
 from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
-from hbcore.cli.preflight import as_json, render
-from hbcore.engine.config import MS, Media, Problem, Severity
-from hbcore.engine.keys import Key, Keyring, Method
-from hbcore.formats import address, authkeys, ha_cf, haresources, hbcore_yaml
-from hbcore.formats.cluster import Texts, assemble
-from hbcore.formats.directives import KNOWN
-from hbcore.formats.load import load
-from hbcore.formats.text import MAX_PROBLEMS
-from hbcore.formats.values import Fault, spell, time_ns
+from hbcore.admin.check.preflight import as_json, render
+from hbcore.config.cluster import Texts, assemble
+from hbcore.config.load import load
+from hbcore.config.parsers import authkeys, ha_cf, haresources, hbcore_yaml
+from hbcore.config.parsers.ha_cf_directives import KNOWN
+from hbcore.config.syntax import address
+from hbcore.config.syntax.lines import MAX_PROBLEMS
+from hbcore.config.syntax.values import Fault, spell, time_ns
+from hbcore.model.config import MS, Media, Problem, Severity
+from hbcore.model.keys import Key, Keyring, Method
 from tests.unit.mistakes import BASE, MISTAKES
 
 WORDS = [

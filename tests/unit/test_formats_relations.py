@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.engine.config import GroupDef
-from hbcore.formats.relations import Said, relate
-from hbcore.formats.text import Findings, Placed
+from hbcore.config.parsers.constraints import Said, relate
+from hbcore.config.syntax.lines import Findings, Placed
+from hbcore.model.config import GroupDef
 
 NODES = ("node1", "node2")
 GROUPS = (GroupDef("10.0.0.1", NODES, (), title="db"), GroupDef("10.0.0.2", NODES, ()), GroupDef("10.0.0.3", NODES, ()))

@@ -7,16 +7,13 @@ import string
 from collections.abc import Iterator
 from pathlib import Path
 
-import hbcore.words
-from hbcore.formats import directives, ldirectord
-from hbcore.words.config import SENTENCES
+import hbcore.messages
+from hbcore.config.lvs import ldirectord
+from hbcore.config.parsers import ha_cf_directives as directives
+from hbcore.messages.en.config import SENTENCES
 
 ROOT = Path(__file__).resolve().parents[2]
-CHECKS = (
-    "preflight.py", "mounts.py", "opinions.py", "left_out.py", "unicast.py", "fence_agents.py", "balancer_files.py",
-)  # fmt: skip
-PREFLIGHT = [ROOT / "hbcore" / "cli" / name for name in CHECKS]
-SOURCES = (*sorted((ROOT / "hbcore" / "formats").glob("*.py")), *PREFLIGHT)
+SOURCES = [path for package in ("config", "admin/check") for path in sorted((ROOT / "hbcore" / package).rglob("*.py"))]
 # Codes that are put together or looked up at run time, with what they are given.
 BUILT: dict[str, set[str]] = {
     **{idle.why: {"option"} for idle in directives.IDLE.values()},
@@ -116,4 +113,4 @@ def test_sentences_are_one_line_each_and_stand_in_one_place() -> None:
         assert "\n" not in sentence
         assert not sentence.endswith("."), code
         assert len(sentence) < 220, code
-        assert hbcore.words.CATALOGUE[code] == sentence
+        assert hbcore.messages.CATALOGUE[code] == sentence

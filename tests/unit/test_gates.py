@@ -6,18 +6,18 @@ from collections.abc import Collection
 
 from msgspec.structs import replace
 
-from hbcore.daemon.gatekeeper import Gatekeeper
-from hbcore.engine.config import Address, GroupDef, Resource, Timing, Weight
-from hbcore.engine.config import Guard as Wanted
-from hbcore.engine.effects import Held
-from hbcore.engine.lease import lease_of
-from hbcore.engine.leases import Answer, Leases
-from hbcore.engine.pulse_effects import Renew, RenewAll
+from hbcore.daemon.drivers.guard import Gatekeeper
+from hbcore.engine.pulse.effects import Renew, RenewAll
+from hbcore.engine.pulse.leases import Answer, Leases
 from hbcore.host import clock
-from hbcore.host.guard import MS, Guard, LeasedAddresses
-from hbcore.host.pipe import Place
+from hbcore.host.firewall.guard import MS, Guard, LeasedAddresses
+from hbcore.ipc.protocol import Place
 from hbcore.links.udp import at_once
-from hbcore.pulse.gates import Gates
+from hbcore.model.config import Address, GroupDef, Resource, Timing, Weight
+from hbcore.model.config import Guard as Wanted
+from hbcore.model.effects import Held
+from hbcore.model.timing import lease_of
+from hbcore.pulse.guard_renewal import Gates
 from tests.unit.guard_net import OTHER4, V4, nft, owned_by_another, ruleset
 from tests.unit.links_net import in_namespace
 

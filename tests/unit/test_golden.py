@@ -13,13 +13,14 @@ import pytest
 from msgspec import Struct
 from msgspec.structs import fields, replace
 
-from hbcore.daemon import recording
-from hbcore.engine.config import ClusterConfig
-from hbcore.engine.effects import Effect, Stored
-from hbcore.engine.events import Event
-from hbcore.engine.keys import Keyring
-from hbcore.host import pipe, state
-from hbcore.links import wire
+from hbcore.history import recording_format as recording
+from hbcore.host.storage import node_state as state
+from hbcore.ipc import protocol as pipe
+from hbcore.links.codec import envelope as wire
+from hbcore.model.config import ClusterConfig
+from hbcore.model.effects import Effect, Stored
+from hbcore.model.events import Event
+from hbcore.model.keys import Keyring
 from tests.golden import FILES, FOLDER, HEARTBEAT, KEY, by_tag, example
 
 # Fields that the configuration digest leaves out. A new field must go into the digest or into this set.

@@ -8,14 +8,14 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from hbcore.daemon.disk import Disk
-from hbcore.daemon.handover import TOGETHER_NS, HandOver
-from hbcore.engine.beat import NodeReport
-from hbcore.engine.config import SECOND
-from hbcore.engine.effects import Note, Stored
+from hbcore.daemon.hot_restart import TOGETHER_NS, HandOver
+from hbcore.daemon.state_writer import Disk
 from hbcore.engine.engine import Engine
-from hbcore.engine.resource_state import Res
-from hbcore.host.pipe import Retire
+from hbcore.engine.groups.resource_state import Res
+from hbcore.ipc.protocol import Retire
+from hbcore.model.config import SECOND
+from hbcore.model.effects import Note, Stored
+from hbcore.model.heartbeat import NodeReport
 from tests.unit.duo import NAMES, config
 
 ALL = Retire(config().groups, 7, config().voters, config().digest())

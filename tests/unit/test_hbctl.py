@@ -22,8 +22,8 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from hbcore.control.server import Server
-from hbcore.words import formerly
+from hbcore.api.server.server import Server
+from hbcore.messages import command_aliases as formerly
 from tests.forking import run_module
 from tests.unit.backend import Cluster, status
 
@@ -305,7 +305,9 @@ def test_a_closed_pipe_is_no_error(served: Served) -> None:
     assert done.stderr == b"" and done.returncode == 0
 
 
-@pytest.mark.parametrize("command", ["hbcore.cli.hbctl status", "hbtui --once", "hbcore.cli.compat cl_status hbstatus"])
+@pytest.mark.parametrize(
+    "command", ["hbcore.cli.hbctl status", "hbtui --once", "hbcore.cli.compat.main cl_status hbstatus"]
+)
 @pytest.mark.parametrize("closed", ["<&-", "<&- 2>&-"])
 def test_who_calls_may_have_closed_the_standard_streams(served: Served, command: str, closed: str) -> None:
     """As some monitoring agents do: each command then ended with a traceback."""

@@ -16,9 +16,9 @@ from typing import Any, Literal
 import msgspec
 import pytest
 
-from hbcore.cli import gather, judge
-from hbcore.cli.doctor import _text
-from hbcore.cli.facts import (
+from hbcore.admin.doctor import collect as gather
+from hbcore.admin.doctor import rules as judge
+from hbcore.admin.doctor.facts import (
     AlarmSeen,
     Checked,
     Down,
@@ -33,12 +33,13 @@ from hbcore.cli.facts import (
     Shut,
     User,
 )
-from hbcore.control.sanitise import MalformedError, decode
-from hbcore.engine.config import SECOND, Severity
-from hbcore.formats.load import load
-from hbcore.host import proc
-from hbcore.host.firewall import Packet
-from hbcore.words import CATALOGUE, say
+from hbcore.api.sanitize import MalformedError, decode
+from hbcore.cli.diagnose.doctor import _text
+from hbcore.config.load import load
+from hbcore.host import procfs as proc
+from hbcore.host.firewall.inspect_nftables import Packet
+from hbcore.messages import CATALOGUE, say
+from hbcore.model.config import SECOND, Severity
 from tests.forking import run_module
 from tests.unit.mistakes import BASE, write
 
@@ -298,7 +299,7 @@ def test_the_worst_comes_first_and_what_is_only_a_note_is_nothing_wrong() -> Non
 
 
 def test_every_finding_has_both_sentences_and_fills_them() -> None:
-    source = (TREE / "hbcore/cli/judge.py").read_text() + (TREE / "hbcore/cli/doctor.py").read_text()
+    source = (TREE / "hbcore/admin/doctor/rules.py").read_text() + (TREE / "hbcore/cli/diagnose/doctor.py").read_text()
     known = [code for code in CATALOGUE if code.startswith(("dr-", "fix-"))]
     assert len(known) > 40
     for code in known:

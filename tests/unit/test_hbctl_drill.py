@@ -13,16 +13,16 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.cli import tale
-from hbcore.cli.drill import Sum, _text
-from hbcore.cli.preflight import guard_trouble
-from hbcore.cli.scene import scene
-from hbcore.engine.config import MS, SECOND, ClusterConfig
-from hbcore.formats.load import load
-from hbcore.sim.draw import HEAL_NS, Plan, plan
-from hbcore.sim.fault import Fault
-from hbcore.sim.judge import Judge
+from hbcore.admin.check.preflight import guard_trouble
+from hbcore.admin.explain import drill_transcript as tale
+from hbcore.admin.explain.drill_scenario import scene
+from hbcore.cli.diagnose.drill import Sum, _text
+from hbcore.config.load import load
+from hbcore.model.config import MS, SECOND, ClusterConfig
+from hbcore.sim.fault_spec import Fault
+from hbcore.sim.invariants.checker import Judge
 from hbcore.sim.run import bound_ns, build, run
+from hbcore.sim.scenario import HEAL_NS, Plan, plan
 from hbcore.sim.shrink import shrink
 from tests.forking import run_module
 from tests.unit.mistakes import BASE, write
@@ -317,7 +317,7 @@ def test_a_reader_that_goes_is_no_error(tmp_path: Path) -> None:
 BROKEN = """
 import sys
 from hbcore.cli.hbctl import main
-from hbcore.engine.peer import PeerView
+from hbcore.engine.membership.peer import PeerView
 
 def lost_at_ns(peer):  # a node that boots does not wait for initdead, nor anybody for deadtime
     return max(peer.heard_ns or peer.born_ns, peer.awake_ns) + peer.timing.keepalive_ns

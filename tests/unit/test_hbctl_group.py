@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.cli.preflight import examine, failed
-from hbcore.host.versions import NAMES, Versions
+from hbcore.admin.check.preflight import examine, failed
+from hbcore.host.storage.config_versions import NAMES, Versions
 from tests.forking import run_module
 from tests.unit.mistakes import BASE, write
 
@@ -146,7 +146,7 @@ def test_a_file_behind_a_link_stays_there_and_keeps_its_mode(place: Path) -> Non
 KILLED = """
 import os, sys
 from pathlib import Path
-from hbcore.host.versions import Versions
+from hbcore.host.storage.config_versions import Versions
 left = int(sys.argv[2])
 def step(event, args):
     global left

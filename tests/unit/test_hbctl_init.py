@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.formats.load import load
+from hbcore.config.load import load
 from tests.unit.mistakes import SCRIPT
 
 ROOT = Path(__file__).resolve().parents[2]

@@ -10,11 +10,11 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from hbcore.cli import show
-from hbcore.cli.look import changes, moment
-from hbcore.cli.names import resolve
-from hbcore.control.client import ControlError
-from hbcore.control.schema import Actor, Alarm, Effect, Event, Ping, Plan, Rule, Said, Value
+from hbcore.admin.name_matching import resolve
+from hbcore.api.client.public import ControlError
+from hbcore.api.schema import Actor, Alarm, Effect, Event, Ping, Plan, Rule, Said, Value
+from hbcore.cli import render as show
+from hbcore.cli.operate.status import changes, moment
 from tests.unit.backend import status
 
 NOW = time.mktime((2026, 11, 22, 12, 0, 0, 0, 0, -1))

@@ -15,9 +15,9 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore import __version__
-from hbcore.daemon.recording import Beginning, Step, Writer, read
-from hbcore.engine.effects import Note
-from hbcore.engine.events import Leave, Tick
+from hbcore.history.recording_format import Beginning, Step, Writer, read
+from hbcore.model.effects import Note
+from hbcore.model.events import Leave, Tick
 from tests.forking import run_module
 from tests.unit.lone import START
 from tests.unit.test_recorder import begun, files

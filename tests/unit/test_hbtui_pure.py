@@ -10,14 +10,18 @@ from hypothesis import given
 from hypothesis import strategies as st
 from rich.cells import cell_len
 
-from hbcore.control.schema import Effect, Group, Said, Status
-from hbtui import detail, figures, filter, header, keymap, once
-from hbtui.glyphs import ASCII, UNICODE, Glyphs, choose
-from hbtui.rows import Row, View, event_rows, group_rows, node_rows
-from hbtui.spark import CELL_S, CELLS, LOST, History, spark, step
-from hbtui.store import Source
-from hbtui.wrap import wrap
-from screens.plan import effect_done
+from hbcore.api.schema import Effect, Group, Said, Status
+from hbtui import keymap
+from hbtui import text_mode as once
+from hbtui.state import filter
+from hbtui.state.store import Source
+from hbtui.views import detail, header
+from hbtui.views import formatting as figures
+from hbtui.views.glyphs import ASCII, UNICODE, Glyphs, choose
+from hbtui.views.rows import Row, View, event_rows, group_rows, node_rows
+from hbtui.views.sparkline import CELL_S, CELLS, LOST, History, spark, step
+from hbtui.views.wrap import wrap
+from screens.dialogs.plan import effect_done
 from tests.tui.fixtures import ONE, TWO, Cluster, many, troubled, two_nodes
 
 

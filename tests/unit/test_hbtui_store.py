@@ -7,9 +7,9 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from hbcore.control.client import ControlError, way_to
-from hbcore.control.schema import Event
-from hbtui.store import EVENTS_KEPT, STALE_S, Store
+from hbcore.api.client.public import ControlError, way_to
+from hbcore.api.schema import Event
+from hbtui.state.store import EVENTS_KEPT, STALE_S, Store
 from tests.tui.fixtures import ONE, TWO, many, two_nodes
 
 

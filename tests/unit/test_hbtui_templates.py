@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.control.schema import Parameter, Service, Surveyed
-from hbtui import choices, templates
-from hbtui.sheet import Sheet
-from hbtui.templates import KINDS, TEMPLATES
+from hbcore.api.schema import Parameter, Service, Surveyed
+from hbtui.wizard import choices, templates
+from hbtui.wizard.form import Sheet
+from hbtui.wizard.templates import KINDS, TEMPLATES
 
 
 @pytest.mark.parametrize(

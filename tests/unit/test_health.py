@@ -9,9 +9,9 @@ from subprocess import run
 import pytest
 from msgspec.structs import replace
 
-from hbcore.cli.health import CRITICAL, OK, WARNING, judged, line
-from hbcore.control.health import health
-from hbcore.control.schema import Alarm, Quorum, Status
+from hbcore.api.analysis.health import health
+from hbcore.api.schema import Alarm, Quorum, Status
+from hbcore.cli.operate.health import CRITICAL, OK, WARNING, judged, line
 from tests.tui.fixtures import troubled, two_nodes
 from tests.unit.backend import status
 from tests.unit.test_hbctl import HBCTL, Served, runtime, served

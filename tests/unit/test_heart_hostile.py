@@ -9,14 +9,14 @@ import random
 
 import pytest
 
-from hbcore.engine.beat import Beat, Echo, Frame, Mode, NodeReport
-from hbcore.engine.config import MS, SECOND, Timing
-from hbcore.engine.correspondent import Class
-from hbcore.engine.effects import Say
-from hbcore.engine.keys import Key, Method
-from hbcore.engine.pulse_core import PulseCore
-from hbcore.engine.pulse_effects import Send
-from hbcore.links.wire import encode
+from hbcore.engine.pulse.core import PulseCore
+from hbcore.engine.pulse.effects import Send
+from hbcore.engine.pulse.peer_session import Class
+from hbcore.links.codec.envelope import encode
+from hbcore.model.config import MS, SECOND, Timing
+from hbcore.model.effects import Say
+from hbcore.model.heartbeat import Beat, Echo, Frame, Mode, NodeReport
+from hbcore.model.keys import Key, Method
 
 CLUSTER = b"webpair1"
 TIMING = Timing()

@@ -12,8 +12,9 @@ import time
 
 import pytest
 
-from hbcore.engine.config import MS, SECOND
-from hbcore.host import clock, realtime
+from hbcore.host import clock
+from hbcore.host.process import realtime
+from hbcore.model.config import MS, SECOND
 
 SO_TIMESTAMPNS = 35
 
@@ -61,7 +62,7 @@ def test_a_stamp_from_the_future_is_now_and_the_floor_holds() -> None:
 
 def inside(body: str, *, limit: int | None = None, userns: bool = False) -> str:
     """Run `body` in a process of its own, since all of this is about the process."""
-    head = "import os, resource\nfrom hbcore.host import realtime\n"
+    head = "import os, resource\nfrom hbcore.host.process import realtime\n"
     if limit is not None:
         head += f"resource.setrlimit(resource.RLIMIT_MEMLOCK, ({limit}, {limit}))\n"
     command = ["unshare", "-Ur"] if userns else []
@@ -124,7 +125,7 @@ def test_locked_memory_where_allowed_and_it_can_still_grow() -> None:
 
 
 def test_the_name_of_every_code_has_a_sentence() -> None:
-    from hbcore.words import CATALOGUE
+    from hbcore.messages import CATALOGUE
 
     for code in ("realtime-refused", "memlock-limit", "memlock-refused", "oom-refused"):
         assert code in CATALOGUE

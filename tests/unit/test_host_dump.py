@@ -7,8 +7,8 @@ from typing import Any
 
 from pyroute2 import IPRoute
 
-from hbcore.host.dump import Dumps
-from hbcore.host.placing import HostAddress, Link
+from hbcore.host.net.vip_placement import HostAddress, Link
+from hbcore.host.netlink.dump import Dumps
 from tests.unit.links_net import in_namespace, ip
 
 

@@ -12,7 +12,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from hbcore.host import files
+from hbcore.host.storage import atomic_file as files
 
 
 class State(msgspec.Struct, frozen=True):
@@ -105,7 +105,7 @@ def test_a_full_disk_leaves_the_old_file(tmp_path: Path) -> None:
     path = tmp_path / "engine.json"
     files.write(path, 1, State(1))
     body = (
-        "import resource, signal, sys; from pathlib import Path; from hbcore.host import files\n"
+        "import resource, signal, sys; from pathlib import Path; from hbcore.host.storage import atomic_file as files\n"
         "signal.signal(signal.SIGXFSZ, signal.SIG_IGN); resource.setrlimit(resource.RLIMIT_FSIZE, (64, 64))\n"
         "try: files.write(Path(sys.argv[1]), 1, {'epoch': 2, 'names': ['x' * 1000]})\n"
         "except OSError as error: print(error.errno)\n"
@@ -120,7 +120,7 @@ def test_a_full_disk_leaves_the_old_file(tmp_path: Path) -> None:
 def test_kill_minus_nine_at_any_moment_leaves_a_whole_file(tmp_path: Path) -> None:
     path = tmp_path / "engine.json"
     body = (
-        "import sys; from pathlib import Path; from hbcore.host import files\n"
+        "import sys; from pathlib import Path; from hbcore.host.storage import atomic_file as files\n"
         "n = 0\n"
         "while True:\n"
         "    n += 1; files.write(Path(sys.argv[1]), 1, {'epoch': n, 'names': ['x' * 5000]}); print(n, flush=True)\n"

@@ -15,7 +15,7 @@ from typing import Literal
 
 import pytest
 
-from hbcore.host.firewall import Packet, Ruled, dropped, ruleset
+from hbcore.host.firewall.inspect_nftables import Packet, Ruled, dropped, ruleset
 from tests.unit.links_net import in_namespace, ip, two_nodes
 from tests.unit.test_links_udp import arrived, mcast, opened, silent, ucast
 
@@ -276,7 +276,7 @@ def test_a_peers_beats_are_answers_to_ours_and_others_are_not() -> None:
 
 
 def test_where_nft_cannot_be_asked_nothing_is_said() -> None:
-    program = "import asyncio; from hbcore.host.firewall import ruleset; print(asyncio.run(ruleset()))"
+    program = "import asyncio; from hbcore.host.firewall.inspect_nftables import ruleset; print(asyncio.run(ruleset()))"
     done = subprocess.run(
         ["/usr/bin/env", "PATH=/nowhere", sys.executable, "-c", program], capture_output=True, text=True, check=True
     )

@@ -10,10 +10,10 @@ import time
 from collections import Counter
 from collections.abc import Callable, Sequence
 
-from hbcore.engine.leases import Answer, Swap
-from hbcore.host.guard import MS, Gate, Guard
-from hbcore.host.nft import Message
-from hbcore.host.nftsocket import Refused
+from hbcore.engine.pulse.leases import Answer, Swap
+from hbcore.host.firewall.guard import MS, Gate, Guard
+from hbcore.host.netlink.nftables import Message
+from hbcore.host.netlink.nftables_socket import Refused
 from tests.unit.guard_net import (
     CLIENT4,
     NFT,
@@ -599,8 +599,8 @@ def test_a_large_load_of_others_cannot_make_the_gate_outlive_the_lease() -> None
 
 _OTHER = """
 import os, signal, sys
-from hbcore.engine.leases import Answer
-from hbcore.host.guard import MS, Gate, Guard
+from hbcore.engine.pulse.leases import Answer
+from hbcore.host.firewall.guard import MS, Gate, Guard
 from tests.unit.guard_net import swap, ticket
 guard = Guard()
 assert guard.install([Gate(ip) for ip in sys.argv[1:]]) == ""

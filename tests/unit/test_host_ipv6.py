@@ -9,11 +9,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hbcore.engine.config import Address
-from hbcore.host import frames, ndp, spelling
-from hbcore.host.frames import REPLY, REQUEST, Spoken
-from hbcore.host.placing import HostAddress, Link, Refused, Resolved, dependents
-from hbcore.host.tables import Tables
+from hbcore.host.neighbor import arp_frames as frames
+from hbcore.host.neighbor import ndp
+from hbcore.host.neighbor import protocol as spelling
+from hbcore.host.neighbor.arp_frames import REPLY, REQUEST, Spoken
+from hbcore.host.net.interface_table import Tables
+from hbcore.host.net.vip_placement import HostAddress, Link, Refused, Resolved, dependents
+from hbcore.model.config import Address
 
 MAC, PEER = bytes.fromhex("020000000001"), bytes.fromhex("020000000002")
 LO = Link(1, "lo", b"", True, True, True)

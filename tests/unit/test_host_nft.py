@@ -14,10 +14,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hbcore.host import nft, ruleset
-from hbcore.host.guard import Gate, Guard
-from hbcore.host.nftsocket import ANSWER_NS, Asker, Refused
-from hbcore.host.ruleset import TABLE
+from hbcore.host.firewall import guard_ruleset as ruleset
+from hbcore.host.firewall.guard import Gate, Guard
+from hbcore.host.firewall.guard_ruleset import TABLE
+from hbcore.host.netlink import nftables as nft
+from hbcore.host.netlink.nftables_socket import ANSWER_NS, Asker, Refused
 from tests.unit.guard_net import NFT
 from tests.unit.links_net import in_namespace
 
@@ -133,7 +134,7 @@ def test_sequence_numbers_begin_anew_in_time() -> None:
 
 
 def test_pulse_gets_nothing_heavy_with_it() -> None:
-    program = "import hbcore.host.guard, sys; print(*sys.modules)"
+    program = "import hbcore.host.firewall.guard, sys; print(*sys.modules)"
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True)
     loaded = {name.partition(".")[0] for name in done.stdout.split()}
     assert loaded & {"asyncio", "pyroute2", "ctypes", "subprocess", "logging"} == set()

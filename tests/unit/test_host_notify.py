@@ -13,8 +13,8 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.engine.config import SECOND
-from hbcore.host.notify import Notifier
+from hbcore.host.sd_notify import Notifier
+from hbcore.model.config import SECOND
 
 
 @pytest.fixture(params=["path", "abstract"])

@@ -7,10 +7,10 @@ import struct
 
 import pytest
 
-from hbcore.engine.config import Address
-from hbcore.host import frames
-from hbcore.host.placing import HostAddress, Labels, Link, Refused, Resolved, dependents
-from hbcore.host.tables import Tables
+from hbcore.host.neighbor import arp_frames as frames
+from hbcore.host.net.interface_table import Tables
+from hbcore.host.net.vip_placement import HostAddress, Labels, Link, Refused, Resolved, dependents
+from hbcore.model.config import Address
 from tests.unit.test_host_ipv6 import run_filter
 
 MAC = bytes.fromhex("020000000001")

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.host.room import without_room
+from hbcore.host.storage.free_space import without_room
 
 DF = """Mounted on                 1K-blocks     Avail  Inodes   IFree
 /                          264212084  70652252 16777216 15875006
@@ -35,7 +35,7 @@ a\x0cb
 FULL = ["/srv/data", "/srv/many small files", "/srv/my files"]
 INSIDE = """
 import asyncio, subprocess, sys
-from hbcore.host.room import full
+from hbcore.host.storage.free_space import full
 place = sys.argv[1]
 subprocess.run(["mount", "-t", "tmpfs", "-o", "size=20m", "tmpfs", place], check=True)
 print(place in asyncio.run(full()))

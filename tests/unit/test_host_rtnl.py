@@ -11,7 +11,7 @@ from contextlib import closing
 
 import pytest
 
-from hbcore.host import rtnl
+from hbcore.host.netlink import rtnetlink as rtnl
 from tests.unit.links_net import in_namespace, ip
 
 

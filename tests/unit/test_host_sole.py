@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.host import sole
+from hbcore.host.process import instance_lock as sole
 
 # Named hbcored, as the real one is: holds the lock; `spawn` leaves a child that has it too.
 HOLDER = """

@@ -16,11 +16,12 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from hbcore.engine.beat import Rule
-from hbcore.engine.config import Address, GroupDef, Guard, Resource, Where
-from hbcore.engine.effects import Stored, StoredGroup
-from hbcore.host import files, state
-from hbcore.words import CATALOGUE, say
+from hbcore.host.storage import atomic_file as files
+from hbcore.host.storage import node_state as state
+from hbcore.messages import CATALOGUE, say
+from hbcore.model.config import Address, GroupDef, Guard, Resource, Where
+from hbcore.model.effects import Stored, StoredGroup
+from hbcore.model.heartbeat import Rule
 
 NOW = 1_795_698_855  # 2026-11-26T13:14:15Z
 WEB = GroupDef(

@@ -16,8 +16,8 @@ import pytest
 if __name__ == "__main__":
     sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
 
-from hbcore.engine.flows import Flow
-from hbcore.host import tcp
+from hbcore.host.net import tcp_tickle as tcp
+from hbcore.model.tcp_flows import Flow
 from tests.unit.links_net import until
 
 ROOT = Path(__file__).resolve().parents[2]

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.formats.ldirectord import parse
-from hbcore.formats.ldirectord_edit import Unfit, added, balanced, drained, removed, restored
+from hbcore.config.edit.ldirectord_edit import Unfit, added, balanced, drained, removed, restored
+from hbcore.config.lvs.ldirectord import parse
 
 WEB = """checktimeout=3   # seconds
 virtual=10.0.0.100:80

@@ -10,8 +10,8 @@ from hypothesis import assume, example, given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from hbcore.engine.config import MS, SECOND, ClusterConfig, Timing
-from hbcore.engine.lease import PROFILES, SILENT_NS, STANDARD, LeaseTiming, lease_of, real_time, timeout_ms, valid_s
+from hbcore.model.config import MS, SECOND, ClusterConfig, Timing
+from hbcore.model.timing import PROFILES, SILENT_NS, STANDARD, LeaseTiming, lease_of, real_time, timeout_ms, valid_s
 
 HOUR = 3600 * SECOND
 PPM = 1_000_000

@@ -16,7 +16,7 @@ def loaded(program: str) -> set[str]:
 
 
 def test_links_load_nothing_heavy() -> None:
-    found = loaded("import hbcore.links.udp, hbcore.links.wire, hbcore.links.ping")
+    found = loaded("import hbcore.links.udp, hbcore.links.codec.envelope, hbcore.links.ping")
     assert "msgspec" in found
     assert found & HEAVY == set()
 
@@ -26,6 +26,6 @@ def test_hbcored_becomes_pulse_without_what_only_its_daemon_needs() -> None:
 
 
 def test_the_daemon_has_no_tls_but_can_have_it() -> None:
-    program = "from hbcore.daemon.__main__ import _import_asyncio; _import_asyncio(); import hbcore.daemon.start"
+    program = "from hbcore.daemon.__main__ import _import_asyncio; _import_asyncio(); import hbcore.daemon.startup"
     assert "ssl" not in loaded(program)
     assert "ssl" in loaded(f"{program}; import ssl")

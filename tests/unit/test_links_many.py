@@ -5,8 +5,8 @@ from __future__ import annotations
 import time
 from collections.abc import Iterable
 
-from hbcore.engine.config import Link, Media
 from hbcore.links.sockets import broadcast_of
+from hbcore.model.config import Link, Media
 from tests.unit.links_net import Net, in_namespace, ip, two_nodes, until
 from tests.unit.test_links_udp import BOTH, LOOK_S, PORT, Node, arrived, mcast, opened, shout, silent, ucast
 

@@ -10,11 +10,11 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.engine.config import MS
 from hbcore.host import clock
 from hbcore.links.ping import COOKIE, OUTSTANDING, Answer, Pinger, Pingers
 from hbcore.links.sockets import LinkError
-from hbcore.words.links import SENTENCES
+from hbcore.messages.en.links import SENTENCES
+from hbcore.model.config import MS
 from tests.unit.links_net import Net, drop_capabilities, in_namespace, ip, two_nodes, until
 
 FAR = "10.0.0.2"

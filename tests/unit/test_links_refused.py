@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from hbcore.engine.beat import Beat, Frame, NodeReport
-from hbcore.engine.config import ClusterConfig, Link, Media
-from hbcore.engine.keys import Key, Keyring, Method
 from hbcore.host import clock
-from hbcore.links.carriers import Carriers
-from hbcore.links.wire import encode
+from hbcore.links.codec.envelope import encode
+from hbcore.links.link_set import Carriers
+from hbcore.model.config import ClusterConfig, Link, Media
+from hbcore.model.heartbeat import Beat, Frame, NodeReport
+from hbcore.model.keys import Key, Keyring, Method
 from tests.unit.links_net import Net, in_namespace, two_nodes, until
 from tests.unit.test_links_udp import shout
 

@@ -17,19 +17,33 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from hbcore.engine import serial
-from hbcore.engine.beat import MAX_GROUPS, Beat, Echo, Frame, GroupReport, Mode, NodeReport, Rule, Stand, State, Verdict
-from hbcore.engine.config import MS, SECOND, ClusterConfig, Link, Media, Timing
-from hbcore.engine.correspondent import Class
-from hbcore.engine.effects import Say
-from hbcore.engine.keys import Key, Keyring, Method
-from hbcore.engine.lease import lease_of
-from hbcore.engine.pulse_core import PulseCore
-from hbcore.engine.pulse_effects import Send
+from hbcore.engine.pulse.core import PulseCore
+from hbcore.engine.pulse.effects import Send
+from hbcore.engine.pulse.peer_session import Class
 from hbcore.host import clock
-from hbcore.links import cobs, compact, wire
-from hbcore.links.carriers import Carriers
-from hbcore.links.wire import Reject
+from hbcore.links.codec import cobs
+from hbcore.links.codec import envelope as wire
+from hbcore.links.codec import serial_payload as compact
+from hbcore.links.codec.envelope import Reject
+from hbcore.links.link_set import Carriers
+from hbcore.model import serial_timing as serial
+from hbcore.model.config import MS, SECOND, ClusterConfig, Link, Media, Timing
+from hbcore.model.effects import Say
+from hbcore.model.heartbeat import (
+    MAX_GROUPS,
+    Beat,
+    Echo,
+    Frame,
+    GroupReport,
+    Mode,
+    NodeReport,
+    Rule,
+    Stand,
+    State,
+    Verdict,
+)
+from hbcore.model.keys import Key, Keyring, Method
+from hbcore.model.timing import lease_of
 from tests.nullmodem import NOISE_BYTES, Cable
 from tests.unit.test_wire import CLUSTER, GROUP, RING, RULE, SHA1, YOUNG, longest, with_rules
 

@@ -8,15 +8,15 @@ import socket
 import struct
 import time
 
-from hbcore.engine.beat import MAX_BYTES, Beat, Frame, NodeReport
-from hbcore.engine.config import MS, SECOND, Link, Media, Timing
-from hbcore.engine.keys import Key, Keyring, Method
 from hbcore.host import clock
-from hbcore.links.health import Datagram
+from hbcore.links.codec.envelope import Reject, decode, encode
 from hbcore.links.sockets import IP_MULTICAST_ALL, LOOK_NS, SO_RCVBUFFORCE, Clock, LinkError
+from hbcore.links.stats import Datagram
 from hbcore.links.udp import UdpLinks
-from hbcore.links.wire import Reject, decode, encode
-from hbcore.words.links import SENTENCES
+from hbcore.messages.en.links import SENTENCES
+from hbcore.model.config import MS, SECOND, Link, Media, Timing
+from hbcore.model.heartbeat import MAX_BYTES, Beat, Frame, NodeReport
+from hbcore.model.keys import Key, Keyring, Method
 from tests.unit.links_net import Net, drop_capabilities, in_namespace, ip, two_nodes, until
 
 PORT = 694

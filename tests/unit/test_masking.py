@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.masking import masked
+from hbcore.redact import masked
 
 
 @pytest.mark.parametrize(

@@ -18,10 +18,10 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from hbcore.cli import exposition
-from hbcore.cli.exposition import Metric, Sample
-from hbcore.cli.scraped import Door
-from hbcore.control.schema import (
+from hbcore.admin.metrics import prometheus as exposition
+from hbcore.admin.metrics.http_server import Door
+from hbcore.admin.metrics.prometheus import Metric, Sample
+from hbcore.api.schema import (
     Alarm,
     Link,
     LvsDirector,
@@ -33,7 +33,7 @@ from hbcore.control.schema import (
     Rule,
     Status,
 )
-from hbcore.words import CATALOGUE
+from hbcore.messages import CATALOGUE
 from tests.unit.backend import status
 from tests.unit.test_hbctl import HBCTL, NODE1, NODE2, Served, runtime, served
 

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.cli.preflight import examine, render
-from hbcore.engine.config import Severity
+from hbcore.admin.check.preflight import examine, render
+from hbcore.model.config import Severity
 from tests.unit.mistakes import BASE, MISTAKES, Mistake, write
 
 

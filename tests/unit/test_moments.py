@@ -6,7 +6,7 @@ import math
 
 import pytest
 
-from hbcore.words.moments import clock, day_clock
+from hbcore.messages.time_format import clock, day_clock
 
 
 @pytest.mark.parametrize("said", [1e300, -1e300, math.inf, math.nan])

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from hbcore.cli import monitoring
-from hbcore.words import CATALOGUE
+from hbcore.cli.install import monitoring
+from hbcore.messages import CATALOGUE
 from tests.unit.test_service_files import hbctl
 
 TREE = Path(__file__).parents[2]

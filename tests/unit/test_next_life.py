@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.cli import gather
-from hbcore.daemon.next_life import fault
+from hbcore.admin.doctor import collect as gather
+from hbcore.daemon.monitors.installation import fault
 
 REAL = os.path.realpath(sys.executable)
 

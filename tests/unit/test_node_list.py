@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.formats.node_list import Change, in_ha_cf, in_haresources, in_yaml, with_majority
+from hbcore.config.edit.node_edit import Change, in_ha_cf, in_haresources, in_yaml, with_majority
 
 HA_CF = "# ours\nnode node1 node2  # both\nucast eth0 10.0.0.1\nucast eth0 10.0.0.2\nping 10.0.0.254\n"
 BOTH = "node node1 node2  # both\nucast eth0 10.0.0.1\nucast eth0 10.0.0.2\n"

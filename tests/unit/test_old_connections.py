@@ -20,15 +20,15 @@ import pytest
 if __name__ == "__main__":
     sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
 
-from hbcore.daemon import old_connections
-from hbcore.daemon.gatekeeper import Gatekeeper
-from hbcore.daemon.old_connections import OldConnections
-from hbcore.engine.config import MS, Address, GroupDef, Resource, Timing, Weight
-from hbcore.engine.flows import Flow, Flows
-from hbcore.host import tcp
-from hbcore.host.guard import Guard
-from hbcore.host.pipe import Clients
-from hbcore.words import say
+from hbcore.daemon.drivers import connection_reset as old_connections
+from hbcore.daemon.drivers.connection_reset import OldConnections
+from hbcore.daemon.drivers.guard import Gatekeeper
+from hbcore.host.firewall.guard import Guard
+from hbcore.host.net import tcp_tickle as tcp
+from hbcore.ipc.protocol import Clients
+from hbcore.messages import say
+from hbcore.model.config import MS, Address, GroupDef, Resource, Timing, Weight
+from hbcore.model.tcp_flows import Flow, Flows
 from tests.unit.guard_net import swap, ticket
 from tests.unit.patience import later, until
 from tests.unit.test_host_tcp import CLIENT, FOUR, ROOT, SIX, TCP_REPAIR, Server, ip, put

@@ -14,12 +14,12 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.host import frames
+from hbcore.host.neighbor import arp_frames as frames
 from tests.forking import run_module
 from tests.unit.links_net import in_namespace, two_nodes, until
 from tests.unit.test_hbctl import NODE1, TREE, Served
 
-COMPAT = [sys.executable, "-m", "hbcore.cli.compat"]
+COMPAT = [sys.executable, "-m", "hbcore.cli.compat.main"]
 
 
 @pytest.fixture
@@ -32,7 +32,7 @@ def served() -> Iterator[Served]:
 
 
 def old(served: Served, *words: str) -> subprocess.CompletedProcess[str]:
-    return run_module("hbcore.cli.compat", words, env=served.env)
+    return run_module("hbcore.cli.compat.main", words, env=served.env)
 
 
 @pytest.mark.parametrize("scope", ["", "all", "local", "foreign", "failback"])

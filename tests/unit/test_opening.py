@@ -8,10 +8,10 @@ from collections import Counter
 from collections.abc import Callable, Collection, Sequence
 from ipaddress import IPv6Address
 
-from hbcore.engine.leases import Answer, Swap
-from hbcore.host.guard import MS, Gate, Guard, LeasedAddresses
-from hbcore.host.nft import Message
-from hbcore.host.nftsocket import Refused
+from hbcore.engine.pulse.leases import Answer, Swap
+from hbcore.host.firewall.guard import MS, Gate, Guard, LeasedAddresses
+from hbcore.host.netlink.nftables import Message
+from hbcore.host.netlink.nftables_socket import Refused
 from tests.unit.guard_net import OTHER4, V4, V6, Echoes, World, every, exactly, nft
 from tests.unit.links_net import in_namespace, until
 

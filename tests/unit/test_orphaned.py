@@ -6,9 +6,9 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.daemon.orphaned import orphaned
-from hbcore.engine.config import SECOND, Address, Care, GroupDef, Resource
-from hbcore.engine.group import Group
-from hbcore.engine.resource_state import Res
+from hbcore.engine.groups.group import Group
+from hbcore.engine.groups.resource_state import Res
+from hbcore.model.config import SECOND, Address, Care, GroupDef, Resource
 from tests.unit.duo import NAMES
 
 VIP = Resource("10.0.0.1", "address", "IPaddr", (), Address("10.0.0.1", 24, "eth0"))

@@ -12,7 +12,7 @@ from contextlib import AbstractContextManager, contextmanager
 
 import pytest
 
-from hbcore.host import outlet
+from hbcore.host.process import async_writer as outlet
 
 LINE = b"x" * 1023 + b"\n"
 MOST = outlet.ROOM // len(LINE)
@@ -123,7 +123,8 @@ def test_all_ways_to_speak_lead_there() -> None:
 def test_a_closed_standard_error_is_nobody_elses_number() -> None:
     """Python has no sys.stderr then, and the first socket would get descriptor 2."""
     code = (
-        "from hbcore.host import outlet; import os; outlet.patient_stderr(str); print(os.readlink('/proc/self/fd/2'))"
+        "from hbcore.host.process import async_writer; import os; async_writer.patient_stderr(str); "
+        "print(os.readlink('/proc/self/fd/2'))"
     )
     argv = ["sh", "-c", '"$0" -c "$1" 2>&-', sys.executable, code]
     assert subprocess.run(argv, capture_output=True, text=True, timeout=60, check=False).stdout == "/dev/null\n"

@@ -18,9 +18,10 @@ from xml.etree.ElementTree import Element
 
 import pytest
 
-from hbcore.control.schema import Group, Status
-from hbcore.pacemaker import groups, history, tools
-from hbcore.pacemaker.picture import STATUS, Picture
+from hbcore.api.schema import Group, Status
+from hbcore.pacemaker import history, tools
+from hbcore.pacemaker.cib import groups
+from hbcore.pacemaker.snapshot import STATUS, Picture
 from hbcore.pacemaker.status import status_of
 
 pytestmark = pytest.mark.needs("crm_mon")

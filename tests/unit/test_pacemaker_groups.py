@@ -10,11 +10,12 @@ from xml.etree.ElementTree import Comment, Element
 
 import pytest
 
-from hbcore.control.errors import ControlError
+from hbcore.api.errors import ControlError
 from hbcore.lab.pacemaker import ADDRESS, CIB
-from hbcore.pacemaker import groups, primitives, relations
-from hbcore.pacemaker.groups import About, Edit
-from hbcore.pacemaker.primitives import Wanted
+from hbcore.pacemaker.cib import constraint_edit as relations
+from hbcore.pacemaker.cib import groups, primitives
+from hbcore.pacemaker.cib.groups import About, Edit
+from hbcore.pacemaker.cib.primitives import Wanted
 from hbcore.pacemaker.tools import parsed
 
 IP = "192.168.100.101/24"

@@ -9,7 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.cli import grammar, install, service
+from hbcore.cli import parser as grammar
+from hbcore.cli.install import files as install
+from hbcore.cli.install import service
 
 TREE = Path(__file__).parents[2]
 SCRIPTS = TREE / "scripts/package"

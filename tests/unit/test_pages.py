@@ -10,16 +10,17 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine.beat import MAX_BYTES, Echo, LifeKey
-from hbcore.engine.config import MS, SECOND, Timing
-from hbcore.engine.correspondent import Class
-from hbcore.engine.flows import AGAIN_NS, MAX_FLOWS, MAX_PAGES, Flow, Flows, Page, Roll, is_host
-from hbcore.engine.gathering import Gathering
-from hbcore.engine.keys import Key
-from hbcore.engine.pulse_core import PulseCore
-from hbcore.links import pages, wire
-from hbcore.links.carriers import read
-from hbcore.links.wire import Reject, seal
+from hbcore.engine.pulse.core import PulseCore
+from hbcore.engine.pulse.flow_reassembly import Gathering
+from hbcore.engine.pulse.peer_session import Class
+from hbcore.links.codec import envelope as wire
+from hbcore.links.codec import tcp_flows as pages
+from hbcore.links.codec.envelope import Reject, seal
+from hbcore.links.link_set import read
+from hbcore.model.config import MS, SECOND, Timing
+from hbcore.model.heartbeat import MAX_BYTES, Echo, LifeKey
+from hbcore.model.keys import Key
+from hbcore.model.tcp_flows import AGAIN_NS, MAX_FLOWS, MAX_PAGES, Flow, Flows, Page, Roll, is_host
 from tests.unit.test_wire import CLUSTER, KEYS, RING, SHA1, YOUNG
 from tests.unit.test_wire_fuzz import damaged, misused, unsigned
 

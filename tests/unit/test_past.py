@@ -9,14 +9,15 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from hbcore.control.errors import ControlError
-from hbcore.control.past import WHOLE, after, changes, statuses, steady
-from hbcore.control.schema import Changes, Event, Past, Record, Status
-from hbcore.daemon import chronicle, disk_share
-from hbcore.daemon.chronicle import Chronicle, read
-from hbcore.daemon.journal import Journal
-from hbcore.daemon.snapshot import Extra, snapshot
-from hbcore.engine.effects import Note
+from hbcore.api.analysis.status_delta import WHOLE, after, changes, statuses, steady
+from hbcore.api.errors import ControlError
+from hbcore.api.schema import Changes, Event, Past, Record, Status
+from hbcore.daemon.api.status import Extra, snapshot
+from hbcore.daemon.event_log import Journal
+from hbcore.history import quota as disk_share
+from hbcore.history import store as chronicle
+from hbcore.history.store import Chronicle, read
+from hbcore.model.effects import Note
 from tests.unit.links_net import in_namespace, until
 from tests.unit.lone import Lone, owner
 from tests.unit.real_node import UP_S, running

@@ -5,8 +5,8 @@ from __future__ import annotations
 import msgspec
 from msgspec.structs import replace
 
-from hbcore.engine.events import Heard
-from hbcore.host import pipe
+from hbcore.ipc import protocol as pipe
+from hbcore.model.events import Heard
 from tests.unit.test_wire import RULE, YOUNG, with_rules
 
 

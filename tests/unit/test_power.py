@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from hbcore.daemon import power
-from hbcore.engine.config import SECOND, Device
-from hbcore.engine.effects import Fence
-from hbcore.engine.events import Event, Fenced
+from hbcore.daemon.drivers import fencing as power
+from hbcore.model.config import SECOND, Device
+from hbcore.model.effects import Fence
+from hbcore.model.events import Event, Fenced
 
 AGENT = """#!/bin/sh
 read -r action; cat >"$0.given"; echo "$action" >>"$0.log"

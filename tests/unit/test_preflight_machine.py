@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.cli.preflight import examine, guard_trouble, render
-from hbcore.host import realtime
+from hbcore.admin.check.preflight import examine, guard_trouble, render
+from hbcore.host.process import realtime
 from tests.unit.mistakes import BASE, write
 
 ROOT = Path(__file__).resolve().parents[2]

@@ -9,16 +9,16 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from hbcore.cli.replay import play
-from hbcore.daemon import recorder as module
-from hbcore.daemon.recorder import Recorder
-from hbcore.daemon.recording import GZIP
-from hbcore.daemon.recordings import FILE_S, LAST_S, Recording, dispensable, listed
-from hbcore.engine.beat import Beat, Frame, NodeReport
-from hbcore.engine.config import SECOND, AlertTarget, Device, Resource, Respawn
-from hbcore.engine.effects import Stored
+from hbcore.cli.diagnose.replay import play
 from hbcore.engine.engine import Engine
-from hbcore.engine.events import Done, Facts, GroupFacts, Heard, Leave, Outcome, Tick, Wall
+from hbcore.history import recorder as module
+from hbcore.history.recorder import Recorder
+from hbcore.history.recording_format import GZIP
+from hbcore.history.recording_retention import FILE_S, LAST_S, Recording, dispensable, listed
+from hbcore.model.config import SECOND, AlertTarget, Device, Resource, Respawn
+from hbcore.model.effects import Stored
+from hbcore.model.events import Done, Facts, GroupFacts, Heard, Leave, Outcome, Tick, Wall
+from hbcore.model.heartbeat import Beat, Frame, NodeReport
 from tests.unit.duo import NAMES, PING, config
 from tests.unit.lone import START
 

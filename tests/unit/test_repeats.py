@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.daemon import repeats
-from hbcore.daemon.journal import Journal
-from hbcore.daemon.repeats import KINDS, MOST, MOST_ORDERED, PERIOD_S, Repeats
-from hbcore.engine.effects import Note
-from hbcore.engine.events import Actor
-from hbcore.host import outlet
+from hbcore.daemon import rate_limit as repeats
+from hbcore.daemon.event_log import Journal
+from hbcore.daemon.rate_limit import KINDS, MOST, MOST_ORDERED, PERIOD_S, Repeats
+from hbcore.host.process import async_writer as outlet
+from hbcore.model.effects import Note
+from hbcore.model.events import Actor
 
 
 def conflict(number: int, about: str = "web") -> Note:

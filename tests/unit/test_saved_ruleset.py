@@ -7,11 +7,11 @@ import subprocess
 
 from msgspec.structs import replace
 
-from hbcore.daemon.gatekeeper import Gatekeeper
-from hbcore.engine.config import Guard as GuardMode
-from hbcore.engine.config import Timing
-from hbcore.engine.leases import Answer
-from hbcore.host.guard import MS, Gate, Guard
+from hbcore.daemon.drivers.guard import Gatekeeper
+from hbcore.engine.pulse.leases import Answer
+from hbcore.host.firewall.guard import MS, Gate, Guard
+from hbcore.model.config import Guard as GuardMode
+from hbcore.model.config import Timing
 from tests.unit import test_gates as pulse_side
 from tests.unit.guard_net import NFT, OTHER4, V4, V6, World, every, exactly, nft, ruleset, shut
 from tests.unit.links_net import in_namespace, until

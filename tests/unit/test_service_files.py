@@ -9,11 +9,13 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.cli import grammar, hbcored, manual
-from hbcore.daemon.journal import Journal
-from hbcore.engine.effects import Note
-from hbcore.formats import directives
-from hbcore.host import outlet
+from hbcore.cli import hbcored
+from hbcore.cli import manpages as manual
+from hbcore.cli import parser as grammar
+from hbcore.config.parsers import ha_cf_directives as directives
+from hbcore.daemon.event_log import Journal
+from hbcore.host.process import async_writer as outlet
+from hbcore.model.effects import Note
 from tests.unit.test_hbctl import HBCTL, TREE
 
 UNIT = "etc/systemd/system/hbcored.service"

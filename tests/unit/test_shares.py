@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.daemon import shares
-from hbcore.daemon.shares import Shares
-from hbcore.engine.config import GroupDef, Resource
-from hbcore.engine.group import Group
-from hbcore.engine.sequence import Phase
+from hbcore.daemon.monitors import network_mounts as shares
+from hbcore.daemon.monitors.network_mounts import Shares
+from hbcore.engine.groups.group import Group
+from hbcore.engine.groups.lifecycle import Phase
+from hbcore.model.config import GroupDef, Resource
 
 SHARE = Resource("Filesystem", "script", "Filesystem", ("10.0.0.9:/data", "/srv/www", "nfs"))
 

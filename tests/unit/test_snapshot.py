@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.daemon.snapshot import Extra, snapshot
-from hbcore.engine.beat import Stand, State
-from hbcore.engine.notes import listed
-from hbcore.engine.peer import Path
+from hbcore.daemon.api.status import Extra, snapshot
+from hbcore.engine.groups.log_buffer import listed
+from hbcore.engine.membership.peer import Path
+from hbcore.model.heartbeat import Stand, State
 from tests.unit.lone import Lone, owner, standby
 from tests.unit.test_alerts import Watch
 

@@ -8,7 +8,7 @@ import shutil
 import signal
 from pathlib import Path
 
-from hbcore.host.spawn import NOT_RUN, spawn
+from hbcore.host.process.spawn import NOT_RUN, spawn
 
 
 def _hold(program: Path) -> tuple[int, int]:

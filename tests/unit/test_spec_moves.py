@@ -9,8 +9,8 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.engine.classic import why_not
-from hbcore.engine.config import SECOND
+from hbcore.engine.policy.two_node import why_not
+from hbcore.model.config import SECOND
 from tests.unit.active import HOME, A, B, active, comes, held, once, stays, up
 from tests.unit.duo import Duo
 

@@ -9,11 +9,11 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine.classic import why_not
-from hbcore.engine.config import SECOND, Care, ClusterConfig, Resource, Weight
-from hbcore.engine.events import Outcome
-from hbcore.engine.holes import holes
-from hbcore.engine.sequence import STOP_RETRIES, Phase
+from hbcore.engine.groups.lifecycle import STOP_RETRIES, Phase
+from hbcore.engine.policy.protection_gaps import holes
+from hbcore.engine.policy.two_node import why_not
+from hbcore.model.config import SECOND, Care, ClusterConfig, Resource, Weight
+from hbcore.model.events import Outcome
 from tests.unit.active import A, active, comes, held, once, stays, up
 from tests.unit.duo import VIP, Box, Duo, config
 from tests.unit.lone import owner

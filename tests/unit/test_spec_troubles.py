@@ -9,14 +9,14 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine.config import SECOND, ClusterConfig, Timing
-from hbcore.engine.effects import Stored
-from hbcore.engine.events import Wall
-from hbcore.engine.lease import PROFILES
-from hbcore.sim.daemon import UNIX
-from hbcore.sim.fault import Fault
+from hbcore.model.config import SECOND, ClusterConfig, Timing
+from hbcore.model.effects import Stored
+from hbcore.model.events import Wall
+from hbcore.model.timing import PROFILES
+from hbcore.sim.cluster.daemon import UNIX
+from hbcore.sim.cluster.world import Noise
+from hbcore.sim.fault_spec import Fault
 from hbcore.sim.faults import strike
-from hbcore.sim.world import Noise
 from tests.unit.active import HOME, active, comes, held, once, stays, up
 from tests.unit.duo import Duo
 

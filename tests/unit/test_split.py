@@ -8,9 +8,9 @@ from collections.abc import Mapping, Sequence
 import msgspec
 import pytest
 
-from hbcore.control.schema import Acknowledged, Status
-from hbcore.control.split import Contradiction, View, judge, view_of
-from hbcore.control.split_advice import acknowledgement, alarms, choices, keeper, sides
+from hbcore.api.analysis.split_brain import Contradiction, View, judge, view_of
+from hbcore.api.analysis.split_brain_advice import acknowledgement, alarms, choices, keeper, sides
+from hbcore.api.schema import Acknowledged, Status
 
 LOST, BOTH = "lost", "two-way"
 

@@ -12,10 +12,10 @@ import signal
 import threading
 from pathlib import Path
 
-from hbcore.daemon.journal import Journal
-from hbcore.engine.effects import Note
-from hbcore.formats.load import load
-from hbcore.host import outlet
+from hbcore.config.load import load
+from hbcore.daemon.event_log import Journal
+from hbcore.host.process import async_writer as outlet
+from hbcore.model.effects import Note
 from hbcore.pulse.loop import Found, Pulse, Start
 from tests.unit.links_net import in_namespace, until
 from tests.unit.real_node import UP_S, prepared, running

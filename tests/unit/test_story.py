@@ -7,11 +7,11 @@ from collections.abc import Sequence
 import pytest
 from msgspec.structs import replace
 
-from hbcore.cli.past import Told, together
-from hbcore.cli.report import page
-from hbcore.cli.story import Story, View, tell
-from hbcore.control.schema import Alarm, Event, Record, Status
-from hbcore.words import say
+from hbcore.admin.report.collect import Told, together
+from hbcore.admin.report.timeline import Story, View, tell
+from hbcore.api.schema import Alarm, Event, Record, Status
+from hbcore.cli.diagnose.report import page
+from hbcore.messages import say
 from tests.unit.backend import status
 
 ONE, TWO = (node.name for node in status().nodes)

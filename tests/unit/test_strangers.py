@@ -6,8 +6,8 @@ import socket
 
 import pytest
 
-from hbcore.engine.config import SECOND
-from hbcore.links.strangers import MANY, MOST_KNOWN, PART, SIFTED_NS, Strangers, sift
+from hbcore.links.flood_filter import MANY, MOST_KNOWN, PART, SIFTED_NS, Strangers, sift
+from hbcore.model.config import SECOND
 
 SENT = 3200
 

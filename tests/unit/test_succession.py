@@ -11,10 +11,10 @@ import msgspec
 import pytest
 
 from hbcore.cli.hbcored import build
-from hbcore.engine.keys import Key, Keyring, Method
-from hbcore.host import pipe
+from hbcore.ipc import protocol as pipe
+from hbcore.model.keys import Key, Keyring, Method
+from hbcore.pulse.hot_restart import SUCCESSOR, Succession
 from hbcore.pulse.loop import Start, successors_arguments
-from hbcore.pulse.succession import SUCCESSOR, Succession
 from tests.unit.duo import config
 
 KEYS = Keyring(1, (Key(1, Method.SHA256, b"k" * 32),))
@@ -54,7 +54,7 @@ def test_a_successor_of_another_release_is_not_our_end(
         successors.append(socket.socket(fileno=os.dup(int(environment[SUCCESSOR]))))
         return 0
 
-    monkeypatch.setattr("hbcore.pulse.succession.spawn", spawn)
+    monkeypatch.setattr("hbcore.pulse.hot_restart.spawn", spawn)
     succession = Succession([], managed=False)
     said = {
         "version": version,

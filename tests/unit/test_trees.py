@@ -15,10 +15,10 @@ import pytest
 from msgspec import Struct
 from msgspec.structs import astuple
 
-from hbcore.cli.preflight import as_json, examine, render
-from hbcore.engine.config import MS, SECOND, Media, Severity
-from hbcore.formats import authkeys, ha_cf, haresources
-from hbcore.formats.haresources import written
+from hbcore.admin.check.preflight import as_json, examine, render
+from hbcore.config.parsers import authkeys, ha_cf, haresources
+from hbcore.config.parsers.haresources import written
+from hbcore.model.config import MS, SECOND, Media, Severity
 from tests.unit.trees import NAMES, PARTS, TREES, findings, found, plant
 
 

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.host import versions
-from hbcore.host.versions import ChangedMeanwhile, Relation, Step, Version, Versions
+from hbcore.host.storage import config_versions as versions
+from hbcore.host.storage.config_versions import ChangedMeanwhile, Relation, Step, Version, Versions
 
 A, B, C = Step("a", "1"), Step("b", "2"), Step("c", "3")
 HAND = Step("", "9")
@@ -54,7 +54,7 @@ def change(node: Versions, text: bytes, id: str = "") -> Version:
 
 
 def catch_up(here: Versions, there: Versions) -> None:
-    """As hbcore.cli.config_files does."""
+    """As hbcore.admin.change.worker does."""
     mine, theirs = here.steps(), there.steps()
     if versions.relation(mine, theirs) is Relation.BEHIND:
         here.take(there.all()[0], mine[0].digest)

@@ -12,12 +12,12 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.cli import hbcored
-from hbcore.daemon.disk import Disk
-from hbcore.daemon.facts import missing
-from hbcore.engine.config import Address, GroupDef, Link, Media, Resource
-from hbcore.engine.effects import Stored
-from hbcore.host import state
+from hbcore.daemon.monitors.host_facts import missing
+from hbcore.daemon.state_writer import Disk
+from hbcore.host.storage import node_state as state
 from hbcore.links.sockets import LinkError
+from hbcore.model.config import Address, GroupDef, Link, Media, Resource
+from hbcore.model.effects import Stored
 from tests.unit.duo import config
 from tests.unit.links_net import in_namespace
 

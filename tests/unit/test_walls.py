@@ -16,7 +16,7 @@ import pytest
 from msgspec import Struct
 
 ROOT = Path(__file__).resolve().parents[2]
-WINDOW_MAY_KNOW = ("hbcore", "hbcore.control", "hbcore.control.schema", "hbcore.control.client", "hbcore.words")
+WINDOW_MAY_KNOW = ("hbcore", "hbcore.api", "hbcore.api.schema", "hbcore.api.client.public", "hbcore.messages")
 
 IMPURE = {"asyncio", "concurrent", "ctypes", "datetime", "fcntl", "logging", "mmap", "multiprocessing", "os", "pathlib"}
 IMPURE |= {
@@ -35,9 +35,9 @@ IMPURE |= {
 IMPURE |= {"tempfile", "threading", "time", "uuid"}
 
 # The only module that may load paramiko, imported when it is used.
-SSH = "hbcore.control.ssh_paramiko"
+SSH = "hbcore.api.client.ssh_paramiko"
 # The module that makes the certificates of the channel, in a process of its own.
-CHANNEL = ("hbcore.channel.certificates",)
+CHANNEL = ("hbcore.tunnel.certificates",)
 
 # Imports every module of a package but its __main__ (which would run) and those named after it. Says what was loaded
 # since the start, and which module of the package asked for what. Libraries that the interpreter's own start-up loads
@@ -97,12 +97,13 @@ def strangers(seen: Seen) -> set[str]:
     return {name for name in seen.roots() if name not in sys.stdlib_module_names and name != "hbcore"}
 
 
-def test_the_engine_asks_for_nothing_but_records_and_pure_standard_library() -> None:
-    seen = probe("hbcore.engine")
+@pytest.mark.parametrize("package", ["engine", "model"])
+def test_the_engine_asks_for_nothing_but_records_and_pure_standard_library(package: str) -> None:
+    seen = probe(f"hbcore.{package}")
     assert len(seen.imported) > 4
     assert impure(seen) == set()
     assert strangers(seen) <= {"msgspec", "typing_extensions"}  # the second by the first
-    assert {name for name in seen.loaded if name.startswith("hbcore.")} == set(seen.imported)
+    assert {name.split(".")[1] for name in seen.loaded if name.startswith("hbcore.")} == {package, "model"}
     # Not even by way of a library that would do it for us:
     assert (
         seen.roots() & {"asyncio", "logging", "multiprocessing", "random", "select", "socket", "ssl", "subprocess"}
@@ -111,21 +112,22 @@ def test_the_engine_asks_for_nothing_but_records_and_pure_standard_library() -> 
 
 
 def test_the_words_know_nothing() -> None:
-    seen = probe("hbcore.words")
+    seen = probe("hbcore.messages")
     assert {name for name in seen.loaded if name.startswith("hbcore.")} == set(seen.imported)
     assert strangers(seen) == set()
 
 
-@pytest.mark.parametrize("room", ["agents", "formats", "host", "links"])
-def test_rooms_load_the_engine_and_themselves_only(room: str) -> None:
+@pytest.mark.parametrize("room", ["agents", "config", "host", "links"])
+def test_low_level_packages_load_only_the_model(room: str) -> None:
     seen = probe(f"hbcore.{room}")
     rooms = {name.split(".")[1] for name in seen.loaded if name.startswith("hbcore.")}
-    assert rooms <= {room, "engine", "masking"}
+    exceptions = {"engine"} if room in ("config", "host") else set()  # listed in the layers contract
+    assert rooms <= {room, "model", "redact"} | exceptions
 
 
 def test_no_window_and_no_ssh_library_in_hbcore() -> None:
     seen = probe("hbcore", SSH, *CHANNEL)
-    assert {name.split(".")[1] for name in seen.imported if "." in name} >= {"control", "engine", "formats", "words"}
+    assert {name.split(".")[1] for name in seen.imported if "." in name} >= {"api", "config", "engine", "messages"}
     assert seen.roots() & {"textual", "rich", "hbtui", "screens", "paramiko", "cryptography"} == set()
 
 
@@ -139,12 +141,12 @@ def test_the_ssh_library_has_one_door() -> None:
 def test_the_window_loads_no_engine_and_no_ssh_library(package: str) -> None:
     seen = probe(package)
     house = {name for name in seen.loaded if name.startswith("hbcore.")}
-    assert {name.split(".")[1] for name in house} <= {"control", "words"}
-    assert "hbcore.control.server" not in house
+    assert {name.split(".")[1] for name in house} <= {"api", "messages"}
+    assert "hbcore.api.server.server" not in house
     assert seen.roots() & {"paramiko", "pyroute2", "cryptography"} == set()
     asked = {what for _, what in seen.asked if what.partition(".")[0] == "hbcore"}
     strange = {name for name in asked if name not in WINDOW_MAY_KNOW and name in seen.loaded}
-    assert {name for name in strange if not name.startswith("hbcore.words.")} == set()
+    assert {name for name in strange if not name.startswith("hbcore.messages.")} == set()
 
 
 def test_only_the_app_asks_for_screens() -> None:

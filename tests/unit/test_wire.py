@@ -13,7 +13,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from hbcore.engine.beat import (
+from hbcore.links.codec import envelope as wire
+from hbcore.links.codec.envelope import Reject, decode, encode, seal
+from hbcore.model.heartbeat import (
     ECHO,
     MAX_BYTES,
     MAX_GROUPS,
@@ -34,9 +36,7 @@ from hbcore.engine.beat import (
     State,
     Verdict,
 )
-from hbcore.engine.keys import Key, Keyring, Method
-from hbcore.links import wire
-from hbcore.links.wire import Reject, decode, encode, seal
+from hbcore.model.keys import Key, Keyring, Method
 
 CLUSTER = b"webpair1"
 SHA1 = Key(2, Method.SHA1, b"0576e27920f46d92")

@@ -11,7 +11,8 @@ from ipaddress import ip_address
 
 import msgspec
 
-from hbcore.engine.beat import (
+from hbcore.links.codec.envelope import Reject, decode, encode, seal
+from hbcore.model.heartbeat import (
     MAX_BYTES,
     Beat,
     Echo,
@@ -25,8 +26,7 @@ from hbcore.engine.beat import (
     State,
     Verdict,
 )
-from hbcore.engine.keys import Key, Keyring, Method
-from hbcore.links.wire import Reject, decode, encode, seal
+from hbcore.model.keys import Key, Keyring, Method
 
 DATAGRAMS = 100_000
 CLUSTER = b"webpair1"

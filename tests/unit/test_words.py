@@ -7,14 +7,15 @@ import re
 import string
 from pathlib import Path
 
-from hbcore.engine import planner
 from hbcore.engine.engine import PEER_NOTES
-from hbcore.engine.losses import Loss
-from hbcore.engine.orders import PREVIEW_ONLY
-from hbcore.words import _PARTS, CATALOGUE, say
+from hbcore.engine.groups.stop_reasons import Loss
+from hbcore.engine.operator import planner
+from hbcore.messages import _PARTS, CATALOGUE, say
+from hbcore.model.commands import PREVIEW_ONLY
 
 ROOT = Path(__file__).resolve().parents[2] / "hbcore"
-ENGINE = "".join(path.read_text(encoding="utf-8") for path in (ROOT / "engine").glob("*.py"))
+ENGINE_FILES = [*(ROOT / "engine").rglob("*.py"), *(ROOT / "model").rglob("*.py")]
+ENGINE = "".join(path.read_text(encoding="utf-8") for path in ENGINE_FILES)
 CALLS = {"note", "Note", "Refused", "said", "say", "alarm", "ControlError", "LabError", "LinkError", "Told"}
 
 
@@ -60,17 +61,14 @@ def test_templates_can_be_filled() -> None:
 
 
 def test_what_the_engine_gives_as_reasons_has_words() -> None:
-    source = (ROOT / "engine").glob("*.py")
     reasons = set()
-    for path in source:
-        text = path.read_text(encoding="utf-8")
-        if path.name in ("world.py", "placement.py"):
-            reasons |= set(re.findall(r'return "([a-z][a-z-]+)"', text))
-            reasons |= set(re.findall(r'Placement\([^)]*"([a-z-]+)"\)', text))
-        if path.name == "classic.py":
-            body = text[text.index("def why_not") :]
-            reasons |= set(re.findall(r'"([a-z][a-z-]+)"', body))
-            reasons |= set(re.findall(r'begin_stop\(now_ns, [\w.]+, "([a-z-]+)"', text))
+    for name in ("state.py", "policy/placement.py"):
+        text = (ROOT / "engine" / name).read_text(encoding="utf-8")
+        reasons |= set(re.findall(r'return "([a-z][a-z-]+)"', text))
+        reasons |= set(re.findall(r'Placement\([^)]*"([a-z-]+)"\)', text))
+    text = (ROOT / "engine/policy/two_node.py").read_text(encoding="utf-8")
+    reasons |= set(re.findall(r'"([a-z][a-z-]+)"', text[text.index("def why_not") :]))
+    reasons |= set(re.findall(r'begin_stop\(now_ns, [\w.]+, "([a-z-]+)"', text))
     reasons -= {"why-not"}
     assert reasons and not {r for r in reasons if f"why-{r}" not in CATALOGUE}
     stops = {r for r in reasons if re.search(rf'begin_stop\([^)]*"{r}"', ENGINE)} | set(Loss)

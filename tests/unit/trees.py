@@ -11,8 +11,8 @@ import shutil
 import tempfile
 from pathlib import Path
 
-from hbcore.cli.preflight import examine
-from hbcore.engine.config import Problem
+from hbcore.admin.check.preflight import examine
+from hbcore.model.config import Problem
 
 TREES = Path(__file__).resolve().parents[1] / "data" / "trees"
 NAMES = tuple(sorted(path.name for path in TREES.iterdir()))

@@ -1,0 +1,1 @@
+"""Administrative logic shared by hbctl and the daemon's helper processes."""

@@ -1,0 +1,231 @@
+"""What a change of the files asks of the nodes of the running cluster.
+
+Owns how each node is reached and waited for. A node that is down takes the files on its return (config_files.catch_up).
+Must not know what the change is, nor in which order it is made (draft).
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import time
+from collections.abc import Awaitable, Callable, Iterable, Mapping
+from pathlib import Path
+from typing import TypeVar
+
+from hbcore.admin import local_daemon as local
+from hbcore.api.client.public import LOAD_S, Client, ControlError, Target, connect
+from hbcore.api.schema import Action, Examined, Group, NodeChange, Status, Surveyed, Version
+from hbcore.cli.operate import restart
+from hbcore.config.edit.node_edit import Change
+from hbcore.tunnel.protocol import path_to
+
+SETTLED_S = 300.0  # a database may take minutes to stop
+REACH_S = 10.0  # for a channel that begins anew just now
+STEP_S = 0.1
+AT_REST = ("stopped", "failed")  # what did not start was stopped again
+AGAIN = ("no-daemon", "no-daemon-there", "channel-unheard", "channel-unreachable", "lost", "timeout", "bad-answer")
+
+T = TypeVar("T")
+Texts = Mapping[str, bytes | None]
+
+
+class Gone(ControlError):
+    """The node went down meanwhile."""
+
+    def __init__(self, node: str) -> None:
+        super().__init__("node-went", node=node)
+
+
+class Cluster:
+    """The nodes around the daemon that runs by `folder`. `nodes`: all of the list that is in use. `down`: names of
+    those that take the change later; `ended`: that left, or were proved to be off. `groups`: what the daemon knows, by
+    name. `running`: the groups in which a resource of that name runs.
+    """
+
+    def __init__(self, runtime: Path, status: Status) -> None:
+        self.me = status.node
+        self.definition = next(node.definition for node in status.nodes if node.name == status.node)
+        self.down = [node.name for node in status.nodes if node.state == "offline" or node.heard == "never"]
+        self.others = [node.name for node in status.nodes if node.name not in (self.me, *self.down)]
+        self.nodes = [node.name for node in status.nodes]
+        self.ended = [
+            node.name for node in status.nodes if any(one.code in ("node-stopped", "declared-off") for one in node.why)
+        ]
+        self.groups = {group.name: group for group in status.groups}
+        self.running: dict[str, set[str]] = {}
+        for group in status.groups:
+            for one in group.resources:
+                if one.state != "stopped":
+                    self.running.setdefault(one.name, set()).add(group.name)
+        self._runtime = runtime
+
+    @classmethod
+    def around(cls, folder: Path) -> Cluster | None:
+        """None where no daemon runs here, or not by this folder."""
+        runtime = Path(os.environ.get("HBCORE_RUNTIME", "/run/hbcore"))
+        if folder.resolve() != Path(os.environ.get("HBCORE_CONFIG", "/etc/ha.d")).resolve():
+            return None
+        try:
+            return cls(runtime, local.status())
+        except ControlError as error:
+            if error.code == "no-daemon":
+                return None
+            raise
+
+    def inherit(self, group: str, former: str, reason: str) -> None:
+        """Before the files have `group`: what operators said of the group of that name is forgotten; what they said of
+        `former`, which gets this name, goes on. `former` "": it is new.
+        """
+        action = Action(verb="group-inherit", group=group, resource=former, reason=reason)
+        refused = local.ask(lambda client: client.act(action)).plan.refused
+        if refused is not None and refused.code not in ("nothing-to-inherit", "group-is-there", "unknown-verb"):
+            raise ControlError(refused.code, refused.text)
+
+    def stop(self, groups: Iterable[str], reason: str) -> list[str]:
+        """Returns when all of them are stopped; those that were not before. Raises ControlError where one does not."""
+        running = []
+        for name in groups:
+            group = self._group(name)
+            if group is not None and group.wanted == "started":
+                running.append(name)
+                self._act("group-stop", name, reason)
+            self._await_stopped(name)
+        return running
+
+    def _await_stopped(self, name: str) -> None:
+        end = time.monotonic() + SETTLED_S
+        while (group := self._group(name)) is not None and group.state not in AT_REST:
+            if group.state in ("blocked", "unknown") or time.monotonic() > end:
+                why = " ".join(one.text for one in [*group.why, *(w for r in group.resources for w in r.why)])
+                raise ControlError("group-not-stopped", group=name, state=group.state, why=why)
+            time.sleep(STEP_S)
+
+    def start(self, groups: Iterable[str], reason: str) -> None:
+        """Those that `stop` stopped, for a change that was refused."""
+        for name in groups:
+            self._act("group-start", name, reason)
+
+    def _group(self, name: str) -> Group | None:
+        """None for one that the daemon does not know: its files were not loaded yet."""
+        return next((group for group in local.status().groups if group.name == name), None)
+
+    def _act(self, verb: str, group: str, reason: str) -> None:
+        action = Action(verb=verb, group=group, reason=reason)
+        refused = local.ask(lambda client: client.act(action)).plan.refused
+        if refused is not None:
+            raise ControlError(refused.code, refused.text)
+
+    def examine(self, files: Texts, nodes: Change | None = None) -> dict[str, Examined]:
+        """By node. Raises ControlError: a node that is up cannot be asked, or lets itself only be looked at."""
+        found = {}
+        for node in list(self.others):
+            with contextlib.suppress(Gone):
+                found[node] = self._ask(node, lambda client: client.examine(files, told(nodes)))
+        return found
+
+    def survey(self) -> list[Surveyed]:
+        """Of the other nodes that answer at once."""
+
+        async def of(node: str) -> list[Surveyed]:
+            with contextlib.suppress(ControlError):
+                async with connect(Target(socket=path_to(self._runtime, node)), tool="hbctl") as client:
+                    return await client.survey(own=True)
+            return []
+
+        async def every() -> list[list[Surveyed]]:
+            return await asyncio.gather(*map(of, self.others))
+
+        return [one for there in asyncio.run(every()) for one in there]
+
+    def newest(self, node: str) -> Version:
+        """The version of its files, without them. Raises ControlError."""
+        return self._ask(node, lambda client: client.versions())[0]
+
+    def take(self, node: str, version: Version, onto: str) -> None:
+        """Raises ControlError where the node refuses it; Gone."""
+        refused = self._ask(node, lambda client: client.take(version, onto)).refused
+        if refused is not None:
+            raise ControlError(refused.code, refused.text)
+
+    def load(self, definitions: Mapping[str, str], *, together: bool = False) -> None:
+        """Each node by the new files, this one last. `definitions`: by node, as Examined has it. `together`: they wait
+        for each other.
+
+        Raises ControlError where a node does not get there.
+        """
+        if together:
+            self._load_together(definitions)
+            return
+        for node in (*self.others, self.me):
+            if self._runs_by(node) == definitions[node]:
+                continue
+            with contextlib.suppress(Gone):
+                if node == self.me:
+                    restart.again(self._runtime)
+                else:
+                    self._ask(node, lambda client: client.load())
+                self._await_loaded(node, definitions[node])
+
+    def _load_together(self, definitions: Mapping[str, str]) -> None:
+        for node in self.others:
+            self._ask(node, lambda client: client.load())
+        restart.again(self._runtime)
+        for node in self.others:
+            self._await_loaded(node, definitions[node])
+
+    def _await_loaded(self, node: str, definition: str) -> None:
+        end = time.monotonic() + LOAD_S
+        while self._runs_by(node) != definition:
+            self._unless_gone(node)
+            if time.monotonic() > end:
+                raise ControlError("load-late", node=node, seconds=f"{LOAD_S:g}")
+            time.sleep(STEP_S)
+
+    def _unless_gone(self, node: str) -> None:
+        """Raises Gone for another node that went down: it takes the change later, as those that were down before."""
+        if node in self.others:
+            with contextlib.suppress(ControlError):  # this daemon loads its files just now
+                if any(one.name == node and one.state == "offline" for one in local.status().nodes):
+                    self.others.remove(node)
+                    self.down.append(node)
+        if node in self.down:
+            raise Gone(node)
+
+    def _runs_by(self, name: str) -> str:
+        """By which files, "" where that cannot be said now."""
+        try:
+            return next(node.definition for node in local.status().nodes if node.name == name)
+        except ControlError:
+            return ""
+
+    def _ask(self, node: str, question: Callable[[Client], Awaitable[T]]) -> T:
+        """Asked again for REACH_S where the way broke: a daemon that loads its files is away for a moment. So each
+        question has to be one that does no more the second time. Raises ControlError, Gone.
+        """
+
+        async def asked() -> T:
+            async with connect(Target(socket=path_to(self._runtime, node)), tool="hbctl") as client:
+                if client.hello.role != "admin":
+                    raise ControlError("change-looks-only", node=node)
+                return await question(client)
+
+        end = time.monotonic() + REACH_S
+        while True:
+            try:
+                return asyncio.run(asked())
+            except ControlError as error:
+                if error.code not in AGAIN:
+                    raise
+                self._unless_gone(node)
+                if time.monotonic() > end:
+                    raise
+            time.sleep(STEP_S)
+
+
+def told(nodes: Change | None) -> NodeChange | None:
+    """As the API has it."""
+    if nodes is None:
+        return None
+    return NodeChange(add=nodes.add, drop=nodes.drop, ucast=list(nodes.ucast), gone=list(nodes.gone))

@@ -1,0 +1,244 @@
+"""`python -m hbcore.admin.change.worker METHOD`: what the control API asks of the configuration's files, in a process
+of its own. Parameters come on standard input, the answer goes to standard output, both as JSON.
+
+Owns the translation between the API and the files. Invariant: what is refused leaves every file as it was. Must not
+know who asks.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from hbcore.admin import inventory as survey
+from hbcore.admin.change import changeset as draft
+from hbcore.admin.change.changeset import Draft
+from hbcore.admin.change.rollout import Cluster
+from hbcore.admin.change.staging import examine_offered
+from hbcore.api.client.public import ControlError, Target, connect
+from hbcore.api.methods import METHODS
+from hbcore.api.sanitize import decode
+from hbcore.api.schema import (
+    Applied,
+    ApplyParams,
+    Drafted,
+    DraftParams,
+    ExamineParams,
+    NodeChange,
+    Said,
+    Surveyed,
+    SurveyParams,
+    Taken,
+    TakeParams,
+    Version,
+    VersionParams,
+    WrittenParams,
+)
+from hbcore.cli.configure import group
+from hbcore.cli.configure import lvs as lvs_edit
+from hbcore.config.edit import node_edit as node_list
+from hbcore.daemon.api.config_worker import CatchUpResult
+from hbcore.host.storage import config_versions as versions
+from hbcore.host.storage.config_versions import SHARED, ChangedMeanwhile, Relation, Step, Versions
+from hbcore.messages import say
+from hbcore.tunnel.protocol import path_to
+
+
+def main() -> int:
+    folder, runtime = Path(os.environ["HBCORE_CONFIG"]), Path(os.environ["HBCORE_RUNTIME"])
+    method, said = sys.argv[1], sys.stdin.buffer.read()
+    if method == "catch-up":
+        put(asyncio.run(catch_up(folder, runtime, msgspec.json.decode(said, type=str))))
+        return 0
+    params = decode(said, METHODS[method].params)
+    if isinstance(params, ApplyParams):
+        return apply(folder, params)
+    try:
+        put(_answer(Versions(folder), folder, params))
+    except ControlError as error:
+        put({"error": error.said})
+    except OSError as error:
+        put({"error": _unwritable(error)})
+    return 0
+
+
+def _unwritable(error: OSError) -> Said:
+    text = say("receive-failed", path=error.filename or "-", error=error.strerror or error)
+    return Said(code="receive-failed", text=text)
+
+
+def put(answer: Any) -> None:
+    """One line, and nothing more. The daemon that asked may have ended meanwhile."""
+    with contextlib.suppress(BrokenPipeError), open(1, "wb", buffering=0, closefd=False) as out:
+        out.write(msgspec.json.encode(answer) + b"\n")
+
+
+def _answer(kept: Versions, folder: Path, params: Any) -> Any:
+    kept.finish()
+    match params:
+        case WrittenParams(group=name):
+            return group.written(folder, kept, name)
+        case SurveyParams(own=own):
+            return surveyed(folder, own=own)
+        case DraftParams(words=words):
+            return drafted(folder, kept, words)
+        case VersionParams(id=id):
+            found = next((one for one in kept.all() if one.id == id), None)
+            if found is None:
+                raise ControlError("no-version", number=id, path=folder)
+            return shown(found, files=True)
+        case ExamineParams(files=files, nodes=nodes):
+            running = os.environ.get("HBCORE_RUNNING", "")
+            return examine_offered(
+                folder, {name: files.get(name) for name in SHARED} | listed_here(kept, nodes), running
+            )
+        case TakeParams(version=version, onto=onto):
+            return take(kept, version, onto)
+        case _:
+            return listed(kept)
+
+
+def drafted(folder: Path, kept: Versions, words: Sequence[str]) -> Drafted:
+    """What a change would do, for a person to read before it is made."""
+    command = _of(words).line(words)
+    try:
+        made = _draft(folder, kept, words)
+    except ControlError as error:
+        return Drafted(command=command, refused=error.said)
+    found = {node: there.found for node, there in made.found.items()}
+    return Drafted(
+        command=command, files=made.differences(), found=found, stops=made.gone, later=made.later, down=made.down,
+        base=versions.digest(made.before),
+    )  # fmt: skip
+
+
+def surveyed(folder: Path, *, own: bool) -> list[Surveyed]:
+    cluster = None if own else Cluster.around(folder)
+    node = cluster.me if cluster else os.environ.get("HBCORE_NODE", "")
+    return [survey.here(node, folder), *(cluster.survey() if cluster else [])]
+
+
+def apply(folder: Path, asked: ApplyParams) -> int:
+    """Answers once all nodes have the files; then they are loaded, here last."""
+    kept = Versions(folder)
+    kept.finish()
+    try:
+        made = _draft(folder, kept, asked.words)
+        if versions.digest(made.before) != asked.base:
+            raise ControlError("review-changed", name=SHARED[0])
+        if made.refused:
+            raise ControlError("review-refused")
+        number = made.write(_of(asked.words).line(asked.words), asked.reason, asked.by)
+    except ControlError as error:
+        put(Applied(refused=error.said))
+        return 0
+    here = made.found[made.cluster.me if made.cluster else ""]
+    put(Applied(version=number, definition=here.definition))
+    try:
+        made.load()
+    except ControlError as error:
+        print(f"<3>hbcored: {error}", file=sys.stderr)
+        return 1
+    return 0
+
+
+def _draft(folder: Path, kept: Versions, words: Sequence[str]) -> Draft:
+    """Raises ControlError."""
+    change = _of(words)
+    return draft.make(folder, kept, *change.changed(change.parsed(words), folder, kept))
+
+
+def _of(words: Sequence[str]) -> Any:
+    """The command that has them: `lvs` stands before its words, and of `group` those behind it are enough."""
+    return lvs_edit if words[:1] == ["lvs"] else group
+
+
+def listed(kept: Versions) -> list[Version]:
+    """The newest first; what was edited by hand since is the first."""
+    known = [shown(one) for one in kept.all()]
+    now = kept.steps()[0]
+    return known if now.id else [Version(id="", digest=now.digest), *known]
+
+
+def shown(one: versions.Version, *, files: bool = False) -> Version:
+    """As the API has it."""
+    texts = {name: one.files.get(name) for name in SHARED} if files else {}
+    return Version(
+        id=one.id, digest=versions.digest(one.files), at=one.at, by=one.by, what=one.what,
+        reason=one.reason, files=texts, nodes=msgspec.convert(one.nodes, NodeChange | None),
+    )  # fmt: skip
+
+
+def listed_here(kept: Versions, nodes: NodeChange | None) -> dict[str, bytes | None]:
+    """This node's ha.cf with another list of nodes; nothing where that stays."""
+    if nodes is None:
+        return {}
+    change = node_list.Change(nodes.add, nodes.drop, tuple(nodes.ucast), tuple(nodes.gone))
+    text = (kept.present()["ha.cf"] or b"").decode("utf-8", "surrogateescape")
+    return {"ha.cf": node_list.in_ha_cf(text, change).encode("utf-8", "surrogateescape")}
+
+
+def take(kept: Versions, version: Version, onto: str) -> Taken:
+    """A version that was made on another node."""
+    made = versions.Version(
+        number=0, id=version.id, at=version.at, by=version.by, what=version.what, reason=version.reason,
+        files=version.files, nodes=msgspec.to_builtins(version.nodes),
+    )  # fmt: skip
+    try:
+        kept.take(made, onto, listed_here(kept, version.nodes))
+    except ChangedMeanwhile:
+        newest = kept.all()[0]
+        code = "take-changed" if newest.what else "take-by-hand"
+        return Taken(refused=Said(code=code, text=say(code, by=newest.by, what=newest.what)))
+    except OSError as error:
+        return Taken(refused=_unwritable(error))
+    return Taken()
+
+
+async def catch_up(folder: Path, runtime: Path, node: str) -> CatchUpResult:
+    """Take the files of `node` where they are newer than ours, and right here. The daemon loads them."""
+    kept = Versions(folder)
+    kept.finish()
+    try:
+        async with connect(Target(socket=path_to(runtime, node)), tool="hbcored") as client:
+            if client.hello.role != "admin":
+                return CatchUpResult()  # a weak key: the alarm that the files differ says what to do
+            theirs = await client.versions()
+            mine = kept.steps()
+            relation = versions.relation(mine, [Step(one.id, one.digest) for one in theirs])
+            if relation is Relation.APART:
+                return CatchUpResult(code="files-apart", args={"node": node})
+            missed = theirs[: versions.missed(mine, [Step(one.id, one.digest) for one in theirs])]
+            lists = [one for one in missed if one.nodes is not None]  # each changes ha.cf, which no other one brings
+            if relation is Relation.SAME and not lists and mine[0].id and kept.present() == kept.all()[0].files:
+                return CatchUpResult(definition=examine_offered(folder, {}).definition)  # nor was ha.cf edited
+            if relation is not Relation.BEHIND and not lists:
+                return CatchUpResult()
+            wanted = [*reversed(lists), *([] if theirs[0] in lists else theirs[:1])]
+            newer = [await client.version(one.id) for one in wanted]
+    except ControlError:  # the daemon there loads its files just now; it is asked again when it is back
+        return CatchUpResult()
+    for one in newer:
+        if refused := _refused(kept, folder, one):
+            return CatchUpResult(code="files-not-caught", args={"node": node, "said": refused})
+    return CatchUpResult(True, "files-caught", {"node": node, "what": newer[-1].what, "by": newer[-1].by})
+
+
+def _refused(kept: Versions, folder: Path, version: Version) -> str:
+    """Takes a version that another node has; why not, "" where it did."""
+    found = examine_offered(folder, {**version.files, **listed_here(kept, version.nodes)}).found
+    if wrong := [one for one in found if one.severity == "error"]:
+        return wrong[0].text
+    said = take(kept, version, kept.steps()[0].digest).refused
+    return said.text if said is not None else ""
+
+
+if __name__ == "__main__":
+    sys.exit(main())

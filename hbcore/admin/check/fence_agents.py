@@ -1,0 +1,26 @@
+"""Whether this machine can use the devices of `fencing` in hbcore.yaml.
+
+Owns this check. Must not know the options of agents, nor ask a device.
+"""
+
+from __future__ import annotations
+
+import shutil
+
+from hbcore.config.syntax.lines import Findings
+from hbcore.host.fence_agent_paths import FOLDERS, secret_of
+from hbcore.model.config import ClusterConfig, Problem
+
+
+def problems(config: ClusterConfig) -> tuple[Problem, ...]:
+    """Warnings: without a device the groups still run, and the status has an alarm."""
+    found = Findings("hbcore.yaml")
+    for device in config.fencing:
+        if shutil.which(device.agent, path=FOLDERS) is None:
+            found.warning(device.where.line, "fencing-missing", agent=device.agent, node=device.node)
+        for _, path in device.secrets:
+            try:
+                secret_of(path)
+            except OSError as error:
+                found.warning(device.where.line, "fencing-file", path=path, node=device.node, why=error.strerror or "")
+    return found.close()

@@ -1,0 +1,68 @@
+"""What this machine says of the file systems that groups mount.
+
+Invariant: only looks; a share of another machine is never touched, since its server may hang.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Collection, Iterator
+from pathlib import Path
+
+from hbcore.config.mounts import device_path, mounts
+from hbcore.config.syntax.lines import Findings, nearest
+from hbcore.host.procfs import read
+from hbcore.model.config import ClusterConfig, GroupDef, Problem
+
+FSTAB = Path("/etc/fstab")
+KINDS = frozenset({  # that mount(8) and the agent know; a kernel without one of them may still get its module
+    "auto", "bind", "btrfs", "ceph", "cifs", "ext2", "ext3", "ext4", "f2fs", "fuse", "gfs2", "glusterfs", "iso9660",
+    "jfs", "lustre", "nfs", "nfs4", "ntfs", "ntfs3", "ocfs2", "overlay", "reiserfs", "smb3", "tmpfs", "vfat", "xfs",
+    "zfs",
+})  # fmt: skip
+
+
+def problems(config: ClusterConfig, fstab: Path = FSTAB, kinds: Collection[str] | None = None) -> tuple[Problem, ...]:
+    """On this node. `kinds`: file systems that it can mount; None: it is asked."""
+    found = Findings("haresources")
+    at_boot = set(_mounted_at_boot(fstab))
+    folders: dict[str, GroupDef] = {}
+    for mount in mounts(config.groups):
+        line = mount.group.where.line
+        if mount.kind and mount.kind not in KINDS:
+            kinds = mountable() if kinds is None else kinds
+            if mount.kind not in kinds:
+                near = nearest(mount.kind, {*KINDS, *kinds}) or ""
+                found.warning(line, "mount-kind-near" if near else "mount-kind", kind=mount.kind, near=near)
+        other = folders.setdefault(mount.folder, mount.group)
+        if mount.folder and other is not mount.group:
+            found.warning(line, "mount-twice", folder=mount.folder, group=mount.group.name, other=other.name)
+        if mount.path and not os.path.exists(mount.path):
+            found.warning(line, "disk-missing", device=mount.device, group=mount.group.name)
+        elif mount.path and os.path.realpath(mount.path) in at_boot:
+            found.warning(line, "disk-at-boot", device=mount.device, file=fstab)
+    return found.close()
+
+
+def mountable(proc: Path = Path("/proc"), modules: Path | None = None, helpers: Path = Path("/sbin")) -> set[str]:
+    """What the kernel mounts now, what it has modules for (modules.alias, depmod(8)), and what has a mount.KIND."""
+    modules = modules or Path("/lib/modules", os.uname().release)
+    known = {line.split()[-1] for line in read(proc / "filesystems").splitlines() if line.strip()}
+    for line in read(modules / "modules.alias", 16 << 20).splitlines():
+        if line.startswith("alias fs-"):
+            known.add(line.split()[1].removeprefix("fs-"))
+    return known | {path.name.partition(".")[2] for path in helpers.glob("mount.*")}
+
+
+def mounted(proc: Path = Path("/proc")) -> set[str]:
+    """Folders at which something is mounted (proc_pid_mountinfo(5)); none of them is touched."""
+    return {line.split()[4] for line in read(proc / "self/mountinfo").splitlines()}
+
+
+def _mounted_at_boot(fstab: Path) -> Iterator[str]:
+    """Devices that fstab(5) mounts without being asked."""
+    for line in read(fstab).splitlines() if fstab.is_file() else ():
+        device, _, _, options, *_ = [*line.partition("#")[0].split(), "", "", "", ""]
+        path = device_path(device)
+        if path and "noauto" not in options.split(","):
+            yield os.path.realpath(path)

@@ -1,0 +1,73 @@
+"""What OCF agents say of their own parameters on this machine: `validate-all` (OCF resource agent API 1.1, "Actions").
+
+Owns asking them, side by side and for a bounded time. Invariant: an answer is advice, and never keeps a node out: what
+an agent misses now may come with the resources before it. Must not know what the parameters mean.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import re
+import tempfile
+from collections.abc import Collection, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from hbcore.admin.check.mounts import mounted
+from hbcore.agents import ocf
+from hbcore.agents import output as capture
+from hbcore.agents.exit_status import Kind
+from hbcore.agents.lookup import Agent, Places, find
+from hbcore.agents.script import Run, environment
+from hbcore.config.mounts import mounts
+from hbcore.config.syntax.lines import Findings, shorten
+from hbcore.model.config import SECOND, ClusterConfig, GroupDef, Problem, Resource
+
+LIMIT_NS = 10 * SECOND
+AT_ONCE = 8
+REASON = re.compile(r"(?:^ocf-exit-reason:|\bERROR: )(.+)", re.M)
+# "Exit status codes": a wrong argument, no permission, something not installed, a wrong configuration. 1 may only mean
+# that the group does not run here, and 3 that the agent has no such action.
+MEANT = (2, 4, 5, 6)
+
+
+def opinions(config: ClusterConfig, folder: Path, but: Collection[Resource] = ()) -> tuple[Problem, ...]:
+    """Warnings by line of haresources. `but`: resources that are not asked. () for an ordinary user, to whom agents say
+    other things.
+    """
+    if os.geteuid() != 0:
+        return ()
+    with ThreadPoolExecutor(1) as other:  # the caller's own thread may run a loop already
+        return other.submit(lambda: asyncio.run(_all(config, folder, but))).result()
+
+
+async def _all(config: ClusterConfig, folder: Path, but: Collection[Resource]) -> tuple[Problem, ...]:
+    places, turn = Places(folder), asyncio.Semaphore(AT_ONCE)
+    away = {mount.folder for mount in mounts(config.groups) if mount.folder} - mounted()
+    found = Findings("haresources")
+    with tempfile.TemporaryDirectory() as scratch:
+        told = environment(os.uname().nodename.lower(), folder, {})
+
+        async def ask(group: GroupDef, resource: Resource) -> None:
+            agent = find(resource, places)
+            if not isinstance(agent, Agent) or agent.kind is not Kind.OCF:
+                return
+            async with turn:
+                said = await _said(agent, resource, told, Path(scratch), places.ocf_root)
+            if said and not any(place in said for place in away):  # it lies on a disk that the group brings
+                found.warning(group.where.line, "agent-complains", resource=resource.name, said=said)
+
+        asked = [(g, r) for g in config.groups for r in g.resources if r.address is None and r not in but]
+        await asyncio.gather(*(ask(group, resource) for group, resource in asked))
+    return found.close()
+
+
+async def _said(agent: Agent, resource: Resource, told: Mapping[str, str], scratch: Path, root: Path) -> str:
+    """Its reason, "" where it has no objection."""
+    own = ocf.environment(agent.name, resource.name, agent.args, LIMIT_NS, scratch, root)
+    result = await Run(agent.path, agent.kind, (), "validate-all", {**told, **own}).result(LIMIT_NS)
+    if result.code not in MEANT:
+        return ""
+    reason = REASON.search(result.output)
+    return shorten(reason[1] if reason else capture.last_words(result.output))

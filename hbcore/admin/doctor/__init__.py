@@ -1,0 +1,1 @@
+"""`hbctl doctor`: collect facts about the host and evaluate diagnostic rules."""

@@ -1,0 +1,102 @@
+"""What hbctl explain knows of a cluster: its files, its times, and which kinds of groups there are.
+
+Owns these kinds. Must not know which sentences apply.
+"""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+from hbcore.admin.explain.monitoring import Said
+from hbcore.config.syntax.values import show
+from hbcore.config.timing import HEARTBEATS_DEADTIME_NS, HEARTBEATS_KEEPALIVE_NS
+from hbcore.engine.groups.address_probe import ROUND_NS
+from hbcore.model.config import ClusterConfig, GroupDef, Weight
+from hbcore.model.timing import LeaseTiming
+
+LIGHT = ("gated", "open")
+HEAVY = ("heavy", "heavy-bare")
+
+
+class View(Struct, frozen=True):
+    """The cluster as the sentences need it. `ipfail`: ha.cf starts it. `left_out`: options that no file says."""
+
+    config: ClusterConfig
+    lease: LeaseTiming
+    key_bits: int
+    ipfail: bool
+    left_out: frozenset[str]
+
+    def groups(self, *kinds: str) -> str:
+        return ", ".join(g.name for g in self.config.groups if self.kind(g) in kinds)
+
+    def kind(self, group: GroupDef) -> str:
+        """gated | open (light, no guard) | bare (light, no address) | fenced (heavy, and its machine is switched off) |
+        watched (heavy, and a watchdog is its proof) | heavy | heavy-bare.
+        """
+        if group.weight is Weight.HEAVY:
+            if set(self.config.runners) <= set(self.config.fenceable):
+                return "fenced"
+            if self.config.quorate and self.config.watchdog:
+                return "watched"
+            return "heavy" if group.addresses else "heavy-bare"
+        if not group.addresses:
+            return "bare"
+        return "gated" if group.gated else "open"
+
+    def of(self, code: str, *kinds: str, **args: object) -> list[Said]:
+        """The sentence about the groups of these kinds, where there are any."""
+        groups = self.groups(*kinds)
+        return [(code, {"groups": groups, **args})] if groups else []
+
+    @property
+    def majority(self) -> int:
+        """So many votes decide."""
+        return len(self.config.nodes) // 2 + 1
+
+    @property
+    def spare(self) -> int:
+        """So many nodes may fail at once."""
+        return len(self.config.nodes) - self.majority
+
+    @property
+    def ping(self) -> str:
+        return ", ".join(self.config.pings)
+
+    @property
+    def takeover(self) -> str:
+        """Say how long a takeover waits: until the silent node is LOST, and then for the claim.
+
+        A claim lasts for a round of ARP questions at least.
+        """
+        return show(self.lease.deadtime_ns + max(self.lease.claim_ns, ROUND_NS))
+
+    @property
+    def deadtime(self) -> str:
+        return show(self.lease.deadtime_ns)
+
+    @property
+    def hb_deadtime_ns(self) -> int:
+        return HEARTBEATS_DEADTIME_NS if "deadtime" in self.left_out else self.lease.deadtime_ns
+
+    @property
+    def hb_keepalive_ns(self) -> int:
+        return HEARTBEATS_KEEPALIVE_NS if "keepalive" in self.left_out else self.lease.keepalive_ns
+
+    def theirs(self, option: str, ours_ns: int) -> str:
+        """What heartbeat would take for a time: its own where no file says it."""
+        return next((c.heartbeats for c in self.config.chosen if c.option == option), show(ours_ns))
+
+
+class Fault(Struct, frozen=True):
+    """`here`: what this cluster does, `heartbeat`: what heartbeat 3 did."""
+
+    code: str
+    here: tuple[Said, ...]
+    heartbeat: tuple[Said, ...] = ()
+    holes: tuple[Said, ...] = ()
+
+
+def hole(code: str, groups: str = "", **args: object) -> Said:
+    """`groups`: whose it is, where not all's."""
+    return f"hole-{code}", {"groups": groups, **args}

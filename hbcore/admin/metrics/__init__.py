@@ -1,0 +1,1 @@
+"""Prometheus metrics: the text format and the HTTP exporter."""

@@ -1,0 +1,1 @@
+"""Alerts: detect incidents, compose notifications and deliver them from a helper process."""

@@ -1,0 +1,98 @@
+"""What a message to a person says: first the cause, then since when, what it means for the service, and where to look.
+
+Owns the order of its lines, and the shapes in which messages go to the process that sends them
+(hbcore.alerts.delivery). Pure. Must not know how they are sent.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from msgspec import Struct
+
+from hbcore.alerts.incidents import TAKEN, Incident
+from hbcore.api.schema import Group, Status
+from hbcore.messages import say
+from hbcore.messages.time_format import day_clock, span
+from hbcore.model.config import AlertTarget
+
+MOST_GROUPS = 10
+MOST_ALSO = 5
+
+
+class Message(Struct, frozen=True):
+    """`about`: of the incident; `over`: its end. `at`: unix seconds. `reached`: places of the addresses that have it.
+    `late`: it could not be sent at once.
+    """
+
+    about: str
+    title: str
+    lines: tuple[str, ...]
+    at: float
+    over: bool = False
+    reached: tuple[str, ...] = ()
+    late: bool = False
+
+
+class Errand(Struct, frozen=True):
+    """For the process that sends. `dropped`: so many older messages were never sent."""
+
+    targets: tuple[AlertTarget, ...]
+    messages: tuple[Message, ...]
+    dropped: int = 0
+
+
+class Reached(Struct, frozen=True):
+    """What came of it at one address. `place`: where it is written; `shown`: without its secrets. `error`: "" where it
+    worked.
+    """
+
+    place: str
+    shown: str
+    error: str = ""
+
+
+def cause_of(one: Incident) -> str:
+    """The first sentence of the first alarm."""
+    return one.alarms[0].text.partition(". ")[0]
+
+
+def written(one: Incident, status: Status) -> Message:
+    cause, _, advice = one.alarms[0].text.partition(". ")
+    if one.over:
+        title = say("alert-over", span=span(one.until - one.since), cause=cause)
+        lines = [say("alert-between", since=day_clock(one.since), until=day_clock(one.until))]
+    else:
+        title = say("alert-again", cause=cause) if one.returns else cause
+        lines = [say("alert-since", at=day_clock(one.since))]
+    lines += _services(one, status)
+    if not one.over:
+        lines += [f"{advice}."] if advice and not _said(advice, lines) else []
+        also = [alarm.text for alarm in one.alarms[1:] if alarm.code != TAKEN and not _said(alarm.text, lines)]
+        lines += [say("alert-also", text=text) for text in also[:MOST_ALSO]]
+    lines.append(say("alert-look", node=status.node))
+    return Message(one.about, title, tuple(lines), status.at, one.over)
+
+
+def _said(text: str, lines: list[str]) -> bool:
+    return any(text in line for line in lines)
+
+
+def _services(one: Incident, status: Status) -> Iterator[str]:
+    """Those that do not run come first."""
+    concerned = [group for group in status.groups if group.name == one.about] or status.groups
+    ranked = sorted(concerned, key=lambda group: group.state in ("started", "starting"))
+    yield from map(_service, ranked[:MOST_GROUPS])
+    if len(ranked) > MOST_GROUPS:
+        yield say("alert-rest", count=len(ranked) - MOST_GROUPS)
+
+
+def _service(group: Group) -> str:
+    why = group.why[0].text if group.why else say("alert-no-reason")
+    if group.wanted == "stopped":
+        code = "alert-stopped"
+    elif group.state == "unknown" and group.node:
+        code = "alert-unsure"
+    else:
+        code = {"started": "alert-runs", "starting": "alert-starts"}.get(group.state, "alert-down")
+    return say(code, group=group.called, node=group.node or "-", why=why)

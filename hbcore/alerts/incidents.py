@@ -1,0 +1,206 @@
+"""What a person has to be told of: from what this node shows now to incidents that begin and end.
+
+Owns which alarms belong to one incident, which of them is its cause, which node tells it, and when it is over.
+Invariant: of one incident one node tells the beginning, and one its end; it is told anew only where it became worse, as
+when a service stops by it; planned work is no incident, and what somebody has acknowledged is told only where a service
+stops by it. Pure. Must not know how a message is sent, nor what it says.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from hbcore.api.analysis.split_brain_advice import acknowledgement
+from hbcore.api.schema import Alarm, Status
+
+TAKEN = "taken-over"  # the event of that name, as an alarm
+# Contact with another node is lost; the code that says why comes first.
+LOST = ("alarm-unheard", "alarm-no-majority", "alarm-lost", "alarm-lost-of-many", "alarm-not-met", "alarm-one-way")
+# What is said of a group for that reason alone.
+FOLLOWS = (
+    TAKEN, "why-vip-answers", "why-machine-answers", "why-control-lost", "why-one-way", "why-takeover-waits",
+    "why-takeover-later",
+)  # fmt: skip
+POWER = ("alarm-fence-failed", "alarm-fence-on")  # a lost node's services wait for a person: that is told by itself
+ALIVE = ("why-vip-answers", "why-machine-answers")  # the other node is not heard, and lives
+QUIET = ("alarm-config", "alarm-both", "why-config-differs")  # somebody is at work on the files
+
+# Seconds. An alarm has to last so long before it is told:
+AT_ONCE_S = {TAKEN: 1.0, "alarm-lost": 1.0, "alarm-lost-of-many": 1.0, "alarm-not-met": 60.0}
+PATIENCE_S = {"critical": 5.0, "warning": 60.0}
+TURN_S = 20.0  # so long the next node waits for the one before it to tell
+CALM_S = 5.0  # an incident is over when nothing of it was seen for so long; four times as long each time it came back
+MOST_CALM_S = 600.0
+REMEMBERED_S = 1800.0  # after its end
+
+
+class Incident(Struct, frozen=True):
+    """`about`: what names it on every node. `since`, `until`: unix seconds. `seen`, `calm`: monotonic seconds, when
+    this node first saw it (0: it never did), and since when it does not (0: it does). `told`: the node that told its
+    beginning, the first one by name where several did. `returns`: how often it came back since it was first over.
+    `grade`: how bad it is, `risen`: monotonic seconds, since when; `told_grade`: how bad it was when it was told.
+    """
+
+    about: str
+    since: float
+    seen: float
+    alarms: tuple[Alarm, ...]  # the cause first
+    calm: float = 0.0
+    until: float = 0.0
+    told: str = ""
+    over: bool = False
+    returns: int = 0
+    grade: int = 0
+    risen: float = 0.0
+    told_grade: int = -1
+
+
+Book = Mapping[str, Incident]  # by `about`
+WARNING, CRITICAL, DOWN = range(3)  # grades; DOWN: the group runs nowhere
+
+
+def judge(
+    book: Book, status: Status, planned: Collection[str], taken: Collection[Alarm], now: float
+) -> tuple[Book, list[Incident]]:
+    """The incidents as they are now, and those whose beginning or end this node has to tell. `planned`: nodes that
+    somebody took out of service; `taken`: takeovers since the last call; `now`: monotonic seconds.
+    """
+    if any(node.heard == "never" for node in status.nodes):  # this node has just started, and knows too little
+        return book, []
+    seen = {about: alarms for about, alarms in _grouped(status, planned, taken).items() if alarms}
+    kept: dict[str, Incident] = {}
+    news = []
+    for about in dict.fromkeys((*seen, *book)):
+        alarms = seen.get(about, ())
+        one = _now(book.get(about), about, alarms, _grade(about, alarms, status), status.at, now)
+        if one is None:
+            continue
+        if _is_over(one, status, now):
+            one = replace(one, over=True)
+            news.append(one)
+        elif _is_news(one, status, now):
+            told = min(status.node, one.told or status.node)
+            one = replace(one, told=told, told_grade=one.grade, alarms=alarms or one.alarms)
+            news.append(one)
+        kept[about] = one
+    return kept, news
+
+
+def heard(book: Book, about: str, alarm: Alarm, node: str, now: float, *, over: bool) -> Book:
+    """Another node told the beginning or the end of an incident."""
+    known = book.get(about)
+    if known is None or (known.over and not over):
+        if over:
+            return book
+        known = Incident(about, alarm.since, 0.0, (alarm,), calm=now, until=alarm.since)
+    if over and not known.told:  # another one that began since
+        return book
+    told = min(node, known.told or node)  # two that told it, while they could not agree, know which one tells the end
+    return {**book, about: replace(known, told=told, over=over, told_grade=known.grade)}
+
+
+def _grade(about: str, alarms: Collection[Alarm], status: Status) -> int:
+    if any(g.name == about and g.down for g in status.groups):
+        return DOWN
+    return CRITICAL if any(alarm.severity == "critical" for alarm in alarms) else WARNING
+
+
+def _now(
+    one: Incident | None, about: str, alarms: tuple[Alarm, ...], grade: int, at: float, now: float
+) -> Incident | None:
+    """The same incident, or a new one, or None where there is nothing to remember."""
+    if alarms:
+        if one is None or one.over:
+            since, returns = min(alarm.since for alarm in alarms), one.returns + 1 if one is not None else 0
+            return Incident(about, since, now, alarms, returns=returns, grade=grade, risen=now)
+        risen = now if grade > one.grade else one.risen
+        return replace(
+            one, seen=one.seen or now, calm=0.0, until=0.0, alarms=_joined(one, alarms), grade=grade, risen=risen
+        )
+    if one is None or (not one.told and not _sure(one)):
+        return None
+    one = one if one.calm else replace(one, calm=now, until=at)
+    return None if one.over and now - one.calm > REMEMBERED_S else one
+
+
+def _joined(one: Incident, alarms: tuple[Alarm, ...]) -> tuple[Alarm, ...]:
+    """What was told keeps its cause, and what followed is added."""
+    before = one.alarms if one.told else tuple(alarm for alarm in one.alarms if alarm.code == TAKEN)
+    found = {(alarm.code, alarm.about): alarm for alarm in (*before, *alarms)}
+    return tuple(found.values()) if one.told else tuple(sorted(found.values(), key=_rank))
+
+
+def _sure(one: Incident) -> bool:
+    """It did something, however short it was; and this node did it."""
+    return any(alarm.code == TAKEN for alarm in one.alarms)
+
+
+def _heard(status: Status) -> list[str]:
+    return [node.name for node in status.nodes if node.heard in ("self", "two-way")]
+
+
+def _is_over(one: Incident, status: Status, now: float) -> bool:
+    """This node has to tell its end: it told the beginning, or who did is dead."""
+    names = _heard(status)
+    if one.over or not one.told or not one.calm:
+        return False
+    if one.told != status.node and (one.told in names or not one.seen):
+        return False
+    turn = 0 if one.told == status.node else names.index(status.node)
+    return now - one.calm >= min(CALM_S * 4.0**one.returns, MOST_CALM_S) + TURN_S * turn
+
+
+def _is_news(one: Incident, status: Status, now: float) -> bool:
+    """This node has to tell it: it is the first one that is heard, or those before it have not done so in time."""
+    if one.over or one.grade <= one.told_grade or (one.told and one.calm):
+        return False
+    if one.grade < DOWN and all(acknowledgement(alarm, [status]) for alarm in one.alarms):
+        return False  # somebody is at work on it
+    if _sure(one) and not one.told:
+        return now - one.risen >= AT_ONCE_S[TAKEN]
+    patience = min(AT_ONCE_S.get(alarm.code, PATIENCE_S[alarm.severity]) for alarm in one.alarms)
+    turn = _heard(status).index(status.node) + any(alarm.code in ALIVE for alarm in one.alarms)
+    return now - one.risen >= patience + TURN_S * turn
+
+
+def _grouped(status: Status, planned: Collection[str], taken: Collection[Alarm]) -> dict[str, tuple[Alarm, ...]]:
+    found: dict[str, list[Alarm]] = {}
+    for about, alarm in _placed(status, planned, taken):
+        found.setdefault(about, []).append(alarm)
+    return {about: tuple(sorted(alarms, key=_rank)) for about, alarms in found.items()}
+
+
+def _placed(status: Status, planned: Collection[str], taken: Collection[Alarm]) -> Iterator[tuple[str, Alarm]]:
+    """Each alarm that counts, with the incident to which it belongs."""
+    lost = [node.name for node in status.nodes if node.heard == "lost"]
+    apart = any(alarm.code in LOST for alarm in status.alarms)
+    expected = bool(lost) and set(lost) <= set(planned)
+    for alarm in (*status.alarms, *taken):
+        contact = alarm.code in LOST or (alarm.code in FOLLOWS and (apart or alarm.code == TAKEN))
+        if contact and (expected or alarm.about in planned):
+            continue
+        if alarm.code in QUIET or (alarm.severity == "warning" and planned):
+            continue
+        about = f"power of {alarm.about}" if alarm.code in POWER else alarm.about
+        yield (_contact(status, alarm, lost) if contact else about), alarm
+
+
+def _contact(status: Status, alarm: Alarm, lost: list[str]) -> str:
+    """Two nodes that lost each other have one incident, whichever of them it is that tells it. Of more nodes the
+    minority is the one that is lost.
+    """
+    names = [node.name for node in status.nodes]
+    if len(names) == 2:
+        return " - ".join(sorted(names))
+    if not status.quorum.quorate:
+        return status.node
+    return alarm.about if alarm.about in names else next(iter(lost), alarm.about)
+
+
+def _rank(alarm: Alarm) -> tuple[bool, int]:
+    """The cause first."""
+    place = LOST.index(alarm.code) if alarm.code in LOST else len(LOST)
+    return alarm.severity != "critical", place + (alarm.code in FOLLOWS)

@@ -1,0 +1,1 @@
+"""Pure functions of status snapshots: cluster health, split-brain detection and status deltas."""

@@ -1,0 +1,1 @@
+"""JSON-RPC server on the control socket: listener, client connections, authorization and fair scheduling."""

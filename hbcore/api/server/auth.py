@@ -1,0 +1,97 @@
+"""Who is at the other end of a local socket, as the kernel says, and which role that person has.
+
+Owns the rule "root and the daemon's own uid are admin, members of these groups have their role, others get nothing".
+Invariant: nothing the caller sends is looked at here. Must not know the protocol.
+"""
+
+from __future__ import annotations
+
+import grp
+import os
+import socket
+import struct
+from array import array
+from collections.abc import Mapping
+from pathlib import Path
+
+from msgspec import Struct
+
+from hbcore.api.schema import Role
+
+OPERATORS, VIEWERS = "haclient", "haviewer"
+GROUPS: Mapping[str, Role] = {OPERATORS: "operator", VIEWERS: "viewer"}  # the most powerful first
+_SO_PEERGROUPS = 59  # asm-generic/socket.h, Linux 4.13; the socket module has no name for it
+_MOST = 1024  # bytes Python's getsockopt() takes: 256 groups
+_NO_LOGIN = 0xFFFFFFFF  # "not set", audit(7)
+_UCRED = struct.Struct("3i")
+
+
+class Caller(Struct, frozen=True):
+    """`login`: the uid that logged in, surviving sudo; None where the kernel does not keep it."""
+
+    pid: int
+    uid: int
+    gids: frozenset[int]
+    login: int | None
+    name: str
+
+
+def gid_of(group: str) -> int | None:
+    """None where this machine has no such group."""
+    try:
+        return grp.getgrnam(group).gr_gid
+    except KeyError:
+        return None
+
+
+def caller(sock: socket.socket) -> Caller:
+    """Read the credentials of the process that called connect(). OSError where the kernel has none."""
+    pid, uid, gid = _UCRED.unpack(sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _UCRED.size))
+    login = _login(pid)
+    return Caller(pid, uid, frozenset({gid, *_groups(sock, pid)}), login, _name(uid if login is None else login))
+
+
+def role_of(who: Caller, groups: Mapping[int, Role]) -> Role | None:
+    """`groups`: by gid, the most powerful role first."""
+    if who.uid in (0, os.geteuid()):
+        return "admin"
+    return next((role for gid, role in groups.items() if gid in who.gids), None)
+
+
+def _groups(sock: socket.socket, pid: int) -> list[int]:
+    """The caller's supplementary groups, as they were at connect(); where those are many, as they are now."""
+    try:
+        return list(array("I", sock.getsockopt(socket.SOL_SOCKET, _SO_PEERGROUPS, _MOST)))
+    except OSError:
+        pass
+    try:
+        lines = Path(f"/proc/{pid}/status").read_text().splitlines()
+        return [int(gid) for line in lines if line.startswith("Groups:") for gid in line.split()[1:]]
+    except (OSError, ValueError):
+        return []
+
+
+def _login(pid: int) -> int | None:
+    try:
+        uid = int(Path(f"/proc/{pid}/loginuid").read_text())
+    except (OSError, ValueError):
+        return None
+    return None if uid == _NO_LOGIN else uid
+
+
+def _name(uid: int) -> str:
+    """From /etc/passwd only, since a directory service may hang, and the daemon with it."""
+    try:
+        with open("/etc/passwd", encoding="utf-8", errors="replace") as passwd:
+            for line in passwd:
+                fields = line.split(":")
+                if len(fields) > 2 and fields[2] == str(uid):
+                    return fields[0]
+    except OSError:
+        pass
+    return ""
+
+
+def peer_pid(sock: socket.socket) -> int:
+    """Return the process ID at the other end of a Unix socket (SO_PEERCRED, unix(7))."""
+    return int(_UCRED.unpack(sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _UCRED.size))[0])

@@ -1,0 +1,1 @@
+"""Replacements for heartbeat's commands, such as cl_status, hb_standby and send_arp."""

@@ -1,0 +1,1 @@
+"""hbctl commands that create and change the configuration."""

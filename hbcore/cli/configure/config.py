@@ -1,0 +1,96 @@
+"""`hbctl config history | show | diff | rollback`: the versions of the configuration's files.
+
+Owns how they are shown. Must not know how they are kept (host.versions).
+"""
+
+from __future__ import annotations
+
+import argparse
+import sys
+from pathlib import Path
+
+from hbcore.api.errors import ControlError
+from hbcore.cli import confirm as review
+from hbcore.cli import render as show
+from hbcore.cli.configure import config_copy as propagate
+from hbcore.cli.operate.status import put_json, put_lines
+from hbcore.config.load import PARTS
+from hbcore.host.storage.config_versions import NAMES, SHARED, Texts, Version, Versions, digest
+from hbcore.messages import say
+from hbcore.messages.time_format import day_clock
+
+
+def history(args: argparse.Namespace) -> int:
+    """Exit code. Raises ControlError no-version."""
+    folder = Path(args.config).absolute()
+    versions = Versions(folder)
+    versions.finish()
+    if args.act == "copy":
+        return propagate.bring(args, Path(args.config), PARTS)
+    if args.act == "rollback":
+        return review.change(args, versions, *_back(versions, numbered(folder, versions, args.version)))
+    known = versions.all()
+    if args.act == "history":
+        _list(args, known, versions)
+        return 0
+    version = numbered(folder, versions, args.version)
+    before = next((one for one in known if one.number == args.version - 1), None) if args.act == "diff" else None
+    texts = {name: (version.files[name] or b"").decode("utf-8", "replace") for name in NAMES if version.files[name]}
+    if args.act == "show":
+        put_json({"version": version.number, "files": texts}) if args.json else put_lines(_whole(texts))
+        return 0
+    changed = {name: _difference(name, before, version) for name in NAMES}
+    changed = {name: lines for name, lines in changed.items() if lines}
+    put_json({"version": version.number, "files": changed}) if args.json else put_lines(
+        [line for lines in changed.values() for line in lines] or [say("show-nothing")]
+    )
+    return 0
+
+
+def numbered(folder: Path, versions: Versions, number: int) -> Version:
+    """Raises ControlError where there is none."""
+    found = next((one for one in versions.all() if one.number == number), None)
+    if found is None:
+        raise ControlError("no-version", number=number, path=folder)
+    return found
+
+
+def before_last(folder: Path, versions: Versions) -> tuple[Texts, Texts]:
+    """The files as they are, and as they were before the last change by hbctl. Raises ControlError where there was
+    none, or an edit by hand since.
+    """
+    newest = next(iter(versions.all()), None)
+    if newest is None or not newest.what:
+        raise ControlError("undo-nothing", path=folder)
+    if digest(newest.files) != digest(versions.present()):
+        raise ControlError("undo-changed", version=newest.number)
+    return _back(versions, numbered(folder, versions, newest.number - 1))
+
+
+def _back(versions: Versions, to: Version) -> tuple[Texts, Texts]:
+    """ha.cf stays: it is each node's own."""
+    present = versions.present()
+    return present, {**present, **{name: to.files[name] for name in SHARED}}
+
+
+def _list(args: argparse.Namespace, known: list[Version], versions: Versions) -> None:
+    if args.json:
+        fields = ("number", "at", "by", "what", "reason")
+        put_json([{name: getattr(one, name) for name in fields} for one in known])
+        return
+    rows = [
+        (str(one.number), day_clock(one.at), one.by or "-", one.what or say("version-found"), one.reason)
+        for one in known
+    ]
+    put_lines(show.table(rows, show.Paint(sys.stdout), ""))
+    if not known or known[0].files != versions.present():
+        put_lines([say("version-by-hand" if known else "version-none", path=args.config)])
+
+
+def _whole(texts: dict[str, str]) -> list[str]:
+    return [line for name, text in texts.items() for line in (f"==> {name} <==", *text.splitlines(), "")][:-1]
+
+
+def _difference(name: str, before: Version | None, after: Version) -> list[str]:
+    old = (before.files[name] if before else None) or b""
+    return show.difference(old, after.files[name] or b"", f"{name} {after.number - 1}", f"{name} {after.number}")

@@ -1,0 +1,62 @@
+"""`hbctl lvs drain | restore | add | remove`: the real servers in ldirectord.cf, on all nodes.
+
+Owns the way from typed words to the text that results. Must not know how a text is changed (formats.ldirectord_edit),
+nor how files are replaced (draft).
+"""
+
+from __future__ import annotations
+
+import argparse
+import shlex
+from collections.abc import Sequence
+from pathlib import Path
+
+from hbcore.api.errors import ControlError
+from hbcore.cli import confirm as review
+from hbcore.cli import parser as grammar
+from hbcore.cli import remote_argv as sent
+from hbcore.config.edit import ldirectord_edit
+from hbcore.host.storage.config_versions import LDIRECTORD_CF, Texts, Versions
+
+
+def change(args: argparse.Namespace) -> int:
+    """Exit code. Raises ControlError for servers that are not there, and for a file that cannot be edited."""
+    folder = Path(args.config).absolute()
+    versions = Versions(folder)
+    versions.finish()
+    return review.change(args, versions, *changed(args, folder, versions))
+
+
+def line(words: Sequence[str]) -> str:
+    """The command line with these words behind `hbctl`, for people and histories."""
+    return shlex.join(["hbctl", *words])
+
+
+def parsed(words: Sequence[str]) -> argparse.Namespace:
+    """`words`: those behind `hbctl`. Raises ControlError where they mean no change."""
+    args = sent.parsed(words)
+    if args.command != "lvs" or args.act not in grammar.LVS_EDITS:
+        raise ControlError("draft-words", why=" ".join(words[:2]))
+    return args
+
+
+def changed(args: argparse.Namespace, folder: Path, versions: Versions) -> tuple[Texts, Texts]:
+    """The files before and after. Raises ControlError."""
+    before = versions.present()
+    data = before[LDIRECTORD_CF]
+    if data is None:
+        raise ControlError("lvs-no-file", path=folder / LDIRECTORD_CF)
+    old = data.decode("utf-8", "surrogateescape")
+    try:
+        match args.act:
+            case "drain":
+                new = ldirectord_edit.drained(old, args.server, args.service)
+            case "restore":
+                new = ldirectord_edit.restored(old, args.server, args.service)
+            case "remove":
+                new = ldirectord_edit.removed(old, args.server, args.service)
+            case _:
+                new = ldirectord_edit.added(old, args.server, args.service, args.forward, args.weight)
+    except ldirectord_edit.Unfit as why:
+        raise ControlError(why.code, path=folder / LDIRECTORD_CF, **why.args_of) from None
+    return before, {**before, LDIRECTORD_CF: new.encode("utf-8", "surrogateescape")}

@@ -1,0 +1,264 @@
+"""`hbctl node add | remove | replace`: the list of nodes, in the files and in the running cluster.
+
+Owns the steps of such a change, and what is asked of the nodes before. Invariant: nothing is written before every node
+that stays is up and accepts the files of all steps. Must not know when a daemon may go on with another list
+(engine/list_change.py), nor how files are replaced (draft).
+"""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import contextlib
+import sys
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+from hbcore.admin import local_daemon as local
+from hbcore.admin import name_matching as names
+from hbcore.admin.change import changeset as draft
+from hbcore.admin.change.receive import File
+from hbcore.admin.change.rollout import Cluster
+from hbcore.admin.check import unicast
+from hbcore.api.client.target import parse_host
+from hbcore.api.errors import ControlError
+from hbcore.cli import confirm as review
+from hbcore.cli.configure import config_copy as propagate
+from hbcore.cli.operate.status import put_json, put_lines
+from hbcore.config.edit import node_edit as node_list
+from hbcore.config.edit.node_edit import Change
+from hbcore.config.load import PARTS, load
+from hbcore.config.parsers import ha_cf, haresources
+from hbcore.config.syntax import values
+from hbcore.host.storage.config_versions import Texts, Versions
+from hbcore.messages import say
+from hbcore.model.config import SECOND
+
+SETTLED_S = 30.0  # until all hear each other again
+HEARD_S = 10.0  # until a new node is heard that was started
+STEP_S = 0.1
+
+
+def change(args: argparse.Namespace) -> int:
+    """Exit code. Raises ControlError where the list cannot change now."""
+    folder = Path(args.config).absolute()
+    versions = Versions(folder)
+    versions.finish()
+    present = versions.present()
+    if present["ha.cf"] is None:
+        raise ControlError("node-no-files", path=folder / "ha.cf")
+    cluster = None if args.only_here else Cluster.around(folder)
+    if cluster is None and not args.only_here:
+        raise ControlError("node-no-daemon")
+    back = _interrupted(present, cluster)
+    before = _after(present, back, witness=False)
+    wanted = _wanted(args, before)
+    after = _after(before, wanted, witness=getattr(args, "witness", False))
+    if cluster is not None and wanted != Change():
+        _refuse(cluster, wanted)
+    steps = [(after, wanted)] if args.only_here else list(_steps(before, after, wanted, back))
+    drafts = [
+        draft.make(folder, versions, present, texts, only_here=args.only_here, nodes=nodes) for texts, nodes in steps
+    ]
+    heard = None
+    if not args.json:
+        review.show(drafts[-1], folder)
+    refused = any(one.refused for one in drafts)
+    if not refused and not args.dry_run:
+        if not review.agreed(args):
+            raise ControlError("act-nothing-done")
+        heard = _carried_out(args, folder, versions, steps, wanted)
+    if args.json:
+        found = {node: there.found for node, there in drafts[-1].found.items()}
+        put_json({"files": drafts[-1].differences(), "found": found, "nodes": _nodes(after), "heard": heard})
+    elif refused:
+        raise ControlError("review-refused")
+    elif not args.dry_run:
+        put_lines(list(_told(args, _nodes(after), wanted, heard=bool(heard))))
+    return 1 if refused else 0
+
+
+def _interrupted(present: Texts, cluster: Cluster | None) -> Change:
+    """What leads from the files back to the list that is in use: another change was written, and never loaded."""
+    if cluster is None:
+        return Change()
+    written = _nodes(present)
+    more, less = [n for n in written if n not in cluster.nodes], [n for n in cluster.nodes if n not in written]
+    if len(more) > 1 or len(less) > 1:
+        raise ControlError("node-other-list", nodes=", ".join(written), running=", ".join(cluster.nodes))
+    return Change("".join(less), "".join(more))
+
+
+def _nodes(texts: Texts) -> list[str]:
+    return [one.word for one in ha_cf.parse((texts["ha.cf"] or b"").decode("utf-8", "replace"))[0].nodes]
+
+
+def _wanted(args: argparse.Namespace, before: Texts) -> Change:
+    """Raises ControlError for what the files cannot have."""
+    if args.act == "cancel":
+        return Change()
+    old = _nodes(before)
+    add = _name(args.new) if args.act != "remove" else ""
+    drop = names.resolve("node", args.node, old) if args.act != "add" else ""
+    if add in old:
+        raise ControlError("node-there", node=add)
+    home = [one.name for one in haresources.parse(_text(before, "haresources"))[0] if one.node == drop]
+    if home and not add:
+        raise ControlError("node-drop-home", node=drop, group=home[0])
+    ucast = tuple(" ".join(words) for words in getattr(args, "ucast", None) or ())
+    targets = {link.target for link in ha_cf.parse(_text(before, "ha.cf"))[0].links if link.to_peer}
+    if add and targets and not ucast:
+        raise ControlError("node-ucast", node=add)
+    old_address: list[str] = getattr(args, "old_address", None) or [*unicast.known().get(drop, ())]
+    gone = targets.intersection(old_address)
+    if drop and targets and not gone:
+        raise ControlError("node-old-address", node=drop)
+    return Change(add, drop, ucast, tuple(sorted(gone)))
+
+
+def _name(given: str) -> str:
+    """The node that an SSH target means. Raises ControlError for what cannot be a node's name."""
+    name = values.node(parse_host(given).host)
+    if isinstance(name, values.Fault):
+        raise ControlError("node-name", text=say(name.code, option="NODE", **dict(name.args)))
+    return name
+
+
+def _text(texts: Texts, name: str) -> str:
+    return (texts[name] or b"").decode("utf-8", "surrogateescape")
+
+
+def _after(before: Texts, wanted: Change, *, witness: bool) -> Texts:
+    yaml = node_list.in_yaml(_text(before, "hbcore.yaml"), wanted, witness=witness)
+    made = {
+        "ha.cf": node_list.in_ha_cf(_text(before, "ha.cf"), wanted),
+        "haresources": node_list.in_haresources(_text(before, "haresources"), wanted),
+        "hbcore.yaml": node_list.with_majority(yaml, wanted=False),
+    }
+    changed = {name: text.encode("utf-8", "surrogateescape") for name, text in made.items() if text}
+    return {**before, **changed}
+
+
+def _steps(before: Texts, after: Texts, nodes: Change, back: Change) -> Iterator[tuple[Texts, Change]]:
+    """Two nodes alone go by what the network tells them, and three by their votes. Between the two both nodes have to
+    agree, so that no node ever goes by the one while another goes by the other. `back`: see _interrupted.
+    """
+    many, stay_many = len(_nodes(before)) > 2, len(_nodes(after)) > 2
+    if stay_many and not many:
+        yield _agreeing(before), back
+    if many and not stay_many:
+        yield _agreeing(after), nodes
+        nodes = Change()
+    yield after, nodes if nodes != Change() else back
+
+
+def _agreeing(texts: Texts) -> Texts:
+    yaml = node_list.with_majority(_text(texts, "hbcore.yaml"), wanted=True)
+    return {**texts, "hbcore.yaml": yaml.encode("utf-8", "surrogateescape")}
+
+
+def _refuse(cluster: Cluster, wanted: Change) -> None:
+    """Raises ControlError where a node is down that stays, or one runs that goes."""
+    if wanted.drop == cluster.me:
+        raise ControlError("node-drop-me", node=wanted.drop)
+    if wanted.drop in cluster.others:
+        raise ControlError("node-drop-runs", node=wanted.drop)
+    if wanted.drop and wanted.drop not in cluster.ended:
+        raise ControlError("node-drop-unproved", node=wanted.drop)
+    if down := [node for node in cluster.down if node != wanted.drop]:
+        raise ControlError("node-down", node=", ".join(down))
+
+
+def _carried_out(
+    args: argparse.Namespace, folder: Path, versions: Versions, steps: list[tuple[Texts, Change]], wanted: Change
+) -> bool:
+    """Whether a new node is heard."""
+    new = bool(wanted.add) and not args.only_here and not args.no_copy
+    if new:
+        _copy(args, folder, steps[-1][0])
+    if wanted.drop and not args.only_here:
+        _rest(folder)  # it may have left just now
+    for number, (texts, nodes) in enumerate(steps):
+        step = draft.make(folder, versions, versions.present(), texts, only_here=args.only_here, nodes=nodes)
+        try:
+            if step.cluster is not None and nodes.add:
+                _refuse(step.cluster, wanted)  # one may have gone down since the step before
+            step.write(args.line, args.reason)
+            step.load(together=True)
+            if step.cluster is not None:
+                _settle(step.cluster, folder)
+        except ControlError as error:
+            if number == 0 or not nodes.add:
+                raise
+            _take_back(args, folder, versions, steps[0][0], wanted)
+            raise ControlError("node-taken-back", why=error) from None
+    return new and _copy(args, folder, steps[-1][0], start=True) and _heard(wanted.add)
+
+
+def _take_back(args: argparse.Namespace, folder: Path, versions: Versions, agreeing: Texts, wanted: Change) -> None:
+    """Two nodes that both had to agree for a third one go on as before."""
+    _rest(folder)  # until a node that was lost counts as down
+    yaml = node_list.with_majority(_text(agreeing, "hbcore.yaml"), wanted=False)
+    before = {**agreeing, "hbcore.yaml": yaml.encode("utf-8", "surrogateescape")}
+    targets = tuple(words.split()[-1] for words in wanted.ucast)
+    step = draft.make(folder, versions, versions.present(), before, nodes=Change("", wanted.add, (), targets))
+    step.write(args.line, args.reason)
+    step.load(together=True)
+
+
+def _copy(args: argparse.Namespace, folder: Path, texts: Texts, *, start: bool = False) -> bool:
+    """The new node gets its files, by SSH. `start`: it has them, and hbcored is started there; whether it was. Raises
+    ControlError.
+    """
+    target = parse_host(args.new)
+    own = {name: (folder / name).read_bytes() for name in PARTS if name not in texts}
+    files = [File(name, data) for name, data in {**texts, **own}.items() if data is not None]
+    with contextlib.redirect_stdout(sys.stderr if args.json else sys.stdout):
+        taken = asyncio.run(propagate.propagate(target, files, args, start=start))
+    if taken.error:
+        raise ControlError("node-not-copied", node=target.host, why=taken.error)
+    return taken.started
+
+
+def _settle(cluster: Cluster, folder: Path) -> None:
+    """Returns when the nodes that stay hear each other again, and have the list for a deadtime. Raises ControlError."""
+    end = time.monotonic() + SETTLED_S
+    while missing := set(cluster.others) - _hearing():
+        if time.monotonic() > end:
+            raise ControlError("node-not-settled", nodes=", ".join(sorted(missing)))
+        time.sleep(STEP_S)
+    _rest(folder)
+
+
+def _rest(folder: Path) -> None:
+    """For a deadtime, and some more."""
+    config = load(folder, None).config
+    time.sleep(0.5 + (config.timing.deadtime_ns / SECOND if config else 0))
+
+
+def _heard(node: str) -> bool:
+    end = time.monotonic() + HEARD_S
+    while node not in _hearing():
+        if time.monotonic() > end:
+            return False
+        time.sleep(STEP_S)
+    return True
+
+
+def _hearing() -> set[str]:
+    """The nodes that this one hears, and that hear it."""
+    try:
+        return {node.name for node in local.status().nodes if node.heard == "two-way"}
+    except ControlError:  # the daemon loads its files just now
+        return set()
+
+
+def _told(args: argparse.Namespace, nodes: list[str], wanted: Change, *, heard: bool) -> Iterator[str]:
+    yield say("node-listed", nodes=", ".join(nodes))
+    if args.only_here:
+        yield say("node-only-here")
+    elif wanted.add and not heard:
+        yield say("node-start", node=wanted.add)
+    if wanted.drop:
+        yield say("node-dropped", node=wanted.drop)

@@ -1,0 +1,81 @@
+"""A change of the configuration's files at the command line: shown, agreed to, made.
+
+Owns what is said, and the question. Invariant: on a terminal nothing is written before a yes (or --yes); off a terminal
+the words of the line are the consent. Must not know what the change is, nor how it is made (draft).
+"""
+
+from __future__ import annotations
+
+import argparse
+import sys
+from collections.abc import Mapping
+from pathlib import Path
+
+from hbcore.admin.change import changeset as draft
+from hbcore.admin.change.changeset import Draft
+from hbcore.api.schema import Examined
+from hbcore.cli.operate.status import put_json, put_lines
+from hbcore.host.storage.config_versions import Texts, Versions
+from hbcore.messages import say
+
+
+def change(args: argparse.Namespace, versions: Versions, before: Texts, after: Texts) -> int:
+    """Exit code. Raises ControlError where a file changed meanwhile, or another node cannot take part."""
+    folder = Path(args.config).absolute()
+    made = draft.make(folder, versions, before, after, only_here=args.only_here)
+    if not args.json:
+        show(made, folder)
+    number = 0
+    if made.names and not made.refused and not args.dry_run and agreed(args):
+        number = made.write(args.line, args.reason)
+        made.load()
+    if args.json:
+        found = {node: there.found for node, there in made.found.items()}
+        put_json({"files": made.differences(), "found": found, "version": number or None})
+    elif made.refused:
+        sys.stderr.write(say("review-refused") + "\n")
+    elif not made.names:
+        put_lines([say("show-nothing")])
+    elif number:
+        put_lines([say("review-written", version=number, names=", ".join(made.names))])
+        if made.cluster is None:
+            put_lines([say("review-next")])
+        else:
+            put_lines([say("review-loaded", nodes=", ".join((*made.cluster.others, made.cluster.me)))])
+            put_lines([say("review-down", node=node) for node in made.down if node in made.found])  # since then
+    elif not args.dry_run:
+        sys.stderr.write(say("act-nothing-done") + "\n")
+    return 0 if (args.dry_run or number or not made.names) and not made.refused else 1
+
+
+def show(made: Draft, folder: Path) -> None:
+    """What would change, and what follows from it."""
+    for name, lines in made.differences().items():
+        put_lines([f"{folder / name}", *lines])
+    put_lines(_problems(made.found))
+    if made.cluster is not None:
+        put_lines([say("review-down", node=node) for node in made.down])
+        put_lines([say("review-stops", group=group) for group in made.gone])
+        put_lines([say("review-later", group=group) for group in made.later])
+
+
+def _problems(found: Mapping[str, Examined]) -> list[str]:
+    """The problems; what all nodes report stands there once, without the name of a node."""
+    lines: dict[str, list[str]] = {}
+    for node, there in found.items():
+        for one in there.found:
+            lines.setdefault(f"{one.place}: {say(f'severity-{one.severity}')}: {one.text}", []).append(node)
+    return [line if len(nodes) == len(found) else f"{', '.join(nodes)}: {line}" for line, nodes in lines.items()]
+
+
+def agreed(args: argparse.Namespace) -> bool:
+    return consents(args, say("review-ask", path=Path(args.config).absolute()))
+
+
+def consents(args: argparse.Namespace, question: str) -> bool:
+    """A yes on a terminal; elsewhere, and with --yes, the words of the line."""
+    if args.yes or args.json or not (sys.stdin.isatty() and sys.stderr.isatty()):
+        return True
+    sys.stderr.write(question + " ")
+    sys.stderr.flush()
+    return sys.stdin.readline().strip().lower() in ("y", "yes")

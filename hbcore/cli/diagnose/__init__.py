@@ -1,0 +1,1 @@
+"""hbctl commands for diagnosis: doctor, explain, drill, report and replay."""

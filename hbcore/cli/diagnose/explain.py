@@ -1,0 +1,152 @@
+"""hbctl explain: what this very cluster does on each fault, beside what heartbeat 3 does with the same files.
+
+Owns how it is told. Must not know which sentences apply (explain_pair.py, explain_majority.py), nor the sentences.
+"""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+from msgspec.structs import replace
+
+from hbcore.admin.explain import majority as explain_majority
+from hbcore.admin.explain import monitoring as care
+from hbcore.admin.explain import two_node as explain_pair
+from hbcore.admin.explain.model import Fault, View, hole
+from hbcore.admin.explain.monitoring import Said
+from hbcore.admin.load_config import readable
+from hbcore.cli.operate.status import put_json, put_lines
+from hbcore.config.parsers.haresources import written
+from hbcore.config.syntax.values import show
+from hbcore.messages import say
+from hbcore.model.config import GroupDef, Link, Media, Problem
+from hbcore.model.keys import STRONG_BITS
+from hbcore.model.serial_timing import frame_bytes, pace_ns
+from hbcore.model.timing import lease_of
+
+
+def explain(args: argparse.Namespace) -> int:
+    path = Path(args.dir)
+    config, keys, problems = readable(path, "explain")
+    view = View(
+        config, lease_of(config.timing), keys.weakest_bits, ipfail(problems), frozenset(c.option for c in config.chosen)
+    )
+    faults = _faults(view)
+    if args.json:
+        put_json(_as_json(view, faults))
+    else:
+        put_lines(list(_text(view, faults)))
+    return 0
+
+
+def _faults(view: View) -> list[Fault]:
+    """heartbeat 3 has no answer where a majority decides: its groups knew two nodes only."""
+    if view.config.quorate:
+        answers = [answer(view) for answer in explain_majority.ANSWERS]
+        return [replace(fault, heartbeat=()) for fault in answers if fault is not None]
+    return [fault for answer in explain_pair.ANSWERS if (fault := answer(view)) is not None]
+
+
+def ipfail(problems: tuple[Problem, ...]) -> bool:
+    """Does ha.cf start ipfail, without which heartbeat looked at no ping node?"""
+    return any(p.code == "respawn-built-in" and ("program", "ipfail") in p.args for p in problems)
+
+
+# -- telling -----------------------------------------------------------------------------------------------------------
+
+
+def _cluster(view: View) -> list[Said]:
+    config = view.config
+    links = ", ".join(dict.fromkeys(_link(view, link) for link in config.links))
+    said: list[Said] = [
+        ("explain-cluster", {"cluster": config.cluster, "nodes": ", ".join(config.nodes)}),
+        ("explain-beat", {"keepalive": show(view.lease.keepalive_ns), "links": links, "deadtime": view.deadtime}),
+        ("explain-ping", {"ping": view.ping}) if config.pings else ("explain-no-ping", {}),
+        ("explain-lease", {"lease": show(view.lease.lease_ns), "ticket": show(view.lease.ticket_ns)}),
+    ]
+    if config.quorate:
+        said.append(("explain-votes", {"votes": len(config.nodes), "majority": view.majority, "spare": view.spare}))
+    if config.witness:
+        said.append(("explain-witness", {"names": ", ".join(config.witness)}))
+    return said + ([hole("H7", bits=view.key_bits)] if view.key_bits < STRONG_BITS else [])
+
+
+def _link(view: View, link: Link) -> str:
+    if not link.on_network:  # slower than the others, where it must be
+        pace = pace_ns(frame_bytes(len(view.config.groups)), link.baud, view.lease.keepalive_ns)
+        return say("explain-line", device=link.device, baud=link.baud, pace=show(pace))
+    if link.media is Media.BCAST:
+        return say("explain-link-all", device=link.device)
+    return say("explain-link", device=link.device, target=link.target)
+
+
+def _group(group: GroupDef) -> tuple[str, ...]:
+    why = say(group.weight_why, of=group.weight_of)
+    home, *others = group.prefer
+    if len(others) > 1:
+        home = say("explain-else", home=home, others=", ".join(others))
+    first = say("explain-group", group=group.name, home=home, weight=group.weight, why=why)
+    return first, say("explain-resources", resources="  ".join(_resource(r) for r in group.resources)), *_own(group)
+
+
+def _own(group: GroupDef) -> list[str]:
+    return [say("explain-care", resource=name, listed=listed) for name, listed in care.own(group)]
+
+
+def _resource(resource: Any) -> str:
+    if resource.address is None or resource.args:
+        return written(resource)
+    one = resource.address
+    return "/".join(str(part) for part in (one.ip, one.prefix, one.device, one.broadcast) if part is not None)
+
+
+def _tell(said: Said) -> str:
+    code, args = said
+    text = say(code, **args)
+    if not code.startswith("hole-"):
+        return text
+    whose = say("explain-who", names=args["groups"]) if args["groups"] else ""
+    return say("explain-hole", hole=code.removeprefix("hole-"), whose=whose, text=text)
+
+
+def _text(view: View, faults: list[Fault]) -> Iterator[str]:
+    for said in _cluster(view):
+        yield _tell(said)
+    yield ""
+    yield say("explain-groups" if view.config.groups else "explain-no-groups")
+    for group in view.config.groups:
+        first, *more = _group(group)
+        yield f"  {first}"
+        yield from (f"    {line}" for line in more)
+    for fault in faults:
+        yield ""
+        yield say(fault.code)
+        for said in (*fault.here, *fault.holes):
+            yield f"  {_tell(said)}"
+        for said in fault.heartbeat:
+            yield f"  {say('explain-heartbeat', text=_tell(said))}"
+
+
+def _as_json(view: View, faults: list[Fault]) -> dict[str, Any]:
+    return {
+        "cluster": view.config.cluster,
+        "nodes": list(view.config.nodes),
+        "said": [_coded(said) for said in _cluster(view)],
+        "groups": [
+            {"name": g.name, "home": g.prefer[0], "weight": str(g.weight), "kind": view.kind(g), "why": _group(g)[0],
+             "resources": [_resource(r) for r in g.resources], "care": _own(g)}
+            for g in view.config.groups
+        ],
+        "faults": [
+            {"code": fault.code, "text": say(fault.code), "here": [_coded(said) for said in fault.here],
+             "heartbeat": [_coded(said) for said in fault.heartbeat], "holes": [_coded(said) for said in fault.holes]}
+            for fault in faults
+        ],
+    }  # fmt: skip
+
+
+def _coded(said: Said) -> dict[str, Any]:
+    return {"code": said[0], "text": say(said[0], **said[1])}

@@ -1,0 +1,238 @@
+"""`hbctl report`: what happened in the cluster, on one page that somebody understands who knows nothing of it yet.
+
+Owns the order of the page. Invariant: no password is on it, not even one that is in the stored history; first
+whether one has to get up, then what went wrong, the first fault first, then what to do. Must not know what a fault is.
+"""
+
+from __future__ import annotations
+
+import argparse
+import sys
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from hbcore.admin.report.collect import Told, gather
+from hbcore.admin.report.timeline import Fault, Outage, Story, tell
+from hbcore.api.client.public import ControlError, Target, connect
+from hbcore.api.client.transport import Ask
+from hbcore.api.schema import Status
+from hbcore.cli import render as show
+from hbcore.cli.operate.status import moment, put_json, put_lines
+from hbcore.messages import say
+from hbcore.messages.i18n import first_sentence, foreign
+from hbcore.messages.short_names import short_names, shorten
+from hbcore.messages.time_format import clock, day_clock, span
+from hbcore.redact import masked
+
+WIDTH = 100
+MOST_FAULTS = 12
+MOST_EVENTS = 60  # on the page; --json has all
+QUIET = ("alert-sent", "alert-end-sent", "clients-told", "heartbeat-late", "claiming", "said-again")
+
+
+async def report(args: argparse.Namespace, target: Target, ask: Ask | None) -> int:
+    now = time.time()
+    since, until = moment(args.since, now), moment(args.until, now) if args.until else now
+    async with connect(target, tool="hbctl", ask=ask) as client:
+        status = await client.status()
+        told = await gather(client, status, since, until)
+    if not told.views:
+        raise ControlError("report-nothing", next(iter(told.missing.values()), ""))
+    story = tell(told.views, told.events, since, until)
+    names = short_names([node.name for node in status.nodes])
+    if args.json:
+        events = [event for event in told.events if since <= event.at <= until]
+        found = {"since": since, "until": until, "faults": story.faults, "ordered": story.ordered,
+                 "twice": story.twice, "missing": told.missing, "events": events}  # fmt: skip
+        put_json(_without(msgspec.to_builtins(found)))
+        return 0
+    lines = [masked(shorten(line, names)) for line in page(story, told, status, since, until)]
+    if args.output:
+        _write(Path(args.output), show.fit(lines, WIDTH))
+        sys.stderr.write(f"{args.tool}: {say('report-written', path=args.output)}\n")
+    else:
+        put_lines(show.fit(lines, WIDTH))
+    return 0
+
+
+def _write(path: Path, lines: Sequence[str]) -> None:
+    path.touch(0o600)
+    path.write_text("".join(f"{line}\n" for line in lines))
+
+
+def _without(value: Any) -> Any:
+    match value:
+        case str():
+            return masked(value)
+        case list():
+            return [_without(one) for one in value]
+        case dict():
+            return {key: _without(one) for key, one in value.items()}
+    return value
+
+
+# -- the page ----------------------------------------------------------------------------------------------------------
+
+
+def page(story: Story, told: Told, status: Status, since: float, until: float) -> Iterator[str]:
+    called = {group.name: group.called for group in status.groups}
+    yield say("report-head", cluster=status.cluster, since=day_clock(since), until=day_clock(until), node=status.node)
+    yield ""
+    yield _verdict(story, status)
+    yield ""
+    code = {0: "report-none", 1: "report-one"}.get(len(story.faults), "report-many")
+    yield say(code, count=len(story.faults))
+    older = max(0, len(story.faults) - MOST_FAULTS)
+    if older:
+        yield say("report-older", count=older)
+    for number, fault in enumerate(story.faults[older:], older + 1):
+        yield ""
+        yield f"{number}. {clock(fault.since)}  {_title(fault, called)}"
+        yield from (f"   {line}" for line in _about(fault, status, called, until))
+    yield from _part("report-lost", _lost(story, status, called, until))
+    yield from _part("report-now", _now(status))
+    yield from _part("report-do", [f"{n}. {line}" for n, line in enumerate(_to_do(story, status, called), 1)])
+    yield from _part("report-ordered", [_outage(one, called) for one in story.ordered])
+    yield from _part("report-evidence", _evidence(told, since, until))
+
+
+def _part(code: str, lines: Sequence[str]) -> Iterator[str]:
+    if lines:
+        yield ""
+        yield say(code)
+        yield from (f"  {line}" for line in lines)
+
+
+def _verdict(story: Story, status: Status) -> str:
+    """Whether one has to get up."""
+    missing = [group for group in status.groups if group.wanted == "started" and group.state != "started"]
+    kinds = {"unknown": "unsure", "starting": "moving", "stopping": "moving"}
+    for kind in ("down", "unsure", "moving"):
+        if groups := [group.called for group in missing if kinds.get(group.state, "down") == kind]:
+            return say(f"report-verdict-{kind}", groups=", ".join(groups))
+    if any(fault.until is None for fault in story.faults):
+        return say("report-verdict-open")
+    away = [node.name for node in status.nodes if node.state != "online"]
+    return say("report-verdict-away", node=", ".join(away)) if away else say("report-verdict-well")
+
+
+def _now(status: Status) -> list[str]:
+    lines = []
+    for group in status.groups:
+        code = {
+            "started": "report-runs",
+            "starting": "report-starts",
+            "stopping": "report-stops",
+            "unknown": "report-unsure",
+        }.get(group.state)
+        stopped = "report-stopped" if group.wanted == "stopped" else "report-down"
+        name = f"{group.title} ({group.name})" if group.title else group.name
+        lines.append(say(code or stopped, group=name, node=group.node or "-"))
+    away = [node.name for node in status.nodes if node.state == "offline"]
+    lines += [say("report-away", node=", ".join(away))] if away else []
+    return lines
+
+
+def _to_do(story: Story, status: Status, called: Mapping[str, str]) -> Iterator[str]:
+    """What is worst comes first."""
+    for group in status.groups:
+        if group.state != "started" and group.wanted == "started":
+            code = "report-do-unsure" if group.state == "unknown" else "report-do-down"
+            why = group.why[0].text if group.why else say("report-no-reason")
+            yield say(code, group=group.called, node=group.node or "-", why=why)
+    open_ = [fault for fault in story.faults if fault.until is None]
+    for kind in ("node", "service", "link", "alarm"):
+        for fault in open_:
+            if fault.kind == kind:
+                yield _advice(fault, called)
+    for node in status.nodes:
+        if node.heard == "left":
+            yield say("report-do-left", node=node.name)
+        elif node.state == "standby":
+            yield say("report-do-standby", node=node.name)
+    for fault in story.faults:
+        if fault.until is not None and fault.kind in ("node", "service"):
+            yield _look_back(fault, called)
+
+
+def _advice(fault: Fault, called: Mapping[str, str]) -> str:
+    if fault.kind == "alarm":
+        return _sentence(fault.said[0])
+    code = f"report-do-{fault.kind}" + (f"-{fault.fate}" if fault.fate in ("cut", "stuck") else "")
+    return say(code, about=called.get(fault.about, fault.about), node=fault.node)
+
+
+def _look_back(fault: Fault, called: Mapping[str, str]) -> str:
+    code = f"report-why-{fault.fate if fault.kind == 'node' else fault.kind}"
+    return say(code, about=called.get(fault.about, fault.about), node=fault.node, at=clock(fault.since))
+
+
+def _lost(story: Story, status: Status, called: Mapping[str, str], until: float) -> list[str]:
+    """How long services were gone by faults, and whether data may be damaged."""
+    outages = [one for fault in story.faults for one in fault.outages]
+    lines = []
+    for group in dict.fromkeys(one.group for one in outages):
+        own = [one for one in outages if one.group == group]
+        seconds = sum((one.until or until) - one.since for one in own)
+        code = "report-gone-still" if any(one.until is None for one in own) else "report-gone"
+        lines.append(say(code, group=called.get(group, group), span=span(seconds), count=len(own)))
+    lines = lines or ([say("report-gone-none")] if story.faults else [])
+    twice = {event.about: event for event in story.twice}  # each node says it
+    for group, event in twice.items():
+        light = any(one.name == group and one.weight == "light" for one in status.groups)
+        code = "report-twice-light" if light else "report-twice"
+        lines.append(say(code, group=called.get(group, group), at=clock(event.at)))
+    return lines if twice or not story.faults else [*lines, say("report-never-twice")]
+
+
+def _title(fault: Fault, called: Mapping[str, str]) -> str:
+    if fault.kind == "alarm":
+        return _sentence(first_sentence(fault.said[0]))
+    code = f"report-{fault.kind}" + (f"-{fault.fate}" if fault.fate else "")
+    return say(code, about=called.get(fault.about, fault.about), node=fault.node)
+
+
+def _about(fault: Fault, status: Status, called: Mapping[str, str], until: float) -> Iterator[str]:
+    there = "-service" if fault.kind == "service" else ""
+    if fault.until is None:
+        yield say(f"report-lasts{there}", span=span(until - fault.since))
+    elif fault.until - fault.since >= 1:
+        yield say(f"report-over{there}", at=clock(fault.until), span=span(fault.until - fault.since))
+    if fault.kind != "alarm":
+        yield from (_sentence(text) for text in fault.said)
+    noticed = "report-noticed" if fault.kind == "service" else "report-outage"
+    yield from (_outage(one, called, noticed) for one in fault.outages)
+    lasts = fault.kind == "node" and fault.until is None
+    unsure = [one.called for one in status.groups if lasts and one.state == "unknown" and one.node == fault.about]
+    yield from (say("report-waits", group=group, node=fault.about) for group in unsure)
+    if not fault.outages and not unsure:
+        yield say("report-harmless")
+
+
+def _outage(one: Outage, called: Mapping[str, str], code: str = "report-outage") -> str:
+    group = called.get(one.group, one.group)
+    if one.until is None:
+        return say("report-outage-still", group=group, at=clock(one.since))
+    return say(code, group=group, at=clock(one.since), span=span(one.until - one.since), node=one.node)
+
+
+def _sentence(text: str) -> str:
+    return text if text.endswith((".", "?", "。", "？")) else text + ("。" if foreign() else ".")
+
+
+def _evidence(told: Told, since: float, until: float) -> list[str]:
+    lines = [say("report-missing", node=node, why=why) for node, why in told.missing.items()]
+    for node, by in told.ahead.items():
+        lines.append(say("report-ahead" if by > 0 else "report-behind", node=node, span=span(abs(by))))
+    events = [event for event in told.events if since <= event.at <= until and event.code not in QUIET]
+    if len(events) > MOST_EVENTS:
+        lines.append(say("report-left-out", count=len(events) - MOST_EVENTS))
+    width = max((len(event.node) for event in events), default=0)
+    return lines + [
+        f"{clock(event.at)}  {event.node:{width}}  {event.text}{show.actor_text(event.actor)}"
+        for event in events[-MOST_EVENTS:]
+    ]

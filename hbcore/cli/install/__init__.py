@@ -1,0 +1,1 @@
+"""hbctl commands that set up a host: service units, monitoring files, firewall rules, real servers."""

@@ -1,0 +1,93 @@
+"""`hbctl lvs real-server`: this machine behind a load balancer of the kernel (IPVS).
+
+Owns what is said and asked. Invariant: nothing is changed before it was shown, and on a terminal agreed to. Must not
+know how a machine is set up (host.real_server).
+"""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import os
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+from hbcore.api.errors import ControlError
+from hbcore.cli import confirm as review
+from hbcore.cli.operate.status import put_json, put_lines
+from hbcore.host.net import real_server as real
+from hbcore.host.net.interface_table import Tables
+from hbcore.host.net.real_server import Steps
+from hbcore.host.netlink.dump import Dumps
+from hbcore.messages import say
+
+
+def real_server(args: argparse.Namespace) -> int:
+    """Exit code. Raises ControlError."""
+    ip, host, old = args.address, asyncio.run(_host()), real.recorded()
+    if args.undo:
+        new = real.without_address(old, ip)
+        todo = real.steps(old, new, host) if ip in old.addresses else Steps()
+        remarks = []
+    else:
+        new = real.with_address(old, ip, host)
+        todo = real.steps(old, new, host)
+        remarks = list(_remarks(host, ip, first=not old.addresses))
+    if not args.json:
+        nothing = "lvs-not-here" if args.undo else "lvs-here"
+        put_lines([*(_lines(todo) if todo else [say(nothing, ip=ip)]), *remarks])
+    wanted = bool(todo) and not args.dry_run
+    if wanted and os.geteuid() != 0:
+        raise ControlError("not-permitted", say("lvs-root-only"))
+    agreed = wanted and review.consents(args, say("act-ask"))
+    if agreed:
+        said = real.carry_out(todo)
+        if left := real.steps(old, new, asyncio.run(_host())):
+            raise ControlError("lvs-unfinished", ip=ip, why=said or "; ".join(_lines(left)))
+    if args.json:
+        put_json({**_plain(todo), "done": agreed})
+    elif agreed:
+        put_lines([say("lvs-undone" if args.undo else "lvs-done", ip=ip)])
+    elif wanted:
+        sys.stderr.write(say("act-nothing-done") + "\n")
+    return 1 if wanted and not agreed else 0
+
+
+def _remarks(host: Tables, ip: str, *, first: bool) -> Iterator[str]:
+    """Raises ControlError where the address is not a load balancer's."""
+    if (there := real.elsewhere(host, ip)) is not None:
+        device = host.device(there.ifindex)
+        if real.is_own(host, there):
+            raise ControlError("lvs-own-address", ip=ip, device=device)
+        yield say("lvs-elsewhere", ip=ip, device=device, address=f"{ip}/{there.prefix}")
+    if first and not Path(real.BOOTED).is_dir():
+        yield say("lvs-no-systemd", path=real.SCRIPT)
+
+
+async def _host() -> Tables:
+    dumps = Dumps()
+    try:
+        return Tables(await dumps.links(), await dumps.addresses(), ())
+    finally:
+        dumps.close()
+
+
+def _lines(todo: Steps) -> Iterator[str]:
+    """Every value and file, in the order in which they change."""
+    yield from (say("lvs-off", address=real.shown(ip)) for ip in todo.off)
+    yield from (say("lvs-set", key=key, value=value) for key, value in todo.back.items())
+    for path, text in todo.files.items():
+        yield say("lvs-write" if text else "lvs-delete", path=path)
+        yield from (f"    {line}" for line in text.splitlines())
+    yield from (say("lvs-set", key=key, value=value) for key, value in todo.settings.items())
+    yield from (say("lvs-on", address=real.shown(ip)) for ip in todo.on)
+
+
+def _plain(todo: Steps) -> dict[str, object]:
+    return {
+        "removed": [real.shown(ip) for ip in todo.off],
+        "added": [real.shown(ip) for ip in todo.on],
+        "settings": {f"net.ipv4.conf.all.{key}": value for key, value in {**todo.back, **todo.settings}.items()},
+        "files": {path: text or None for path, text in todo.files.items()},
+    }

@@ -1,0 +1,1 @@
+"""hbctl commands that inspect and operate a running cluster."""

@@ -1,0 +1,97 @@
+"""`hbctl health`: one line about the whole cluster, and an exit code, as Nagios and Icinga want both.
+
+Owns the line, its figures and the exit code; hbcore/api/analysis/health.py says how the cluster is. Invariant: the
+answer is on standard output whatever happens, with figures behind the only "|" of the line: the Monitoring Plugins'
+guidelines. Must not know how a status is got.
+"""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import time
+from collections.abc import Sequence
+from typing import Literal
+
+from msgspec import Struct, structs
+
+from hbcore.api.analysis.health import health as health_of
+from hbcore.api.client.public import Client, ControlError, compared
+from hbcore.api.schema import Status
+from hbcore.cli.hbctl import EXITS, NO_DAEMON
+from hbcore.cli.operate.metrics import question
+from hbcore.cli.operate.status import put_json
+from hbcore.messages import say
+from hbcore.messages.time_format import span
+
+OK, WARNING, CRITICAL, UNKNOWN = range(4)
+NAMES = ("OK", "WARNING", "CRITICAL", "UNKNOWN")
+OLD_S = 30.0  # a daemon that works makes a new status with each question
+
+
+class Figure(Struct, frozen=True):
+    """`critical`: from there on; `most`: what it can be."""
+
+    name: str
+    value: float
+    unit: Literal["", "s"] = ""
+    critical: float | None = None
+    most: int | None = None
+
+
+class Health(Struct, frozen=True):
+    """`problems`: the worst first."""
+
+    state: int
+    text: str
+    problems: Sequence[str] = ()
+    figures: Sequence[Figure] = ()
+
+
+def health(args: argparse.Namespace) -> int:
+    async def look(client: Client) -> Health:
+        status = await client.status()
+        age_s = None if args.host else time.time() - status.at  # another machine has another clock
+        return judged(await compared(client, status, args.host or args.socket or "", "hbctl"), age_s)
+
+    try:
+        found = asyncio.run(question(args, look))
+    except ControlError as error:
+        found = Health(CRITICAL if EXITS.get(error.code, NO_DAEMON) == NO_DAEMON else UNKNOWN, str(error))
+    if args.json:
+        put_json({**structs.asdict(found), "state": NAMES[found.state]})
+    else:
+        print(line(found), flush=True)
+    return found.state
+
+
+def judged(status: Status, age_s: float | None) -> Health:
+    """`age_s`: None where it is not known."""
+    problems = [(CRITICAL if one.critical else WARNING, one.text) for one in health_of(status).problems]
+    if age_s is not None and age_s > OLD_S:
+        problems.insert(0, (CRITICAL, say("health-old", age=span(age_s))))
+    online = sum(1 for node in status.nodes if node.state == "online")
+    started = sum(1 for group in status.groups if group.state == "started")
+    figures = [
+        *([Figure("age", max(0.0, age_s), "s", critical=OLD_S)] if age_s is not None else []),
+        Figure("nodes_online", online, most=len(status.nodes)),
+        Figure("groups_started", started, most=len(status.groups)),
+        Figure("alarms", len(status.alarms)),
+    ]
+    if not problems:
+        text = say("health-ok", online=online, nodes=len(status.nodes), started=started, groups=len(status.groups))
+        return Health(OK, text, (), figures)
+    texts = [text for _, text in problems]
+    text = say("health-more", first=texts[0], count=len(texts) - 1) if texts[1:] else texts[0]
+    return Health(problems[0][0], text, texts, figures)
+
+
+def line(found: Health) -> str:
+    text = f"HBTUI {NAMES[found.state]} - {found.text}".replace("|", "/")
+    return f"{text} | {' '.join(map(_shown, found.figures))}" if found.figures else text
+
+
+def _shown(figure: Figure) -> str:
+    """'label'=value[UOM];[warn];[crit];[min];[max]"""
+    critical, most = ("" if limit is None else f"{limit:g}" for limit in (figure.critical, figure.most))
+    return f"{figure.name}={figure.value:.3f}".rstrip("0").rstrip(".") + f"{figure.unit};;{critical};0;{most}"

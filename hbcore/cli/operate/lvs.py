@@ -1,0 +1,45 @@
+"""`hbctl lvs status`: the load balancers of the cluster, as each node has them."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+import time
+from collections.abc import Iterator, Sequence
+
+from hbcore.api.client.public import Target, connect
+from hbcore.api.client.transport import Ask
+from hbcore.api.schema import LvsDirector, LvsServer, LvsService
+from hbcore.cli.operate.status import put_json, put_lines
+from hbcore.cli.render import Paint, span, table
+from hbcore.messages import say
+
+
+async def status(args: argparse.Namespace, target: Target, ask: Ask | None) -> int:
+    """Exit 1 where there is no load balancer."""
+    async with connect(target, tool="hbctl", ask=ask) as client:
+        found = await client.directors()
+    if args.json:
+        put_json(found)
+    else:
+        put_lines([line for one in found for line in lines(one, Paint(sys.stdout), time.time())] or [say("lvs-none")])
+    return 0 if found else 1
+
+
+def lines(director: LvsDirector, paint: Paint, now: float) -> Iterator[str]:
+    """`now`: unix seconds."""
+    yield say("lvs-serves" if director.serving else "lvs-waits", node=director.node, file=director.file)
+    yield from (f"  {one.text}" for one in director.troubles)
+    for service in director.services:
+        yield f"  {_title(service)}"
+        yield from table([_row(server, now) for server in service.servers], paint, "    ")
+
+
+def _title(service: LvsService) -> str:
+    return "  ".join(filter(None, (service.place, service.title, service.scheduler)))
+
+
+def _row(server: LvsServer, now: float) -> Sequence[str]:
+    since = say("lvs-since", age=span(now - server.since)) if server.since else ""
+    open_ = "" if server.connections is None else say("lvs-connections", count=server.connections)
+    return server.place, server.name, server.state, say("lvs-weight", weight=server.weight), open_, since, server.said

@@ -1,0 +1,176 @@
+"""The commands that only look: status, events, watch, check.
+
+Owns their output. Invariant: with --json one JSON value a line and nothing else on standard output.
+Must not know how to act.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+import shutil
+import sys
+import time
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from hbcore.api.client.public import Connected, ControlError, EventSeen, Lost, Session, Snapshot, Target, connect
+from hbcore.api.client.transport import Ask
+from hbcore.api.schema import Status
+from hbcore.cli import render as show
+from hbcore.messages import say
+from hbcore.messages.time_format import day_clock, unix_of
+
+
+def put_json(value: Any) -> None:
+    """On a terminal indented, else one line; always whole, and at once."""
+    raw = msgspec.json.encode(value)
+    sys.stdout.write((msgspec.json.format(raw, indent=2) if sys.stdout.isatty() else raw).decode() + "\n")
+    sys.stdout.flush()
+
+
+def put_lines(lines: list[str]) -> None:
+    """On a terminal no wider than it is; anywhere else a line stays a line."""
+    width = shutil.get_terminal_size().columns if sys.stdout.isatty() else 0
+    sys.stdout.write("".join(f"{line}\n" for line in show.fit(lines, width)))
+    sys.stdout.flush()
+
+
+async def status(args: argparse.Namespace, target: Target, ask: Ask | None) -> int:
+    async with connect(target, tool="hbctl", ask=ask) as client:
+        found = await client.status()
+    if args.json:
+        put_json(found)
+    else:
+        age = time.time() - found.at if target.local and found.at else None
+        if age is not None and age < -1:  # the clock was set back since
+            age = None
+        put_lines(show.status_lines(found, show.Paint(sys.stdout), age))
+    return 0
+
+
+async def events(args: argparse.Namespace, target: Target, ask: Ask | None) -> int:
+    since = moment(args.since, time.time()) if args.since else None
+    async with connect(target, tool="hbctl", ask=ask) as client:
+        found = await client.events(since, args.limit)
+        known = await client.status()
+        able = client.hello.abilities
+        if since is not None and able is not None and "past" in able.answers:
+            from hbcore.admin.report.collect import gather  # also of before the daemons began
+
+            told = await gather(client, known, since, time.time())
+            each = {(event.node, event.id, event.text): event for event in (*told.events, *found) if event.at >= since}
+            found = sorted(each.values(), key=lambda event: event.at)[-args.limit :]
+    width = max((len(event.node) for event in found), default=0)
+    for event in found:
+        if args.json:
+            put_json(event)
+        else:
+            put_lines([show.event_line(event, width)])
+    for node in known.nodes:
+        if node.unreachable is not None and node.state != "offline":
+            sys.stderr.write(f"{args.tool}: {say('events-lack', node=node.name, why=node.unreachable.text)}\n")
+    return 0
+
+
+def moment(text: str, now: float) -> float:
+    """T of --since as unix seconds (moments.unix_of). Raises ControlError bad-time."""
+    found = unix_of(text, now)
+    if found is None:
+        raise ControlError("bad-time", given=text.strip()[:40])
+    return found
+
+
+async def watch(args: argparse.Namespace, target: Target, ask: Ask | None) -> int:
+    """Until interrupted. Ends at once where there was never a connection."""
+    session = Session(target, tool="hbctl", ask=ask, history=10)
+    before: Status | None = None
+    async for item in session.news():
+        match item:
+            case Connected(hello):
+                _line(args, "connected", time.time(), say("watch-connected", node=hello.node, cluster=hello.cluster))
+            case Lost(code, text, retry, _):
+                if before is None or retry is None:
+                    await session.close()
+                    raise ControlError(code, text)
+                _line(args, "lost", time.time(), f"{text} {say('watch-retry', seconds=f'{retry:.1f}')}")
+            case EventSeen(event):
+                put_json({"event": event}) if args.json else put_lines([show.event_line(event)])
+            case Snapshot(now, _):
+                for what, name, old, new in changes(before, now) if before is not None else ():
+                    if args.json:
+                        put_json({"change": {"at": now.at, "what": what, "name": name, "old": old, "new": new}})
+                    else:
+                        text = say("watch-change", what=show.read(what), name=name, old=_shown(old), new=_shown(new))
+                        put_lines([f"{day_clock(now.at)}   {now.node}  {text}"])
+                before = now
+    return 0
+
+
+def _shown(state: str) -> str:
+    """A state, behind which the node may stand."""
+    word, _, where = state.partition(" ")
+    return f"{show.read(word)} {where}".strip() or "-"
+
+
+def _line(args: argparse.Namespace, kind: str, at: float, text: str) -> None:
+    put_json({kind: {"at": at, "text": text}}) if args.json else put_lines([f"{day_clock(at)}   {text}"])
+
+
+def changes(before: Status, after: Status) -> Iterator[tuple[str, str, str, str]]:
+    """(what, name, old state, new state) of all that changed; "" where it was or is not there."""
+    old, new = _states(before), _states(after)
+    for key in [*old, *(key for key in new if key not in old)]:
+        if old.get(key) != new.get(key):
+            yield (*key, old.get(key, ""), new.get(key, ""))
+
+
+def _states(status: Status) -> dict[tuple[str, str], str]:
+    states = {("protection", status.cluster): str(status.protection.level)}
+    states |= {("node", n.name): str(n.state) for n in status.nodes}
+    states |= {("link", f"{link.name} to {link.peer}"): str(link.state) for link in status.links}
+    states |= {("ping", p.name): str(p.state) for p in status.pings}
+    for group in status.groups:
+        states["group", group.name] = f"{group.state} {' '.join(group.nodes)}".strip()
+        states |= {("resource", f"{group.name}/{r.name}"): f"{r.state} {r.node or ''}".strip() for r in group.resources}
+    return states | {("alarm", f"{a.code} {a.about}".strip()): a.text for a in status.alarms}
+
+
+def check(args: argparse.Namespace) -> int:
+    """Exit 1 where there is an error; warnings and notes are only shown. PATH may be one file of the directory."""
+    from hbcore.admin.check.ocf_validate import opinions
+    from hbcore.admin.check.preflight import as_json, examine, failed, own_name, place, render
+    from hbcore.admin.check.removed_groups import left_out
+    from hbcore.alerts.delivery import problems as unreached
+    from hbcore.config.load import PARTS
+
+    path = Path(args.path)
+    if not path.exists():
+        raise ControlError("no-such-path", path=path)
+    if path.is_file() and path.name not in PARTS:
+        raise ControlError("not-a-part", path=path, names=", ".join(PARTS))
+    folder = path.parent if path.is_file() else path
+    in_use = folder.resolve() == Path(os.environ.get("HBCORE_CONFIG", "/etc/ha.d")).resolve()
+    here = args.node in (None, os.uname().nodename.lower())  # another node's devices are not to be looked for here
+    name = args.node or (own_name() if in_use else None)  # by these files hbcored starts here
+    examined = examine(folder, name, here=here)
+    found = examined.problems
+    if here and examined.draft is not None:
+        read = not failed(one for one in found if one.where.file == "haresources")  # else a group may only be misspelt
+        more = (
+            *opinions(examined.draft, folder),
+            *unreached(examined.draft.alerts),
+            *(left_out(examined.draft) if in_use and read else ()),
+        )
+        found = tuple(sorted((*found, *more), key=place))
+    if path.is_file():
+        found = tuple(problem for problem in found if problem.where.file == path.name)
+    if args.json:
+        for item in as_json(found):
+            put_json(item)
+    else:
+        put_lines(render(found) or [say("check-good", path=path)])
+    return 1 if failed(found) else 0

@@ -1,0 +1,28 @@
+"""Asks the person at the terminal whether the SSH key of an unknown machine is right.
+
+Owns the question, and whether there is anybody to ask. Must not know connections.
+"""
+
+from __future__ import annotations
+
+import sys
+
+from hbcore.api.client.transport import Ask, Question
+from hbcore.messages import say
+
+ANSWERS = {"o": "once", "s": "save"}
+
+
+def asker() -> Ask | None:
+    """None where nobody sits at a terminal: then an unknown key is refused."""
+    return trust if sys.stdin.isatty() and sys.stderr.isatty() else None
+
+
+async def trust(question: Question) -> str:
+    """ "once", "save" or "abort"."""
+    told = say(
+        "ask-host-key", host=question.host, port=question.port, kind=question.kind, fingerprint=question.fingerprint
+    )
+    sys.stderr.write(told + " ")
+    sys.stderr.flush()
+    return ANSWERS.get(sys.stdin.readline().strip().lower()[:1], "abort")

@@ -1,0 +1,1 @@
+"""Edits to configuration text that preserve comments and layout."""

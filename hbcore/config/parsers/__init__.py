@@ -1,0 +1,1 @@
+"""Parsers for ha.cf, haresources, authkeys and hbcore.yaml."""

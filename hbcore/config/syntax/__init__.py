@@ -1,0 +1,1 @@
+"""Building blocks of the parsers: lines, values, addresses, YAML nodes and paste artifacts."""

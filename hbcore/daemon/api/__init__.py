@@ -1,0 +1,1 @@
+"""The daemon's implementation of the API: status, commands, agent information and access to peers."""

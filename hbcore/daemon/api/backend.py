@@ -1,0 +1,290 @@
+"""The control server's backend: questions and orders of the windows, put to the engine.
+
+Owns the way from an Action to an Order and from the engine's plan to the API's. Invariant: what is shown as a plan is
+what runs; a plan made from an older generation is refused. Must not know sockets or roles.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import shlex
+import time
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import msgspec
+from msgspec.structs import replace
+
+from hbcore.agents.catalog import Catalogue
+from hbcore.agents.output_store import Outputs
+from hbcore.api import schema
+from hbcore.api.message import said
+from hbcore.api.schema import Action, Actor, Event, Outcome, Said, Settled, Status
+from hbcore.daemon.api.agent_info import described
+from hbcore.daemon.api.config_worker import ConfigFiles
+from hbcore.daemon.api.peer_clients import OtherNodes
+from hbcore.daemon.api.status import related
+from hbcore.daemon.drivers.lvs import Directors
+from hbcore.daemon.event_log import SEEN, Journal
+from hbcore.engine.engine import Engine
+from hbcore.engine.groups.group import Group
+from hbcore.engine.operator import planner
+from hbcore.history.store import Chronicle
+from hbcore.host import clock
+from hbcore.messages import say
+from hbcore.model import events
+from hbcore.model.commands import PREVIEW_ONLY, Order, Plan, Verb
+from hbcore.model.effects import Note
+
+POLL_S = 0.05
+TOGETHER = 20  # so many waiting clients look at their ticket each POLL_S; more of them look less often
+FAILS_MS = 3000.0  # a failure of before the order may still be in the other node's heartbeats
+LINE = 1000  # characters of one line of output: fewer bytes than sanitise.MAX_TEXT
+ACKNOWLEDGE = "acknowledge"  # a verb of Action that the engine does not know: it changes nothing in the cluster
+
+
+ABILITIES = schema.Abilities(
+    engine="hbcore",
+    verbs=[*(verb.value for verb in planner.PLANS), ACKNOWLEDGE],
+    edits=["add", "edit", "delete"],
+    answers=["output", "directors", "past"],
+)
+
+
+class Backend:
+    """`judge` has the engine take an order that was accepted; `current` makes a Status."""
+
+    def __init__(
+        self,
+        engine: Engine,
+        journal: Journal,
+        current: Callable[[], Status],
+        judge: Callable[[events.Event], None],
+        outputs: Outputs,
+        catalogue: Catalogue,
+        others: OtherNodes,
+        config_files: ConfigFiles,
+        directors: Directors,
+        chronicle: Chronicle,
+    ) -> None:
+        self._directors = directors
+        self._chronicle = chronicle
+        self._engine = engine
+        self._journal = journal
+        self._current = current
+        self._judge = judge
+        self._outputs = outputs
+        self._catalogue = catalogue
+        self._others = others
+        self._config_files = config_files
+        self._tickets = int(time.time() * 1000)
+        self._waiting = 0
+
+    @property
+    def abilities(self) -> schema.Abilities:
+        return ABILITIES
+
+    def status(self) -> Status:
+        return self._current()
+
+    def events(self, since: float | None, limit: int, *, own: bool) -> list[Event]:
+        return self._journal.since(since, limit, own=own)
+
+    async def output(self, asked: schema.OutputParams, *, own: bool) -> list[schema.Output]:
+        elsewhere = [] if own else await self._others.output(asked)
+        return sorted([*self._output(asked), *elsewhere], key=lambda one: one.at)
+
+    def _output(self, asked: schema.OutputParams) -> list[schema.Output]:
+        found = self._outputs.of(asked.group, asked.resource, asked.operation or "")
+        fields = [
+            {
+                "group": one.group, "resource": one.resource, "operation": one.operation, "outcome": one.outcome.value,
+                "exit": one.code, "said": one.said, "at": one.ended_s, "took_ms": one.took_ns / 1e6,
+                "lines": list(_lines(one.text)), "node": self._engine.world.me,
+            }
+            for one in found
+        ]  # fmt: skip
+        return msgspec.convert(fields, list[schema.Output])
+
+    async def directors(self, *, own: bool) -> list[schema.LvsDirector]:
+        here = [replace(one, node=self._engine.world.me) for one in await self._directors.show()]
+        return here if own else [*here, *await self._others.directors()]
+
+    async def past(self, asked: schema.PastParams) -> schema.Past | msgspec.Raw:
+        if asked.node in ("", self._engine.world.me):
+            return await self._chronicle.read(asked.at)
+        return await self._others.past(asked)
+
+    async def agents(self, asked: schema.AgentsParams) -> list[str]:
+        return [] if asked.fencing else await self._catalogue.names(asked.kind or "")
+
+    async def agent(self, name: str) -> schema.Agent:
+        return described(name, await self._catalogue.show(name))
+
+    async def plan(self, action: Action) -> schema.Plan:
+        return self._planned(action)[1]
+
+    def _planned(self, action: Action) -> tuple[Plan | None, schema.Plan]:
+        """As the engine has it, None where it is refused; and as it is shown."""
+        if action.verb == ACKNOWLEDGE:
+            return None, self._harmless(action)
+        order = self._order(action)
+        if isinstance(order, Said):
+            return None, self._refused(action, order)
+        plan = self._engine.plan(clock.now_ns(), order)
+        only_planned = plan.refused or order.verb in PREVIEW_ONLY
+        return None if only_planned else plan, self._shown(action, plan)
+
+    async def act(self, action: Action, actor: Actor) -> Outcome:
+        """Nothing can happen between the plan and its beginning: there is no wait in between."""
+        if action.verb == ACKNOWLEDGE and action.alarm:
+            ours = {f"{alarm.code} {alarm.about}": alarm.text for alarm in self._current().alarms}
+            text = ours.get(action.alarm) or say("alarm-of-all", about=action.alarm.partition(" ")[2])
+            args = (("alarm", text.partition(". ")[0]),)
+            self._journal.write(Note(SEEN, args, about=action.alarm, actor=_who(action, actor)))
+            return Outcome(accepted=True, plan=self._harmless(action))
+        plan, shown = self._planned(action)
+        if plan is None:
+            refused = shown.refused or said("only-planned")
+            return Outcome(accepted=False, plan=msgspec.structs.replace(shown, refused=refused))
+        if action.generation is not None and action.generation != self._engine.generation:
+            stale = msgspec.structs.replace(shown, refused=said("state-changed"))
+            return Outcome(accepted=False, plan=stale)
+        self._tickets += 1
+        self._judge(events.Asked(self._tickets, plan, _who(action, actor)))
+        return Outcome(accepted=True, plan=shown, ticket=self._tickets)
+
+    async def settled(self, ticket: int, timeout_s: float) -> Settled:
+        """Wait until what the order asked for is so, or the time is over."""
+        self._waiting += 1
+        try:
+            return await self._settled(ticket, time.monotonic() + timeout_s)
+        finally:
+            self._waiting -= 1
+
+    async def _settled(self, ticket: int, end: float) -> Settled:
+        while True:
+            found = self._engine.tickets.get(ticket)
+            if found is None:
+                return Settled(done=True, ok=False, said=[said("no-such-ticket", ticket=str(ticket))])
+            elapsed_ms = (clock.now_ns() - found.begun_ns) / 1e6
+            if found.done_ns:
+                return Settled(done=True, ok=True, said=[], elapsed_ms=(found.done_ns - found.begun_ns) / 1e6)
+            if elapsed_ms > FAILS_MS and (failed := self._failed(found)):
+                return Settled(done=True, ok=False, said=failed, elapsed_ms=elapsed_ms)
+            if (left_s := end - time.monotonic()) <= 0:
+                missing = [Said(code=code, text=say(code, **dict(args))) for code, args in found.missing]
+                return Settled(done=False, ok=False, said=missing, elapsed_ms=elapsed_ms)
+            await asyncio.sleep(min(left_s, POLL_S * max(1.0, self._waiting / TOGETHER)))
+
+    def _failed(self, ticket: planner.Ticket) -> list[Said]:
+        """What did not start where the order wanted it: nobody tries that again by himself."""
+        world = self._engine.world
+
+        def failed(group: Group, node: str) -> bool:
+            theirs = world.peers[node].says_of(group.number) if node != world.me else None
+            return group.sequence.failed if node == world.me else theirs is not None and theirs.failed
+
+        wanted = [(world.groups[name], node) for name, node in ticket.expect if node and name in world.groups]
+        return [said("failed-there", group=group.name, node=node) for group, node in wanted if failed(group, node)]
+
+    async def files(self, method: str, params: schema.Struct) -> Any:
+        return await self._config_files.ask(method, params)
+
+    # -- translation ---------------------------------------------------------------------------------------------------
+
+    def _order(self, action: Action) -> Order | Said:
+        """As the engine has it, or what is wrong with it."""
+        config = self._engine.world.config
+        if action.verb not in planner.PLANS:
+            return said("unknown-verb", verb=action.verb, known=", ".join(planner.PLANS))
+        order = Order(
+            Verb(action.verb), action.node or "", action.group or "", action.scope,
+            device=action.verb == "fence" and not action.confirm_off, also=tuple(action.also),
+        )  # fmt: skip
+        if order.verb is Verb.INHERIT:
+            return replace(order, other=action.resource or "")
+        for node in (action.node, *action.also):
+            if node and node not in config.nodes:
+                return said("no-such-node", node=node, known=", ".join(config.nodes))
+        if action.resource and (group := self._engine.world.groups.get(order.group)):
+            known = [member.resource.name for member in group.sequence.resources]
+            if action.resource not in known:
+                return said("no-such-resource", group=group.name, resource=action.resource, known=", ".join(known))
+        return order
+
+    def _refused(self, action: Action, why: Said) -> schema.Plan:
+        return schema.Plan(
+            action=action.verb, command=_command(action), generation=self._engine.generation, effects=[], warnings=[],
+            refused=why, level=0,
+        )  # fmt: skip
+
+    def _harmless(self, action: Action) -> schema.Plan:
+        return schema.Plan(
+            action=action.verb, command=_command(action), generation=self._engine.generation, effects=[], warnings=[],
+            refused=None, level=1,
+        )  # fmt: skip
+
+    def _related(self, name: str) -> dict[str, str]:
+        """What sentences about a group's relations name."""
+        group = self._engine.world.groups.get(name)
+        return related(group.definition) if group is not None else {}
+
+    def _shown(self, action: Action, plan: Plan) -> schema.Plan:
+        if plan.refused:
+            args = dict(plan.refused_args)
+            if "why" in args:
+                peer = args.get("other", args.get("node", ""))
+                args["why"] = say(f"why-{args['why']}", peer=peer, **self._related(args.get("group", "")), **args)
+            return self._refused(action, said(plan.refused, **args))
+        effects = []
+        for line in plan.lines:
+            args = dict(line.args)
+            text = None
+            if line.code:
+                known = f"why-{line.code}" if line.kind == "blocked" else line.code
+                related = self._related(line.subject) if line.kind == "blocked" else {}
+                text = said(known, peer=args.get("node", ""), group=line.subject, **related, **args)
+            fields = {
+                "kind": line.kind, "subject": line.subject, "node": line.node or None, "to": line.to or None,
+                "outage_ms": line.outage_ns / 1e6 if line.outage_ns >= 0 else None, "said": text,
+            }  # fmt: skip
+            effects.append(msgspec.convert(fields, schema.Effect))
+        return schema.Plan(
+            action=action.verb, command=_command(action), generation=self._engine.generation, effects=effects,
+            warnings=[said(code, **dict(args)) for code, args in plan.warnings], refused=None, level=plan.level,
+            undo=plan.undo,
+        )  # fmt: skip
+
+
+def _who(action: Action, actor: Actor) -> events.Actor:
+    return events.Actor(
+        actor.uid if actor.uid is not None else -1, actor.login if actor.login is not None else -1, actor.name,
+        actor.ssh, actor.tool, action.reason or actor.reason,
+    )  # fmt: skip
+
+
+def _command(action: Action) -> str:
+    """The same by hand."""
+    if action.verb == ACKNOWLEDGE:
+        code, _, about = (action.alarm or "").partition(" ")
+        return shlex.join(["hbctl", "ack", *filter(None, [about or code])])
+    if action.verb == "if-off":
+        return " ".join(["hbctl whatif", action.node or "", *action.also])
+    if action.verb == Verb.SHUTDOWN:
+        return "hbctl stop"
+    words = ["hbctl", *action.verb.split("-", 1)]
+    if action.verb == "cleanup":
+        words += [action.resource or "-", "--group"]
+    words += [w for w in (action.group, action.node) if w]
+    if action.scope != "all":
+        words.append(action.scope)
+    if action.confirm_off:
+        words.append("--confirm-off")
+    return " ".join(words)
+
+
+def _lines(text: str) -> Iterator[str]:
+    for line in text.split("\n") if text else ():
+        for at in range(0, max(1, len(line)), LINE):
+            yield line[at : at + LINE]

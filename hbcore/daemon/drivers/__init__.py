@@ -1,0 +1,1 @@
+"""Drivers that carry out effects: addresses, the guard, TCP tickles, fencing and load balancers."""

@@ -1,0 +1,196 @@
+"""The power of the nodes: fence agents, run on this machine (ClusterLabs, "Fence Agent API").
+
+Owns their processes, and when each device last answered. Invariant: options and secrets go to an agent's standard
+input, never to a command line or a log; a node counts as off only where its device says afterwards that it is, or that
+it has restarted. Must not know why a node is switched off.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import shutil
+import signal
+import time
+from collections.abc import Callable, Coroutine
+from typing import Any, Protocol
+
+from msgspec import Struct
+
+from hbcore.host.fence_agent_paths import FOLDERS, secret_of
+from hbcore.model.config import SECOND, Device
+from hbcore.model.effects import Fence
+from hbcore.model.events import Event, Fenced
+from hbcore.redact import masked
+
+FIRST_S, EVERY_S = 20.0, 600.0  # when the devices are asked whether they answer
+OFF = 2  # exit code of `status`
+TRIES = 2
+LOOK_S = 1.0  # a node looks so often whether it was locked out of its disks, and restarts itself then (disk_lock.py)
+RESTART_S = 3 * LOOK_S  # so long another one waits for that: the disk refuses its writes, but its address still answers
+MAX_SAID = 300  # characters of an agent's error that are shown
+READ = 65536
+STEP_S, KILL_S = 0.02, 1.0
+
+
+class Answer(Struct, frozen=True):
+    """Of a device: when it was last asked (unix seconds, 0 = never), and why it did not answer, "" where it did."""
+
+    at: float = 0.0
+    error: str = ""
+
+
+class Step(Protocol):
+    def __call__(self, *facts: Event) -> None: ...
+
+
+class Power:
+    """`answers`: the last one of each device. `spawn` begins a job; `step`: to the engine."""
+
+    def __init__(
+        self, devices: tuple[Device, ...], step: Step, spawn: Callable[[Coroutine[Any, Any, None]], None]
+    ) -> None:
+        self.answers = dict.fromkeys(devices, Answer())
+        self._step, self._spawn = step, spawn
+
+    def fence(self, fence: Fence) -> None:
+        self._spawn(self._look(fence) if fence.look else self._fence(fence))
+
+    async def watch(self) -> None:
+        """Ask now and then, so that a dead device is known before it is needed."""
+        await asyncio.sleep(FIRST_S)
+        while self.answers:
+            for device in self.answers:
+                code, said = await run(device, "monitor")
+                self.answers[device] = Answer(time.time(), said if code else "")
+            await asyncio.sleep(EVERY_S)
+
+    async def _fence(self, fence: Fence) -> None:
+        """One device after the other, until one has switched the node off; some do it together."""
+        errors = []
+        for devices in sets([one for one in self.answers if one.node == fence.node]):
+            done = []
+            for device in devices:
+                if error := await self._off(device):
+                    errors.append(f"{device.agent}: {error}")
+                    break
+                done.append(device)
+            if done == devices:
+                if any(device.locks for device in done):
+                    await asyncio.sleep(RESTART_S)
+                self._step(Fenced(fence.node, fence.life))
+            for device in done:  # one that was locked out restarts, and registers its own key again
+                if not (device.locks or device.resets) and (device.reboot or done != devices):
+                    await self._on(device)  # the machine goes on, and needs both its power supplies
+            if done == devices:
+                return
+        self._step(Fenced(fence.node, fence.life, "; ".join(errors) or "no device"))
+
+    async def _look(self, fence: Fence) -> None:
+        """Whether the node is off already."""
+        errors = []
+        for devices in sets([one for one in self.answers if one.node == fence.node]):
+            said = [await state(device) for device in devices]
+            if not any(said):
+                self._step(Fenced(fence.node, fence.life))
+                return
+            errors += [f"{device.agent}: {error}" for device, error in zip(devices, said, strict=True) if error]
+        self._step(Fenced(fence.node, fence.life, "; ".join(errors) or "no device"))
+
+    async def _on(self, device: Device) -> None:
+        for _ in range(TRIES):
+            code, said = await run(device, "on")
+            self.answers[device] = Answer(
+                time.time(), f"it did not switch {device.node} on again: {said}" if code else ""
+            )
+            if not code:
+                break
+
+    async def _off(self, device: Device) -> str:
+        error = ""
+        for _ in range(TRIES):
+            error = await off(device)
+            self.answers[device] = Answer(time.time(), error)
+            if not error:
+                break
+        return error
+
+
+def sets(devices: list[Device]) -> list[list[Device]]:
+    """In their order, those together that have to be off at the same time."""
+    found: list[list[Device]] = []
+    for device in devices:
+        if device.together and found and found[-1][0].together == device.together:
+            found[-1].append(device)
+        else:
+            found.append([device])
+    return found
+
+
+async def off(device: Device) -> str:
+    """Why the node is not off now, "" where its device says that it is."""
+    code, said = await run(device, "reboot" if device.resets else "off")
+    if code or device.resets:
+        return said if code else ""
+    return await state(device)
+
+
+async def state(device: Device) -> str:
+    """Why the node does not count as off, "" where its device says that it is."""
+    code, said = await run(device, "status")
+    if code == OFF:
+        return ""
+    return said if code else "the device says that the node is on"
+
+
+async def run(device: Device, action: str) -> tuple[int, str]:
+    """Exit code and the end of what the agent complained of; 1 where it could not run, or took too long."""
+    path = shutil.which(device.agent, path=FOLDERS)
+    if path is None:
+        return 1, f"there is no {device.agent} in {FOLDERS}"
+    try:
+        secrets = [(option, await asyncio.to_thread(secret_of, file)) for option, file in device.secrets]
+    except OSError as error:
+        return 1, f"{error.filename}: {error.strerror}"
+    given = [("action", action), ("nodename", device.node), *device.options, *secrets]
+    try:
+        process = await asyncio.create_subprocess_exec(
+            path, stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.DEVNULL, stderr=asyncio.subprocess.PIPE,
+            start_new_session=True, env={"PATH": FOLDERS, "LC_ALL": "C.UTF-8"},
+        )  # fmt: skip
+    except OSError as error:  # its interpreter is missing, or this machine has no process left to give
+        return 1, f"{path}: {error.strerror}"
+    assert process.stdin is not None and process.stderr is not None, "they were asked for"
+    heard = asyncio.create_task(_last_words(process.stderr))
+    process.stdin.write("".join(f"{name}={value}\n" for name, value in given).encode())
+    process.stdin.close()
+    in_time = await _ended(process, device.timeout_ns / SECOND)
+    if not in_time:
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(process.pid, signal.SIGKILL)
+        await _ended(process, KILL_S)  # one that a dead disk holds does not even end by that
+    await asyncio.wait({heard}, timeout=KILL_S)  # a child of it may keep the pipe open
+    text = heard.result() if heard.done() else ""
+    heard.cancel()
+    if not in_time:
+        return 1, f"no answer within {device.timeout_ns / SECOND:g} s"
+    for _, value in secrets:
+        text = text.replace(value, "***") if value else text
+    code = process.returncode or 0
+    return code, masked(" ".join(text.split())[-MAX_SAID:]) or f"exit code {code}"
+
+
+async def _last_words(pipe: asyncio.StreamReader) -> str:
+    said = b""
+    while more := await pipe.read(READ):
+        said = (said + more)[-READ:]
+    return said.decode("utf-8", "replace")
+
+
+async def _ended(process: asyncio.subprocess.Process, limit_s: float) -> bool:
+    """Whether it ended by then. Not by `wait`, which also waits for all who have its pipes."""
+    end = time.monotonic() + limit_s
+    while process.returncode is None and time.monotonic() < end:  # noqa: ASYNC110 - asyncio has no event for it
+        await asyncio.sleep(STEP_S)
+    return process.returncode is not None

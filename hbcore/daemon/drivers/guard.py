@@ -1,0 +1,86 @@
+"""The daemon's share of the guard: a gate is shut before its address is put on, and lifted after it is off again.
+
+Owns which addresses are gated here. Invariant: it never opens a gate; pulse hears of a lift before it happens, so that
+it does not take it for somebody else's, and of a gate that came back, so that it opens it. Must not know leases.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator, Sequence
+
+from hbcore.host.firewall.guard import Gate, Guard
+from hbcore.model.config import GroupDef, Timing
+from hbcore.model.timing import lease_of, valid_s
+
+
+class Gatekeeper:
+    """`definitions`: what the groups run by here now; `lifting` is told of addresses whose gates are about to go, and
+    `back` of those that are gated again.
+    """
+
+    def __init__(
+        self,
+        timing: Timing,
+        definitions: Callable[[], tuple[GroupDef, ...]],
+        lifting: Callable[[tuple[str, ...]], None],
+        back: Callable[[tuple[str, ...]], None] = lambda ips: None,
+    ) -> None:
+        self._guard = Guard()
+        self._usable = False
+        self._lifting = lifting
+        self._back = back
+        self._lifted: set[str] = set()
+        self._definitions = definitions
+        self._valid_s = valid_s(lease_of(timing))
+
+    def gate(self, ip: str) -> Gate | None:
+        """None: this address needs none."""
+        return next(self._gates((ip,)), None)
+
+    def _gates(self, ips: Collection[str]) -> Iterator[Gate]:
+        return (Gate(a.ip, g.director) for g in self._definitions() if g.gated for a in g.addresses if a.ip in ips)
+
+    def uses(self, ip: str) -> bool:
+        """Whether a group runs with this address here now."""
+        return any(address.ip == ip for group in self._definitions() for address in group.addresses)
+
+    def valid_s(self, group: str) -> int | None:
+        """How long the kernel keeps an address of this group that nobody refreshes; None: for ever."""
+        ends = any(g.name == group and g.can_be_gated for g in self._definitions())
+        return self._valid_s if ends else None
+
+    def told(self, trouble: str) -> None:
+        """Pulse's word of its guard ("" = it stands): who opens the gates decides whether there are any. One that ever
+        stood has to stand again, and is no reason to go on without.
+        """
+        self._usable = self._usable or not trouble
+
+    def shut(self, ips: Sequence[str]) -> str:
+        """Before these addresses are put on; "", or the errno for which they must not be. What is open stays so."""
+        needed = list(self._gates(frozenset(ips)))
+        # Loading a saved ruleset can restore the gate of an address that is no longer guarded; nobody would open it.
+        if stale := self.installed().intersection(ips).difference(gate.ip for gate in needed):
+            self.lift(sorted(stale))
+        gates = needed if self._usable else []
+        trouble = self._guard.install(gates) if gates else ""
+        if not trouble and (again := self._lifted.intersection(gate.ip for gate in gates)):
+            self._lifted -= again
+            self._back(tuple(again))
+        return trouble
+
+    def installed(self) -> set[str]:
+        """Return the addresses that have a gate in the kernel, including gates restored from a saved ruleset."""
+        return self._guard.gated_addresses()
+
+    def silenced(self, ip: str) -> bool:
+        """Whether the kernel keeps it silent now: then nobody may speak for it past the gate either."""
+        return self._usable and self._guard.remaining(ip) is None and self.gate(ip) is not None
+
+    def lift(self, ips: Sequence[str]) -> None:
+        """After they are off. Also where they need none: another definition may have had one."""
+        self._lifting(tuple(ips))
+        self._lifted.update(ips)
+        self._guard.lift(ips)
+
+    def close(self) -> None:
+        self._guard.close()

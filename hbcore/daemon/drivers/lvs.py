@@ -1,0 +1,120 @@
+"""The load balancers of this node: a process for each file that `ldirectord::FILE` names, running all the time.
+
+A standby therefore knows which servers are healthy before it takes over. Owns those processes and the
+orders to them. Must not know how servers are checked.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import os
+import pwd
+from collections.abc import Mapping
+from pathlib import Path
+
+from hbcore import command
+from hbcore.agents.exit_status import Kind
+from hbcore.agents.lookup import NO_FILE, Agent, Places, find
+from hbcore.agents.respawn import Children, Told
+from hbcore.agents.runner import Finding
+from hbcore.api.message import said
+from hbcore.api.schema import LvsDirector
+from hbcore.lvs import control_socket as door
+from hbcore.model.config import ClusterConfig, Respawn
+from hbcore.model.events import Outcome
+
+TABLE = Path("/proc/net/ip_vs")
+SHOWN_S = 2.0
+TEND_S, SILENT_S = 5.0, 10.0
+HEAD = 3  # lines of that file that are not a service
+
+
+class Directors:
+    """`folder`: of their sockets, in the runtime folder."""
+
+    def __init__(
+        self, config: ClusterConfig, config_dir: Path, folder: Path, environment: Mapping[str, str], told: Told
+    ) -> None:
+        self._folder, self._told = folder, told
+        self._doors: dict[Path, Path] = {}
+        for resource in (resource for group in config.groups for resource in group.resources if not resource.address):
+            agent = find(resource, Places(config_dir))
+            if isinstance(agent, Agent) and agent.kind is Kind.DIRECTOR and agent.path != NO_FILE:
+                name = hashlib.sha256(os.fsencode(agent.path)).hexdigest()[:16]  # it stays when haresources changes
+                self._doors.setdefault(agent.path, folder / f"{name}.sock")
+        device = next((link.device for link in config.links if link.on_network), "")
+        # the kernel has one multicast group for all clusters of a network, and tells them apart by this number
+        copying = ("--copy", device, str(config.cluster_id[0] % 255 + 1)) if device else ()
+        user = pwd.getpwuid(os.geteuid()).pw_name
+        programs = [
+            Respawn(user, tuple(command("hbcore.lvs", str(file), "--door", str(path), *copying)))
+            for file, path in self._doors.items()
+        ]
+        self._children = Children(programs, folder / "processes", environment, told, patient=True)
+
+    async def run(self) -> None:
+        """Keeps them running, and passes their news on."""
+        if self._doors:
+            self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+            doors = self._doors.values()
+            await asyncio.gather(
+                self._children.run(), *map(self._follow, doors), *map(self._tend, range(len(doors)), doors)
+            )
+
+    async def _tend(self, place: int, path: Path) -> None:
+        """A process that stands still is replaced before its node has to balance."""
+        while True:
+            await asyncio.sleep(TEND_S)
+            if await door.is_silent(path, SILENT_S):
+                self._told("director-hangs", {"path": str(path)}, "warning")
+                self._children.kill(place)
+
+    async def _follow(self, path: Path) -> None:
+        async for news in door.news(path):
+            self._told(news.code, news.args, news.severity)
+
+    async def stop(self) -> None:
+        """Ends the processes. What the kernel balances, it goes on balancing."""
+        await self._children.stop()
+
+    async def show(self) -> list[LvsDirector]:
+        """Each as it is now; one that does not answer, with a sentence that says so."""
+        return list(await asyncio.gather(*map(self._shown, self._doors)))
+
+    async def _shown(self, file: Path) -> LvsDirector:
+        try:
+            return await door.ask(self._doors[file], "status", SHOWN_S)
+        except TimeoutError:
+            return LvsDirector(file=str(file), troubles=[said("director-silent", path=file, seconds=f"{SHOWN_S:g}")])
+
+    async def ask(self, file: Path, operation: str, timeout_s: float) -> Finding:
+        """As agents.Runner.run: start, stop or status."""
+        if file == NO_FILE:
+            runs = Outcome.RUNNING if _balancing() else Outcome.STOPPED
+            return runs if operation == "status" else Outcome.OK, "director-copies", {}
+        if operation != "start" and not _balancing():  # so hbcored need not wait for a process that it has just started
+            return Outcome.STOPPED if operation == "status" else Outcome.OK, "director-rests", {"path": str(file)}
+        try:
+            found = await door.ask(self._doors[file], operation, timeout_s)
+        except (TimeoutError, KeyError):
+            unsure = Outcome.FAILED if operation == "start" else Outcome.UNKNOWN
+            return unsure, "director-silent", {"path": str(file), "seconds": f"{timeout_s:g}"}
+        if operation == "start" and not found.serving:
+            why = "; ".join(one.text for one in found.troubles)
+            return Outcome.FAILED, "director-troubled", {"path": str(file), "why": why}
+        code = "director-serves" if found.serving else "director-rests"
+        states = [server.state for service in found.services for server in service.servers]
+        args = {"path": str(file), "servers": str(len(states)), "healthy": str(states.count("up"))}
+        if operation == "status":
+            return Outcome.RUNNING if found.serving else Outcome.STOPPED, code, args
+        return Outcome.OK, code, args
+
+
+def _balancing() -> bool:
+    """Whether the kernel balances anything."""
+    try:
+        with TABLE.open() as lines:
+            return sum(1 for _ in zip(range(HEAD + 1), lines, strict=False)) > HEAD
+    except OSError:
+        return False

@@ -1,0 +1,52 @@
+"""The daemon's share of the network: addresses and their gates, ARP, and the connections that clients had.
+
+Owns these and the order in which they are closed. Must not know what is decided.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from hbcore.daemon.drivers.connection_reset import OldConnections, held
+from hbcore.daemon.drivers.guard import Gatekeeper
+from hbcore.daemon.state_writer import Told
+from hbcore.engine.engine import Engine
+from hbcore.host.neighbor.arp_frames import UNMARKED
+from hbcore.host.neighbor.service import ArpBook
+from hbcore.host.net.vip import Addresses
+from hbcore.host.netlink.client import Netlink
+from hbcore.ipc import protocol as pipe
+from hbcore.model.events import Seen
+
+
+class Network:
+    """`send`: to pulse; `seen`: what others say of our addresses; `tell`: a person."""
+
+    def __init__(
+        self, engine: Engine, send: Callable[[pipe.Lifted | pipe.Clients], None],
+        seen: Callable[[list[Seen]], None], tell: Told,
+    ) -> None:  # fmt: skip
+        config, groups = engine.world.config, engine.world.groups.values()
+        self._netlink = Netlink()
+        self._vips = [address for group in groups for d in group.definitions for address in d.addresses]
+        self.gates = Gatekeeper(
+            config.timing, lambda: engine.definitions, lambda ips: send(pipe.Lifted(ips)),
+            lambda ips: send(pipe.Lifted(ips, back=True)),
+        )  # fmt: skip
+        self.addresses = Addresses(self._netlink, [address.ip for address in self._vips], gates=self.gates)
+        mark = config.cluster_id[: len(UNMARKED)]
+        self.arp = ArpBook(self.addresses.present, seen, mark, silenced=self.gates.silenced)
+        self.clients = OldConnections(
+            self.addresses.vips, lambda: held(engine.world), send, tell, self.addresses.present, self.gates.silenced
+        )
+        self.addresses.announcers = (self.arp, self.clients)
+
+    async def lift_stale(self) -> None:
+        """Gates that a daemon left which died; before the engine may start anything."""
+        await self.addresses.lift_stale(self._vips)
+
+    def close(self) -> None:
+        self.clients.close()
+        self.arp.close()
+        self._netlink.close()
+        self.gates.close()

@@ -1,0 +1,112 @@
+"""What the engine wants done, done on this host: operations, probes, the disk, announcements, the log.
+
+Owns what is under way. Invariant: each piece of work ends with one step of the engine, also where many addresses are
+one piece. Must not know what is decided, nor when.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
+from typing import Any, Protocol
+
+from msgspec.structs import replace
+
+from hbcore.agents.runner import Runner
+from hbcore.daemon.drivers.fencing import Power
+from hbcore.daemon.drivers.guard import Gatekeeper
+from hbcore.daemon.monitors.network_mounts import Shares
+from hbcore.daemon.state_writer import Disk
+from hbcore.host.neighbor.probe import ProbeResult
+from hbcore.host.neighbor.service import ArpBook
+from hbcore.host.net.vip import Addresses
+from hbcore.model.effects import Hold, Note, Persist, Probe, Prove, Run, Say
+from hbcore.model.events import Done, Event, Outcome, Persisted, Probed, Sighting
+
+SAYS_YES = (Outcome.RUNNING, Outcome.UNPROVED)
+NEIGHBOURS = 3  # asked beside the rest where any of them is proof enough
+
+
+class Step(Protocol):
+    def __call__(self, *facts: Event) -> None: ...
+
+
+class Hands:
+    """As engine.interpreter asks for them. `step`: to the engine; `spawn` begins a job; `own`: our own addresses by
+    device; `tell`: to pulse; `note`: into the log; `leave`: the end of this daemon.
+    """
+
+    def __init__(
+        self, *, runner: Runner, addresses: Addresses, gates: Gatekeeper, shares: Shares, arp: ArpBook, disk: Disk,
+        power: Power, step: Step, spawn: Callable[[Coroutine[Any, Any, None]], None],
+        own: Callable[[], Mapping[str, tuple[str, ...]]],
+        tell: Callable[[Say | Hold | Prove], None], note: Callable[[Note], object], leave: Callable[[bool], None],
+    ) -> None:  # fmt: skip
+        self.acting = 0  # starts and stops under way
+        self.tell_pulse = tell
+        self.leave = leave
+        self.announce = arp.announce
+        self.fence = power.fence
+        self._note = note
+        self._runner, self._addresses, self._gates, self._shares = runner, addresses, gates, shares
+        self._arp, self._disk = arp, disk
+        self._step, self._spawn, self._own = step, spawn, own
+
+    def note(self, note: Note) -> None:
+        self._note(note)
+
+    def run_script(self, run: Run) -> None:
+        self._spawn(self._run_script(run))
+
+    def run_addresses(self, runs: Sequence[Run]) -> None:
+        self._spawn(self._run_addresses(runs))
+
+    def probe(self, probes: Sequence[Probe]) -> None:
+        self._spawn(self._probe(probes))
+
+    def persist(self, persist: Persist) -> None:
+        self._spawn(self._persist(persist))
+
+    async def _run_script(self, run: Run) -> None:
+        self.acting += run.operation != "status"
+        done = await self._runner.run(
+            run.op, run.resource, run.operation, run.timeout_ns, run.not_after_ns, run.group
+        )  # fmt: skip
+        self.acting -= run.operation != "status"
+        self._step(*await self._held_up([run], [done]))
+
+    async def _run_addresses(self, runs: Sequence[Run]) -> None:
+        valid_s = {group: self._gates.valid_s(group) for group in {run.group for run in runs}}
+        self.acting += runs[0].operation != "status"
+        dones = await self._runner.run_addresses(runs, valid_s)
+        self.acting -= runs[0].operation != "status"
+        self._step(*await self._held_up(runs, dones))
+
+    async def _held_up(self, runs: Sequence[Run], dones: Sequence[Done]) -> list[Done]:
+        """What does not run by its status may only wait for a share."""
+        doubtful = {
+            done.op: run.group for run, done in zip(runs, dones, strict=True)
+            if run.operation == "status" and done.outcome not in SAYS_YES
+        }  # fmt: skip
+        groups = await self._shares.hold_up(set(doubtful.values()))
+        return [replace(d, outcome=Outcome.HELD_UP) if doubtful.get(d.op) in groups else d for d in dones]
+
+    async def _probe(self, probes: Sequence[Probe]) -> None:
+        one = probes[0]
+        known = await self._addresses.neighbours(one.device, NEIGHBOURS) if one.neighbours else []
+        neighbours = {n.ip for n in known}
+        targets = neighbours.union(*(probe.targets for probe in probes))
+        own = self._own().get(one.device, ())
+        result = await self._arp.probe(one.device, targets, one.source, one.confirm, one.times, others=own)
+        self._step(*(_probed(probe, result, neighbours) for probe in probes))
+
+    async def _persist(self, persist: Persist) -> None:
+        self._step(Persisted(persist.number, await self._disk.save(persist.stored)))
+
+
+def _probed(probe: Probe, result: ProbeResult, neighbours: Collection[str]) -> Probed:
+    if result.trouble:
+        return Probed(probe.probe, result.begun_ns, result.ended_ns, failed=True)
+    targets = set(probe.targets)
+    answers = tuple(Sighting(ip, a.mac, a.confirmed) for ip in sorted(targets) for a in result.answers[ip])
+    others = any(result.answers[ip] for ip in neighbours if ip not in targets)
+    return Probed(probe.probe, result.begun_ns, result.ended_ns, answers, others)

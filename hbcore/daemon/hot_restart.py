@@ -1,0 +1,123 @@
+"""A new hbcored goes on in the place of this one (decision 10): when this daemon may end for it, and what it leaves.
+
+Owns that decision. Invariant: what runs here is not left to nobody: the new one has it in its files, or goes on by the
+definition in use. Must not know pulse's side (pulse/succession.py).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+
+from msgspec.structs import replace
+
+from hbcore.daemon.orphaned import orphaned
+from hbcore.daemon.state_writer import Disk
+from hbcore.engine.engine import Engine
+from hbcore.engine.groups.log_buffer import listed
+from hbcore.engine.policy.reconfiguration import refusal
+from hbcore.ipc.protocol import Retire
+from hbcore.model.config import SECOND
+from hbcore.model.effects import Note
+
+TOGETHER_NS = 60 * SECOND  # so long one that has another list of nodes waits for the other nodes
+
+
+class HandOver:
+    """`wanted`: what a new one that waits for an answer has in its files. None: nobody waits. `ready_digest`: of files
+    with another list of nodes, by which this node is ready to go on, 0 = there are none.
+    """
+
+    def __init__(self, engine: Engine, disk: Disk, note: Callable[[Note], object]) -> None:
+        self.wanted: Retire | None = None
+        self.ready_digest = 0
+        self._until_ns = 0  # so long the other nodes are waited for
+        self._engine, self._disk, self._note = engine, disk, note
+
+    def due(self, now_ns: int) -> tuple[Retire, Note | None] | None:
+        """What the one that waits has, where it is to be answered now, and why it is refused, if it is. It is answered
+        once. Nodes with different lists do not hear each other, so one with another list waits until all are ready.
+        """
+        wanted, refused = self.wanted, None
+        if wanted is None:
+            return None
+        self._engine.world.refresh(now_ns)  # else nodes of which pulse tells nothing, since all goes on, look late
+        if wanted.voters != self._engine.world.config.voters:
+            refused = self._unsafe(wanted, now_ns)
+            if refused is None and (awaited := self._awaited(wanted, now_ns)):
+                if now_ns <= self._until_ns:
+                    return None
+                refused = _refused("successor-late", ", ".join(awaited))
+        self.wanted = None
+        return wanted, refused
+
+    def _unsafe(self, wanted: Retire, now_ns: int) -> Note | None:
+        """Why this node may not go on with that list. It is judged once: afterwards others may have the new one
+        already, and are not heard.
+        """
+        if self.ready_digest == wanted.digest:
+            return None
+        code, what = refusal(self._engine.world, wanted.voters, wanted.digest, now_ns)
+        if code:
+            return _refused(code, what)
+        if not self._gone(wanted):  # else it is refused as any other
+            self.ready_digest, self._until_ns = wanted.digest, now_ns + TOGETHER_NS
+        return None
+
+    def _awaited(self, wanted: Retire, now_ns: int) -> list[str]:
+        """The nodes that are heard, and not ready yet."""
+        if self.ready_digest != wanted.digest:
+            return []
+        peers = self._engine.world.peers
+        return [
+            name for name, peer in peers.items()
+            if name in wanted.voters.nodes and peer.report.config != wanted.digest and not peer.late(now_ns)
+        ]  # fmt: skip
+
+    def _gone(self, wanted: Retire) -> set[str]:
+        """Groups that run here, and are not in the new files."""
+        return set(dict(orphaned(self._engine.world.groups.values(), wanted.groups))) - {g.name for g in wanted.groups}
+
+    async def agreed(self, wanted: Retire, acting: Callable[[], int], refused: Note | None = None) -> bool | None:
+        """Whether this daemon ends now. None: something was begun meanwhile, so ask again when that is done."""
+        if refused is not None:
+            self._note(refused)
+        agreed = False if refused is not None else await self._judged(wanted, acting)
+        if agreed is False:
+            self.ready_digest = 0
+        return agreed
+
+    async def _judged(self, wanted: Retire, acting: Callable[[], int]) -> bool | None:
+        """Where only some of a group is not in the new files, the new one goes on by the former ones until the group's
+        next start; a group that is gone from them has to be stopped first.
+        """
+        named = {group.name for group in wanted.groups}
+        lost = dict(orphaned(self._engine.world.groups.values(), wanted.groups))
+        if lost and named.issuperset(lost) and await self._keep_definitions(lost):
+            for name in lost:
+                self._note(Note("successor-later", (("group", name),), "info", "config", name))
+            lost = {}
+        if acting():
+            self.wanted = wanted if self.wanted is None else self.wanted  # else another one came meanwhile
+            return None
+        for name, resources in lost.items():
+            args = (("group", name), ("resources", listed(resources)))
+            self._note(Note("successor-orphans", args, "error", "failure", name))
+        return not lost
+
+    async def _keep_definitions(self, names: Collection[str]) -> bool:
+        """The next daemon is to run these groups by the definition in use, whatever its files have. False: the disk
+        refuses it.
+        """
+        groups = self._engine.world.groups
+        while True:
+            stored = self._engine.world.stored()
+            kept = tuple(replace(g, used=groups[g.name].definition) if g.name in names else g for g in stored.groups)
+            stored = replace(stored, groups=kept)
+            if await self._disk.save(stored):
+                return False
+            if self._disk.newest is stored:  # else the engine had something to remember meanwhile
+                return True
+
+
+def _refused(code: str, what: str) -> Note:
+    return Note(code, (("name", what),), "error", "failure")

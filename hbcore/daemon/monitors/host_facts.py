@@ -1,0 +1,132 @@
+"""What this host says of the groups: where their addresses live, what vouches for that network, what is missing.
+
+Owns the translation of the host's tables into `engine.events.Facts` and into the places pulse must know.
+Invariant: only reads. Must not know what the engine makes of it.
+"""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Callable, Collection, Iterable
+from ipaddress import ip_address
+from pathlib import Path
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from hbcore.agents.lookup import Missing, Places, find
+from hbcore.engine.groups.blockers import DISK_LOCKED, SCRIPT_MISSING
+from hbcore.host.net import vip as host_address
+from hbcore.host.net.interface_table import Tables
+from hbcore.host.net.vip_placement import HostAddress, Resolved, network
+from hbcore.ipc.protocol import Place
+from hbcore.model.config import ClusterConfig, GroupDef, Weight
+from hbcore.model.events import Facts, GroupFacts
+from hbcore.model.timing import lease_of, valid_s
+
+
+class Look(Struct, frozen=True):
+    """One look at the host. `own`: by device, all our own addresses there; what is asked there is asked from them.
+    `awaited`: the network devices that the files name and this host has not, each with the links and addresses that
+    wait for it.
+    """
+
+    facts: Facts
+    places: tuple[Place, ...]
+    own: dict[str, tuple[str, ...]]
+    awaited: dict[str, tuple[str, ...]]
+
+
+def gather(
+    config: ClusterConfig, definitions: tuple[GroupDef, ...], host: Tables, config_dir: Path, *, locked: bool = False
+) -> Look:
+    """`definitions`: what the groups run by here, be it that of the files in `config_dir` or the one last agreed.
+    `locked`: this node may not write to the shared disks (disk_lock.py).
+    """
+    groups, places = [], []
+    own: dict[str, tuple[str, ...]] = {}
+    gateway = functools.cache(host_address.gateway)  # asked once for a device, however many groups are there
+    for group in definitions:
+        facts, found = _group(config, group, host, config_dir, own, gateway)
+        if locked and group.weight is Weight.HEAVY and not facts.problem:
+            facts = replace(facts, problem=DISK_LOCKED)
+        groups.append(facts)
+        places += found
+    services = host.services([a for g in definitions for a in g.addresses], _devices(config))
+    awaited = missing(config, definitions, host.devices)
+    return Look(Facts(services, tuple(groups)), tuple(places), own, awaited)
+
+
+def missing(
+    config: ClusterConfig, definitions: Iterable[GroupDef], devices: Collection[str]
+) -> dict[str, tuple[str, ...]]:
+    """See Look.awaited. `devices`: those of this host."""
+    wanted = [(link.device, f"{link.media} {link.device}") for link in config.links if link.on_network]
+    for address in (a for group in definitions for a in group.addresses):
+        wanted.append(((address.device or "").partition(":")[0], address.ip))
+    found: dict[str, dict[str, None]] = {}
+    for device, use in wanted:
+        if device and device not in devices:
+            found.setdefault(device, {})[use] = None
+    return {device: tuple(uses) for device, uses in found.items()}
+
+
+def _group(
+    config: ClusterConfig,
+    group: GroupDef,
+    host: Tables,
+    config_dir: Path,
+    own: dict[str, tuple[str, ...]],
+    gateway: Callable[[str], str],
+) -> tuple[GroupFacts, list[Place]]:
+    problem = ""
+    places: list[Place] = []
+    first: Resolved | None = None
+    ends = valid_s(lease_of(config.timing)) if group.can_be_gated else 0
+    gated, director = group.gated, group.director
+    for wanted in group.addresses:
+        place = host.resolve(wanted)
+        if isinstance(place, Resolved):
+            first = first or place
+            places.append(Place(group.name, place.ifindex, place.ip, place.prefix, gated, director, ends))
+        else:
+            problem = problem or place.code
+    for resource in group.resources:
+        if resource.address is None and isinstance(find(resource, Places(config_dir)), Missing):
+            problem = problem or SCRIPT_MISSING
+    if group.addresses and first is None:
+        return GroupFacts(group.name, problem=problem), places
+    if first is None:  # no address: its machine is asked for where the heartbeats go
+        first = host.base(next(iter(_devices(config)), ""))
+    if first is None:
+        device = next(iter(_devices(config)), "")
+        on_port = any(link.name == device and link.port_of for link in host.links)
+        return GroupFacts(group.name, problem=problem or ("address-on-port" if on_port else "")), places
+    here = host.own(first.device)
+    own[first.device] = tuple(a.ip for a in here)
+    return GroupFacts(group.name, first.device, first.base, _control(config, first, here, gateway), problem), places
+
+
+def _devices(config: ClusterConfig) -> list[str]:
+    return list(dict.fromkeys(link.device for link in config.links if link.on_network))
+
+
+def _control(
+    config: ClusterConfig, place: Resolved, own: list[HostAddress], gateway: Callable[[str], str]
+) -> str:  # fmt: skip
+    """Return the ping node or gateway that tests the connectivity of the VIP's interface, or "" (safety.md 1).
+
+    A ping node counts if it is in any subnet of that interface, of either address family: its reply proves the same
+    interface, cable and switch, whatever the VIP's own prefix is. The interface's default gateway always counts, even
+    outside those subnets (an `onlink` route). A ping group counts only if all members do, since any one answers for it.
+    """
+    subnets = [network(place.ip, place.prefix), *(a.network for a in own)]
+    router = gateway(place.device)
+
+    def on_link(ip: str) -> bool:
+        bare, scoped, device = ip.partition("%")
+        if scoped:
+            return device == place.device
+        return bare == router or any(ip_address(bare) in subnet for subnet in subnets)
+
+    return next((name for name in config.pings if all(on_link(ip) for ip in config.asked(name))), router)

@@ -1,0 +1,147 @@
+"""What the host says: its addresses, cards and time of day, looked at anew whenever the kernel reports.
+
+Owns the last look, and who is told of it: the engine, pulse, ARP. Invariant: pulse knows the places of addresses before
+the engine may hold anything there; what was looked at is by the definitions that are in force. Must not know the table.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Mapping
+from pathlib import Path
+
+from hbcore.daemon.executor import Step
+from hbcore.daemon.monitors import host_facts as facts
+from hbcore.engine.engine import Engine
+from hbcore.engine.groups.log_buffer import listed
+from hbcore.host import clock
+from hbcore.host.neighbor.service import ArpBook
+from hbcore.host.net.vip import Addresses
+from hbcore.host.netlink.client import AddressEvent, LinkEvent
+from hbcore.ipc import protocol as pipe
+from hbcore.model import events
+from hbcore.model.config import ClusterConfig, GroupDef
+from hbcore.model.effects import Note
+
+SOON_S = 0.25
+
+
+class Lookout:
+    """`step`: to the engine. `send`: to pulse. `locked`: this node may not write to the shared disks. `own`: our own
+    addresses by device, `awaited`: the network devices that are missing (facts.Look), both as last looked at.
+    """
+
+    def __init__(
+        self, config: ClusterConfig, config_dir: Path, engine: Engine, addresses: Addresses, arp: ArpBook, *,
+        step: Step, send: Callable[[pipe.Places | pipe.Watch], None], note: Callable[[Note], object],
+        locked: Callable[[], bool],
+    ) -> None:  # fmt: skip
+        self.own: dict[str, tuple[str, ...]] = {}
+        self.awaited: dict[str, tuple[str, ...]] = {}
+        self._config, self._config_dir = config, config_dir
+        self._engine, self._addresses, self._arp = engine, addresses, arp
+        self._step, self._send, self._note, self._locked = step, send, note, locked
+        self._places: tuple[pipe.Place, ...] = ()
+        self._looked: tuple[GroupDef, ...] = ()  # what the groups ran by then, () = not yet, or a look is on its way
+        self._deaf: dict[str, str] = {}
+        self._devices: frozenset[str] = frozenset()  # those of links and of groups' addresses
+        self._soon: asyncio.TimerHandle | None = None
+        self._due = asyncio.Event()
+
+    def outdated(self) -> bool:
+        """Whether the definitions that the groups run by changed since the last look. True only once."""
+        if not self._looked or self._looked == self._engine.definitions:
+            return False
+        self._looked = ()
+        return True
+
+    async def refresh(self, *before: events.Event) -> None:
+        """Look at the host again. Pulse gets the places of addresses only if they changed. `before`: events that the
+        engine takes in the same step, so that its first heartbeat names this machine's cards (engine/own_name.py).
+        """
+        while True:
+            by = self._engine.definitions
+            host = await self._addresses.look_around()
+            if by == self._engine.definitions:  # else pulse would be told the places of before
+                break
+        self._arp.own = host.macs
+        look = facts.gather(self._config, by, host, self._config_dir, locked=self._locked())
+        found, self.own, self._looked = look.facts, look.own, by
+        self._devices = frozenset([link.device for link in self._config.links] + [g.device for g in found.groups])
+        watched: dict[str, list[str]] = {}
+        addresses = {g.name: [a.ip for a in g.addresses] for g in by}
+        for group in found.groups:
+            if group.device:
+                watched.setdefault(group.device, []).extend(addresses[group.group])
+        self._hearing(self._arp.watch(watched))
+        if look.places != self._places:
+            self._places = look.places
+            self._send(pipe.Places(look.places))  # before the engine may hold anything there
+        self._tell_awaited(look.awaited)
+        self._step(events.Wall(clock.unix_ns()), *before, found)
+        gateways = {g.control for g in found.groups if g.control} - set(self._config.pings)
+        self._send(pipe.Watch(tuple(sorted(gateways))))
+
+    def _tell_awaited(self, awaited: dict[str, tuple[str, ...]]) -> None:
+        """Tell once which network device is waited for, and once that it came."""
+        before, self.awaited = self.awaited, awaited
+        for device in sorted(set(awaited) - set(before)):
+            args = (("device", device), ("uses", listed(awaited[device])))
+            self._note(Note("device-awaited", args, "warning", "link", device))
+        for device in sorted(set(before) - set(awaited)):
+            args = (("device", device), ("uses", listed(before[device])))
+            self._note(Note("device-came", args, "info", "link", device))
+
+    def _hearing(self, deaf: dict[str, str]) -> None:
+        """Tell once where ARP cannot be listened to: conflicts there go unseen."""
+        for device in sorted(set(deaf) - set(self._deaf)):
+            args = (("device", device), ("error", deaf[device]))
+            self._note(Note("arp-deaf", args, "warning", "link", device))
+        self._deaf = deaf
+
+    async def watch(self) -> None:
+        """Addresses somebody else removes, cards that come and go; as long as the daemon lives. However many reports
+        there are by now, one look answers them all. What concerns none of our devices is looked at soon, and once for
+        all that was told meanwhile: containers come and go by the hundred.
+        """
+        async for reports in self._addresses.reports():
+            ours = {a.ip: a.device or "" for g in self._engine.definitions for a in g.addresses}
+            gone: set[str] = set()
+            now = False
+            for report in reports:
+                if isinstance(report, AddressEvent):
+                    if report.ip in ours and not report.added and not report.ours:
+                        gone.add(report.ip)
+                    elif report.ip not in ours:
+                        self._look_soon()
+                elif isinstance(report, LinkEvent):
+                    if report.device in self._devices:
+                        now = True
+                        self._step(events.Carrier(report.device, report.up, report.other_mac))
+                    else:
+                        self._look_soon()
+                else:
+                    now = True
+                    gone.update(ours)
+            if now:
+                await self.refresh()
+            await self._tell_gone({ip: ours[ip] for ip in gone})
+
+    def _look_soon(self) -> None:
+        if self._soon is None:
+            self._soon = asyncio.get_running_loop().call_later(SOON_S, self._due.set)
+
+    async def look_again(self) -> None:
+        """What `watch` put off; as long as the daemon lives."""
+        while True:
+            await self._due.wait()
+            self._due.clear()
+            self._soon = None
+            await self.refresh()
+
+    async def _tell_gone(self, ips: Mapping[str, str]) -> None:
+        """What is not here any more. With each address comes its device, "" where any will do."""
+        if ips:
+            here = await self._addresses.present(ips)
+            now_ns = clock.now_ns()
+            self._step(*(events.AddressGone(ip, now_ns) for ip in sorted(ips.keys() - here)))

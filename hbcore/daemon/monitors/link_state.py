@@ -1,0 +1,62 @@
+"""The ways of the heartbeats: which of several are silent while another node is heard, told when that changes.
+
+Owns that comparison, and the word about a heartbeat that is late. Invariant: nothing that decides depends on it. Must
+not know why a way is silent: link_causes.py does.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+
+from hbcore.engine.membership.peer import PeerView
+from hbcore.engine.policy.two_node_table import Peer
+from hbcore.model.config import SECOND
+from hbcore.model.effects import Note
+
+HEARD = (Peer.TWO_WAY, Peer.ONE_WAY)
+FIRST_NS = 5 * SECOND  # the ways open one after the other
+
+
+def silent(peer: PeerView, own: Collection[str], now_ns: int) -> list[str]:
+    """Links by which no heartbeat of that node arrives, while it is heard by others. `own`: those that lead to this
+    node itself.
+    """
+    if peer.state(now_ns) not in HEARD or now_ns - peer.two_way_since_ns < FIRST_NS:
+        return []
+    states = {p.name: p.state(now_ns, peer.timing, peer.lease) for p in peer.paths.values() if p.name not in own}
+    down = [name for name, state in states.items() if state == "down"]
+    return down if len(down) < len(states) else []
+
+
+def left(peer: PeerView, own: Collection[str], without: Collection[str]) -> str:
+    """The links by which it is still heard, for people."""
+    return ", ".join(name for name in peer.paths if name not in own and name not in without)
+
+
+class Ways:
+    """What was told of those to one other node."""
+
+    def __init__(self, peer: PeerView) -> None:
+        self._peer = peer
+        self._silent: list[str] = []
+        self._late = False
+
+    def look(self, own: Collection[str], now_ns: int) -> Iterator[Note]:
+        """Called about once a second; a note for each change since the last look."""
+        peer = self._peer
+        now, heard = silent(peer, own, now_ns), peer.state(now_ns) in HEARD
+        rest = left(peer, own, now)
+        for name in now:
+            if name not in self._silent:
+                args = (("node", peer.name), ("link", name), ("left", rest))
+                yield Note("link-lost", args, "warning", "link", name)
+        for name in self._silent:
+            if name not in now and heard:
+                yield Note("link-back", (("node", peer.name), ("link", name)), "info", "link", name)
+        self._silent = now
+        late = heard and peer.silent_ns(now_ns) >= peer.timing.warntime_ns
+        if late and not self._late:
+            seconds, limit = (f"{ns / SECOND:.1f}" for ns in (peer.silent_ns(now_ns), peer.timing.deadtime_ns))
+            args = (("node", peer.name), ("seconds", seconds), ("deadtime", limit))
+            yield Note("heartbeat-late", args, "warning", "link", peer.name)
+        self._late = late

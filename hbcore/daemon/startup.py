@@ -1,0 +1,60 @@
+"""From the socket that pulse gave to a daemon that runs.
+
+Owns the daemon's first words with pulse, and its exit status. Must not know what a daemon does.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+import sys
+import traceback
+from typing import NoReturn
+
+from hbcore import command
+from hbcore.daemon.loop import Manager
+from hbcore.host.process import async_writer as outlet
+from hbcore.host.storage import atomic_file as files
+from hbcore.ipc import protocol as pipe
+from hbcore.messages import say
+
+END_S = 1.0  # for what is under way when the daemon ends
+SWITCH_S = 0.0002  # for threads that ask the kernel or the disk, at each answer; Python's own 5 ms add up
+
+
+async def _main(sock: socket.socket, argv: list[str]) -> int:
+    sock.setblocking(False)
+    loop = asyncio.get_running_loop()
+    await loop.sock_sendall(sock, pipe.LIFE_SIGN)
+    packet = await loop.sock_recv(sock, pipe.MAX_PACKET)
+    if not packet:
+        return 0  # of a successor that is not needed
+    hello = pipe.decode(packet)
+    assert isinstance(hello, pipe.Hello) and hello.version == pipe.VERSION, "pulse speaks another version"
+    arguments = {name: argv[argv.index(f"--{name}") + 1] for name in ("state", "runtime")}
+    restart = command(
+        "hbcore.cli.hbcored", "--config", hello.config_dir, "--state", arguments["state"], "--runtime",
+        arguments["runtime"], "--node", hello.node,
+    )  # fmt: skip
+    try:
+        return await Manager(sock, hello, arguments, restart).run()
+    finally:  # a script that nobody waits for any more is ended by that
+        rest = asyncio.all_tasks() - {asyncio.current_task()}
+        for task in rest:
+            task.cancel()
+        if rest:
+            await asyncio.wait(rest, timeout=END_S)
+
+
+def run(sock: socket.socket, argv: list[str]) -> NoReturn:
+    """The daemon until it ends, and this process with it. asyncio.run would wait for threads that a disk holds."""
+    sys.setswitchinterval(SWITCH_S)
+    outlet.patient_stderr(lambda count: say("lines-lost", count=count))
+    status = 1
+    try:
+        status = asyncio.new_event_loop().run_until_complete(_main(sock, argv))
+    except files.FileTrouble as trouble:
+        print(say(trouble.code, **trouble.args_), file=sys.stderr)
+    except Exception:
+        traceback.print_exc()
+    outlet.leave(status)

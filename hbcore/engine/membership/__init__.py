@@ -1,0 +1,1 @@
+"""What this node knows about its peers and about its own connectivity."""

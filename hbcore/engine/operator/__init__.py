@@ -1,0 +1,1 @@
+"""Operator commands: impact plans, overrides and what-if forecasts."""

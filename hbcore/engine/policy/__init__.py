@@ -1,0 +1,1 @@
+"""Rules that decide where a group runs: two-node table, majority voting, placement, constraints, fencing."""

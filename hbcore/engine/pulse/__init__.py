@@ -1,0 +1,1 @@
+"""Decisions of the pulse process: heartbeat schedule, leases, elections and pings. No I/O."""

@@ -1,0 +1,1 @@
+"""Status history and engine recordings on disk, and their disk quota."""

@@ -1,0 +1,1 @@
+"""The nftables guard that enforces address leases, and inspection of the host's own firewall rules."""

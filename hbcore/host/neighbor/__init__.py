@@ -1,0 +1,1 @@
+"""ARP and IPv6 neighbor discovery: probing and announcing addresses."""

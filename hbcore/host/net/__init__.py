@@ -1,0 +1,1 @@
+"""Virtual IP addresses, interface tables, TCP tickles and real server setup."""

@@ -1,0 +1,1 @@
+"""Netlink clients for addresses, interfaces, routes, nftables and IPVS."""

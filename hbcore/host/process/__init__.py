@@ -1,0 +1,1 @@
+"""Helper processes, threads, real-time scheduling, non-blocking output and the single-instance lock."""

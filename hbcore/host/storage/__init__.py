@@ -1,0 +1,1 @@
+"""Persistent data: atomic file writes, node state, configuration versions and SCSI reservations."""

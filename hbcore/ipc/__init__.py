@@ -1,0 +1,1 @@
+"""Protocol between the pulse process and the daemon."""

@@ -1,0 +1,1 @@
+"""Lab machines built from Linux namespaces, with their file systems, switch and power control."""

@@ -1,0 +1,129 @@
+"""The bytes of a beat: how it is signed, checked and refused.
+
+Owns the envelope. Invariant: whatever the bytes, `decode` returns a `Beat` within the bounds
+of engine/beat.py or exactly one `Reject`, and never raises; nothing of the payload is parsed before its signature is
+found right. Must not know sockets, the clock, or what a beat means (replays, echoes, one's own copies are the
+PulseCore's to judge).
+
+Layout, big endian; the digest has 4, 16, 20 or 32 bytes by the key's method and covers everything but itself:
+
+    magic 4 | version 1 | key id 1 | payload length 2 | cluster 8 | digest | payload
+
+version2.py defines the payload. The longest beat there can be without rules (64 groups, 8 services, every
+number at its bound, sha256) has 1390 bytes and always fits; only operators' rules may have to wait. In the tutorial's
+cluster (one group, one service interface, sha1) a beat has 130 bytes when young and 134 after years; each further group
+adds 18, sha256 adds 12.
+"""
+
+from __future__ import annotations
+
+import hmac
+import struct
+import zlib
+from enum import StrEnum
+from functools import lru_cache
+
+from hbcore.links.codec import udp_payload as version2
+from hbcore.model.heartbeat import MAX_BYTES, VERSION, Beat
+from hbcore.model.keys import Key, Keyring, Method
+
+
+class Reject(StrEnum):
+    """Why a datagram is no beat of ours: the classes that pulse counts."""
+
+    OLD_HEARTBEAT = "old-heartbeat"  # heartbeat 2 or 3 on this port: no forgery
+    TRUNCATED = "truncated"  # shorter than its own header says
+    OVERSIZED = "oversized"  # longer than its own header says, or than any beat
+    NOT_OURS = "not-ours"  # another magic
+    VERSION = "version"  # a wire version we do not read
+    UNKNOWN_KEY = "unknown-key"
+    BAD_SIGNATURE = "bad-signature"
+    FOREIGN_CLUSTER = "foreign-cluster"  # signed with our key, by another cluster
+    MALFORMED = "malformed"  # signed right, but undecodable or out of bounds
+    UNKNOWN_NODE = "unknown-node"  # signed right, but no node of this configuration
+
+
+MAGIC = b"\x89hbc"  # not text, so never the start of an old heartbeat's message
+_OLD = (b"###", b">>>")  # the two envelopes of heartbeat 2 and 3
+_HEADER = struct.Struct(">4sBBH8s")
+
+
+def encode(beat: Beat, key: Key) -> bytes:
+    """The datagram for `beat`, signed with `key`; at most MAX_BYTES long.
+
+    Ages are capped and a person's free text is cleaned here. Where the rules do not fit, as many as do go now, the
+    others with later beats; a rule that would not fit even alone goes without its reason.
+    """
+    payload = next(p for p in version2.write(beat) if size(p, key) <= MAX_BYTES)
+    return seal(payload, beat.frame.cluster, key, VERSION)
+
+
+def seal(payload: bytes, cluster: bytes, key: Key, version: int, magic: bytes = MAGIC) -> bytes:
+    """Header, digest and payload as one datagram."""
+    assert len(cluster) == 8, "a cluster id has 8 bytes"
+    header = _HEADER.pack(magic, version, key.id, len(payload), cluster)
+    return header + digest_of(key, header + payload) + payload
+
+
+def decode(data: bytes, keyring: Keyring, cluster: bytes, nodes: int) -> Beat | Reject:
+    """The beat in a datagram, or the one reason why there is none. `nodes` is how many the configuration has."""
+    payload = opened(data, keyring, cluster, MAGIC, VERSION)
+    if isinstance(payload, Reject):
+        return payload
+    try:
+        beat = version2.read(payload, cluster)
+    except ValueError:  # msgspec's errors and UnicodeDecodeError are ValueErrors, and so are ours
+        return Reject.MALFORMED
+    return beat if beat.frame.node < nodes else Reject.UNKNOWN_NODE
+
+
+def opened(data: bytes, keyring: Keyring, cluster: bytes, magic: bytes, version: int) -> bytes | Reject:
+    """Verify a datagram's magic, version, signature and cluster, and return its payload."""
+    if data.startswith(_OLD):
+        return Reject.OLD_HEARTBEAT
+    if len(data) > MAX_BYTES:
+        return Reject.OVERSIZED
+    if data[:4] != magic[: len(data)]:
+        return Reject.NOT_OURS
+    if len(data) < _HEADER.size:
+        return Reject.TRUNCATED
+    _, sender_version, key_id, length, sender_cluster = _HEADER.unpack_from(data)
+    if sender_version != version:
+        return Reject.VERSION
+    key = keyring.find(key_id)
+    if key is None:
+        return Reject.UNKNOWN_KEY
+    start = _HEADER.size + DIGEST_LENGTH[key.method]
+    if len(data) != start + length:
+        return Reject.TRUNCATED if len(data) < start + length else Reject.OVERSIZED
+    header, digest, payload = data[: _HEADER.size], data[_HEADER.size : start], data[start:]
+    if not hmac.compare_digest(digest, digest_of(key, header + payload)):
+        return Reject.BAD_SIGNATURE
+    return payload if sender_cluster == cluster else Reject.FOREIGN_CLUSTER
+
+
+def speaks_for(data: bytes) -> bytes:
+    """The cluster that a datagram says it is of, true or not; b"" where it is too short to say so."""
+    return data[8 : _HEADER.size]
+
+
+# -- signatures --------------------------------------------------------------------------------------------------------
+
+DIGEST_LENGTH = {Method.CRC: 4, Method.MD5: 16, Method.SHA1: 20, Method.SHA256: 32}
+
+
+def digest_of(key: Key, signed: bytes) -> bytes:
+    if key.method is Method.CRC:
+        return zlib.crc32(signed).to_bytes(4, "big")
+    code = _keyed(key).copy()
+    code.update(signed)
+    return code.digest()
+
+
+@lru_cache(maxsize=8)  # making one is most of the work where the processor has just woken up
+def _keyed(key: Key) -> hmac.HMAC:
+    return hmac.new(key.secret, digestmod=key.method.value)
+
+
+def size(payload: bytes, key: Key) -> int:
+    return _HEADER.size + DIGEST_LENGTH[key.method] + len(payload)

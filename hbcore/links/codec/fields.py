@@ -1,0 +1,163 @@
+"""Fields shared by UDP and serial heartbeats: their bounds, a group's status bits, and operator overrides.
+
+Owns how each of these is written and read. Invariant: whatever is read is within the bounds of engine/beat.py, or a
+ValueError. Must not know signatures, nor how a whole heartbeat is laid out.
+"""
+
+from __future__ import annotations
+
+import re
+import zlib
+from collections.abc import Iterator
+from enum import StrEnum
+from typing import Annotated
+
+import msgspec
+from msgspec import Meta
+
+from hbcore.model.heartbeat import (
+    HIDDEN,
+    MAX_NAME,
+    MAX_NODES,
+    MAX_REASON,
+    MAX_RULES,
+    NAME,
+    GroupReport,
+    Rule,
+    Stand,
+    State,
+    Verdict,
+    is_name,
+)
+
+U16, U32, U48, U63, U64 = (2**bits - 1 for bits in (16, 32, 48, 63, 64))
+MAX_RELEASE = 24
+_LAST_SECOND = 253402300799  # end of the year 9999: the last that datetime can show
+
+_PLAIN = rf"\A[^{HIDDEN}]*\Z"
+_hidden = re.compile(f"[{HIDDEN}]")
+
+Number = Annotated[int, Meta(ge=0, le=U32)]
+Long = Annotated[int, Meta(ge=0, le=U63)]
+Nonce = Annotated[int, Meta(ge=1)]  # 0 means "never heard"; msgpack itself ends at 2**64 - 1
+_Second = Annotated[int, Meta(ge=0, le=_LAST_SECOND)]
+_Name = Annotated[str, Meta(max_length=MAX_NAME, pattern=NAME)]
+_Subject = Annotated[str, Meta(min_length=1, max_length=MAX_NAME, pattern=NAME)]
+_By = Annotated[str, Meta(max_length=MAX_NAME, pattern=_PLAIN)]
+_Reason = Annotated[str, Meta(max_length=MAX_REASON, pattern=_PLAIN)]
+Release = Annotated[str, Meta(max_length=MAX_RELEASE, pattern=_PLAIN)]
+
+# What a group's word says in bits
+_STAND, _CONTROL, _STATE, _FAILED, _READY, _VOTE, _ARMED = 0x0003, 0x000C, 0x0070, 0x0080, 0x0100, 0x7E00, 0x8000
+
+
+class _Kind(StrEnum):
+    MODE = "mode"
+    RUN = "run"
+    PIN = "pin"
+    CLEAR = "clear"
+    OFF = "off"  # of a node: the incarnation that is proved to be over
+    RESERVED = "reserved"
+
+
+_VALUES = {  # a pin's and a reservation's: a node's name or ""
+    _Kind.MODE: ("", "online", "standby"),
+    _Kind.RUN: ("", "started", "stopped"),
+    _Kind.CLEAR: ("", "cleared"),
+}
+
+
+class WireRule(msgspec.Struct, array_like=True, forbid_unknown_fields=True, frozen=True, gc=False):
+    kind: _Kind
+    subject: _Subject
+    value: _Name
+    version: Long
+    at_s: _Second
+    expires_s: _Second
+    by: _By
+    reason: _Reason
+
+
+def cap(value: int, most: int) -> int:
+    return max(0, min(value, most))
+
+
+def clean(text: str, most: int) -> str:
+    return _hidden.sub("?", text)[:most]
+
+
+def clean_enough(release: str) -> bool:
+    """Short, and nothing a terminal must never be sent."""
+    return len(release) <= MAX_RELEASE and not _hidden.search(release)
+
+
+def what_of(word: GroupReport) -> int:
+    """All that a group's word says in bits."""
+    bits = word.stand | word.control << 2 | word.state << 4 | _FAILED * word.failed | _READY * word.ready
+    return bits | word.vote << 9 | _ARMED * word.armed
+
+
+def fitting(rules: tuple[Rule, ...], seq: int) -> Iterator[tuple[WireRule, ...]]:
+    """Choices of these rules, from all to none: the first that fits is sent.
+
+    Which rule comes first changes with seq, so that of rules that never fit together each has its turn.
+    """
+    if not rules:
+        yield ()
+        return
+    out = tuple(map(rule_out, rules[:MAX_RULES]))
+    turn = zlib.crc32(seq.to_bytes(8, "big")) % len(out)
+    out = out[turn:] + out[:turn]
+    yield from (out[:count] for count in range(len(out), 0, -1))
+    yield (msgspec.structs.replace(out[0], reason=""),)
+    yield ()
+
+
+def rule_out(rule: Rule) -> WireRule:
+    assert is_name(rule.subject) and (not rule.value or is_name(rule.value)), "a bad name"
+    kind = _Kind(rule.kind)
+    assert kind not in _VALUES or rule.value in _VALUES[kind], "a rule without meaning"
+    return WireRule(
+        kind=kind,
+        subject=rule.subject,
+        value=rule.value,
+        version=rule.version,
+        at_s=cap(rule.at_s, _LAST_SECOND),
+        expires_s=cap(rule.expires_s, _LAST_SECOND),
+        by=clean(rule.by, MAX_NAME),
+        reason=clean(rule.reason, MAX_REASON),
+    )
+
+
+def group_in(group: int, digest: int, what: int, epoch: int) -> GroupReport:
+    """The word that these numbers spell. Raises ValueError."""
+    vote = (what & _VOTE) >> 9
+    if vote > MAX_NODES:
+        raise ValueError
+    return GroupReport(
+        group=group,
+        stand=Stand(what & _STAND),
+        epoch=epoch,
+        digest=digest,
+        failed=bool(what & _FAILED),
+        state=State((what & _STATE) >> 4),  # a ValueError for the one number without a meaning
+        ready=bool(what & _READY),
+        control=Verdict((what & _CONTROL) >> 2),
+        vote=vote,
+        armed=bool(what & _ARMED),
+    )
+
+
+def rule_in(rule: WireRule) -> Rule:
+    if rule.kind in _VALUES and rule.value not in _VALUES[rule.kind]:
+        raise ValueError
+    return Rule(
+        kind=rule.kind.value,
+        subject=rule.subject,
+        value=rule.value,
+        version=rule.version,
+        at_s=rule.at_s,
+        expires_s=rule.expires_s,
+        by=rule.by,
+        reason=rule.reason,
+    )

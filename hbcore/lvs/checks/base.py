@@ -1,0 +1,66 @@
+"""What a check says of a server."""
+
+from __future__ import annotations
+
+import os
+import ssl
+
+import regex
+from msgspec import Struct
+
+from hbcore.api.sanitize import clean
+from hbcore.lvs.checks.request import Check
+
+MAX_BODY = 256 * 1024
+SEARCH_S = 0.05
+MAX_SAID = 200  # of what a server says, a person reads so much
+
+
+class Answer(Struct, frozen=True):
+    """`code` and `args` are the sentence that a person reads of it."""
+
+    ok: bool
+    code: str
+    args: tuple[tuple[str, str], ...] = ()
+
+
+class Failure(Exception):
+    """Ends a check: the server is not healthy, for this reason."""
+
+    def __init__(self, code: str, /, **args: object) -> None:
+        super().__init__(code)
+        self.answer = answer(False, code, **args)
+
+
+def answer(ok: bool, code: str, /, **args: object) -> Answer:
+    return Answer(ok, code, tuple((name, quoted(str(value))) for name, value in args.items()))
+
+
+def found(check: Check, text: bytes) -> Answer:
+    """Whether a server's text has what the file says it should have."""
+    return answer(True, "server-well") if fits(check, text) else other(check)
+
+
+def other(check: Check) -> Answer:
+    return answer(False, "server-other-text", pattern=check.receive)
+
+
+def fits(check: Check, text: bytes) -> bool:
+    """Raises Failure where the search takes long: a server could choose its text so, and no other one is asked then."""
+    try:
+        return not check.receive or regex.search(os.fsencode(check.receive), text, timeout=SEARCH_S) is not None
+    except TimeoutError:
+        raise Failure("server-hard-text", pattern=check.receive) from None
+
+
+def quoted(text: bytes | str) -> str:
+    """What a server said, fit for a sentence."""
+    data = os.fsencode(text) if isinstance(text, str) else text
+    return clean(data.decode("utf-8", "replace"), MAX_SAID)
+
+
+def reason(error: OSError) -> str:
+    """TLS has errors of its own below the same numbers."""
+    if isinstance(error, ssl.SSLError):
+        return f"TLS, {error.reason or error}"
+    return os.strerror(error.errno) if error.errno else str(error)

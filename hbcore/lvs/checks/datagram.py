@@ -1,0 +1,29 @@
+"""A question that fits into one datagram."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from collections.abc import Callable
+from contextlib import suppress
+
+from hbcore.lvs.checks.request import Check
+
+AGAIN_S = 1.0  # a datagram may be lost: it is sent again then, and after twice the time
+
+
+async def replied(check: Check, question: bytes, fits: Callable[[bytes], bool]) -> bytes:
+    """The first answer that fits, however long it takes. The kernel passes on only what that server sends."""
+    loop = asyncio.get_running_loop()
+    with socket.socket(socket.AF_INET6 if ":" in check.ip else socket.AF_INET, socket.SOCK_DGRAM) as sock:
+        sock.setblocking(False)
+        await loop.sock_connect(sock, (check.ip, check.port))
+        pause = AGAIN_S
+        while True:
+            await loop.sock_sendall(sock, question)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(pause):
+                    while not fits(reply := await loop.sock_recv(sock, 65536)):
+                        pass
+                return reply
+            pause *= 2

@@ -1,0 +1,71 @@
+"""A connection to a server, for checks that speak its protocol themselves.
+
+Invariant: a server that never ends its answer costs MAX_STREAM bytes, and then the connection.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import ssl
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from functools import cache
+from typing import Any, Protocol
+
+from hbcore.lvs.checks.base import MAX_BODY, Failure
+from hbcore.lvs.checks.request import Check
+
+MAX_LINE = 8 * 1024
+MAX_STREAM = 4 * MAX_BODY
+
+
+class Bounded(asyncio.StreamReader):
+    """Fails after MAX_STREAM bytes."""
+
+    _left = MAX_STREAM
+
+    def feed_data(self, data: Any) -> None:
+        self._left -= len(data)
+        if self._left < 0:
+            self.set_exception(Failure("server-endless"))
+        else:
+            super().feed_data(data)
+
+
+@cache
+def unverified() -> ssl.SSLContext:
+    """The servers have names of the service, or none, so that a certificate proves nothing."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
+    return context
+
+
+class _Readable(Protocol):
+    async def read(self, n: int, /) -> bytes: ...
+
+
+async def body_of(reader: _Readable) -> bytes:
+    """All that comes until the end, and at most MAX_BODY bytes."""
+    body = b""
+    while len(body) < MAX_BODY and (more := await reader.read(MAX_BODY - len(body))):
+        body += more
+    return body
+
+
+@asynccontextmanager
+async def opened(
+    check: Check, *, port: int = 0, tls: bool = False
+) -> AsyncIterator[tuple[Bounded, asyncio.StreamWriter]]:
+    """`port`: instead of the check's own."""
+    loop = asyncio.get_running_loop()
+    reader = Bounded(limit=MAX_LINE)
+    protocol = asyncio.StreamReaderProtocol(reader)
+    transport, _ = await loop.create_connection(
+        lambda: protocol, check.ip, port or check.port, ssl=unverified() if tls else None
+    )
+    writer = asyncio.StreamWriter(transport, protocol, reader, loop)
+    try:
+        yield reader, writer
+    finally:
+        writer.close()

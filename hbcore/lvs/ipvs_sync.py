@@ -1,0 +1,125 @@
+"""The kernel's table, kept as it should be.
+
+Owns the thread that speaks to the kernel: pyroute2's socket has a loop of its own, and blocks. Invariant: what the
+kernel refuses is told, and tried again at the next look; the rest is done.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+import os
+from collections.abc import Collection
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from hbcore.api.message import said
+from hbcore.api.schema import Said
+from hbcore.config.lvs.model import placed
+from hbcore.host.netlink.ipvs import Balancer, Entry, Manner, Service, Table, Way
+from hbcore.lvs import desired_table as plan
+
+
+class Copying(Struct, frozen=True):
+    """Through which device connections are copied to the other director, and the number both use (1 to 255)."""
+
+    device: str
+    number: int
+
+
+class Kernel:
+    """`table`: as it was at the last look. `troubles`: what the kernel refuses now."""
+
+    def __init__(self, copying: Copying | None) -> None:
+        self.table: Table = {}
+        self.troubles: list[Said] = []
+        self._copying = copying
+        self._balancer: Balancer | None = None
+        self._thread = ThreadPoolExecutor(1)
+
+    async def look(self) -> None:
+        """Reads the table, and opens the way to it where that was impossible."""
+        await asyncio.get_running_loop().run_in_executor(self._thread, self._look)
+
+    async def match(self, wanted: Table, ours: Collection[Service]) -> None:
+        """Makes the table `wanted`, but for services that are not `ours`."""
+        await asyncio.get_running_loop().run_in_executor(self._thread, self._match, wanted, ours)
+
+    async def close(self) -> None:
+        """Connections are copied no more. What is in the table stays."""
+        await asyncio.get_running_loop().run_in_executor(self._thread, self._end)
+        self._thread.shutdown()
+
+    # -- in the thread -------------------------------------------------------------------------------------------------
+
+    def _look(self) -> None:
+        self.troubles = []
+        try:
+            if self._balancer is None:
+                self._balancer = Balancer()
+                self._begin(self._balancer)
+            self.table = self._balancer.table()
+        except OSError as error:
+            code = "lvs-no-kernel" if error.errno == errno.ENOENT else "lvs-no-right"
+            self.troubles = [said(code, error=error.strerror)]
+
+    def _begin(self, balancer: Balancer) -> None:
+        """Without these it balances as well, but for the connections of a director that dies."""
+        try:
+            balancer.expire()
+            if self._copying:
+                balancer.copy_connections(self._copying.device, self._copying.number)
+        except OSError as error:
+            self.troubles.append(said("lvs-no-copies", error=error.strerror))
+
+    def _end(self) -> None:
+        if self._balancer is not None:
+            with suppress(OSError):  # it copied none
+                self._balancer.copy_no_more()
+            self._balancer.close()
+
+    def _match(self, wanted: Table, ours: Collection[Service]) -> None:
+        if self._balancer is None:
+            return
+        lost = set[Service]()
+        changes = list(plan.changes(self.table, wanted, ours))
+        for change in changes:
+            if change.service in lost:
+                continue
+            try:
+                self._make(self._balancer, change)
+            except OSError as error:
+                if change.server is None:
+                    lost.add(change.service)
+                self.troubles.append(_refused(change, error))
+        if self.troubles:
+            self.table = self._balancer.table()
+        elif changes:
+            others = {service: entry for service, entry in self.table.items() if service not in ours}
+            self.table = {**others, **{service: self._counted(service, entry) for service, entry in wanted.items()}}
+
+    def _counted(self, service: Service, entry: Entry) -> Entry:
+        """With the connections of the last look."""
+        before = self.table.get(service)
+        return replace(entry, connections=before.connections) if before else entry
+
+    @staticmethod
+    def _make(balancer: Balancer, change: plan.Change) -> None:
+        if change.server is None:
+            balancer.service(change.verb, change.service, change.to if isinstance(change.to, Manner) else None)
+        else:
+            balancer.server(
+                change.verb, change.service, change.server, change.to if isinstance(change.to, Way) else None
+            )
+
+
+def _refused(change: plan.Change, error: OSError) -> Said:
+    """ENOENT for a service: the kernel knows no such scheduler (ip_vs_ctl.c, ip_vs_add_service)."""
+    service, why = plan.called(change.service), os.strerror(error.errno or 0)
+    if isinstance(change.to, Manner) and error.errno == errno.ENOENT:
+        return said("lvs-no-scheduler", service=service, scheduler=change.to.scheduler)
+    server = placed(change.server.ip, change.server.port) if change.server else service
+    return said("lvs-refused", service=service, server=server, error=why)

@@ -1,0 +1,1 @@
+"""English message templates by code, one module per subject."""

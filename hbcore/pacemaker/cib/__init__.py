@@ -1,0 +1,1 @@
+"""Edits to Pacemaker's configuration (the CIB): groups, primitives and constraints."""

@@ -1,0 +1,59 @@
+"""Events that outlive the process which saw them: Pacemaker itself keeps only the last operation of each resource.
+
+Owns the file, a JSON object a line, and its bound. Invariant: a disk that is full or stands still costs events of
+before, and nothing else. Must not know what an event means.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from pathlib import Path
+
+import msgspec
+
+from hbcore.api.schema import Event
+from hbcore.host.process.async_writer import Outlet
+
+PLACE = Path("/var/lib/hbcore/pacemaker-events")
+MOST_BYTES = 8 << 20  # of the file, and of the one before it
+
+
+class Archive:
+    def __init__(self, path: Path = PLACE) -> None:
+        self._path = path
+        self._outlet = Outlet(self._write, lambda _: b"")
+
+    def read(self) -> list[Event]:
+        """The oldest first. A line that a power loss cut off is left out."""
+        found = []
+        for path in (self._before, self._path):
+            with contextlib.suppress(OSError):
+                for line in path.read_bytes().splitlines():
+                    with contextlib.suppress(msgspec.DecodeError):
+                        found.append(msgspec.json.decode(line, type=Event))
+        return found
+
+    def add(self, event: Event) -> None:
+        """Without waiting for the disk."""
+        self._outlet.put(msgspec.json.encode(event) + b"\n")
+
+    def written(self, limit_s: float) -> bool:
+        """Waits until the disk has all; False where that takes longer."""
+        return self._outlet.drained(limit_s)
+
+    @property
+    def _before(self) -> Path:
+        return self._path.with_name(f"{self._path.name}.1")
+
+    def _write(self, line: bytes) -> None:
+        with contextlib.suppress(OSError):
+            self._path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+            fd = os.open(self._path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o600)
+            try:
+                os.write(fd, line)
+                full = os.fstat(fd).st_size > MOST_BYTES
+            finally:
+                os.close(fd)
+            if full:
+                self._path.replace(self._before)

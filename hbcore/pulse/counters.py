@@ -1,0 +1,43 @@
+"""What pulse counts: datagrams by class, machines that beat in the name of another one, and where others beat from.
+
+Owns the counters and for how long such a machine is spoken of. Must not know why a datagram is what it is.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+
+from hbcore.engine.pulse.core import PulseCore
+from hbcore.ipc import protocol as pipe
+from hbcore.links.link_set import Carriers
+from hbcore.model.config import SECOND
+
+NAMESAKE_NS = 5 * SECOND  # so long it is told after its last beat
+
+
+class Counts:
+    def __init__(self, deadtime_ns: int) -> None:
+        self._classes: Counter[str] = Counter()
+        self._named_ns = max(NAMESAKE_NS, deadtime_ns)
+        self._sources: dict[str, dict[str, str]] = {}  # by node and link
+
+    def add(self, kind: str) -> None:
+        self._classes[kind] += 1
+
+    def heard(self, node: str, link: str, source: str) -> None:
+        """A heartbeat of `node` came by `link` from the address `source`."""
+        self._sources.setdefault(node, {})[link] = source
+
+    def told(self, links: Carriers, realtime: str, core: PulseCore, now_ns: int) -> pipe.Counts:
+        troubles = {name: (h.trouble, dict(h.details)) for name, h in links.health.items()}
+        own = tuple(name for name, h in links.health.items() if h.own)
+        name = core.name
+        named = name.namesake[1] if name.refused else self._recent(name.namesake, now_ns)
+        beside = self._recent(max(other.beside for other in core.others.values()), now_ns)
+        return pipe.Counts(
+            dict(self._classes), troubles, own, realtime, links.refused, named, beside, dict(self._sources)
+        )
+
+    def _recent(self, met: tuple[int, tuple[bytes, ...]], now_ns: int) -> tuple[bytes, ...]:
+        at_ns, macs = met
+        return macs if at_ns > 0 and now_ns - at_ns < self._named_ns else ()

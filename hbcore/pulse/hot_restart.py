@@ -1,0 +1,91 @@
+"""One pulse goes on in the place of another: for a new version, or for files that were changed.
+
+SIGUSR2 asks for it; SIGUSR1 where systemd restarts the unit. Owns the start of the successor, and the way to it.
+Invariant: until the state is sent nothing has changed, and a successor that ends before is forgotten; after it the
+former pulse neither beats nor renews. The successor reads everything from disk before it says that it is ready, so the
+gap between the two is some ms. Must not know beats.
+"""
+
+from __future__ import annotations
+
+import os
+import socket
+from pathlib import Path
+
+from hbcore import command
+from hbcore.host.process import instance_lock as sole
+from hbcore.host.process import realtime
+from hbcore.host.process.spawn import spawn
+from hbcore.host.sd_notify import Notifier
+from hbcore.ipc import protocol as pipe
+from hbcore.model.config import ClusterConfig
+
+SUCCESSOR = "HBCORE_SUCCESSOR"  # a descriptor: the socket to the pulse that is to be succeeded
+
+
+class Succession:
+    """The former pulse's side. `ready`: what the successor said, once it only waits for the daemon's end; `agreed`: the
+    daemon found all there that runs, and ends.
+    """
+
+    def __init__(self, arguments: list[str], *, managed: bool) -> None:
+        """Starts the successor. `managed`: as FormerPulse's. Raises OSError."""
+        ours, theirs = pipe.pair()
+        os.set_inheritable(theirs.fileno(), True)
+        argv = command("hbcore.cli.hbcored", *arguments)
+        environment = {**os.environ, SUCCESSOR: str(theirs.fileno())}
+        try:
+            self.pid = spawn(argv, environment)
+        finally:
+            theirs.close()
+        self.pipe = pipe.Pipe(ours)
+        self.ready: pipe.Successor | None = None
+        self.agreed = False
+        self.managed = managed
+
+    def heard(self, config: ClusterConfig, node: str) -> str:
+        """Reads what the successor said. Code of why it cannot succeed, "" while it may."""
+        try:
+            messages = self.pipe.drain()
+        except ValueError:  # its groups have what ours have not
+            return "successor-version"
+        for message in messages:
+            match message:
+                case pipe.Successor():
+                    if message.version != pipe.VERSION:
+                        return "successor-version"
+                    if message.cluster != config.cluster or message.node != node:
+                        return "successor-cluster"
+                    self.ready = message
+                case _:
+                    return "successor-failed"
+        return "successor-failed" if self.pipe.closed else ""
+
+    def hand_over(self, former: pipe.FormerPulse) -> bool:
+        """Whether it has it; then this process only ends. The service manager believes the process that it watches, and
+        no other in the unit: services run there, too.
+        """
+        self.pipe.send(former)
+        if self.pipe.closed or self.pipe.lost:
+            return False
+        if not self.managed:
+            Notifier().adopt(self.pid)
+        return True
+
+
+def adopt(fd: int, config: ClusterConfig, node: str, runtime: Path) -> pipe.FormerPulse | None:
+    """The successor's side: says that it is ready, and waits. None where the former pulse goes on, or is gone.
+
+    `fd`: the descriptor that SUCCESSOR names. Raises ValueError for an undecodable message.
+    """
+    realtime.never_late()  # once the former is gone nothing may hold this process up
+    with socket.socket(fileno=fd) as sock:
+        former = pipe.Pipe(sock)
+        former.send(pipe.Successor(pipe.VERSION, config.cluster, node, config.groups, config.voters, config.digest()))
+        sock.setblocking(True)
+        packet = sock.recv(pipe.MAX_PACKET)
+        message = pipe.decode(packet) if packet else None
+        if not isinstance(message, pipe.FormerPulse):
+            return None
+        sole.succeed(runtime)
+        return message

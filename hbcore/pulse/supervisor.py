@@ -1,0 +1,78 @@
+"""The daemon as pulse's child: started at once, and again when it dies (engine/lives.py says when).
+
+Owns the process and the socket pair. Must not know what the daemon does.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import signal
+
+from hbcore import command
+from hbcore.engine.pulse.restart_backoff import Lives
+from hbcore.host.process.spawn import spawn
+from hbcore.ipc.protocol import LIFE_SIGN, Pipe, pair
+
+AWAKEN_S = 60.0
+
+
+class Child:
+    """`pipe` is None while no daemon runs; `due_ns`: when the next one may start."""
+
+    def __init__(self, arguments: list[str]) -> None:
+        self._arguments = arguments
+        self._lives = Lives()
+        self.pid = 0
+        self.pipe: Pipe | None = None
+        self.due_ns = 0
+
+    def start(self, now_ns: int) -> Pipe:
+        """Raises OSError where there is no room for another process."""
+        ours, theirs = pair()
+        os.set_inheritable(theirs.fileno(), True)
+        argv = command("hbcore.daemon", "--fd", str(theirs.fileno()), *self._arguments)
+        try:
+            self.pid = spawn(argv, os.environ)
+        except OSError:
+            ours.close()
+            raise
+        finally:
+            theirs.close()
+        self._lives.born(now_ns)
+        self.pipe = Pipe(ours)
+        return self.pipe
+
+    def awaken(self) -> bool:
+        """Waits until it has imported all it needs, and only waits for its first message. False where it ended."""
+        assert self.pipe is not None
+        self.pipe.sock.settimeout(AWAKEN_S)
+        try:
+            signs = [self.pipe.sock.recv(64) for _ in range(2)]
+        except OSError:
+            return False
+        self.pipe.sock.setblocking(False)
+        return signs == [LIFE_SIGN] * 2
+
+    def ended(self, now_ns: int) -> None:
+        """It is gone: reap it, and say when the next one may come."""
+        if self.pipe is not None:
+            self.pipe.close()
+        self.pipe = None
+        self.due_ns = self._lives.next_ns(now_ns)
+        self.reap()
+
+    def kill(self) -> None:
+        if self.pid:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(self.pid, signal.SIGKILL)
+
+    def reap(self) -> None:
+        """Take in every ended child, also scripts a former daemon left behind."""
+        with contextlib.suppress(ChildProcessError):
+            while True:
+                pid, _ = os.waitpid(-1, os.WNOHANG)
+                if not pid:
+                    return
+                if pid == self.pid:
+                    self.pid = 0

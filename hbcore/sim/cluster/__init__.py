@@ -1,0 +1,1 @@
+"""The simulated cluster: machines, kernels, the network, and each node's daemon and pulse."""

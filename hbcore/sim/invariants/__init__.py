@@ -1,0 +1,1 @@
+"""Safety and liveness checks that run during a simulation."""

@@ -1,0 +1,44 @@
+"""`python -m hbcore.tunnel`: the process of the channel, which a daemon starts.
+
+Owns its connection to the daemon, and its end with it. Must not know connections.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import socket
+
+import msgspec
+
+from hbcore import be_called
+from hbcore.tunnel.protocol import Addresses, Setup, Trouble
+from hbcore.tunnel.proxy import Tunnel
+
+MAX_LINE = 1 << 20
+
+
+async def _main() -> None:
+    """Until the daemon ends the connection, which is this process's standard input."""
+    reader, writer = await asyncio.open_unix_connection(sock=socket.socket(fileno=0), limit=MAX_LINE)
+
+    def tell(trouble: Trouble) -> None:
+        writer.write(msgspec.json.encode(trouble) + b"\n")
+
+    if not (setup := await reader.readline()).endswith(b"\n"):
+        return
+    tunnel = Tunnel(msgspec.json.decode(setup, type=Setup), tell)
+    running = asyncio.create_task(tunnel.run())
+    running.add_done_callback(lambda _: reader.feed_eof())
+    while (line := await reader.readline()).endswith(b"\n"):
+        tunnel.addresses = msgspec.json.decode(line, type=Addresses).addresses
+    if running.done():
+        running.result()
+    running.cancel()  # frees the ports and sockets for the next daemon
+    await tunnel.drain()
+    os._exit(0)
+
+
+if __name__ == "__main__":
+    be_called("hbcored-channel")
+    asyncio.run(_main())

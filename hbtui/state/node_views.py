@@ -1,0 +1,88 @@
+"""What all nodes say, laid side by side: the contradictions, and the alarms that follow from them.
+
+Owns which views there are: one for each node, the newest, whichever way it came. Invariant: an alarm here stays until
+the nodes take it back; the window's being cut off from a node ends none. Must not know widgets or connections.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import NamedTuple
+
+from msgspec import Struct, field
+
+from hbcore.api.client.public import Contradiction, Seen, View, acknowledgement, alarms, judge, view_of
+from hbcore.api.schema import Acknowledged, Alarm, Group
+from hbtui.state.store import Source, Store, worst_first
+
+
+class Known(NamedTuple):
+    """An alarm with who has acknowledged it. `ours`: no node can see it alone."""
+
+    alarm: Alarm
+    seen: Acknowledged | None
+    ours: bool
+
+
+class RanTwice(Struct, frozen=True):
+    """A group ran on two nodes. `since`, `until`: seconds of the reader's clock."""
+
+    group: Group
+    nodes: tuple[str, str]
+    since: float
+    until: float
+
+
+class Opinions(Struct):
+    """`beside`: the nodes that no target leads to. `twice`: the last time that a group ran twice, until somebody has
+    read the page of alarms after it.
+    """
+
+    beside: Mapping[str, Seen] = field(default_factory=dict)
+    found: tuple[Contradiction, ...] = ()
+    twice: RanTwice | None = None
+    _made: dict[str, View] = field(default_factory=dict)  # by target
+
+    def views(self, store: Store) -> dict[str, View]:
+        """By node."""
+        out = {node: seen.view for node, seen in self.beside.items() if seen.view is not None}
+        for target, source in store.sources.items():
+            if source.status is None:
+                continue
+            made = self._made.get(target)
+            if made is None or made.status is not source.status:
+                made = self._made[target] = view_of(source.status, source.received)
+            old = out.get(made.node)
+            if old is None or old.received < made.received:
+                out[made.node] = made
+        return out
+
+    def weigh(self, store: Store, now: float) -> bool:
+        """Judge anew; True where something became sure, or is over."""
+        before = {one.key for one in self.found if one.sure}
+        views = list(self.views(store).values())
+        self.found = judge(views, self.found, now)
+        owners = [one for one in self.found if one.sure and one.kind == "owners"]
+        if owners:
+            worst = owners[0]
+            group = next(g for view in views for g in view.status.groups if g.name == worst.group)
+            self.twice = RanTwice(group, worst.nodes, worst.since, now)
+        return before != {one.key for one in self.found if one.sure}
+
+    def reviewed(self) -> None:
+        """Somebody has read what happened."""
+        if not any(one.sure and one.kind == "owners" for one in self.found):
+            self.twice = None
+
+    def alarms(self, store: Store, source: Source) -> list[Known]:
+        """All there are: first what only the comparison shows, then what `source` says. The worst first."""
+        if source.status is None:
+            return []
+        views = self.views(store)
+        statuses = [view.status for view in views.values()]
+        theirs = worst_first(source.status.alarms)
+        ours = alarms(list(views.values()), self.found, view_of(source.status, source.received))
+        return [
+            *(Known(alarm, acknowledgement(alarm, statuses), ours=True) for alarm in ours),
+            *(Known(alarm, acknowledgement(alarm, statuses), ours=False) for alarm in theirs),
+        ]

@@ -1,0 +1,1 @@
+"""Terminal handling: type-ahead, hangup, job control and the clipboard."""

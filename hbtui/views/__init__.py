@@ -1,0 +1,1 @@
+"""Functions that turn cluster state into rows and styled text."""

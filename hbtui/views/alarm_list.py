@@ -1,0 +1,128 @@
+"""The page of alarms: who believes what, what can be done about it, and each alarm with who has seen it.
+
+Owns the lines. Invariant: pure; a node of which nothing is known has its reason, never a guess. Must not know widgets.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from rich.cells import cell_len
+
+from hbcore.api.client.public import Choice, Contradiction, Seen, View, choices, keeper, seen_by, sides
+from hbcore.api.schema import Status
+from hbcore.messages import say
+from hbcore.messages.i18n import here
+from hbcore.messages.text_width import pad
+from hbcore.messages.time_format import clock
+from hbtui.state.node_views import Known, RanTwice
+from hbtui.state.store import STALE_S
+from hbtui.views import formatting as figures
+from hbtui.views.glyphs import HEARD, Glyphs
+from hbtui.views.rows import Cell
+
+Lines = list[Cell]
+
+
+def options(views: Mapping[str, View], found: Sequence[Contradiction]) -> list[Choice]:
+    return choices(list(views.values()), found)
+
+
+def page(
+    status: Status, known: Sequence[Known], views: Mapping[str, View], beside: Mapping[str, Seen],
+    found: Sequence[Contradiction], twice: RanTwice | None, glyphs: Glyphs, now: float, lag: float,
+) -> Lines:  # fmt: skip
+    """`now`: the reader's clock; `lag`: the age of `status`, in seconds."""
+    short = figures.short_names([node.name for node in status.nodes])
+    wall = status.at + lag
+    lines: Lines = []
+    for one in known:
+        if one.ours:
+            lines += _alarm(one, wall, short, glyphs)
+    sure = [one for one in found if one.sure]
+    if twice is not None and not sure:
+        nodes = say("tui-both").join(short.get(node, node) for node in twice.nodes)
+        since, until = clock(wall - now + twice.since), clock(wall - now + twice.until)
+        lines.append(((say("tui-ran-twice", group=twice.group.called, nodes=nodes, since=since, until=until), "warn"),))
+        if twice.group.weight == "heavy":
+            lines.append(((say("tui-past-data"), "text"),))
+    if sure:
+        lines += [_blank(), *matrix(status, views, beside, found, short, now), _blank()]
+        lines += _choices(list(views.values()), found, short)
+        lines.append(_blank())
+    else:
+        lines += [*([_blank()] if lines else []), *matrix(status, views, beside, found, short, now), _blank()]
+    theirs = [one for one in known if not one.ours]
+    lines += [((say("tui-alarms-of", node=short.get(status.node, status.node)), "title"),)] if theirs and sure else []
+    for one in theirs:
+        lines += _alarm(one, wall, short, glyphs)
+    return lines if known or twice is not None else [((say("tui-no-alarms"), "ok"),), _blank(), *lines]
+
+
+def _blank() -> Cell:
+    return (("", "text"),)
+
+
+def _alarm(one: Known, now: float, short: Mapping[str, str], glyphs: Glyphs) -> Lines:
+    alarm = one.alarm
+    tone = "bad" if alarm.severity == "critical" else "warn"
+    since = figures.duration(now - alarm.since)
+    mark = glyphs.bad if tone == "bad" else glyphs.warn
+    text, when = figures.shorten(alarm.text, short), f"  {clock(alarm.since)}  {say('tui-for', age=since)}"
+    lines: Lines = [((f"{mark} ", tone), (text, tone), (when, "muted"))]
+    if one.seen is not None:
+        lines.append((("  ", "text"), (f"{glyphs.ok} {seen_by(one.seen)}", "calm")))
+    return lines
+
+
+def matrix(
+    status: Status, views: Mapping[str, View], beside: Mapping[str, Seen], found: Sequence[Contradiction],
+    short: Mapping[str, str], now: float,
+) -> Lines:  # fmt: skip
+    """A line for each node: what it says of each other one, what runs on it, its votes, and how old its word is."""
+    names = [node.name for node in status.nodes]
+    parts = sides(list(views.values()), found)
+    letter = {node: chr(ord("A") + number) for number, part in enumerate(parts) for node in part.nodes}
+    title = {node: say("tui-belief-says", node=short.get(node, node)) for node in names}
+    first = max(cell_len(text) for text in title.values())
+    width = {node: max(7, cell_len(short.get(node, node))) for node in names}
+    head = [(" " * (first + 2), "muted")]
+    head += [(short.get(node, node).ljust(width[node] + 2), "muted") for node in names]
+    lines: Lines = [(*head, (say("tui-belief-head"), "muted"))]
+    twice = {one.group for one in found if one.sure and one.kind == "owners"}
+    for node in names:
+        runs = [(pad(title[node], first + 2), "strong")]
+        view = views.get(node)
+        if view is None:
+            reason = beside[node].reason if node in beside else ""
+            lines.append((*runs, (say("tui-belief-none", why=figures.shorten(reason, short) or "-"), "muted")))
+            continue
+        old = now - view.received >= STALE_S
+        for other in names:
+            tone, word = ("muted", "self") if other == node else HEARD.get(view.heard.get(other, ""), ("muted", "-"))
+            runs.append((pad(here(word), width[other] + 2), "muted" if old else tone))
+        quorum = view.status.quorum
+        side = f"{letter.get(node, '-')} " if len(parts) > 1 else ""
+        votes = f"{quorum.votes}/{quorum.expected}" if quorum.mode != "classic" else ""
+        runs.append((f"{side}{votes}".ljust(7), "muted" if old or quorum.quorate else "bad"))
+        runs.append((figures.age(now - view.received).ljust(7), "warn" if old else "muted"))
+        held = {group.name: group.called for group in view.status.groups if group.name in view.holds}
+        shown = [(f"{called} ", "bad" if name in twice else "text") for name, called in held.items()]
+        lines.append((*runs, *(shown or [("-", "muted")])))
+    silent = [node for node in names if node not in views or now - views[node].received >= STALE_S]
+    lost = [node for node in silent if any(view.heard.get(node) == "lost" for view in views.values())]
+    return [*lines, *(((say("tui-belief-ask", node=short.get(node, node)), "warn"),) for node in lost)]
+
+
+def _choices(views: Sequence[View], found: Sequence[Contradiction], short: Mapping[str, str]) -> Lines:
+    _, why = keeper(views, found)
+    critical = any(one.sure and one.kind in ("owners", "cut") for one in found)
+    lines: Lines = [((say("tui-choices"), "title"),)]
+    if critical:
+        lines.append(((figures.shorten(why, short), "strong"),))
+    for number, choice in enumerate(choices(views, found), 1):
+        lines.append(((f" {number} ", "key"), (figures.shorten(choice.title, short), "strong")))
+        lines.append((("   ", "text"), (figures.shorten(choice.follows, short), "text")))
+        if choice.command:
+            lines.append((("   ", "text"), (figures.shorten(choice.command, short), "calm")))
+    return lines

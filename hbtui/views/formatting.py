@@ -1,0 +1,62 @@
+"""Figures as people read them: durations, ages, latencies, clock times, short node names.
+
+Owns their formats and fixed widths. Invariant: pure, never raises on a finite number. Must not know widgets.
+"""
+
+from __future__ import annotations
+
+import re
+from functools import lru_cache
+
+from hbcore.messages.short_names import short_names as short_names  # others take them from here
+from hbcore.messages.short_names import shorten as shorten
+
+_UNITS_MS = {"us": 0.001, "ms": 1.0, "s": 1000.0, "m": 60_000.0, "min": 60_000.0, "h": 3_600_000.0}
+
+
+def duration(seconds: float | None) -> str:
+    """At most 6 cells: 8s, 2m05s, 3h07m, 3d04h, 412d; "-" where unknown."""
+    if seconds is None:
+        return "-"
+    whole = max(0, int(seconds))
+    if whole < 60:
+        return f"{whole}s"
+    if whole < 3600:
+        return f"{whole // 60}m{whole % 60:02}s"
+    if whole < 86400:
+        return f"{whole // 3600}h{whole % 3600 // 60:02}m"
+    if whole < 100 * 86400:
+        return f"{whole // 86400}d{whole % 86400 // 3600:02}h"
+    return f"{whole // 86400}d"
+
+
+def latency(ms: float | None) -> str:
+    """At most 8 cells: 0.04 ms, 38.1 ms, 1.2 s; "-" where unknown."""
+    if ms is None:
+        return "-"
+    if ms < 0.1:
+        return f"{ms:.2f} ms"
+    if ms < 100:
+        return f"{ms:.1f} ms"
+    return f"{ms:.0f} ms" if ms < 1000 else f"{ms / 1000:.1f} s"
+
+
+def size(bytes_: int) -> str:
+    """As disks are sold; "" for 0."""
+    return f"{bytes_ / 1e12:.3g} TB" if bytes_ >= 1e12 else f"{bytes_ / 1e9:.3g} GB" if bytes_ else ""
+
+
+def age(seconds: float) -> str:
+    """0.3 s, 14 s, then as `duration`."""
+    if seconds < 10:
+        return f"{max(0.0, seconds):.1f} s"
+    return f"{seconds:.0f} s" if seconds < 60 else duration(seconds)
+
+
+@lru_cache
+def milliseconds(text: str) -> float | None:
+    """ "500 ms", "12s", "0.5 s", as a status value writes it; None where it is no duration."""
+    match = re.fullmatch(r"\s*([0-9]+(?:\.[0-9]+)?)\s*([a-z]*)\s*", text)
+    if match is None or (match[2] or "s") not in _UNITS_MS:
+        return None
+    return float(match[1]) * _UNITS_MS[match[2] or "s"]

@@ -1,0 +1,198 @@
+"""The two lines at the top and the alarms below them: which cluster, how old the data is, and its health.
+
+Owns their wording and what is dropped first when the terminal is narrow. Invariant: the age of the data is always in
+view, in words as well as in colour. Must not know widgets; pure functions from the store to runs of text.
+"""
+
+from __future__ import annotations
+
+from math import isinf
+
+from hbcore.api.client.public import health
+from hbcore.api.schema import Status
+from hbcore.messages import say
+from hbcore.messages import text_width as cells
+from hbcore.messages.i18n import here
+from hbcore.messages.time_format import clock, day_clock
+from hbtui.state.store import STALE_S, Source, worst_first
+from hbtui.views import formatting as figures
+from hbtui.views.glyphs import LEVEL, Glyphs
+from hbtui.views.rows import Cell
+from hbtui.views.sparkline import Run
+
+_HEALTH = {"ok": "ok", "degraded": "warn", "down": "bad"}
+SPOKEN_S = 1.2
+GAP = 2  # cells between what stands on the left and on the right
+
+
+def judged(status: Status) -> Run:
+    """The tone and the word of its health."""
+    state = health(status).state
+    return _HEALTH[state], say(f"tui-health-{state}")
+
+
+def width_of(runs: Cell) -> int:
+    return sum(cells.width(text) for text, _ in runs)
+
+
+def freshness(source: Source, now: float) -> Run:
+    """ "live" | "live 1.3 s" | "stale 4.2 s" | "reconnecting in 2 s, data 4.2 s old" | "connecting", with its tone."""
+    text, tone = _phase(source, now)
+    known = source.status is not None and source.phase != "live"
+    return text + (say("tui-data-age", age=figures.age(source.age(now))) if known else ""), tone
+
+
+def _phase(source: Source, now: float) -> Run:
+    """Nodes speak once a second, so an age below that says nothing, and would repaint the line four times a second."""
+    if source.phase == "live" and source.status is not None:
+        old = source.age(now)
+        if old < STALE_S:
+            return say("tui-live", age=figures.age(old) if old >= SPOKEN_S else "").rstrip(), "ok"
+        return say("tui-stale", age=figures.age(old)), "alarm"
+    if source.phase == "lost":
+        left = source.retry_at - now
+        code = "tui-reconnects-now" if left < 0.5 else "tui-disconnected" if isinf(left) else "tui-reconnects"
+        return say(code, seconds=f"{left:.0f}"), "alarm"
+    return say("tui-connecting"), "warn"
+
+
+def top_line(sources: list[Source], current: Source, now: float, wall: float, glyphs: Glyphs, width: int) -> Cell:
+    """Cluster, role, way in, age of the data, health, clock; then how the other nodes' connections stand."""
+    bar: Run = (f" {glyphs.bar} ", "muted")
+    status = current.status
+    if current.phase == "past" and status is not None:
+        return past_line(sources, status, wall, width)
+    runs: list[Run] = [(f" {status.cluster if status else 'hbtui'} ", "badge")]
+    right: list[Run] = [(say(f"tui-role-{current.role}"), "calm")] if current.phase != "connecting" else []
+    short = figures.short_names([node.name for node in status.nodes]) if status else {}
+    way = f"{current.transport} {short.get(current.name, current.name)}".strip()
+    parts: list[list[Run]] = [right, [(way, "text")], [freshness(current, now)]]
+    if status is not None:
+        tone, word = judged(status)
+        parts.append([(word, "muted" if not current.fresh(now) else tone)])
+    parts.append([(clock(wall) if width >= 100 else clock(wall)[:5], "muted")])
+    tail: list[Run] = []
+    for part in parts:
+        tail += [bar, *part] if tail and part else part
+    room = width - width_of(tuple(runs)) - width_of(tuple(tail)) - 1
+    others = [(short.get(other.name, other.name), _phase(other, now), other.fresh(now)) for other in sources
+              if other is not current]  # fmt: skip
+    said: list[Run] = []
+    for name, (text, _), fresh in others:
+        said += [("  ", "text"), (f"{name} ", "muted"), (text, "muted" if fresh else "warn")]
+    if width_of(tuple(said)) > room - GAP:
+        said = [("  " + name, "muted" if fresh else "warn") for name, _, fresh in others]
+    if width_of(tuple(said)) > room - GAP:
+        said = []
+    runs += said
+    if room < 0:  # very narrow: the age stays, the rest goes
+        return (*runs, (" ", "text"), freshness(current, now))
+    return (*runs, (" " * (room - width_of(tuple(said))), "text"), *tail)
+
+
+def past_line(sources: list[Source], status: Status, wall: float, width: int) -> Cell:
+    """All of the line says that this is not the present; and how the cluster is now."""
+    now = next((say(f"tui-health-{health(one.status).state}") for one in sources if one.status is not None), "?")
+    node = figures.short_names([one.name for one in status.nodes]).get(status.node, status.node)
+    ago = figures.duration(wall - status.at)
+    said = say("tui-past-line", at=day_clock(status.at), ago=ago, cluster=status.cluster, node=node)
+    back = say("tui-past-back", health=now)
+    room = width - cells.width(said) - cells.width(back)
+    return ((said + (" " * room + back if room > 1 else ""), "alarm"),)
+
+
+def tiny_line(source: Source, now: float) -> Cell:
+    """For a terminal too small for panes: the worst of it in one line."""
+    status = source.status
+    if status is None:
+        return ((source.target, "text"), (" ", "text"), freshness(source, now))
+    tone, word = judged(status)
+    runs: list[Run] = [(status.cluster + " ", "strong"), (word, tone)]
+    if source.phase == "past":
+        runs = [(f"{here('PAST')} {clock(status.at)} ", "alarm"), *runs]
+    if not source.fresh(now):
+        runs += [(" ", "text"), freshness(source, now)]
+    for group in status.groups:
+        if group.state != "started":
+            runs.append((f" {group.name} {here(group.state)}", "bad"))
+    return (*runs, (f" {say('tui-help-key')}", "muted"))
+
+
+def status_line(status: Status, glyphs: Glyphs, width: int) -> Cell:
+    """Quorum, protection, links, ping, groups, pending: what is missing first is what matters least."""
+    bar: Run = (f" {glyphs.bar} ", "muted")
+    quorum = status.quorum
+    ok, bad = glyphs.ok, glyphs.bad
+    parts: list[list[Run]] = []
+    mark, tone = (ok, "ok") if quorum.quorate else (bad, "bad")
+    parts.append([(f"{here('quorum')} ", "muted"), (mark, tone), (f" {quorum.votes}/{quorum.expected}", tone)])
+    level = LEVEL.get(status.protection.level, "warn")
+    parts.append([(f"{here('protection')} ", "muted"), (protected(status), level)])
+    parts.append(_count(here("links"), [link.state == "up" for link in status.links], glyphs))
+    if status.pings:
+        parts.append(_count(here("ping"), [ping.state == "up" for ping in status.pings], glyphs))
+    parts.append(_count(here("groups"), [group.state == "started" for group in status.groups], glyphs))
+    pending: list[Run] = [
+        (f"{here('pending')} ", "muted"),
+        (str(status.pending), "busy" if status.pending else "muted"),
+    ]
+    parts.insert(0 if status.pending else len(parts), pending)
+    if status.coordinator:
+        parts.append(
+            [
+                (f"{here('coordinator')} ", "muted"),
+                (
+                    figures.short_names([n.name for n in status.nodes]).get(status.coordinator, status.coordinator),
+                    "text",
+                ),
+            ]
+        )
+    for value in status.values:
+        if value.option == "deadtime":
+            ours = f" {here('ours')}" if value.source == "ours" else ""
+            parts.append([("deadtime ", "muted"), (value.value, "text"), (ours, "muted")])
+    while len(parts) > 1 and sum(width_of(tuple(p)) + 3 for p in parts) - 1 > width:
+        parts.pop()
+    runs: list[Run] = [(" ", "text")]
+    for number, part in enumerate(parts):
+        runs += [bar, *part] if number else part
+    return tuple(runs)
+
+
+def protected(status: Status) -> str:
+    """The level of protection and how many holes it has: "classic, 2 holes"."""
+    holes, level = len(status.protection.holes), level_name(status.protection.level)
+    return say("tui-hole" if holes == 1 else "tui-holes", level=level, count=holes) if holes else level
+
+
+def level_name(level: str) -> str:
+    return say(f"tui-level-{level}")
+
+
+def _count(name: str, good: list[bool], glyphs: Glyphs) -> list[Run]:
+    yes, no = sum(good), len(good) - sum(good)
+    runs: list[Run] = [(name + " ", "muted")]
+    if yes or not no:
+        runs.append((f"{glyphs.ok}{yes}", "ok" if yes else "muted"))
+    if no:
+        runs.append((f"{' ' if yes else ''}{glyphs.bad}{no}", "bad"))
+    return runs
+
+
+def alarm_lines(status: Status, glyphs: Glyphs, lag: float, most: int, width: int = 0) -> list[Cell]:
+    """Worst first, newest first; the last line says how many more there are. A critical one fills its line."""
+    ranked = worst_first(status.alarms)
+    lines: list[Cell] = []
+    short = figures.short_names([node.name for node in status.nodes])
+    for alarm in ranked[:most]:
+        tone = "alarm" if alarm.severity == "critical" else "warn"
+        since = figures.duration(status.at + lag - alarm.since)
+        lines.append(
+            (
+                (f" {glyphs.band} ", "bad" if tone == "alarm" else tone),
+                (f" {say('tui-alarm', text=figures.shorten(alarm.text, short), since=since)} ", tone),
+            )
+        )
+    if len(ranked) > most and lines:
+        lines[-1] = (*lines[-1], (f" {say('tui-alarms-more', count=len(ranked) - most)} ", lines[-1][-1][1]))
+    return [(*line, (" " * (width - width_of(line)), line[-1][1])) for line in lines]

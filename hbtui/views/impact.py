@@ -1,0 +1,44 @@
+"""What a plan does to whom and where, as lines.
+
+Owns their look, in the plan of an order and in that of a changed group. Must not know widgets, nor how planners think.
+"""
+
+from __future__ import annotations
+
+from hbcore.api.schema import Effect
+from hbcore.messages import say
+from hbcore.messages.i18n import here
+from hbcore.messages.text_width import pad
+from hbtui.state.model import Model
+from hbtui.views import formatting as figures
+from hbtui.views.rows import Cell
+from hbtui.views.wrap import wrap
+
+_WORD = {
+    "stop": ("stop", "warn"),
+    "start": ("start", "ok"),
+    "move": ("move", "busy"),
+    "keep": ("keep", "muted"),
+    "rule": ("rule", "calm"),
+    "mode": ("mode", "calm"),
+    "blocked": ("BLOCKED", "bad"),
+}
+
+
+def lines(effect: Effect, model: Model, width: int, mark: tuple[str, str] = ("  ", "text")) -> list[Cell]:
+    """What the planner says of it stands below. `mark`: how far it is."""
+    word, tone = _WORD[effect.kind]
+    if effect.kind == "move" and effect.node == effect.to:
+        word = "restart"
+    place = "" if effect.node in (None, effect.subject) else model.short(effect.node or "")
+    if effect.to and effect.to != effect.node:
+        to = here(effect.to) if effect.kind == "mode" else model.short(effect.to)
+        place = f"{place} > {to}".removeprefix(" > ")
+    outage = "" if effect.outage_ms is None else say("show-outage", time=figures.latency(effect.outage_ms))
+    if effect.kind == "move" and effect.outage_ms is None:
+        outage = say("show-outage-unknown")
+    subject = (f"{model.short(effect.subject):<16} ", "strong")
+    line: Cell = (mark, (f"{pad(here(word), 8)} ", tone), subject, (place, "text"), (f"  {outage}", "warn"))
+    if effect.said is None:
+        return [line]
+    return [line, *wrap(((" " * 11, "text"), (model.shorten(effect.said.text), "muted")), width)]

@@ -1,0 +1,1 @@
+"""Form, templates and choices of the group wizard."""

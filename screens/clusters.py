@@ -1,0 +1,123 @@
+"""Several clusters side by side: a full screen. Enter goes to one, `a` adds one, Delete forgets one.
+
+Owns a connection to each of the others for as long as the screen is open. Invariant: it only looks, with the role of a
+viewer; an SSH host that is not known is not asked about here, but when one goes there. Must not know how they travel.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Protocol, cast
+
+from textual.binding import Binding
+from textual.widgets import Input
+
+from hbcore.api.client.public import ControlError
+from hbcore.messages import say
+from hbtui import settings
+from hbtui.state.feed import Feed
+from hbtui.state.model import Model
+from hbtui.state.store import Source
+from hbtui.views import clusters as fleet
+from hbtui.views.rows import Column, Row, View
+from hbtui.widgets.live_table import LiveTable
+from screens.base import FieldPage, TablePage
+
+
+class Going(Protocol):
+    """What it needs of the app."""
+
+    def go_to(self, targets: Sequence[str]) -> None: ...
+
+
+class Fleet(FieldPage, TablePage):
+    FIELD, LONGEST = "tui-fleet-add", 300
+    BINDINGS = [
+        Binding("a", "add", "Add", id="fleet.add"),
+        Binding("delete", "forget", "Forget", id="fleet.forget"),
+    ]
+
+    def __init__(self, model: Model, path: Path) -> None:
+        super().__init__(model, say("tui-fleet"), "tui-fleet-none")
+        self.path = path
+        self.clusters: dict[str, list[str]] = {}
+        self.feeds: dict[str, tuple[Model, Feed]] = {}
+
+    def on_mount(self) -> None:
+        self.read()
+
+    async def on_unmount(self) -> None:
+        await asyncio.gather(*(feed.close() for _, feed in self.feeds.values()))
+
+    @property
+    def here(self) -> list[str]:
+        """The targets of the cluster that the window shows."""
+        return list(self.model.store.sources)
+
+    def read(self) -> None:
+        """The clusters that are kept, and a connection to each new one."""
+        self.clusters = settings.load(self.path).clusters
+        for name, targets in self.clusters.items():
+            if name not in self.feeds and targets != self.here:
+                model = Model(clock=self.model.clock)
+                feed = Feed(model, self.paint, role="viewer")
+                try:
+                    feed.add(targets)
+                except ControlError as error:
+                    model.store.add(targets[0]).reason = str(error)
+                feed.start()
+                self.feeds[name] = model, feed
+
+    # --- what is shown ---
+
+    def columns(self, view: View) -> tuple[Column, ...]:
+        return fleet.COLUMNS
+
+    def rows(self, view: View) -> list[Row]:
+        found = [
+            fleet.row(name, self.source_of(name), targets == self.here, view) for name, targets in self.clusters.items()
+        ]
+        if self.here not in self.clusters.values():
+            name = self.model.status.cluster if self.model.status else say("tui-fleet-this")
+            found.insert(0, fleet.row(name, self.model.source, True, view))
+        return found
+
+    def source_of(self, name: str) -> Source:
+        return self.feeds[name][0].source if name in self.feeds else self.model.source
+
+    # --- going, adding, forgetting ---
+
+    @property
+    def chosen(self) -> str:
+        """A cluster that is kept, "" where the cursor is on another one."""
+        name = self.table.cursor_key.partition(":")[2]
+        return name if name in self.clusters else ""
+
+    def on_live_table_opened(self, message: LiveTable.Opened) -> None:
+        if self.chosen and self.clusters[self.chosen] != self.here:
+            cast(Going, self.app).go_to(self.clusters[self.chosen])
+        else:
+            self.dismiss()
+
+    def action_add(self) -> None:
+        self.open_field()
+
+    def on_input_submitted(self, event: Input.Submitted) -> None:
+        name, *targets = event.value.split() or [""]
+        self.close_field()
+        if name:
+            self.keep(name, targets or self.here)
+
+    def action_forget(self) -> None:
+        if self.chosen:
+            self.keep(self.chosen, [])
+
+    def keep(self, name: str, targets: Sequence[str]) -> None:
+        try:
+            settings.save(self.path, ["cluster", name], targets)
+        except OSError as error:
+            self.notify(str(error), severity="warning", markup=False)
+        self.read()
+        self.paint()

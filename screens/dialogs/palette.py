@@ -1,0 +1,106 @@
+"""The command palette's contents: every action that is possible now, and every object by name.
+
+Owns the list behind `:`. Invariant: it offers only what a key would do, through the same actions and the same gate.
+Must not know how an action works.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator
+from functools import partial
+from typing import Any, Protocol, cast
+
+from textual.command import DiscoveryHit, Hit, Hits, Provider
+from textual.content import Content
+
+from hbcore.api.schema import Action, Status
+from hbcore.messages import say
+from hbcore.messages.i18n import here
+from hbcore.messages.time_format import day_clock, unix_of
+from hbtui.keymap import KEYS, keys_of
+from hbtui.state.model import Model
+
+
+class Acting(Protocol):
+    """What the palette needs of the app."""
+
+    model: Model
+
+    def propose(self, action: Action) -> None: ...
+
+    def show_object(self, key: str) -> None: ...
+
+    def forecast(self, node: str) -> None: ...
+    def show_past(self, at: float) -> None: ...
+
+    def possible(self, action: str) -> bool: ...
+
+    async def run_action(self, action: Any) -> bool: ...
+
+
+Command = tuple[str, str, Callable[[], Any]]
+
+
+def commands(app: Acting) -> Iterator[Command]:
+    """(what to type, what it does, how)."""
+    model = app.model
+    status = model.status
+    for key in KEYS:
+        if app.possible(key.action):
+            called = " ".join(dict.fromkeys((here(key.label).lower(), key.label.lower())))  # whatever one types
+            name = f"{called}  ({', '.join(keys_of(key, model.keymap))})"
+            yield name, here(key.help), partial(app.run_action, f"app.{key.action}")
+    if status is None:
+        return
+    if model.forbidden() is None:
+        for name, action in _actions(status):
+            if model.source.able(action.verb):
+                yield name, here("shows the plan first"), partial(app.propose, action)
+    for node in status.nodes:
+        yield f"{here('node')} {node.name}", here("show it"), partial(app.show_object, f"node:{node.name}")
+        if model.source.able("if-off"):
+            yield f"what if {node.name} dies", here("changes nothing"), partial(app.forecast, node.name)
+    for group in status.groups:
+        yield f"{here('group')} {group.called}", here("show it"), partial(app.show_object, f"group:{group.name}")
+
+
+def _actions(status: Status) -> Iterator[tuple[str, Action]]:
+    for node in status.nodes:
+        verb = "online" if node.state == "standby" else "standby"
+        yield f"{verb} {node.name}", Action(verb=verb, node=node.name)
+        yield f"takeover {node.name}", Action(verb="takeover", node=node.name)
+        way = "off" if node.state == "maintenance" else "on"
+        yield f"maintenance {way} {node.name}", Action(verb=f"maintenance-{way}", node=node.name)
+    for way in ("on", "off"):
+        yield f"maintenance {way}", Action(verb=f"maintenance-{way}")
+    for group in status.groups:
+        name = group.called
+        for verb in ("start", "stop", "clear", "restart", "unmanage", "manage"):
+            yield f"{verb} {name}", Action(verb=f"group-{verb}", group=group.name)
+        for node in status.nodes:
+            if node.name != group.node:
+                yield f"move {name} {node.name}", Action(verb="group-move", group=group.name, node=node.name)
+                yield f"promote {name} {node.name}", Action(verb="group-promote", group=group.name, node=node.name)
+            yield f"ban {name} {node.name}", Action(verb="group-ban", group=group.name, node=node.name)
+
+
+class Commands(Provider):
+    @property
+    def _acting(self) -> Acting:
+        return cast(Acting, self.app)
+
+    async def discover(self) -> Hits:
+        for name, text, run in list(commands(self._acting))[:30]:
+            yield DiscoveryHit(Content(name), run, text=name, help=text)
+
+    async def search(self, query: str) -> Hits:
+        at = unix_of(query, time.time())
+        if at is not None and self._acting.possible("past"):
+            name = say("tui-past-to", at=day_clock(at))
+            yield Hit(1.0, Content(name), partial(self._acting.show_past, at), text=name, help=say("tui-past-help"))
+        matcher = self.matcher(query)
+        for name, text, run in commands(self._acting):
+            score = matcher.match(name)
+            if score > 0:
+                yield Hit(score, matcher.highlight(name), run, text=name, help=text)
