@@ -1,15 +1,19 @@
-"""Scripts that a dead daemon left running: nobody waits for them, times them, or knows what they will have done.
+"""Track script processes that outlive their operation: orphans of a dead daemon, and processes that survive SIGKILL.
 
-Owns one small file a running script in the runtime directory, and the end of those whose daemon is gone. Invariant:
-after `end`, only the scripts that it returns as hanging can still change something; a service that has a session of its
-own is never touched. Must not know what the scripts are.
+Each running script has a small file in the runtime directory, so that the next daemon can kill it. After `end`, only
+the scripts that it returns as hung can still have an effect. A service with its own session is never touched.
+
+`Hung` follows processes in uninterruptible sleep (proc(5), state D) through pidfds. While one of them lives, the
+outcome of its operation is unknown.
 """
 
 from __future__ import annotations
 
 import contextlib
 import os
+import select
 import signal
+import subprocess
 import time
 from collections.abc import Sequence
 from pathlib import Path
@@ -125,3 +129,35 @@ def _born(pid: int) -> str:
     """Start time in clock ticks since boot."""
     fields = _stat(pid)
     return fields[19] if fields else ""
+
+
+def members(session: int) -> list[int]:
+    """Numbers of the processes of that session that have not ended (a zombie has). A script's own process group is not
+    enough: timeout(1), or a shell with job control, gives what it starts another one.
+    """
+    return [pid for pid in processes() if session_of(pid) == session]
+
+
+class Hung:
+    """`operation`: start | stop | status, what they were part of. `process`: the script itself, None where a former
+    daemon ran it.
+    """
+
+    def __init__(self, operation: str, pids: Sequence[int], process: subprocess.Popen[bytes] | None = None) -> None:
+        self.operation = operation
+        self._process = process
+        self._fds: dict[int, int] = {}
+        for pid in pids:
+            with contextlib.suppress(ProcessLookupError):
+                self._fds[pid] = os.pidfd_open(pid)
+
+    def left(self) -> tuple[int, ...]:
+        """Numbers of those that have not ended yet."""
+        for pid, fd in list(self._fds.items()):
+            poll = select.poll()
+            poll.register(fd, select.POLLIN)
+            if poll.poll(0):
+                os.close(self._fds.pop(pid))
+        if self._process is not None:
+            self._process.poll()  # reaped as soon as its pidfd says so, not before: it may end in between
+        return tuple(self._fds)

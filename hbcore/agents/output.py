@@ -1,9 +1,8 @@
-"""What a script prints: kept short, kept clean, and never a reason to wait.
+"""Capture the output of resource scripts, and keep the latest output of each operation for diagnosis.
 
-Owns the files that a script's stdout and stderr are. Files, since a service that a script leaves behind keeps them: a
-pipe would hold us up as long as it lives, and closing it would kill the service at its next word. Invariants: bounded
-on disk and in memory; what a person or a log sees holds no control characters.
-Must not know what the output means.
+A script's stdout and stderr are files, not pipes, because a service that it starts inherits them: a pipe would block us
+for as long as the service lives, and closing it would kill the service at its next write. Output is bounded on disk and
+in memory, where the oldest entries are dropped first. Control characters are removed before it is shown or logged.
 """
 
 from __future__ import annotations
@@ -15,6 +14,11 @@ import re
 from pathlib import Path
 from urllib.parse import quote
 
+from msgspec import Struct
+
+from hbcore.model.events import Outcome
+from hbcore.redact import masked
+
 TAIL = 64 << 10  # bytes kept of what was printed
 ROOM = 1 << 20  # bytes a file may reach while a script runs; above that it is cut
 _NAME = 200
@@ -22,6 +26,9 @@ _SHORT = 4096  # characters that last words are looked for in
 
 _REASON = re.compile(r"^ocf-exit-reason:(.+)", re.M)  # how an OCF agent says it to a person; the last one counts
 _ESCAPES = re.compile(r"\x1b(\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b]*(\x07|\x1b\\)?|.)")
+
+STORE_ROOM = 16 << 20  # bytes of all of them
+_EACH = 1024  # bytes one counts for beside its text
 
 
 def clean(raw: bytes) -> str:
@@ -94,3 +101,49 @@ def _opened(path: Path) -> int:
 def path_for(folder: Path, name: str) -> Path:
     """A file name for a resource: one that stays in `folder`, whatever the resource is called."""
     return folder / (quote(name, safe="")[:_NAME] + ".out")
+
+
+class Output(Struct, frozen=True):
+    """`operation`: start | stop | status. `code`: the exit code, None where there was none. `said`: the outcome's
+    sentence. `ended_s`: unix seconds. `raw`: the end of what it printed, UTF-8, at most 64 KiB.
+    """
+
+    group: str
+    resource: str
+    operation: str
+    outcome: Outcome
+    code: int | None
+    said: str
+    ended_s: float
+    took_ns: int
+    raw: bytes
+
+    @property
+    def text(self) -> str:
+        return masked(self.raw.decode("utf-8", "ignore"))  # cut within a character
+
+
+class Outputs:
+    def __init__(self, room: int = STORE_ROOM) -> None:
+        self._room = room
+        self._used = 0
+        self._kept: dict[tuple[str, str, str], Output] = {}  # the oldest first
+
+    def put(self, output: Output) -> None:
+        """It takes the place of the same operation's last one."""
+        key = (output.group, output.resource, output.operation)
+        if former := self._kept.pop(key, None):
+            self._used -= len(former.raw) + _EACH
+        self._kept[key] = output
+        self._used += len(output.raw) + _EACH
+        while self._used > self._room and len(self._kept) > 1:
+            self._used -= len(self._kept.pop(next(iter(self._kept))).raw) + _EACH
+
+    def of(self, group: str, resource: str, operation: str = "") -> list[Output]:
+        """Those that are kept of that resource, `operation` "" = of each, the oldest first."""
+        return [o for key, o in self._kept.items() if key[:2] == (group, resource) and operation in ("", key[2])]
+
+
+def raw_of(text: str) -> bytes:
+    """The end of a text as it is kept."""
+    return text.encode("utf-8", "replace")[-TAIL:]

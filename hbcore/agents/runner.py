@@ -20,9 +20,9 @@ from typing import TYPE_CHECKING, Protocol
 from hbcore.agents import ocf, orphans
 from hbcore.agents import output as capture
 from hbcore.agents.exit_status import Kind
-from hbcore.agents.hung import Hung
 from hbcore.agents.lookup import Agent, Missing, Places, find
-from hbcore.agents.output_store import Output, Outputs, raw_of
+from hbcore.agents.orphans import Hung
+from hbcore.agents.output import Output, Outputs, raw_of
 from hbcore.agents.script import Result, Run, environment
 from hbcore.model import effects
 from hbcore.model.config import Address, Resource

@@ -21,7 +21,7 @@ from msgspec import Struct
 from hbcore.agents import exit_status as verdict
 from hbcore.agents import ocf, orphans
 from hbcore.agents.exit_status import Kind
-from hbcore.agents.hung import Hung, members
+from hbcore.agents.orphans import Hung, members
 from hbcore.agents.output import Capture
 from hbcore.model.events import Outcome
 

@@ -1,7 +1,6 @@
-"""What can go wrong between a window and a node, as one exception with a code.
+"""Messages and errors of the API.
 
-Owns ControlError. Invariant: it always has a sentence, from `words` or, for a refusal, from the node itself.
-Must not know transports.
+Both carry a code and its text. The text comes from `hbcore.messages` or, for a refusal, from the node that refused.
 """
 
 from __future__ import annotations
@@ -11,6 +10,11 @@ import msgspec
 from hbcore.api.schema import Said
 from hbcore.messages import say
 from hbcore.messages.i18n import retold
+
+
+def said(code: str, **args: object) -> Said:
+    """`args`: what stands in the braces of the sentence of `code` (hbcore.messages)."""
+    return Said(code=code, text=say(code, **args))
 
 
 class ControlError(Exception):

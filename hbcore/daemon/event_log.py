@@ -1,7 +1,8 @@
-"""What happened, for people: the ring of events, the log file and the lines on stderr.
+"""The event log: a ring buffer of numbered events from this node and its peers, the log file, and stderr.
 
-Owns the numbers of events, the log file's life (reopened when it was rotated), and what other nodes told. Invariant:
-a log that cannot be written never stops the daemon, nor holds it up. Must not know what caused an event.
+The log file is reopened after rotation. A log that cannot be written never stops or delays the daemon. Repeated events
+are rate-limited and then summarized, because a host on the network or a crashing service can cause any number of them,
+which would fill the disk and displace other events.
 """
 
 from __future__ import annotations
@@ -15,19 +16,56 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 
 import msgspec
+from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.api.schema import Actor, Event
-from hbcore.daemon.rate_limit import PERIOD_S, Repeats
 from hbcore.host.process import async_writer as outlet
 from hbcore.messages import say
 from hbcore.model import events as engine_events
 from hbcore.model.effects import Note
 
+MOST_REPEATS = 10  # of one code about one thing, in PERIOD_S
+MOST_ORDERED_REPEATS = 100  # of those that an operator caused
+PERIOD_S = 60.0
+KINDS = 1000  # of which they are counted apart; what is about more things than that counts as one
+
 KEPT = 2000
 FAILURES = ("start-failed", "resource-failed", "stop-failed")
 SEEN = "alarm-seen"  # somebody acknowledged an alarm
 MOST_SEEN = 100
+
+
+class _Run(Struct):
+    begun_s: float
+    last: Note
+    count: int = 0
+
+
+class Repeats:
+    """Times are monotonic seconds."""
+
+    def __init__(self) -> None:
+        self._runs: dict[tuple[str, str], _Run] = {}
+
+    def tells(self, note: Note, now_s: float) -> bool:
+        """Whether this one is to be told."""
+        kind = (note.code, note.about) if note.actor is None else ("ordered", str(note.actor.uid))
+        if kind not in self._runs and len(self._runs) >= KINDS:
+            kind = (note.code, "")
+        run = self._runs.setdefault(kind, _Run(now_s, note))
+        run.last, run.count = note, run.count + 1
+        return run.count <= _most(note)
+
+    def over(self, now_s: float) -> list[tuple[Note, int]]:
+        """Runs that ended: the last note of each, and how many were not told."""
+        ended = [kind for kind, run in self._runs.items() if now_s - run.begun_s >= PERIOD_S]
+        runs = [self._runs.pop(kind) for kind in ended]
+        return [(run.last, run.count - _most(run.last)) for run in runs if run.count > _most(run.last)]
+
+
+def _most(note: Note) -> int:
+    return MOST_REPEATS if note.actor is None else MOST_ORDERED_REPEATS
 
 
 class Journal:

@@ -1,22 +1,23 @@
-"""A new hbcored goes on in the place of this one (decision 10): when this daemon may end for it, and what it leaves.
+"""The daemon's side of a hot restart (decision 10): decide when it may exit in favor of a new hbcored.
 
-Owns that decision. Invariant: what runs here is not left to nobody: the new one has it in its files, or goes on by the
-definition in use. Must not know pulse's side (pulse/succession.py).
+No running resource is left unmanaged: the new configuration defines it, or the definition in use is kept. A resource
+that is not known to be stopped counts as running. Pulse's side is `hbcore.pulse.hot_restart`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable
 
 from msgspec.structs import replace
 
-from hbcore.daemon.orphaned import orphaned
 from hbcore.daemon.state_writer import Disk
 from hbcore.engine.engine import Engine
+from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.log_buffer import listed
+from hbcore.engine.groups.resource_state import Res
 from hbcore.engine.policy.reconfiguration import refusal
 from hbcore.ipc.protocol import Retire
-from hbcore.model.config import SECOND
+from hbcore.model.config import SECOND, GroupDef, Resource
 from hbcore.model.effects import Note
 
 TOGETHER_NS = 60 * SECOND  # so long one that has another list of nodes waits for the other nodes
@@ -121,3 +122,25 @@ class HandOver:
 
 def _refused(code: str, what: str) -> Note:
     return Note(code, (("name", what),), "error", "failure")
+
+
+def orphaned(groups: Iterable[Group], named: Iterable[GroupDef]) -> list[tuple[str, tuple[str, ...]]]:
+    """(group, names of its resources) of all that may run by `groups` and is not in `named`, the groups of the new
+    files. How a resource is looked after, and where its address stands, may be another there.
+    """
+    known = {group.name: {_what(r) for r in group.resources} for group in named}
+    found = []
+    for group in groups:
+        there = known.get(group.name, set())
+        left = [one.resource for one in group.sequence.resources if one.state is not Res.STOPPED]
+        lost = [resource for resource in left if _what(resource) not in there]
+        if lost:
+            found.append((group.name, tuple(resource.name for resource in lost)))
+    return found
+
+
+def _what(resource: Resource) -> tuple[str, ...]:
+    """What makes it the same service."""
+    if resource.address is not None:
+        return ("address", resource.address.ip)
+    return (resource.agent, resource.kind, *resource.args)

@@ -16,7 +16,6 @@ from hbcore.engine import event_handlers as senses
 from hbcore.engine import idle_groups as rest
 from hbcore.engine import node_report as speech
 from hbcore.engine.checkpoint import Checkpoint
-from hbcore.engine.config_digests import OwnFiles
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import Phase
 from hbcore.engine.membership.peer import Path, PeerView
@@ -28,8 +27,7 @@ from hbcore.engine.policy import majority as quorum
 from hbcore.engine.policy import two_node as classic
 from hbcore.engine.policy.constraints import Related
 from hbcore.engine.policy.two_node_table import Peer
-from hbcore.engine.pulse_status import PulseTold
-from hbcore.engine.state import World
+from hbcore.engine.state import OwnFiles, PulseTold, World
 from hbcore.model.commands import Order, Plan
 from hbcore.model.config import SECOND, ClusterConfig, GroupDef
 from hbcore.model.effects import Announce, Effect, Gone, Hold, Note, Persist, Stored, StoredGroup

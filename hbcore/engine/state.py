@@ -1,7 +1,8 @@
-"""All that one node's engine knows: its configuration, the peer, its own network, the groups and the operator's rules.
+"""State of one node's engine: configuration, peers, connectivity, groups and operator overrides.
 
-Owns the state itself and what can be read off it (may this node run it, could the peer, what are the table's inputs).
-Invariant: reading changes nothing. Must not decide.
+`World` holds the state and answers questions about it, such as whether this node or a peer may run a group, and what
+the inputs of the decision table are. Queries never change the state, and decisions are made in `hbcore.engine.policy`.
+The small records before it are its parts that describe this node.
 """
 
 from __future__ import annotations
@@ -10,26 +11,28 @@ from collections.abc import Container, Iterator
 from dataclasses import dataclass, field
 from itertools import chain, takewhile
 
+import msgspec
+from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.engine.config_digests import OwnFiles
 from hbcore.engine.groups.blockers import Obstacle
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import Phase
 from hbcore.engine.membership.connectivity import Control
-from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.membership.peer_group_state import Rival
+from hbcore.engine.membership.peer import PeerView, Rival
 from hbcore.engine.operator.overrides import RuleBook
-from hbcore.engine.participation import Presence
 from hbcore.engine.policy import constraints as relations
 from hbcore.engine.policy.constraints import Related
 from hbcore.engine.policy.two_node_table import Inputs, Peer, Vip
-from hbcore.engine.pulse_status import PulseTold
 from hbcore.model.config import MS, SECOND, ClusterConfig, GroupDef
 from hbcore.model.effects import Note, Stored
-from hbcore.model.events import Stirred
+from hbcore.model.events import Calm, Stirred
 from hbcore.model.heartbeat import GroupReport, Mode, Service, Stand, State, Verdict
 from hbcore.model.timing import RESET_NS, LeaseTiming
+
+OTHER_LIST_NS = 5 * SECOND
+
+CALM_NS = 1500 * MS  # so long Calm is believed; pulse says it again each second
 
 NEIGHBOUR_FRESH_NS = 400 * MS  # four rounds
 CARDS_KEPT = 16  # of this node, remembered over restarts
@@ -37,6 +40,63 @@ CARDS_KEPT = 16  # of this node, remembered over restarts
 HEARD = (Peer.TWO_WAY, Peer.ONE_WAY)
 ACTIVE_STATES = (State.STARTING, State.STARTED, State.STOPPING, State.BLOCKED)
 UNHEARD = {Peer.BYE: Obstacle.PEER_LEFT, Peer.LOST: Obstacle.PEER_LOST}
+
+
+class OwnFiles(Struct):
+    """`digest`: of those in use; `next_digest`: of those by which this node is ready to go on, 0 = there are none.
+    `differ`: another node uses others. `other_list_ns`: when a machine with our key, and another list of nodes, was
+    last heard of.
+    """
+
+    digest: int
+    next_digest: int = 0
+    differ: bool = False
+    other_list_ns: int = 0
+
+    def other_list(self, now_ns: int) -> bool:
+        return self.other_list_ns > 0 and now_ns - self.other_list_ns <= OTHER_LIST_NS
+
+
+class Presence(Struct):
+    """`leaving`: hbcored was told to end; `left`: all has stopped. `namesake_ns`: when another machine of this node's
+    name last took part; `refused`: that one was there before this one (events.Namesake). `mute_until_ns`: so long this
+    node gives no vote, since an earlier life of it may have given one.
+    """
+
+    leaving: bool = False
+    left: bool = False
+    refused: bool = False
+    namesake_ns: int = 0
+    mute_until_ns: int = 0
+
+    def has_namesake(self, now_ns: int, deadtime_ns: int) -> bool:
+        return self.refused or (bool(self.namesake_ns) and now_ns - self.namesake_ns <= deadtime_ns)
+
+
+class PulseTold(Struct):
+    """`guard`: why the kernel does not guard the addresses here, "" where it does (events.Guarded); `watchdog`: why the
+    machine's watchdog does not run, likewise. `listened_ns`: up to when it is known to have listened, 0 where it never
+    said. `calm`: it tells no heartbeat, since all goes on. `answered`: when it sent the newest request that each ping
+    node answered, as it was when this daemon came (pings.Pings).
+    """
+
+    guard: str = "unknown"
+    watchdog: str = "none"
+    listened_ns: int = 0
+    calm: Calm | None = None
+    answered: dict[str, int] = msgspec.field(default_factory=dict)
+
+    def listened(self, at_ns: int) -> None:
+        self.listened_ns = max(self.listened_ns, at_ns)
+
+    def stands_still(self, now_ns: int, lease_ns: int) -> bool:
+        """Silence says nothing then, and no lease is kept for what would be begun."""
+        return self.listened_ns > 0 and now_ns - self.listened_ns > lease_ns
+
+    @property
+    def calm_until_ns(self) -> int:
+        """0 where it tells all."""
+        return 0 if self.calm is None else self.calm.at_ns + CALM_NS
 
 
 @dataclass(slots=True)

@@ -1,12 +1,13 @@
-"""The machine's watchdog: who does not feed it in time is restarted by it (kernel, watchdog-api.rst).
+"""Reset this machine: through the watchdog device (kernel, watchdog-api.rst), or immediately (reboot(2)).
 
-Owns the device. Invariant: it is opened at the first feeding only, and a process that dies leaves it running; it is
-stopped by `stop` alone. Must not know when it may be fed.
+The watchdog is opened when it is first fed. Only `Watchdog.stop` disarms it, so it keeps running if the process dies.
+`reboot` acts like the reset button and does not flush anything to disk.
 """
 
 from __future__ import annotations
 
 import contextlib
+import ctypes
 import errno
 import fcntl
 import os
@@ -21,6 +22,8 @@ MISC = 10  # major number of /dev/watchdog, which is the first of them
 FEED_NS = SECOND
 AGAIN_NS = 10 * SECOND  # after the device could not be opened
 FOOD, STOP = b"\0", b"V"
+
+RESTART = 0x01234567  # LINUX_REBOOT_CMD_RESTART
 
 
 class Watchdog:
@@ -79,3 +82,11 @@ def _for_ever(path: str) -> bool:
     with contextlib.suppress(OSError):
         return Path("/sys", name, "nowayout").read_text().strip() == "1"
     return False
+
+
+def reboot() -> None:
+    """Does not return. Raises OSError where the system refuses."""
+    libc = ctypes.CDLL(None, use_errno=True)
+    if libc.reboot(RESTART) != 0:
+        code = ctypes.get_errno()
+        raise OSError(code, os.strerror(code), "reboot(2)")

@@ -13,7 +13,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.config.lvs.model import Forward, Place, Real, Virtual, placed
-from hbcore.config.syntax.ports import USUAL
+from hbcore.config.syntax.values import PORT_BY_SERVICE
 from hbcore.host.netlink.ipvs import (
     FORWARD,
     ONE_PACKET,
@@ -25,7 +25,7 @@ from hbcore.host.netlink.ipvs import (
     Table,
     Way,
 )
-from hbcore.lvs.checks.request import Check
+from hbcore.lvs.checks.base import Check
 
 PROTOCOLS = {"tcp": IPPROTO_TCP, "udp": IPPROTO_UDP, "fwm": 0}
 Addresses = Mapping[str, Collection[str]]  # of the machines that are named
@@ -82,7 +82,10 @@ def service_of(virtual: Virtual) -> Service:
 def check_of(virtual: Virtual, real: Real) -> Check:
     """The question for this server."""
     service = service_of(virtual)
-    ip, port = real.place.host, virtual.checkport or real.place.port or service.port or USUAL.get(virtual.service, 0)
+    ip, port = (
+        real.place.host,
+        virtual.checkport or real.place.port or service.port or PORT_BY_SERVICE.get(virtual.service, 0),
+    )
     external = virtual.checktype.startswith("external")
     about = (service.ip, str(service.port)) if virtual.place else (str(virtual.mark), "0")
     return Check(

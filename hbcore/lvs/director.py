@@ -19,14 +19,12 @@ from hbcore.config.lvs.model import Director, Place, Virtual, placed
 from hbcore.engine.groups.log_buffer import listed
 from hbcore.host.netlink.ipvs import Entry, Service, Table
 from hbcore.lvs import desired_table as plan
-from hbcore.lvs.checks.base import Answer
-from hbcore.lvs.checks.request import Check
+from hbcore.lvs.checks.base import Answer, Check
 from hbcore.lvs.checks.runner import Asker
 from hbcore.lvs.config_watcher import Source
 from hbcore.lvs.fallback_command import LastResort
 from hbcore.lvs.health_monitor import Health, Watch
-from hbcore.lvs.ipvs_sync import Copying, Kernel
-from hbcore.lvs.owned_services import Ours
+from hbcore.lvs.ipvs_sync import Copying, Kernel, Ours
 from hbcore.lvs.resolver import Names
 from hbcore.messages import say
 

@@ -10,8 +10,8 @@ from contextlib import suppress
 from hbcore.config.lvs.model import Virtual, placed
 from hbcore.host.netlink.ipvs import Service
 from hbcore.lvs import desired_table as plan
+from hbcore.lvs.checks.base import Check
 from hbcore.lvs.checks.external import run
-from hbcore.lvs.checks.request import Check
 
 LIMIT_S = 60.0  # then it is ended
 

@@ -12,8 +12,7 @@ from collections.abc import Callable, Collection, Iterable
 
 from msgspec import Struct
 
-from hbcore.lvs.checks.base import Answer, answer
-from hbcore.lvs.checks.request import Check
+from hbcore.lvs.checks.base import Answer, Check, answer
 from hbcore.lvs.checks.runner import Asker, Unasked
 
 SLACK_S = 0.5  # that a time limit may come late

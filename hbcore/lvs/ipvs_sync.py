@@ -1,7 +1,8 @@
-"""The kernel's table, kept as it should be.
+"""Synchronize the kernel's IPVS table with the desired table.
 
-Owns the thread that speaks to the kernel: pyroute2's socket has a loop of its own, and blocks. Invariant: what the
-kernel refuses is told, and tried again at the next look; the rest is done.
+Netlink calls run in their own thread, because pyroute2 blocks and has its own event loop. A change that the kernel
+refuses is reported and retried in the next round, and the other changes are still applied. `Ours` records on disk which
+services this process created, so that they can be removed after a crash or a configuration change.
 """
 
 from __future__ import annotations
@@ -10,13 +11,16 @@ import asyncio
 import errno
 import os
 from collections.abc import Collection
+from collections.abc import Set as AbstractSet
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from pathlib import Path
 
+import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.api.message import said
+from hbcore.api.errors import said
 from hbcore.api.schema import Said
 from hbcore.config.lvs.model import placed
 from hbcore.host.netlink.ipvs import Balancer, Entry, Manner, Service, Table, Way
@@ -123,3 +127,24 @@ def _refused(change: plan.Change, error: OSError) -> Said:
         return said("lvs-no-scheduler", service=service, scheduler=change.to.scheduler)
     server = placed(change.server.ip, change.server.port) if change.server else service
     return said("lvs-refused", service=service, server=server, error=why)
+
+
+class Ours:
+    """`path`: where they are noted; None for a director that nobody replaces."""
+
+    def __init__(self, path: Path | None) -> None:
+        self.services: AbstractSet[Service] = frozenset()
+        self._path = path
+        with suppress(OSError, ValueError):
+            if path is not None:
+                self.services = frozenset(msgspec.json.decode(path.read_bytes(), type=list[Service]))
+
+    def put(self, services: AbstractSet[Service]) -> None:
+        if services == self.services:
+            return
+        self.services = frozenset(services)
+        if self._path is not None:
+            with suppress(OSError):  # the next change notes them again
+                new = self._path.with_suffix(".new")
+                new.write_bytes(msgspec.json.encode(list(services)))
+                new.replace(self._path)

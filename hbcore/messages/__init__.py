@@ -15,7 +15,6 @@ from hbcore.messages.en import (
     alerts,
     cli,
     config,
-    director,
     doctor,
     engine,
     explain,
@@ -25,9 +24,7 @@ from hbcore.messages.en import (
     lvs,
     monitoring,
     pacemaker,
-    replay,
     report,
-    screens,
     service,
     sim,
     tui,
@@ -38,8 +35,8 @@ from hbcore.messages.en import split_brain as split
 from hbcore.messages.i18n import text_of
 
 _PARTS = (
-    config, engine, agents, control, cli, director, init, explain, doctor, lab, links, lvs, old, pacemaker, service,
-    sim, tui, screens, alerts, replay, monitoring, report, split,
+    config, engine, agents, control, cli, init, explain, doctor, lab, links, lvs, old, pacemaker, service,
+    sim, tui, alerts, monitoring, report, split,
 )  # fmt: skip
 CATALOGUE: Mapping[str, str] = {code: text for part in _PARTS for code, text in part.SENTENCES.items()}
 

@@ -22,8 +22,7 @@ from msgspec.structs import replace
 
 from hbcore import modest
 from hbcore.api import schema
-from hbcore.api.errors import ControlError, unrefused
-from hbcore.api.message import said
+from hbcore.api.errors import ControlError, said, unrefused
 from hbcore.api.schema import Abilities, Action, Actor, Event, Outcome, Said, Settled, Status
 from hbcore.api.server.server import Server
 from hbcore.host.process.run import end, told

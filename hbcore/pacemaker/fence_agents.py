@@ -11,7 +11,7 @@ import re
 from msgspec.structs import replace
 
 from hbcore.agents import metadata
-from hbcore.api.message import said
+from hbcore.api.errors import said
 from hbcore.api.schema import Agent, Parameter
 from hbcore.messages import say
 from hbcore.pacemaker import tools

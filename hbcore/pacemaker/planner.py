@@ -19,7 +19,7 @@ from xml.etree.ElementTree import Element
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.api.message import said
+from hbcore.api.errors import said
 from hbcore.api.schema import Action, Effect, Plan, Said, Status
 from hbcore.pacemaker import tools
 from hbcore.pacemaker.history import Operation

@@ -12,7 +12,7 @@ from xml.etree.ElementTree import Element
 
 from msgspec import Struct
 
-from hbcore.api.message import said
+from hbcore.api.errors import said
 from hbcore.api.schema import Said
 from hbcore.messages import say
 from hbcore.messages.time_format import day_clock_of

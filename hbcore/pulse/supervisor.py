@@ -10,7 +10,7 @@ import os
 import signal
 
 from hbcore import command
-from hbcore.engine.pulse.restart_backoff import Lives
+from hbcore.engine.pulse.daemon_liveness import Lives
 from hbcore.host.process.spawn import spawn
 from hbcore.ipc.protocol import LIFE_SIGN, Pipe, pair
 

@@ -26,8 +26,8 @@ from hbcore.api.client.relay import greet, refusal
 from hbcore.api.errors import ControlError
 from hbcore.api.schema import HelloParams, Role
 from hbcore.api.server import listener as endpoint
-from hbcore.api.server.accepting import accept
 from hbcore.api.server.auth import peer_pid
+from hbcore.api.server.listener import accept
 from hbcore.api.tasks import first_of
 from hbcore.model.keys import Key, Keyring, Method
 from hbcore.tunnel.protocol import Listener, Setup, Trouble, path_to

@@ -28,9 +28,9 @@ import pytest
 
 from hbcore.api.client.public import Connected, ControlError, Lost, Question, Session, Snapshot, connect
 from hbcore.api.client.ssh_config import settings
-from hbcore.api.client.ssh_end import CONNECT_S
 from hbcore.api.client.ssh_paramiko import AUTH_S
 from hbcore.api.client.target import parse_host
+from hbcore.api.client.transport import SSH_CONNECT_S
 from hbcore.api.schema import Action
 from hbcore.api.server.server import Server
 from tests import programs
@@ -416,7 +416,7 @@ async def test_leaving_does_not_wait_for_a_host_that_does_not_answer(way: str) -
         await asyncio.sleep(0.5)
         start = time.monotonic()
         await session.close()
-        assert time.monotonic() - start < CONNECT_S / 2
+        assert time.monotonic() - start < SSH_CONNECT_S / 2
         waiting.cancel()
 
 
@@ -434,7 +434,7 @@ def test_the_process_ends_at_once_while_ssh_still_hangs(tmp_path: Path) -> None:
         done = subprocess.run(
             [sys.executable, "-c", code], env=env, capture_output=True, text=True, timeout=LONG_S, check=True
         )
-        assert time.monotonic() - float(done.stdout) < CONNECT_S / 2
+        assert time.monotonic() - float(done.stdout) < SSH_CONNECT_S / 2
         assert done.stderr == ""
 
 

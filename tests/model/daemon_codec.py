@@ -5,22 +5,17 @@ Owns how an Engine is taken apart and put together. Invariant: as codec.py's. Mu
 
 from __future__ import annotations
 
-from hbcore.engine.config_digests import OwnFiles
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.address_probe import Probing
-from hbcore.engine.groups.claim import Claim
 from hbcore.engine.groups.failback import Failback
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import Phase, Sequence, Then
 from hbcore.engine.groups.log_buffer import Notes
-from hbcore.engine.groups.ownership import Right
+from hbcore.engine.groups.ownership import Claim, Right
 from hbcore.engine.groups.resource_state import ResourceState
 from hbcore.engine.membership.connectivity import Control
-from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.membership.peer_group_state import Rival
-from hbcore.engine.participation import Presence
-from hbcore.engine.pulse_status import PulseTold
-from hbcore.engine.state import World
+from hbcore.engine.membership.peer import PeerView, Rival
+from hbcore.engine.state import OwnFiles, Presence, PulseTold, World
 from hbcore.model.heartbeat import NodeReport
 from tests.model.beats import Beats
 from tests.model.fields import BORN, COUNT, DEAD, EPOCH, LEASE, NOW, OLD, Code, age, get, put, time, until

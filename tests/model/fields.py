@@ -12,19 +12,15 @@ from typing import Any
 
 from msgspec import Struct
 
-from hbcore.engine.config_digests import OwnFiles
 from hbcore.engine.groups.address_probe import Probing
-from hbcore.engine.groups.claim import Claim
 from hbcore.engine.groups.failback import Failback
 from hbcore.engine.groups.group import Conflict, Group
 from hbcore.engine.groups.lifecycle import Sequence
 from hbcore.engine.groups.log_buffer import Notes
-from hbcore.engine.groups.ownership import Right
+from hbcore.engine.groups.ownership import Claim, Right
 from hbcore.engine.groups.resource_state import ResourceState
 from hbcore.engine.membership.connectivity import Control
-from hbcore.engine.membership.peer import PeerView, Shot
-from hbcore.engine.membership.peer_group_state import Rival
-from hbcore.engine.participation import Presence
+from hbcore.engine.membership.peer import PeerView, Rival, Shot
 from hbcore.engine.pulse.core import PulseCore
 from hbcore.engine.pulse.daemon_liveness import OwnDaemon
 from hbcore.engine.pulse.duplicate_name import OwnName
@@ -32,8 +28,7 @@ from hbcore.engine.pulse.leases import Lease, Leases
 from hbcore.engine.pulse.peer_session import Correspondent
 from hbcore.engine.pulse.ping_schedule import Pings
 from hbcore.engine.pulse.stall_detector import Standstill
-from hbcore.engine.pulse_status import PulseTold
-from hbcore.engine.state import World
+from hbcore.engine.state import OwnFiles, Presence, PulseTold, World
 from hbcore.model.config import NEVER
 from tests.model.node import TICK, Node, Restless, Settings
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import subprocess
 
-from hbcore.agents.hung import Hung, members
+from hbcore.agents.orphans import Hung, members
 
 
 def test_it_hangs_until_the_last_of_it_has_ended_and_is_then_reaped() -> None:

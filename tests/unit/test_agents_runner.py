@@ -12,7 +12,7 @@ import pytest_asyncio
 
 from hbcore.agents import output as capture
 from hbcore.agents.lookup import Places
-from hbcore.agents.output_store import Output, Outputs, raw_of
+from hbcore.agents.output import Output, Outputs, raw_of
 from hbcore.agents.runner import Runner
 from hbcore.host import clock
 from hbcore.host.net.vip import Addresses

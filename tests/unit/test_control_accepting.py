@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from hbcore.api.server.accepting import accept
+from hbcore.api.server.listener import accept
 
 
 async def test_a_caller_in_the_moment_of_a_cancel_is_answered_by_the_next_wait() -> None:

@@ -22,7 +22,7 @@ import pytest
 
 from hbcore.agents.catalog import Catalogue
 from hbcore.agents.lookup import Places
-from hbcore.agents.output_store import Outputs
+from hbcore.agents.output import Outputs
 from hbcore.api import sanitize as sanitise
 from hbcore.api.client.public import ControlError, connect
 from hbcore.api.methods import LONGEST

@@ -11,15 +11,14 @@ from msgspec.structs import replace
 
 from hbcore.admin.check.preflight import failed, render
 from hbcore.config.lvs.ldirectord import CHECKS, STRANGE, parse
-from hbcore.config.syntax.ports import SERVICES
-from hbcore.lvs.checks.base import Answer
-from hbcore.lvs.checks.request import Check
+from hbcore.config.syntax.values import SERVICE_BY_PORT
+from hbcore.lvs.checks.base import Answer, Check
 from hbcore.lvs.checks.runner import Asker
 from hbcore.lvs.desired_table import check_of
 from hbcore.messages import CATALOGUE, say
 from tests.unit.listeners import Manner, flooding, leaving, listening, saying, silent
 
-ASKED = sorted({*SERVICES.values(), "simpletcp"} - {*STRANGE})
+ASKED = sorted({*SERVICE_BY_PORT.values(), "simpletcp"} - {*STRANGE})
 WORDS = 'login="me"\n passwd="hunter2"\n request="http://x/"\n receive="never said"\n checkcommand=false\n'
 NOISE = random.Random(7).randbytes(3000)
 MANNERS: dict[str, Manner] = {

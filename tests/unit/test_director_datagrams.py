@@ -14,7 +14,7 @@ import dns.rcode
 import dns.rrset
 import pytest
 
-from hbcore.lvs.checks.request import Check
+from hbcore.lvs.checks.base import Check
 from hbcore.lvs.checks.runner import Asker
 from tests.unit.links_net import in_namespace, ip, two_nodes
 from tests.unit.listeners import listening

@@ -14,12 +14,11 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.host.netlink.ipvs import Service
-from hbcore.lvs.checks.base import Failure, answer, found
-from hbcore.lvs.checks.request import Check
+from hbcore.lvs.checks.base import Check, Failure, answer, found
 from hbcore.lvs.checks.runner import Asker, Unasked
 from hbcore.lvs.config_watcher import Source
 from hbcore.lvs.health_monitor import SLACK_S, Health, Watch
-from hbcore.lvs.owned_services import Ours
+from hbcore.lvs.ipvs_sync import Ours
 from tests.unit.listeners import listening
 
 GOOD = b"HTTP/1.1 200 OK\r\nConnection: close\r\n\r\nTest Page"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.daemon.orphaned import orphaned
+from hbcore.daemon.hot_restart import orphaned
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.resource_state import Res
 from hbcore.model.config import SECOND, Address, Care, GroupDef, Resource

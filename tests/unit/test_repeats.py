@@ -6,9 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.daemon import rate_limit as repeats
-from hbcore.daemon.event_log import Journal
-from hbcore.daemon.rate_limit import KINDS, MOST, MOST_ORDERED, PERIOD_S, Repeats
+from hbcore.daemon import event_log as repeats
+from hbcore.daemon.event_log import KINDS, MOST_ORDERED_REPEATS, MOST_REPEATS, PERIOD_S, Journal, Repeats
 from hbcore.host.process import async_writer as outlet
 from hbcore.model.effects import Note
 from hbcore.model.events import Actor
@@ -26,21 +25,21 @@ def test_a_host_with_ever_new_hardware_addresses_fills_neither_log_nor_memory(
     journal.write(Note("leaving"))
     for number in range(50_000):
         journal.write(conflict(number))
-    assert [event.code for event in journal.events] == ["leaving", *["vip-conflict"] * MOST]
+    assert [event.code for event in journal.events] == ["leaving", *["vip-conflict"] * MOST_REPEATS]
     monkeypatch.setattr(repeats, "PERIOD_S", 0.0)
     journal.count_repeats()
     last = journal.events[-1]
     assert (last.code, last.severity, last.about) == ("said-again", "error", "web")
-    assert f"said {50_000 - MOST} times more" in last.text and "00:00:00:00:c3:4f" in last.text
+    assert f"said {50_000 - MOST_REPEATS} times more" in last.text and "00:00:00:00:c3:4f" in last.text
     assert outlet.drained(60) and (tmp_path / "ha-log").stat().st_size < 4096
 
 
 def test_an_operator_is_heard_longer_and_each_thing_has_its_own_count() -> None:
     seen = Repeats()
     ours = Note("asked-standby", actor=Actor(uid=0))
-    assert sum(seen.tells(ours, 0.0) for _ in range(2 * MOST_ORDERED)) == MOST_ORDERED
-    assert all(seen.tells(conflict(0, f"group{n}"), 0.0) for n in range(KINDS - 1) for _ in range(MOST))
-    assert sum(seen.tells(conflict(0, f"stranger{n}"), 0.0) for n in range(KINDS)) == MOST
+    assert sum(seen.tells(ours, 0.0) for _ in range(2 * MOST_ORDERED_REPEATS)) == MOST_ORDERED_REPEATS
+    assert all(seen.tells(conflict(0, f"group{n}"), 0.0) for n in range(KINDS - 1) for _ in range(MOST_REPEATS))
+    assert sum(seen.tells(conflict(0, f"stranger{n}"), 0.0) for n in range(KINDS)) == MOST_REPEATS
     assert seen.over(PERIOD_S - 1) == []
-    assert sorted(count for _, count in seen.over(PERIOD_S)) == [MOST_ORDERED, KINDS - MOST]
+    assert sorted(count for _, count in seen.over(PERIOD_S)) == [MOST_ORDERED_REPEATS, KINDS - MOST_REPEATS]
     assert seen.tells(conflict(0), PERIOD_S)

@@ -8,7 +8,7 @@ import string
 from pathlib import Path
 
 from hbcore.engine.engine import PEER_NOTES
-from hbcore.engine.groups.stop_reasons import Loss
+from hbcore.engine.groups.lifecycle import Loss
 from hbcore.engine.operator import planner
 from hbcore.messages import _PARTS, CATALOGUE, say
 from hbcore.model.commands import PREVIEW_ONLY

@@ -1,19 +1,22 @@
-"""The other nodes' own statuses, where the user named only one of them.
+"""Fetch the status of the nodes that the user did not name, and compare the views of all nodes.
 
-Owns a connection to each node of the cluster that no target leads to: locally through the daemons' channel, from
-elsewhere by SSH to the node's name. Invariant: it only looks, asks nobody anything, and no screen waits for it; a node
-that cannot be reached has a reason instead of a view. Must not know what is made of the views.
+Each such node is reached through the daemons' tunnel when the client runs on a cluster node, and otherwise by SSH to
+its name. These sessions are read-only, never prompt and never block a screen. An unreachable node has a reason instead
+of a view. `compared` does this once, so that a single command shows the same alarms as the TUI.
 """
 
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Callable, Iterable
 from pathlib import Path
 
 from msgspec import Struct
+from msgspec.structs import replace
 
-from hbcore.api.analysis.split_brain import View, view_of
+from hbcore.api.analysis.split_brain import Contradiction, View, judge, view_of
+from hbcore.api.analysis.split_brain_advice import alarms
 from hbcore.api.client.connection import Client, connect
 from hbcore.api.client.target import Target, parse, parse_host
 from hbcore.api.errors import ControlError
@@ -25,6 +28,10 @@ AGAIN_S = (1.0, 2.0, 5.0, 10.0)
 NOT_AGAIN = frozenset(
     {"bad-target", "no-ssh", "host-key-unknown", "host-key-refused", "host-key-changed", "ssh-auth", "tui-another-node"}
 )
+
+STEP_S = 0.05
+ANSWER_S = 1.0  # for the other nodes
+COMPARE_S = 3.0
 
 
 class Seen(Struct):
@@ -110,3 +117,24 @@ class Beside:
             if news:
                 self._changed()
             await asyncio.sleep(every)
+
+
+async def compared(client: Client, status: Status, target: str, tool: str) -> Status:
+    """With the alarms that follow from what the other nodes say. Only where they seem to contradict each other it takes
+    COMPARE_S, since one look at them shows them at different moments. `client`: who told `status`, at `target`.
+    """
+    if client.hello.abilities is not None and client.hello.abilities.engine != "hbcore":
+        return status
+    beside, begun = Beside(tool, time.monotonic, lambda: None), time.monotonic()
+    beside.keep(["", *(node.name for node in status.nodes if node.name != status.node)], target)
+    found: tuple[Contradiction, ...] = ()
+    while True:
+        await asyncio.sleep(STEP_S)
+        now = time.monotonic()
+        views = [seen.view for seen in beside.seen.values() if seen.view is not None]
+        found = judge(views, found, now)
+        waits = any(seen.view is None and not seen.reason for seen in beside.seen.values())
+        if now - begun > (COMPARE_S if found else ANSWER_S) or (not waits and all(one.sure for one in found)):
+            break
+    await beside.close()
+    return replace(status, alarms=[*alarms(views, found, view_of(status, now)), *status.alarms])

@@ -16,9 +16,8 @@ from hbcore.api.analysis.split_brain_advice import (
     sides,
 )
 from hbcore.api.analysis.status_delta import statuses
-from hbcore.api.client.compare_nodes import compared
 from hbcore.api.client.connection import LOAD_S, Client, EventSeen, Note, Snapshot, connect
-from hbcore.api.client.peer_sessions import Beside, Seen, way_to
+from hbcore.api.client.peer_sessions import Beside, Seen, compared, way_to
 from hbcore.api.client.session import Connected, Lost, News, Session
 from hbcore.api.client.ssh_config import hosts
 from hbcore.api.client.target import Target, parse, parse_host

@@ -17,9 +17,8 @@ import os
 import shlex
 from collections import deque
 
-from hbcore.api.client.ssh_end import CONNECT_S, KEEPALIVE_S, ended
 from hbcore.api.client.target import Target
-from hbcore.api.client.transport import MAX_REPLY, Ask, Wire
+from hbcore.api.client.transport import MAX_REPLY, SSH_CONNECT_S, SSH_KEEPALIVE_S, Ask, Wire, ssh_exit_error
 from hbcore.api.errors import ControlError
 from hbcore.api.sanitize import clean
 from hbcore.api.schema import Role
@@ -64,7 +63,7 @@ class SubprocessSsh:
         config = os.environ.get("HBCORE_SSH_CONFIG")
         to = self._to
         argv = ["ssh", "-T", *(["-F", config] if config else []), "-o", "BatchMode=yes"]
-        argv += ["-o", f"ConnectTimeout={CONNECT_S:.0f}", "-o", f"ServerAliveInterval={KEEPALIVE_S}"]
+        argv += ["-o", f"ConnectTimeout={SSH_CONNECT_S:.0f}", "-o", f"ServerAliveInterval={SSH_KEEPALIVE_S}"]
         argv += [*(["-p", str(to.port)] if to.port else []), *(["-l", to.user] if to.user else []), "--", to.host]
         pipe = asyncio.subprocess.PIPE
         try:
@@ -104,7 +103,7 @@ class SubprocessSsh:
         said = b"".join(self._stderr)[-_COMPLAINT_BYTES:].decode("utf-8", "replace")
         if self._status == 255:  # ssh(1): an error of ssh itself
             return ControlError("ssh-failed", host=self._to, said=clean(said.strip().rpartition("\n")[2], 300))
-        return ended(str(self._to), self._status, said)
+        return ssh_exit_error(str(self._to), self._status, said)
 
     def close(self) -> None:
         for task in self._tasks:

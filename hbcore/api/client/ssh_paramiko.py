@@ -25,9 +25,8 @@ import paramiko
 from paramiko.auth_strategy import AuthSource, AuthStrategy, InMemoryPrivateKey, OnDiskPrivateKey
 
 from hbcore.api.client.ssh_config import Settings, settings
-from hbcore.api.client.ssh_end import CONNECT_S, KEEPALIVE_S, ended
 from hbcore.api.client.target import Target, parse_host
-from hbcore.api.client.transport import MAX_REPLY, Ask, Question
+from hbcore.api.client.transport import MAX_REPLY, SSH_CONNECT_S, SSH_KEEPALIVE_S, Ask, Question, ssh_exit_error
 from hbcore.api.errors import ControlError
 
 AUTH_S = 15.0
@@ -107,7 +106,9 @@ class ParamikoWire:
         channel.status_event.wait(1.0)
         stderr = channel.recv_stderr(2000) if channel.recv_stderr_ready() else b""
         status = channel.exit_status if channel.status_event.is_set() else None
-        self._complaint = ended(str(self._to), None if status == -1 else status, stderr.decode("utf-8", "replace"))
+        self._complaint = ssh_exit_error(
+            str(self._to), None if status == -1 else status, stderr.decode("utf-8", "replace")
+        )
         self._tell(reader.feed_eof)
         self._shut()
 
@@ -140,7 +141,7 @@ class ParamikoWire:
         client = self._connect(self._to, _MAX_HOPS)
         transport = client.get_transport()
         assert transport is not None, "a connected client has one"
-        channel = transport.open_session(timeout=CONNECT_S)
+        channel = transport.open_session(timeout=SSH_CONNECT_S)
         channel.exec_command(self._command)
         return channel
 
@@ -167,10 +168,10 @@ class ParamikoWire:
                 port,
                 username=how.user,
                 sock=sock,
-                timeout=CONNECT_S,
-                banner_timeout=CONNECT_S,
+                timeout=SSH_CONNECT_S,
+                banner_timeout=SSH_CONNECT_S,
                 auth_timeout=AUTH_S,
-                channel_timeout=CONNECT_S,
+                channel_timeout=SSH_CONNECT_S,
                 auth_strategy=keys,
             )
         except paramiko.BadHostKeyException as error:
@@ -183,7 +184,7 @@ class ParamikoWire:
         transport = client.get_transport()
         if transport is None or not transport.is_authenticated():
             raise _not_let_in(how, keys)
-        transport.set_keepalive(KEEPALIVE_S)
+        transport.set_keepalive(SSH_KEEPALIVE_S)
         return client
 
     def _socket(self, how: Settings, to: Target, hops: int) -> Any:
@@ -194,7 +195,9 @@ class ParamikoWire:
                 transport = client.get_transport()
                 assert transport is not None, "a connected client has one"
                 beyond = settings(parse_host(there)) if there else how
-                through = transport.open_channel("direct-tcpip", (beyond.host, beyond.port), ("", 0), timeout=CONNECT_S)
+                through = transport.open_channel(
+                    "direct-tcpip", (beyond.host, beyond.port), ("", 0), timeout=SSH_CONNECT_S
+                )
             return through
         if how.proxy_command:
             tokens = {"%h": how.host, "%p": str(how.port), "%r": how.user, "%n": to.host, "%%": "%"}
@@ -203,7 +206,7 @@ class ParamikoWire:
                 command = command.replace(token, value)
             return _ProxyCommand(command)
         try:
-            sock = socket.create_connection((how.host, how.port), timeout=CONNECT_S)
+            sock = socket.create_connection((how.host, how.port), timeout=SSH_CONNECT_S)
         except socket.gaierror:
             raise ControlError("unknown-host", host=how.host) from None
         except OSError as error:

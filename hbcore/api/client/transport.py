@@ -1,7 +1,7 @@
-"""The transport of lines between a window and a node, and the simplest one: the local socket.
+"""The line transport between an API client and a node: the `Wire` protocol, the local socket, and SSH exit codes.
 
-Owns the `Wire` protocol and `LocalWire`. Invariant: a wire moves bytes only; `close()` never waits for the other side.
-Must not know the messages.
+A transport only moves bytes, and `close()` never waits for the other side. The SSH timeouts and `ssh_exit_error` are
+shared by the two SSH transports, `ssh` and `ssh_paramiko`.
 """
 
 from __future__ import annotations
@@ -17,9 +17,13 @@ from msgspec import Struct
 
 from hbcore.api.client.pacemaker_launcher import stand_in
 from hbcore.api.errors import ControlError
+from hbcore.api.sanitize import clean
 
 MAX_REPLY = 16 << 20  # bytes a line from a node may have: 2,000 resources are 0.3 MiB
 GONE = (errno.ENOENT, errno.ECONNREFUSED, errno.ENOTDIR, errno.ECONNRESET, errno.EPIPE)
+
+SSH_CONNECT_S = 5.0
+SSH_KEEPALIVE_S = 5
 
 
 class Question(Struct, frozen=True):
@@ -91,3 +95,19 @@ def connect_error(path: Path, error: OSError) -> ControlError:
     if error.errno in GONE:
         return ControlError("no-daemon", path=path)
     return ControlError("socket-error", path=path, error=error.strerror or error)
+
+
+def ssh_exit_error(where: str, status: int | None, stderr: str) -> ControlError | None:
+    """What the bridge's exit code says (the codes of hbctl; 126 and 127 are the shell's). None: nothing special."""
+    said = clean(stderr.strip().rpartition("\n")[2], 300)
+    match status:
+        case None | 0:
+            return None
+        case 3:
+            return ControlError("no-daemon-there", where=where)
+        case 4:
+            return ControlError("not-permitted", said) if said else ControlError("not-permitted-there", where=where)
+        case 126 | 127:
+            return ControlError("no-hbctl-there", where=where, said=said)
+        case _:
+            return ControlError("bridge-failed", where=where, status=status, said=said or "-")

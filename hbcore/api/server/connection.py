@@ -1,8 +1,8 @@
-"""One client of the control server: its requests, its answers, and its place in the queue.
+"""One client connection of the API server, and the status cache that all connections share.
 
-Owns a connection from hello to end. Invariant: at most MAX_QUEUE bytes and one status wait for it, at most MAX_FLIGHT
-of its requests run, and what it asks is done when its turn comes (turns.py).
-Must not know other clients.
+A connection queues at most MAX_QUEUE bytes and one status, and runs at most MAX_FLIGHT requests at a time, in the order
+set by `fair_queue`. Status is the most expensive response, so waiting clients share one, but never one that is older
+than their request.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ import asyncio
 import contextlib
 import logging
 from collections import deque
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 import msgspec
@@ -40,14 +41,29 @@ from hbcore.api.schema import (
     Role,
     RpcError,
     SettledParams,
+    Status,
     Struct,
 )
 from hbcore.api.server.auth import Caller
 from hbcore.api.server.fair_queue import Turns
-from hbcore.api.server.status_cache import Latest
 from hbcore.messages import say
 from hbcore.model.heartbeat import MAX_NAME, MAX_REASON
 from hbcore.redact import masked
+
+
+class Latest:
+    def __init__(self, make: Callable[[], Status]) -> None:
+        self._make = make
+        self._made = float("-inf")
+        self._status: Status | None = None
+
+    def status(self, asked: float) -> Status:
+        """`asked`: the loop's time when the question arrived."""
+        if self._status is None or self._made < asked:
+            self._made = asyncio.get_running_loop().time()
+            self._status = self._make()
+        return self._status
+
 
 if TYPE_CHECKING:
     from hbcore.api.backend import ClusterBackend

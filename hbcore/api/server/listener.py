@@ -1,26 +1,34 @@
-"""The control socket in the file system: its name, its owner, its mode, and what was there before.
+"""The control socket: create it with the right permissions, accept connections, and remove it.
 
-Owns creating and removing RUNTIME/hbcore.sock. Invariant: a socket somebody answers on is never replaced, and the file
-is never open to more than its final readers, not even between bind() and chmod().
-Must not know the protocol.
+A socket that a server still answers on is never replaced. The file is never accessible to more users than intended, not
+even between bind() and chmod(). Additional groups get access through a POSIX ACL (acl(5), linux/posix_acl_xattr.h).
+
+`accept` replaces asyncio's `sock_accept`, which drops a connection that arrives while the wait is being cancelled.
 """
 
 from __future__ import annotations
 
+import asyncio
 import errno
 import os
 import socket
 import stat
+import struct
 from collections.abc import Sequence
 from pathlib import Path
+from typing import Any
 
 from hbcore.api.errors import ControlError
-from hbcore.api.server import acl
 
 NAME = "hbcore.sock"
 RUNTIME = "/run/hbcore"
 MAX_PATH = 107  # sun_path has 108 bytes, one of them the final NUL: unix(7)
 _BACKLOG = 64
+
+_VERSION, _ENTRY = struct.Struct("<I"), struct.Struct("<HHI")  # tag, rights, id
+_USER, _GROUP, _ONE_GROUP, _MASK, _OTHERS = 0x01, 0x04, 0x08, 0x10, 0x20
+_NOBODY = 0xFFFFFFFF
+READ, WRITE, ENTER = 4, 2, 1
 
 
 def default_path() -> Path:
@@ -50,7 +58,7 @@ def listen(path: Path, groups: Sequence[int]) -> socket.socket:
                 os.chown(path, -1, groups[0])
                 os.chmod(path, 0o660)
                 _let_through(path.parent, groups)
-                acl.allow(path, groups[1:], acl.READ | acl.WRITE)
+                set_acl(path, groups[1:], READ | WRITE)
             except OSError as error:  # an ordinary user's daemon, one to whom a group is unknown, or /run without lists
                 if error.errno not in (errno.EPERM, errno.EINVAL, errno.EOPNOTSUPP):
                     raise
@@ -69,7 +77,7 @@ def _let_through(folder: Path, groups: Sequence[int]) -> None:
     if found.st_uid == os.geteuid() and not found.st_mode & stat.S_IXOTH:
         os.chown(folder, -1, groups[0])
         os.chmod(folder, 0o710)
-        acl.allow(folder, groups[1:], acl.ENTER)
+        set_acl(folder, groups[1:], ENTER)
 
 
 def _make_room(path: Path) -> None:
@@ -95,3 +103,42 @@ def remove(path: Path, inode: int) -> None:
             path.unlink()
     except OSError:
         pass
+
+
+async def accept(listening: socket.socket) -> tuple[socket.socket, Any]:
+    """The non-blocking socket and its address, as `socket.accept` gives it. `listening` must not block.
+
+    Raises OSError as `accept(2)` does.
+    """
+    loop = asyncio.get_running_loop()
+    while True:
+        with_caller = loop.create_future()
+        loop.add_reader(listening.fileno(), _resolve, with_caller)
+        try:
+            await with_caller
+        finally:
+            loop.remove_reader(listening.fileno())
+        try:
+            sock, address = listening.accept()
+        except (BlockingIOError, ConnectionAbortedError):  # it went away again
+            continue
+        sock.setblocking(False)
+        return sock, address
+
+
+def _resolve(waiting: asyncio.Future[None]) -> None:
+    if not waiting.done():
+        waiting.set_result(None)
+
+
+def set_acl(path: Path, groups: Sequence[int], rights: int) -> None:
+    """`groups` have `rights` (READ | WRITE | ENTER), and all others have what the file's mode says. OSError."""
+    if not groups:
+        return
+    mode = path.stat().st_mode
+    entries = (
+        (_USER, mode >> 6 & 7, _NOBODY), (_GROUP, mode >> 3 & 7, _NOBODY),
+        *((_ONE_GROUP, rights, group) for group in sorted(groups)),
+        (_MASK, mode >> 3 & 7 | rights, _NOBODY), (_OTHERS, mode & 7, _NOBODY),
+    )  # fmt: skip
+    os.setxattr(path, "system.posix_acl_access", _VERSION.pack(2) + b"".join(_ENTRY.pack(*one) for one in entries))

@@ -28,11 +28,10 @@ from hbcore.api.schema import (
 )
 from hbcore.api.server import auth as callers
 from hbcore.api.server import listener as endpoint
-from hbcore.api.server.accepting import accept
 from hbcore.api.server.auth import Caller
-from hbcore.api.server.connection import Peer
+from hbcore.api.server.connection import Latest, Peer
 from hbcore.api.server.fair_queue import Turns
-from hbcore.api.server.status_cache import Latest
+from hbcore.api.server.listener import accept
 from hbcore.messages import say
 
 MAX_CLIENTS = 64

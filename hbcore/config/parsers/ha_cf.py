@@ -15,9 +15,9 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from hbcore.config.parsers import ha_cf_directives as directives
+from hbcore.config.parsers import ha_cf_directives as stonith
 from hbcore.config.parsers import ha_cf_links as media
 from hbcore.config.parsers import ha_cf_ping as pings
-from hbcore.config.parsers import stonith
 from hbcore.config.parsers.ha_cf_links import options
 from hbcore.config.syntax import values
 from hbcore.config.syntax.lines import Findings, Line, Placed, lines, nearest
@@ -141,7 +141,7 @@ class _Reader:
         if word not in directives.KNOWN:
             self._unknown(line.number, word)
         elif word in ("stonith", "stonith_host"):
-            code, args = stonith.answer(line.words)
+            code, args = stonith.stonith_replacement(line.words)
             self.found.error(line.number, code, option=word, **args)
         elif word in directives.REFUSED:
             self.found.error(line.number, directives.REFUSED[word], option=word)

@@ -1,13 +1,13 @@
-"""Every word ha.cf may begin a line with, and what becomes of it here.
+"""The directives of ha.cf, and how each is treated.
 
-Owns three tables: HONOURED (read by ha_cf.py), IDLE (known, read, without effect here: said so), REFUSED (known, and
-dangerous to ignore: an error that says what to write). Together they are all that heartbeat 3.0.6 knows, and a few
-that people believe it knows. Must not know how values are kept, nor sentences.
+HONOURED directives are parsed by `ha_cf`. IDLE ones are accepted with a note that they have no effect. REFUSED ones
+would be dangerous to ignore and are errors. Together they cover heartbeat 3.0.6 and a few common misconceptions. The
+STONITH tables name a replacement for each device of the `stonith` and `stonith_host` directives (`stonith -L`).
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from msgspec import Struct
 
@@ -37,6 +37,16 @@ UNNEEDED = (
 )  # fmt: skip
 # What `crm` and `pacemaker` take besides a switch: ways to start Pacemaker.
 CRM_MODES = ("respawn", "auto", "minimal", "manual", "ccm-only", "valgrind")
+
+STONITH_AGENTS = {
+    "apcmaster": "fence_apc", "apcmastersnmp": "fence_apc_snmp", "rackpdu": "fence_apc_snmp",
+    "bladehpi": "fence_bladecenter", "drac3": "fence_drac", "drac5": "fence_drac5", "ibmrsa": "fence_rsa",
+    "ibmrsa-telnet": "fence_rsa", "ipmi": "fence_ipmilan", "ipmilan": "fence_ipmilan", "libvirt": "fence_virsh",
+    "riloe": "fence_ilo", "sbd": "fence_sbd", "vcenter": "fence_vmware_soap", "vmware": "fence_vmware_soap",
+    "wti_mpc": "fence_wti", "wti_nps": "fence_wti", "xen0": "fence_xenapi",
+}  # fmt: skip
+STONITH_MANUAL = "meatware"
+STONITH_UNSAFE = frozenset({"ssh", "null", "suicide"})  # they work only while the machine lives
 
 
 class Idle(Struct, frozen=True):
@@ -123,3 +133,14 @@ MEANT = {
     "host": "node",
     "peer": "ucast",
 }
+
+
+def stonith_replacement(words: Sequence[str]) -> tuple[str, dict[str, str]]:
+    """Code and arguments of the sentence for a line with these words."""
+    given = words[2:3] if words[0] == "stonith_host" else words[1:2]
+    kind = given[0].rpartition("/")[2].lower() if given else ""
+    if agent := STONITH_AGENTS.get(kind):
+        return "refused-stonith-agent", {"type": kind, "agent": agent}
+    if kind == STONITH_MANUAL:
+        return "refused-stonith-person", {"type": kind}
+    return "refused-stonith-unsafe" if kind in STONITH_UNSAFE else "refused-stonith", {"type": kind}

@@ -1,14 +1,16 @@
-"""The small grammars: times, switches, whole numbers, addresses, device and node names.
+"""Parsers for single values: times, booleans, integers, addresses, device and node names, paths and port names.
 
-Invariant: each reader returns either a value or a `Fault` (code and arguments), never raises, and reads what heartbeat
-reads, strictly: where heartbeat guesses ("12abc" is 12, "5msx" is 5 ms) a Fault says what to write.
-Must not know directives, files or sentences.
+Invalid input is returned as a `Fault` (a message code with arguments), or as None for a port name; nothing raises. The
+syntax is heartbeat's, but strict: where heartbeat guesses ("12abc" is 12, "5msx" is 5 ms), the fault says what to
+write.
 """
 
 from __future__ import annotations
 
 import ipaddress
 import re
+from functools import cache
+from pathlib import Path
 
 from msgspec import Struct
 
@@ -31,6 +33,15 @@ _FOREIGN = {
 }
 _NODE = re.compile(r"[a-z0-9]([a-z0-9._-]*[a-z0-9])?")
 _DEVICE = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]*")
+
+# What is spoken at a port if ldirectord.cf does not say it; and the ports of these services.
+SERVICE_BY_PORT = {
+    21: "ftp", 25: "smtp", 53: "dns", 80: "http", 110: "pop", 119: "nntp", 143: "imap", 389: "ldap", 443: "https",
+    587: "submission", 636: "ldaps", 993: "imaps", 995: "pops", 1521: "oracle", 1812: "radius", 3128: "http_proxy",
+    3306: "mysql", 5060: "sip", 5432: "pgsql", 6379: "redis",
+}  # fmt: skip
+PORT_BY_SERVICE = {name: port for port, name in SERVICE_BY_PORT.items()}  # of each service
+_PORT_ALIASES = {"domain": 53, "www": 80, "pop3": 110, "imap2": 143, "pop3s": 995, "postgresql": 5432}
 
 
 class Fault(Struct, frozen=True):
@@ -210,3 +221,24 @@ def path(word: str) -> str | Fault:
 def directory(word: str) -> str | Fault:
     """An absolute path of a directory."""
     return path(word.rstrip("/")) if word.strip("/") else fault("path-bad", word=word)
+
+
+def port_number(name: str) -> int | None:
+    """None for a name that neither we nor this machine know."""
+    return PORT_BY_SERVICE.get(name) or _PORT_ALIASES.get(name) or _local_services().get(name)
+
+
+@cache
+def _local_services(path: Path = Path("/etc/services")) -> dict[str, int]:
+    """services(5): a name, its port with a protocol, and other names."""
+    try:
+        text = path.read_text("utf-8", "replace")
+    except OSError:
+        return {}
+    found: dict[str, int] = {}
+    for line in text.splitlines():
+        name, port, *others = [*line.partition("#")[0].split(), "", ""][: len(line.split()) + 2]
+        if port.partition("/")[0].isdigit():
+            for one in (name, *others):
+                found.setdefault(one, int(port.partition("/")[0]))
+    return found

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from hbcore.agents.catalog import Entry
 from hbcore.api import schema
-from hbcore.api.message import said
+from hbcore.api.errors import said
 
 
 def described(name: str, found: Entry) -> schema.Agent:

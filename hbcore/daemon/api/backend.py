@@ -16,9 +16,9 @@ import msgspec
 from msgspec.structs import replace
 
 from hbcore.agents.catalog import Catalogue
-from hbcore.agents.output_store import Outputs
+from hbcore.agents.output import Outputs
 from hbcore.api import schema
-from hbcore.api.message import said
+from hbcore.api.errors import said
 from hbcore.api.schema import Action, Actor, Event, Outcome, Said, Settled, Status
 from hbcore.daemon.api.agent_info import described
 from hbcore.daemon.api.config_worker import ConfigFiles

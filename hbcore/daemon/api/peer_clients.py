@@ -19,7 +19,7 @@ import msgspec
 
 from hbcore import modest
 from hbcore.api.client.public import Client, Connected, ControlError, EventSeen, Lost, Session, Target
-from hbcore.api.message import said
+from hbcore.api.errors import said
 from hbcore.api.schema import Event, LvsDirector, Output, OutputParams, PastParams, Said
 from hbcore.daemon.state_writer import Told
 from hbcore.host.process.run import end

@@ -16,7 +16,7 @@ from msgspec import Struct, field
 
 from hbcore import __version__
 from hbcore.api import schema
-from hbcore.api.message import said
+from hbcore.api.errors import said
 from hbcore.api.schema import API, Event, Protection, Said
 from hbcore.config.mounts import Mount
 from hbcore.daemon.drivers.fencing import Answer

@@ -18,7 +18,7 @@ from hbcore.agents.exit_status import Kind
 from hbcore.agents.lookup import NO_FILE, Agent, Places, find
 from hbcore.agents.respawn import Children, Told
 from hbcore.agents.runner import Finding
-from hbcore.api.message import said
+from hbcore.api.errors import said
 from hbcore.api.schema import LvsDirector
 from hbcore.lvs import control_socket as door
 from hbcore.model.config import ClusterConfig, Respawn

@@ -14,7 +14,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from hbcore.daemon.drivers.fencing import LOOK_S, run
-from hbcore.host import reboot as machine
+from hbcore.host import watchdog as machine
 from hbcore.host.storage import atomic_file as files
 from hbcore.host.storage import scsi_reservations as reservations
 from hbcore.host.storage.scsi_reservations import Registered
@@ -73,7 +73,7 @@ class DiskLock:
             for disk, registered in found.items():
                 if taken_away(self._seen.get(disk), registered, self._key):
                     self._locked_out(disk)
-                    machine.restart()
+                    machine.reboot()
             error = ""
             if any(self._key not in registered.keys for registered in found.values()):
                 code, said = await run(self._device, "on")

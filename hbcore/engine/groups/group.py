@@ -15,11 +15,10 @@ from msgspec.structs import replace
 
 from hbcore.engine.groups.address_probe import Probing
 from hbcore.engine.groups.blockers import Obstacle
-from hbcore.engine.groups.claim import Claim
 from hbcore.engine.groups.failback import Failback
 from hbcore.engine.groups.lifecycle import Phase, Sequence
 from hbcore.engine.groups.log_buffer import Notes, listed
-from hbcore.engine.groups.ownership import Right
+from hbcore.engine.groups.ownership import Claim, Right
 from hbcore.engine.groups.vote import Ballot
 from hbcore.model.config import SECOND, GroupDef, Weight
 from hbcore.model.effects import StoredGroup

@@ -1,7 +1,7 @@
-"""The order in which a group's resources start and stop on this node.
+"""Start and stop the resources of a group in order on this node.
 
-Owns how far the group is, and what is known of each resource; whether to start or stop is decided elsewhere. Invariant:
-a stop that cannot be shown to have worked blocks the group. Must not know rights, the other node or the network.
+Tracks the group's phase, the state of each resource and the reason for an involuntary stop. Whether to start or stop is
+decided in `hbcore.engine.policy`. A stop that cannot be confirmed blocks the group.
 """
 
 from __future__ import annotations
@@ -13,7 +13,6 @@ from itertools import dropwhile, takewhile
 
 from hbcore.engine.groups.log_buffer import Notes
 from hbcore.engine.groups.resource_state import AFTER_STOP, FAILED, MONITOR, STATUS_RETRY_NS, Res, ResourceState
-from hbcore.engine.groups.stop_reasons import Loss
 from hbcore.model.commands import Args
 from hbcore.model.config import SECOND, Resource
 from hbcore.model.effects import Run
@@ -23,6 +22,26 @@ from hbcore.model.heartbeat import State
 STOP_RETRY_NS = SECOND
 NOTICE_NS = 5 * SECOND  # so long a message may hold up what starts or stops after it
 STOP_RETRIES = 10  # heartbeat: one stop and ten more, each a second after the end of the last one
+
+
+class Loss(StrEnum):
+    """Each is a code for `words`, too: why-CODE and cause-CODE."""
+
+    LAPSED = "lapsed"  # the lease could not be renewed
+    ISOLATED = "isolated"  # nothing is reached from here
+    ONE_WAY_CLAIM = "one-way-claim"  # the other node, which does not hear this one, takes the group
+    YIELDED = "yielded"  # the other node has the better right
+    PEER_ANSWERS = "peer-answers"  # the other node's machine uses the address
+    NO_QUORUM = "no-quorum"  # no majority votes for this node any more
+
+    @property
+    def addresses_first(self) -> bool:
+        """The addresses go at once, whatever else is under way: somebody else may use them already."""
+        return self is not Loss.PEER_ANSWERS
+
+
+# After a stop for one of these the right is given away, also where the other node does not listen.
+FINAL = frozenset(Loss) - {Loss.YIELDED}
 
 
 class Phase(StrEnum):

@@ -1,16 +1,18 @@
-"""This node's right to run one group (safety.md 2).
+"""This node's ownership of one group (safety.md 2), and its pending claim to the group (decision 15).
 
-Owns the right: nobody else changes one of its fields. Invariant: a right is given away with a higher epoch than either
-node knew, and the other node hears of that only after the disk has it. Must not know why a right moves: see ownership.
+Only these classes change their fields. Ownership is released with a higher epoch than either node has seen, and the
+peer learns of the release only after it is on disk. `hbcore.engine.policy.ownership_transfer` decides when it moves.
 """
 
 from __future__ import annotations
 
 from msgspec import Struct
 
-from hbcore.model.config import MS
+from hbcore.model.config import MS, SECOND
 
 DISK_WAIT_NS = 200 * MS  # safety.md 8: a takeover does not wait longer for a disk that is full or stands still
+
+PATIENCE_DEADTIMES, PATIENCE_NS = 4, 2 * SECOND  # so long rivals in a row hold back a claim: the longer of the two
 
 
 class Right(Struct):
@@ -89,3 +91,28 @@ class Right(Struct):
         """From now on a release may be told of, where the disk has it or had its time."""
         if self.release_after <= persisted or now_ns - self.written_ns >= DISK_WAIT_NS:
             self.release_after = 0
+
+
+class Claim(Struct):
+    """Times in ns, 0 = never."""
+
+    begun_ns: int = 0  # since when it looks whether anybody has the addresses
+    backoff_ns: int = 0  # so long it gives way
+    rivals_ns: int = 0  # since when rivals make it do so again and again
+
+    def begin(self, now_ns: int) -> None:
+        """Look from now on, also again."""
+        self.begun_ns = now_ns
+
+    def give_way(self, until_ns: int, now_ns: int, deadtime_ns: int) -> bool:
+        """Somebody wants the address, too: wait. False: not any more.
+
+        The other node takes it in that time; who does not, or is no node at all, is then passed over for as long.
+        """
+        patience_ns = max(PATIENCE_DEADTIMES * deadtime_ns, PATIENCE_NS)
+        if now_ns - self.backoff_ns >= patience_ns:
+            self.rivals_ns = now_ns
+        if now_ns - self.rivals_ns >= patience_ns:
+            return False
+        self.backoff_ns = until_ns
+        return True

@@ -1,19 +1,18 @@
-"""The other node as I hear it: when, how, and by which links.
+"""This node's view of a peer: when and on which links it was heard, and what it reports about each group.
 
-Owns the judgement two-way / one-way / lost / left / never. Fixed deadtime decides; own stalls only lengthen it.
-Invariant: a peer is never LOST before D of silence that I was awake for, nor before initdead after my boot.
-Must not know groups, rights or how beats travel.
+A peer is two-way, one-way, lost, left or never seen. It is declared lost only after a full deadtime of silence during
+which this node was running, and never before initdead has passed since boot. Local stalls only extend the wait.
 """
 
 from __future__ import annotations
 
 from msgspec import Struct, field
 
-from hbcore.engine.membership.peer_group_state import Rival
+from hbcore.engine.membership.connectivity import Control
 from hbcore.engine.policy.two_node_table import Peer
 from hbcore.model.config import MS, SECOND, Timing
 from hbcore.model.events import Heard
-from hbcore.model.heartbeat import Frame, GroupReport, Mode, NodeReport
+from hbcore.model.heartbeat import Frame, GroupReport, Mode, NodeReport, Stand, State, Verdict
 from hbcore.model.timing import LeaseTiming
 
 LATE_WINDOW_NS = 300 * SECOND
@@ -21,6 +20,36 @@ LATE_KEPT = 256
 MAX_DEADTIME_MS = 3_600_000
 DEAF_NS = 2 * SECOND
 LONG_NS = 1 << 62
+
+
+class Rival(Struct):
+    """Times in ns, 0 = not so now."""
+
+    able_since_ns: int = 0  # since when the group could be moved there
+    without_ns: int = 0  # since when it says that it has not got the group, nor is stopping it
+    control_beats: int = 0  # answers in a row that its control gave clearly later than this node's last did
+    control_ns: int = 0  # when its control gave the last of these
+
+    def able(self, able: bool, now_ns: int) -> None:
+        if not able:
+            self.able_since_ns = 0
+        elif not self.able_since_ns:
+            self.able_since_ns = now_ns
+
+    def hear(
+        self, theirs: GroupReport | None, age_ms: int, at_ns: int, control: Control | None, lease: LeaseTiming
+    ) -> None:
+        """Its heartbeat of `at_ns`. `age_ms`: of its control's last answer; `control`: this node's on that network."""
+        without = theirs is not None and theirs.stand is not Stand.HOLDS and theirs.state is not State.STOPPING
+        self.without_ns = (self.without_ns or at_ns) if without else 0
+        if theirs is None or control is None:
+            return
+        answered_ns = at_ns - age_ms * 1_000_000
+        if theirs.control is not Verdict.OK or answered_ns - control.silent_from_ns <= lease.deadtime_ns:
+            self.control_beats = 0
+        elif answered_ns - self.control_ns >= lease.keepalive_ns // 2:  # another answer, not the same
+            self.control_beats += 1
+            self.control_ns = answered_ns
 
 
 class Path(Struct):

@@ -9,8 +9,7 @@ from __future__ import annotations
 
 from hbcore.engine.groups.blockers import Obstacle
 from hbcore.engine.groups.group import Group
-from hbcore.engine.groups.lifecycle import ACTIVE, Phase, Then
-from hbcore.engine.groups.stop_reasons import Loss
+from hbcore.engine.groups.lifecycle import ACTIVE, Loss, Phase, Then
 from hbcore.engine.groups.vote import NOBODY
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy import ownership_transfer as ownership

@@ -9,9 +9,8 @@ from __future__ import annotations
 
 from hbcore.engine.groups.address_probe import ROUND_NS, VETO_PACE_NS
 from hbcore.engine.groups.group import Group
-from hbcore.engine.groups.lifecycle import ACTIVE, AT_REST, Phase, Then
+from hbcore.engine.groups.lifecycle import ACTIVE, AT_REST, Loss, Phase, Then
 from hbcore.engine.groups.log_buffer import listed
-from hbcore.engine.groups.stop_reasons import Loss
 from hbcore.engine.policy.two_node_table import Inputs, Peer
 from hbcore.engine.state import World
 from hbcore.model.heartbeat import GroupReport, Mode, Stand, State

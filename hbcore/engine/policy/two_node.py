@@ -11,9 +11,8 @@ from collections.abc import Callable
 
 from hbcore.engine.groups.blockers import STANDBY, Obstacle
 from hbcore.engine.groups.group import Group
-from hbcore.engine.groups.lifecycle import ACTIVE, AT_REST, Phase, Then
+from hbcore.engine.groups.lifecycle import ACTIVE, AT_REST, FINAL, Loss, Phase, Then
 from hbcore.engine.groups.log_buffer import listed
-from hbcore.engine.groups.stop_reasons import FINAL, Loss
 from hbcore.engine.policy import ownership_transfer as ownership
 from hbcore.engine.policy.placement import BY_ITSELF, place
 from hbcore.engine.policy.two_node_table import Act, Inputs, Peer, Row, Vip, control_lasts, decide

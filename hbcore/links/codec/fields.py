@@ -1,15 +1,18 @@
-"""Fields shared by UDP and serial heartbeats: their bounds, a group's status bits, and operator overrides.
+"""Field encodings shared by the heartbeat payloads: bounded values, group state bits, overrides and service interfaces.
 
-Owns how each of these is written and read. Invariant: whatever is read is within the bounds of engine/beat.py, or a
-ValueError. Must not know signatures, nor how a whole heartbeat is laid out.
+Decoding returns values within the limits of `hbcore.model.heartbeat` or raises ValueError. A service interface is a
+10-byte record, and an IPv6 address takes several. A decoded interface has a unicast MAC address, and either a complete
+IP address or none.
 """
 
 from __future__ import annotations
 
 import re
+import struct
 import zlib
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from enum import StrEnum
+from socket import AF_INET, AF_INET6, inet_ntop, inet_pton
 from typing import Annotated
 
 import msgspec
@@ -17,6 +20,7 @@ from msgspec import Meta
 
 from hbcore.model.heartbeat import (
     HIDDEN,
+    MAX_MACS,
     MAX_NAME,
     MAX_NODES,
     MAX_REASON,
@@ -24,6 +28,7 @@ from hbcore.model.heartbeat import (
     NAME,
     GroupReport,
     Rule,
+    Service,
     Stand,
     State,
     Verdict,
@@ -49,6 +54,12 @@ Release = Annotated[str, Meta(max_length=MAX_RELEASE, pattern=_PLAIN)]
 
 # What a group's word says in bits
 _STAND, _CONTROL, _STATE, _FAILED, _READY, _VOTE, _ARMED = 0x0003, 0x000C, 0x0070, 0x0080, 0x0100, 0x7E00, 0x8000
+
+_SERVICE = struct.Struct(">6s4s")  # MAC, IPv4 address; 0.0.0.0 = none
+INTERFACE_SIZE = _SERVICE.size
+_NO_IP = bytes(4)
+_SIX = b"\x03\x07\x0b\x0f"  # first bytes of four records that spell an IPv6 address; no machine's MAC begins so
+_PIECE = 5  # bytes of it in each
 
 
 class _Kind(StrEnum):
@@ -161,3 +172,51 @@ def rule_in(rule: WireRule) -> Rule:
         by=rule.by,
         reason=rule.reason,
     )
+
+
+def pack_interfaces(services: Sequence[Service]) -> bytes:
+    """A base address of IPv6 goes where there is room for it, else its interface goes without."""
+    assert all(len(s.mac) == 6 and not s.mac[0] & 1 for s in services), "a service has the MAC of one machine"
+    room = MAX_MACS - len(services)
+    out = []
+    for service in services:
+        six = ":" in service.ip
+        out.append(_SERVICE.pack(service.mac, _NO_IP if six or not service.ip else inet_pton(AF_INET, service.ip)))
+        if six and room >= len(_SIX):
+            room -= len(_SIX)
+            out += _six_out(service.ip)
+    return b"".join(out)
+
+
+def _six_out(ip: str) -> list[bytes]:
+    """Encode an IPv6 address as four records that follow its interface. The MAC's group bit marks them."""
+    spelled = inet_pton(AF_INET6, ip).ljust(len(_SIX) * _PIECE, b"\0")
+    pieces = [spelled[at : at + _PIECE] for at in range(0, len(spelled), _PIECE)]
+    return [_SERVICE.pack(bytes([first]) + piece, _NO_IP) for first, piece in zip(_SIX, pieces, strict=True)]
+
+
+def unpack_interfaces(data: bytes) -> tuple[Service, ...]:
+    """Raises ValueError. Records of an IPv6 address that are not whole, or follow no service, are as wrong as a MAC of
+    many machines.
+    """
+    if len(data) % INTERFACE_SIZE:
+        raise ValueError
+    found: list[Service] = []
+    spelled = b""
+    for mac, ip in _SERVICE.iter_unpack(data):
+        if mac[0] & 1:
+            if ip != _NO_IP or not found or found[-1].ip or mac[0] != _SIX[len(spelled) // _PIECE]:
+                raise ValueError
+            spelled += mac[1:]
+            if len(spelled) == len(_SIX) * _PIECE:
+                if any(spelled[16:]):
+                    raise ValueError
+                found[-1] = Service(found[-1].mac, inet_ntop(AF_INET6, spelled[:16]))
+                spelled = b""
+        elif spelled:
+            raise ValueError
+        else:
+            found.append(Service(mac, "" if ip == _NO_IP else inet_ntop(AF_INET, ip)))
+    if spelled:
+        raise ValueError
+    return tuple(found)

@@ -1,4 +1,4 @@
-"""What a check says of a server."""
+"""The request and the result of a real server health check, and helpers that the checks share."""
 
 from __future__ import annotations
 
@@ -9,11 +9,34 @@ import regex
 from msgspec import Struct
 
 from hbcore.api.sanitize import clean
-from hbcore.lvs.checks.request import Check
 
 MAX_BODY = 256 * 1024
 SEARCH_S = 0.05
 MAX_SAID = 200  # of what a server says, a person reads so much
+
+
+class Check(Struct, frozen=True):
+    """How one server is asked. Services that ask a server the same question share its answer. Times are seconds."""
+
+    ip: str
+    port: int
+    kind: str  # connect, ping, external, external-perl, on, off, or the protocol: http, ...
+    connects: int
+    interval: int
+    timeout: int
+    tries: int
+    failures: int
+    request: str = ""
+    receive: str = ""
+    method: str = "GET"
+    host: str = ""
+    login: str = ""
+    passwd: str = ""
+    database: str = ""
+    command: str = ""
+    arguments: tuple[str, ...] = ()
+    successes: int = 1
+    protocol: str = "tcp"  # that is balanced: tcp, udp, or fwm for a mark
 
 
 class Answer(Struct, frozen=True):

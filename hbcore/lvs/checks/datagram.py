@@ -7,7 +7,7 @@ import socket
 from collections.abc import Callable
 from contextlib import suppress
 
-from hbcore.lvs.checks.request import Check
+from hbcore.lvs.checks.base import Check
 
 AGAIN_S = 1.0  # a datagram may be lost: it is sent again then, and after twice the time
 

@@ -5,9 +5,8 @@ from __future__ import annotations
 import struct
 from ipaddress import ip_address
 
-from hbcore.lvs.checks.base import Answer, Failure, answer, fits, other
+from hbcore.lvs.checks.base import Answer, Check, Failure, answer, fits, other
 from hbcore.lvs.checks.datagram import replied
-from hbcore.lvs.checks.request import Check
 from hbcore.lvs.checks.stream import opened
 
 TRUNCATED = 0x02  # RFC 1035, 4.1.1: in the third byte

@@ -9,8 +9,7 @@ import signal
 from collections.abc import Sequence
 from contextlib import suppress
 
-from hbcore.lvs.checks.base import Answer, answer
-from hbcore.lvs.checks.request import Check
+from hbcore.lvs.checks.base import Answer, Check, answer
 
 
 async def external(check: Check) -> Answer:

@@ -7,9 +7,8 @@ import re
 
 from msgspec.structs import replace
 
-from hbcore.lvs.checks.base import MAX_BODY, Answer, Failure, answer, found
+from hbcore.lvs.checks.base import MAX_BODY, Answer, Check, Failure, answer, found
 from hbcore.lvs.checks.line_protocols import FTP, converse, heard
-from hbcore.lvs.checks.request import Check
 from hbcore.lvs.checks.stream import body_of, opened
 
 

@@ -7,8 +7,7 @@ from typing import Self
 import aiohttp
 from yarl import URL
 
-from hbcore.lvs.checks.base import Answer, answer, found, quoted, reason
-from hbcore.lvs.checks.request import Check
+from hbcore.lvs.checks.base import Answer, Check, answer, found, quoted, reason
 from hbcore.lvs.checks.stream import body_of, unverified
 
 MAX_HOPS = 4

@@ -8,8 +8,7 @@ from __future__ import annotations
 import asyncio
 import os
 
-from hbcore.lvs.checks.base import MAX_BODY, Answer, Failure, found
-from hbcore.lvs.checks.request import Check
+from hbcore.lvs.checks.base import MAX_BODY, Answer, Check, Failure, found
 from hbcore.lvs.checks.stream import opened
 
 INTEGER, OCTETS, ENUMERATED, BOOLEAN, SEQUENCE = 0x02, 0x04, 0x0A, 0x01, 0x30

@@ -11,8 +11,7 @@ import re
 
 from msgspec import Struct
 
-from hbcore.lvs.checks.base import Answer, Failure, answer, fits, other, quoted
-from hbcore.lvs.checks.request import Check
+from hbcore.lvs.checks.base import Answer, Check, Failure, answer, fits, other, quoted
 from hbcore.lvs.checks.stream import MAX_LINE, opened
 
 

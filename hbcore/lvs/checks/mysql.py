@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from hbcore.lvs.checks.base import Answer, Failure, answer, quoted
-from hbcore.lvs.checks.request import Check
+from hbcore.lvs.checks.base import Answer, Check, Failure, answer, quoted
 from hbcore.lvs.checks.stream import MAX_STREAM
 
 

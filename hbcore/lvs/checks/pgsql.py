@@ -13,8 +13,7 @@ import os
 import struct
 from collections.abc import AsyncIterator
 
-from hbcore.lvs.checks.base import MAX_BODY, Answer, Failure, answer, quoted
-from hbcore.lvs.checks.request import Check
+from hbcore.lvs.checks.base import MAX_BODY, Answer, Check, Failure, answer, quoted
 from hbcore.lvs.checks.stream import opened, unverified
 
 VERSION, WANTS_TLS = 3 << 16, 80877103

@@ -8,8 +8,7 @@ import itertools
 from hbcore.host import clock
 from hbcore.links.ping import Pinger
 from hbcore.links.sockets import LinkError
-from hbcore.lvs.checks.base import Answer, Failure, answer
-from hbcore.lvs.checks.request import Check
+from hbcore.lvs.checks.base import Answer, Check, Failure, answer
 
 
 class Ping:

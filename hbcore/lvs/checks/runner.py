@@ -11,7 +11,7 @@ import errno
 from collections.abc import Awaitable, Callable
 from typing import Self
 
-from hbcore.lvs.checks.base import Answer, Failure, answer, reason
+from hbcore.lvs.checks.base import Answer, Check, Failure, answer, reason
 from hbcore.lvs.checks.dns import look_up
 from hbcore.lvs.checks.external import external
 from hbcore.lvs.checks.ftp import ftp
@@ -21,9 +21,8 @@ from hbcore.lvs.checks.line_protocols import TALKS, simpletcp, talk
 from hbcore.lvs.checks.mysql import mysql
 from hbcore.lvs.checks.pgsql import pgsql
 from hbcore.lvs.checks.ping import Ping
-from hbcore.lvs.checks.request import Check
 from hbcore.lvs.checks.sip import sip
-from hbcore.lvs.checks.tcp import connect
+from hbcore.lvs.checks.stream import connect
 
 OWN = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM, errno.EADDRNOTAVAIL)
 

@@ -5,10 +5,9 @@ from __future__ import annotations
 import os
 import socket
 
-from hbcore.lvs.checks.base import Answer, Failure, answer, quoted
+from hbcore.lvs.checks.base import Answer, Check, Failure, answer, quoted
 from hbcore.lvs.checks.datagram import replied
 from hbcore.lvs.checks.line_protocols import heard
-from hbcore.lvs.checks.request import Check
 from hbcore.lvs.checks.stream import opened
 
 GOOD, PROVISIONAL = "SIP/2.0 200", "SIP/2.0 1"

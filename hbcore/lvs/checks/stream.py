@@ -1,19 +1,19 @@
-"""A connection to a server, for checks that speak its protocol themselves.
+"""TCP and TLS connections for health checks, and the plain `connect` check.
 
-Invariant: a server that never ends its answer costs MAX_STREAM bytes, and then the connection.
+A connection is closed after MAX_STREAM bytes, so an endless response cannot exhaust memory.
 """
 
 from __future__ import annotations
 
 import asyncio
+import socket
 import ssl
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from functools import cache
 from typing import Any, Protocol
 
-from hbcore.lvs.checks.base import MAX_BODY, Failure
-from hbcore.lvs.checks.request import Check
+from hbcore.lvs.checks.base import MAX_BODY, Answer, Check, Failure, answer
 
 MAX_LINE = 8 * 1024
 MAX_STREAM = 4 * MAX_BODY
@@ -69,3 +69,10 @@ async def opened(
         yield reader, writer
     finally:
         writer.close()
+
+
+async def connect(check: Check) -> Answer:
+    with socket.socket(socket.AF_INET6 if ":" in check.ip else socket.AF_INET) as sock:
+        sock.setblocking(False)
+        await asyncio.get_running_loop().sock_connect(sock, (check.ip, check.port))
+    return answer(True, "server-connected")

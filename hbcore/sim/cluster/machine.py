@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING
 from hbcore.engine.engine import Engine
 from hbcore.engine.policy.reconfiguration import refusal
 from hbcore.engine.pulse.core import PulseCore
+from hbcore.engine.pulse.daemon_liveness import Lives
 from hbcore.engine.pulse.renumbering import translated
-from hbcore.engine.pulse.restart_backoff import Lives
 from hbcore.model.config import MS, SECOND, ClusterConfig
 from hbcore.model.events import AddressGone, Event, Leave, Tick
 from hbcore.model.timing import SILENT_NS, WATCHDOG_NS, lease_of
