@@ -17,8 +17,7 @@ import sys
 from collections.abc import Sequence
 
 from hbcore import __version__, command, fill_streams
-from hbcore.messages import i18n as language
-from hbcore.messages import say
+from hbcore.messages import i18n, say
 
 LAB = "hbcore.lab"
 SCENARIOS = ("failover",)
@@ -64,7 +63,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     """The process's exit status."""
     fill_streams()
     typed = sys.argv[1:] if argv is None else argv
-    language.choose({} if "--json" in typed else os.environ)
+    i18n.choose({} if "--json" in typed else os.environ)
     arguments = parser().parse_args(typed)
     screen = sys.stdin.isatty() and sys.stdout.isatty() and not arguments.once and not arguments.json
     if arguments.demo is not None:
@@ -83,9 +82,9 @@ def main(argv: Sequence[str] | None = None) -> int:
     glyphs = choose("ascii" if arguments.ascii else "auto", sys.stdout.encoding)
     targets = arguments.targets or [""]
     if not screen:
-        from hbtui import text_mode as once
+        from hbtui import text_mode
 
-        return once.run(targets, arguments.json, glyphs)
+        return text_mode.run(targets, arguments.json, glyphs)
     term = os.environ.get("TERM", "")
     if term in ("", "dumb", "unknown"):
         print(say("tui-dumb", term=term or '""'), file=sys.stderr)

@@ -29,7 +29,7 @@ from hbtui.settings import Settings
 from hbtui.state.feed import Feed
 from hbtui.state.history_cursor import Moment, Travel
 from hbtui.state.model import Model
-from hbtui.terminal import job_control as shell
+from hbtui.terminal import job_control
 from hbtui.terminal.clipboard import copy
 from hbtui.terminal.typeahead import TypedApp
 from hbtui.views.glyphs import Glyphs
@@ -169,7 +169,7 @@ class HbApp(TypedApp):
             await self.demo.close()
 
     def action_suspend(self) -> None:
-        if shell.waits():
+        if job_control.waits():
             self.action_suspend_process()
         else:
             self.notify(say("tui-no-shell"), markup=False)

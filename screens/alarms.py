@@ -15,8 +15,7 @@ from hbcore.api.schema import Action, Alarm
 from hbcore.messages import say
 from hbtui.state.model import Model
 from hbtui.terminal.clipboard import copy
-from hbtui.views import alarm_list as beliefs
-from hbtui.views import detail
+from hbtui.views import alarm_list, detail
 from hbtui.views.rows import Cell, View
 from screens.base import FieldPage, TextPage
 from screens.dialogs.plan import PlanScreen
@@ -38,13 +37,13 @@ class AlarmsPage(FieldPage, TextPage):
         if model.status is None:
             return []
         now = model.clock()
-        return beliefs.page(
+        return alarm_list.page(
             model.status, model.alarms(), opinions.views(model.store), opinions.beside, opinions.found, opinions.twice,
             model.glyphs, now, max(0.0, model.source.age(now)),
         )  # fmt: skip
 
     def keys(self) -> Cell:
-        numbers = len(beliefs.options(self.model.opinions.views(self.model.store), self.model.opinions.found))
+        numbers = len(alarm_list.options(self.model.opinions.views(self.model.store), self.model.opinions.found))
         keys = [(f"1-{numbers}", say("tui-key-choose"))] if numbers else []
         able = not self.model.forbidden() and self.model.source.able("acknowledge")
         if able and any(one.seen is None for one in self.model.alarms()):
@@ -55,7 +54,7 @@ class AlarmsPage(FieldPage, TextPage):
     # --- the choices ---
 
     def action_choose(self, number: int) -> None:
-        found = beliefs.options(self.model.opinions.views(self.model.store), self.model.opinions.found)
+        found = alarm_list.options(self.model.opinions.views(self.model.store), self.model.opinions.found)
         if number > len(found):
             return
         choice = found[number - 1]

@@ -20,7 +20,7 @@ from hbtui import settings
 from hbtui.state.feed import Feed
 from hbtui.state.model import Model
 from hbtui.state.store import Source
-from hbtui.views import clusters as fleet
+from hbtui.views import clusters
 from hbtui.views.rows import Column, Row, View
 from hbtui.widgets.live_table import LiveTable
 from screens.base import FieldPage, TablePage
@@ -73,15 +73,16 @@ class Fleet(FieldPage, TablePage):
     # --- what is shown ---
 
     def columns(self, view: View) -> tuple[Column, ...]:
-        return fleet.COLUMNS
+        return clusters.COLUMNS
 
     def rows(self, view: View) -> list[Row]:
         found = [
-            fleet.row(name, self.source_of(name), targets == self.here, view) for name, targets in self.clusters.items()
+            clusters.row(name, self.source_of(name), targets == self.here, view)
+            for name, targets in self.clusters.items()
         ]
         if self.here not in self.clusters.values():
             name = self.model.status.cluster if self.model.status else say("tui-fleet-this")
-            found.insert(0, fleet.row(name, self.model.source, True, view))
+            found.insert(0, clusters.row(name, self.model.source, True, view))
         return found
 
     def source_of(self, name: str) -> Source:

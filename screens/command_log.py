@@ -8,7 +8,7 @@ from __future__ import annotations
 from hbcore.api.client.public import Client
 from hbcore.messages import say
 from hbcore.messages.time_format import clock
-from hbtui.state import command_log as ran
+from hbtui.state import command_log
 from hbtui.state.model import Model
 from hbtui.views.rows import Column, Row, View, cell, note_rows
 from screens.base import TablePage
@@ -31,7 +31,7 @@ class RanPage(TablePage):
         """The newest first."""
         found: list[Row] = []
         for number, one in reversed(list(enumerate(self.model.log.entries))):
-            text, tone = ran.ending(one)
+            text, tone = command_log.ending(one)
             text += f'   "{one.reason}"' if one.reason else ""
             found.append(Row(f"ran:{number}", (cell(clock(one.at), "muted"), cell(one.command, "strong"))))
             found += note_rows(f"end:{number}", text, tone == "bad", view)

@@ -22,8 +22,7 @@ from hbtui.demo import Demo
 from hbtui.state.history_cursor import timeline
 from hbtui.state.model import Model
 from hbtui.terminal.typeahead import unseen
-from hbtui.views import formatting as figures
-from hbtui.views import header, rows
+from hbtui.views import formatting, header, rows
 from hbtui.views.detail import detail, protection
 from hbtui.views.footer import footer
 from hbtui.views.glyphs import LEVEL
@@ -316,7 +315,7 @@ class Dashboard(Screen[None]):
             view = model.view(nodes.text_width)
             nodes.show(rows.node_columns(view.width), rows.node_rows(status, view))
             view = model.view(groups.text_width)
-            short = figures.short_names([node.name for node in status.nodes])
+            short = formatting.short_names([node.name for node in status.nodes])
             groups.show(rows.group_columns(view.width, short.values()), rows.group_rows(status, view))
             online = sum(node.state == "online" for node in status.nodes)
             nodes.entitle(f"{title('nodes')} {online}/{len(status.nodes)}")

@@ -26,7 +26,7 @@ from hbcore.api.schema import Drafted, Surveyed
 from hbcore.messages import say
 from hbcore.messages.i18n import here
 from hbtui.state.model import Model
-from hbtui.views import validation as findings
+from hbtui.views import validation
 from hbtui.views.footer import key_hints
 from hbtui.views.rows import Column, Row, cell
 from hbtui.views.wrap import wrap
@@ -142,7 +142,7 @@ class GroupForm(ModalScreen[bool]):
         width = max(20, self.size.width - 4)
         present = self.row
         line = " ".join([self.sheet.about.get("home") or "NODE", *(part.word or "?" for part in self.sheet.parts)])
-        told = findings.sentences(self.drafted)[:SENTENCES] if self.drafted else []
+        told = validation.sentences(self.drafted)[:SENTENCES] if self.drafted else []
         lines = [(("", "text"), (line, "text")), *(((self.model.shorten(text), tone),) for text, tone in told)]
         self.foot.show([((f" {here(present.spec.about) if present else ''}", "muted"),), (),
                         *(((" ", "text"), *runs) for one in lines for runs in wrap(one, width))])  # fmt: skip
@@ -158,7 +158,7 @@ class GroupForm(ModalScreen[bool]):
                 if any(one.severity == severity and self.row_of(one.about) is row for one in there)
             ]
             if nodes:
-                return f"{self.model.glyphs[findings.TONE[severity]]} {' '.join(nodes)}", findings.TONE[severity]
+                return f"{self.model.glyphs[validation.TONE[severity]]} {' '.join(nodes)}", validation.TONE[severity]
         return self.model.glyphs.ok, "ok"
 
     def row_of(self, about: Sequence[str]) -> FieldRow | None:

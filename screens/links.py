@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from hbcore.messages import say
 from hbtui.state.model import Model
-from hbtui.views import link_matrix as matrix
+from hbtui.views import link_matrix
 from hbtui.views.detail import Lines
 from hbtui.views.rows import Column, Row, View
 from screens.base import ChoicePage
@@ -18,12 +18,12 @@ class Links(ChoicePage):
         super().__init__(model, say("tui-links"), "tui-links-none", "")
 
     def columns(self, view: View) -> tuple[Column, ...]:
-        return matrix.columns(self.model.views(), view.width)
+        return link_matrix.columns(self.model.views(), view.width)
 
     def rows(self, view: View) -> list[Row]:
-        return matrix.rows(self.model.views(), view)
+        return link_matrix.rows(self.model.views(), view)
 
     def below(self, view: View) -> Lines:
         node = self.table.cursor_key.partition(":")[2]
         self.text.entitle(say("tui-links-of", node=self.model.short(node)))
-        return matrix.of_node(self.model.views(), node, self.model.store.curves, view) if node else []
+        return link_matrix.of_node(self.model.views(), node, self.model.store.curves, view) if node else []

@@ -16,7 +16,7 @@ from hbcore.api.client.public import Client
 from hbcore.api.schema import LvsDirector, LvsServer, LvsService
 from hbcore.messages import say
 from hbtui.state.model import Model
-from hbtui.views import real_servers as servers
+from hbtui.views import real_servers
 from hbtui.views.rows import Column, Row, View
 from hbtui.views.sparkline import History
 from screens.base import FieldPage, TablePage
@@ -44,8 +44,8 @@ class Servers(FieldPage, TablePage):
         self.empty = "lvs-none"
         now = self.model.clock()
         open_ = {
-            servers.key_of(service, server): server.connections
-            for one in servers.leading(self.directors)
+            real_servers.key_of(service, server): server.connections
+            for one in real_servers.leading(self.directors)
             for service in one.services
             for server in service.servers
         }
@@ -54,11 +54,11 @@ class Servers(FieldPage, TablePage):
             self.curves[key].add(now, count)
 
     def columns(self, view: View) -> tuple[Column, ...]:
-        return servers.columns(view.width)
+        return real_servers.columns(view.width)
 
     def rows(self, view: View) -> list[Row]:
         now = self.model.status.at + view.lag if self.model.status else time.time()
-        return servers.rows([] if self.trouble else self.directors, view, self.curves, now)
+        return real_servers.rows([] if self.trouble else self.directors, view, self.curves, now)
 
     # --- acting ---
 
@@ -68,10 +68,10 @@ class Servers(FieldPage, TablePage):
         return next(
             (
                 (service, server)
-                for one in servers.leading(self.directors)
+                for one in real_servers.leading(self.directors)
                 for service in one.services
                 for server in service.servers
-                if servers.key_of(service, server) == self.table.cursor_key
+                if real_servers.key_of(service, server) == self.table.cursor_key
             ),
             None,
         )

@@ -11,7 +11,7 @@ from hbcore.api.client.public import Client
 from hbcore.api.schema import Action, Plan
 from hbcore.messages import say
 from hbtui.state.model import Model
-from hbtui.views import impact as effects
+from hbtui.views import impact
 from hbtui.views.glyphs import NODE, look
 from hbtui.views.rows import Cell, Column, Row, View, cell
 from hbtui.views.wrap import wrap
@@ -85,7 +85,7 @@ class WhatIf(ChoicePage):
             return [((say("tui-whatif-asking"), "muted"),)]
         if plan.refused is not None:
             return [((self.model.shorten(plan.refused.text), "warn"),)]
-        lines = [line for effect in plan.effects for line in effects.lines(effect, self.model, width)]
+        lines = [line for effect in plan.effects for line in impact.lines(effect, self.model, width)]
         lines = lines or [((say("tui-whatif-nothing"), "ok"),)]
         for warning in plan.warnings:
             lines += wrap(((" ! ", "warn"), (self.model.shorten(warning.text), "warn")), width)

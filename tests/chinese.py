@@ -19,8 +19,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from string import Formatter
 
-from hbcore.messages import _PARTS, CATALOGUE
-from hbcore.messages import i18n as language
+from hbcore.messages import _PARTS, CATALOGUE, i18n
 
 ROOT = Path(__file__).parents[1]
 LABELS = {  # function -> which of its arguments a person reads
@@ -81,7 +80,7 @@ def fields(text: str) -> set[str]:
 
 def lacking() -> dict[str, str]:
     """What needs a Chinese text; a sentence without letters of its own needs none."""
-    known = language.read()
+    known = i18n.read()
     return {
         code: text
         for sentences in parts().values()
@@ -93,7 +92,7 @@ def lacking() -> dict[str, str]:
 
 
 def take(given: dict[str, str]) -> None:
-    known = language.read()
+    known = i18n.read()
     for part, sentences in parts().items():
         pairs = {code: (text, given[code]) if code in given else known.get(code) for code, text in sentences.items()}
         kept = {code: pair for code, pair in pairs.items() if pair and pair[0] == sentences[code]}
@@ -107,7 +106,7 @@ def main() -> None:
     if len(sys.argv) > 1:
         lines = Path(sys.argv[1]).read_text("utf-8").splitlines()
         take({code: text.replace("\\n", "\n") for code, tab, text in (line.partition("\t") for line in lines) if tab})
-    known = language.read()
+    known = i18n.read()
     for code, text in lacking().items():
         print(f"{code}\t{text}\t{known.get(code, ('', ''))[1]}".rstrip().replace("\n", "\\n"))
 

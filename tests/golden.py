@@ -18,16 +18,11 @@ from msgspec.structs import replace
 
 from hbcore.engine.checkpoint import Checkpoint
 from hbcore.engine.operator.overrides import RuleBook
-from hbcore.history import recording_format as recording
-from hbcore.host.storage import atomic_file as files
-from hbcore.host.storage import config_versions as versions
-from hbcore.host.storage import node_state as state
-from hbcore.ipc import protocol as pipe
-from hbcore.links.codec import cobs
-from hbcore.links.codec import envelope as wire
-from hbcore.links.codec import serial_payload as compact
-from hbcore.links.codec import tcp_flows as pages
-from hbcore.lvs import control_socket as door
+from hbcore.history import recording_format
+from hbcore.host.storage import atomic_file, config_versions, node_state
+from hbcore.ipc import protocol
+from hbcore.links.codec import cobs, envelope, serial_payload, tcp_flows
+from hbcore.lvs import control_socket
 from hbcore.model.config import Address, Care, ClusterConfig, Device, GroupDef, Guard, OnFail, Resource, Timing, Weight
 from hbcore.model.effects import Effect, Stored
 from hbcore.model.events import Event
@@ -46,7 +41,7 @@ from hbcore.model.heartbeat import (
 )
 from hbcore.model.keys import Key, Method
 from hbcore.model.tcp_flows import Flow
-from hbcore.tunnel import protocol as tunnel
+from hbcore.tunnel.protocol import Addresses, Setup, Trouble
 
 FOLDER = Path(__file__).parent / "data/golden"
 
@@ -149,16 +144,16 @@ def by_tag(union: Any) -> dict[str, Any]:
 
 def heartbeats() -> Iterator[str]:
     """Yield UDP heartbeats, serial frames and a connection list, in hex."""
-    yield f"udp {wire.encode(HEARTBEAT, KEY).hex()}"
+    yield f"udp {envelope.encode(HEARTBEAT, KEY).hex()}"
     for method in (Method.CRC, Method.MD5, Method.SHA1):
-        yield f"udp-{method} {wire.encode(Beat(HEARTBEAT.frame, NodeReport()), replace(KEY, method=method)).hex()}"
+        yield f"udp-{method} {envelope.encode(Beat(HEARTBEAT.frame, NodeReport()), replace(KEY, method=method)).hex()}"
     modes = (Mode.JOINING, Mode.ONLINE, Mode.STANDBY, Mode.LEAVING, Mode.BYE, Mode.UNMANAGED, Mode.REFUSED)
     for number, mode in enumerate(modes):
-        yield f"udp-mode-{number} {wire.encode(Beat(HEARTBEAT.frame, NodeReport(mode)), KEY).hex()}"
-    yield f"serial {cobs.frame(compact.encode(HEARTBEAT, KEY, rich=False)).hex()}"
-    yield f"serial-full {cobs.frame(compact.encode(HEARTBEAT, KEY, rich=True)).hex()}"
+        yield f"udp-mode-{number} {envelope.encode(Beat(HEARTBEAT.frame, NodeReport(mode)), KEY).hex()}"
+    yield f"serial {cobs.frame(serial_payload.encode(HEARTBEAT, KEY, rich=False)).hex()}"
+    yield f"serial-full {cobs.frame(serial_payload.encode(HEARTBEAT, KEY, rich=True)).hex()}"
     flows = (("192.0.2.9", (Flow(80, bytes([192, 0, 2, 50]), 40_000),)),)
-    (page,) = pages.encode(1, HEARTBEAT.frame.life, 7, flows, HEARTBEAT.frame.cluster, KEY)
+    (page,) = tcp_flows.encode(1, HEARTBEAT.frame.life, 7, flows, HEARTBEAT.frame.cluster, KEY)
     yield f"connections {page.hex()}"
 
 
@@ -172,31 +167,33 @@ def digests() -> Iterator[str]:
     yield f"group-defaults {plain.digest():08x}"
     yield f"group-guard-off {replace(plain, guard=Guard.OFF).digest():08x}"
     yield f"overrides {RuleBook(RULES).digest():08x}"
-    yield f"files {versions.digest({name: name.encode() for name in versions.NAMES})}"
+    yield f"files {config_versions.digest({name: name.encode() for name in config_versions.NAMES})}"
 
 
 def ipc() -> Iterator[str]:
     """Yield one packet of each message between pulse, the daemon and a successor, in hex."""
-    yield f"version {pipe.VERSION}"
-    yield f"life-sign {pipe.LIFE_SIGN.hex()}"
-    for tag, kind in by_tag(pipe.Message).items():
-        yield f"{tag} {pipe.encode(example(kind)).hex()}"
+    yield f"version {protocol.VERSION}"
+    yield f"life-sign {protocol.LIFE_SIGN.hex()}"
+    for tag, kind in by_tag(protocol.Message).items():
+        yield f"{tag} {protocol.encode(example(kind)).hex()}"
 
 
 def recording_lines() -> Iterator[str]:
     """Yield an uncompressed recording with one step for each event and effect."""
-    items: list[recording.Beginning | recording.Step] = [recording.Beginning("1.2.3", "node1", 5, msgspec.Raw(b"{}"))]
-    items += [recording.Step(1, [example(kind)]) for kind in by_tag(Event).values()]
-    items += [recording.Step(2, [], [example(kind)]) for kind in by_tag(Effect).values()]
-    items.append(recording.Step(3, [], [], "ValueError"))
-    data = recording.Writer(salt=b"fixed").write(items)
-    yield from zlib.decompressobj(recording.GZIP).decompress(data).decode().splitlines()
+    items: list[recording_format.Beginning | recording_format.Step] = [
+        recording_format.Beginning("1.2.3", "node1", 5, msgspec.Raw(b"{}"))
+    ]
+    items += [recording_format.Step(1, [example(kind)]) for kind in by_tag(Event).values()]
+    items += [recording_format.Step(2, [], [example(kind)]) for kind in by_tag(Effect).values()]
+    items.append(recording_format.Step(3, [], [], "ValueError"))
+    data = recording_format.Writer(salt=b"fixed").write(items)
+    yield from zlib.decompressobj(recording_format.GZIP).decompress(data).decode().splitlines()
 
 
 def _state_file(name: str) -> Iterator[str]:
     with TemporaryDirectory() as folder:
-        state.save(Path(folder), example(Stored))
-        state.keep(Path(folder), 1_753_000_000)
+        node_state.save(Path(folder), example(Stored))
+        node_state.keep(Path(folder), 1_753_000_000)
         yield (Path(folder) / name).read_text()
 
 
@@ -204,16 +201,16 @@ def schema() -> Iterator[str]:
     """Yield every serialised key with its type. Covers what examples miss: enumerations, and optional keys."""
     roots = {
         "state.json": Stored,
-        "state-envelope": files.Envelope,
-        "state-lost": files.Kept,
-        "config-version": versions.Version,
-        **by_tag(pipe.Message | Event | Effect),
+        "state-envelope": atomic_file.Envelope,
+        "state-lost": atomic_file.Kept,
+        "config-version": config_versions.Version,
+        **by_tag(protocol.Message | Event | Effect),
         "checkpoint": Checkpoint,
-        "tunnel-setup": tunnel.Setup,
-        "tunnel-addresses": tunnel.Addresses,
-        "tunnel-error": tunnel.Trouble,
-        "director-command": door.Order,
-        "director-event": door.News,
+        "tunnel-setup": Setup,
+        "tunnel-addresses": Addresses,
+        "tunnel-error": Trouble,
+        "director-command": control_socket.Order,
+        "director-event": control_socket.News,
     }
     seen: dict[type, str] = {}
     for name, kind in zip(roots, inspect.multi_type_info(roots.values()), strict=True):

@@ -16,8 +16,7 @@ from pathlib import Path
 
 from msgspec import Struct, field
 
-from hbcore.agents import metadata, ocf
-from hbcore.agents import output as capture
+from hbcore.agents import metadata, ocf, output
 from hbcore.agents.exit_status import Kind
 from hbcore.agents.lookup import Agent, Missing, Places, find
 from hbcore.agents.metadata import Description
@@ -130,7 +129,7 @@ class Catalogue:
         found = await asyncio.to_thread(metadata.of_xml, result.printed) if result.outcome is Outcome.OK else None
         if found is None:
             code = "-" if result.code is None else str(result.code)
-            said = capture.last_words(result.output) or "-"
+            said = output.last_words(result.output) or "-"
             return Entry(path, agent.kind, code="agent-silent", args={
                 "path": path, "exit": code, "why": result.why or "-", "said": said,
             })  # fmt: skip

@@ -17,8 +17,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
-from hbcore.agents import ocf, orphans
-from hbcore.agents import output as capture
+from hbcore.agents import ocf, orphans, output
 from hbcore.agents.exit_status import Kind
 from hbcore.agents.lookup import Agent, Missing, Places, find
 from hbcore.agents.orphans import Hung
@@ -196,7 +195,7 @@ class Runner:
         """Cut what services print that were left with our file as their stdout. Call it now and then."""
         with contextlib.suppress(OSError), os.scandir(self._output_dir) as entries:
             for entry in entries:
-                if entry.is_file(follow_symlinks=False) and entry.stat(follow_symlinks=False).st_size > capture.ROOM:
+                if entry.is_file(follow_symlinks=False) and entry.stat(follow_symlinks=False).st_size > output.ROOM:
                     os.truncate(entry.path, 0)
 
     async def _agent(
@@ -218,14 +217,14 @@ class Runner:
             self._asking[_service(resource)] = run
         try:
             result = await run.result(
-                timeout_ns, capture.path_for(self._output_dir, resource.name), self._orphans,
+                timeout_ns, output.path_for(self._output_dir, resource.name), self._orphans,
                 (operation, *_service(resource)),
             )  # fmt: skip
         finally:
             self._asking.pop(_service(resource), None)
         if result.hung is not None:
             self._hung.setdefault(_service(resource), []).append(result.hung)
-        said = [capture.last_words(result.output)]
+        said = [output.last_words(result.output)]
         if operation == "start" and result.outcome is Outcome.FAILED and self._full and (places := await self._full()):
             said.insert(0, self._say("no-room", places=", ".join(places)))
         told = _told(result, agent.path, operation, timeout_ns, " | ".join(filter(None, said)) or "-")

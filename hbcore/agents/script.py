@@ -18,8 +18,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from hbcore.agents import exit_status as verdict
-from hbcore.agents import ocf, orphans
+from hbcore.agents import exit_status, ocf, orphans
 from hbcore.agents.exit_status import Kind
 from hbcore.agents.orphans import Hung, members
 from hbcore.agents.output import Capture
@@ -183,9 +182,9 @@ class Run:
     def _judged(self, code: int, out: Capture, err: Capture, begun: float) -> Result:
         printed = out.tail()
         if self._operation == "status":
-            outcome = verdict.of_status(self._kind, code, printed)
+            outcome = exit_status.of_status(self._kind, code, printed)
         else:
-            outcome = verdict.of_exit(code)
+            outcome = exit_status.of_exit(code)
         return Result(outcome, code, _since(begun), _both(printed, out, err), printed=printed)
 
     def _unrun(self, error: OSError, begun: float) -> Result:

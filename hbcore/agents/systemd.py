@@ -19,8 +19,7 @@ from dbus_fast import BusType, Message, MessageType
 from dbus_fast.aio import MessageBus
 from dbus_fast.errors import DBusError
 
-from hbcore.agents import exit_status as verdict
-from hbcore.agents import orphans
+from hbcore.agents import exit_status, orphans
 from hbcore.agents.output import last_words
 from hbcore.model.events import Outcome
 
@@ -107,7 +106,7 @@ class Systemd:
             path, "org.freedesktop.DBus.Properties", "Get", "ss", [f"{SERVICE}.Unit", "ActiveState"]
         )
         said = str(state.value)
-        found: Said = (verdict.of_unit(said), "unit-state", {"unit": unit, "state": said})
+        found: Said = (exit_status.of_unit(said), "unit-state", {"unit": unit, "state": said})
         return await self._unless_hanging(unit, found) if found[0] is Outcome.STOPPED else found
 
     async def _unless_hanging(self, unit: str, said: Said) -> Said:

@@ -27,8 +27,7 @@ from hbcore.api.errors import ControlError
 from hbcore.config.load import MAX_FILE, OPTIONAL, load
 from hbcore.config.parsers.alert_targets import in_file
 from hbcore.config.syntax.lines import Findings
-from hbcore.messages import i18n as language
-from hbcore.messages import say
+from hbcore.messages import i18n, say
 from hbcore.messages.i18n import retold
 from hbcore.messages.time_format import clock, span
 from hbcore.model.config import AlertTarget, Problem, Where
@@ -74,7 +73,7 @@ def deliver(errand: Errand) -> list[Reached]:
             found.append(Reached(place, place, str(error)))
             continue
         missing.append((address, [one for one in errand.messages if place not in one.reached]))
-    with language.reading(os.environ):  # people read the messages; what comes of them goes to the daemon, in English
+    with i18n.reading(os.environ):  # people read the messages; what comes of them goes to the daemon, in English
         texts = [joined(messages, errand.dropped, time.time()) for _, messages in missing]
     jobs = []
     for (address, _), (title, body) in zip(missing, texts, strict=True):

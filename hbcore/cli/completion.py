@@ -18,7 +18,7 @@ import time
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from hbcore.cli import parser as grammar
+from hbcore.cli.parser import SCOPES, build
 
 ASKED = "HBCTL_COMPLETE"  # the line as it was typed, up to the cursor
 WAIT_S = 0.3
@@ -33,7 +33,7 @@ def main() -> int:
     option, equals, value = word.partition("=")
     if equals and option.startswith("--"):
         before, word = [*before, option], value
-    parser, due = place(grammar.build(), before[1:])
+    parser, due = place(build(), before[1:])
     if due is not None and due.metavar in ("DIR", "PATH") and not word.startswith("-"):
         return FILE
     start = f"{option}=" if equals else ""
@@ -94,7 +94,7 @@ def names(kind: str, before: Sequence[str]) -> Iterator[tuple[str, str]]:
     if kind in ("NODE", "[NODE] [SCOPE]"):
         yield from ((node["name"], node["state"]) for node in status().get("nodes", ()))
     if kind == "[NODE] [SCOPE]":
-        yield from ((scope, "") for scope in grammar.SCOPES)
+        yield from ((scope, "") for scope in SCOPES)
     if kind in ("GROUP", "RESOURCE"):
         for group in status().get("groups", ()):
             if kind == "GROUP":

@@ -11,7 +11,7 @@ import sys
 from collections.abc import Mapping
 from pathlib import Path
 
-from hbcore.admin.change import changeset as draft
+from hbcore.admin.change import changeset
 from hbcore.admin.change.changeset import Draft
 from hbcore.api.schema import Examined
 from hbcore.cli.operate.status import put_json, put_lines
@@ -22,7 +22,7 @@ from hbcore.messages import say
 def change(args: argparse.Namespace, versions: Versions, before: Texts, after: Texts) -> int:
     """Exit code. Raises ControlError where a file changed meanwhile, or another node cannot take part."""
     folder = Path(args.config).absolute()
-    made = draft.make(folder, versions, before, after, only_here=args.only_here)
+    made = changeset.make(folder, versions, before, after, only_here=args.only_here)
     if not args.json:
         show(made, folder)
     number = 0

@@ -21,13 +21,10 @@ from msgspec.structs import replace
 from hbcore import __version__, be_called
 from hbcore.admin.check.preflight import examine, render
 from hbcore.config.load import load
-from hbcore.host import clock
-from hbcore.host import procfs as proc
-from hbcore.host.process import async_writer as outlet
-from hbcore.host.process import instance_lock as sole
+from hbcore.host import clock, procfs
+from hbcore.host.process import async_writer, instance_lock
 from hbcore.host.sd_notify import Notifier
-from hbcore.host.storage import atomic_file as files
-from hbcore.host.storage import node_state as state
+from hbcore.host.storage import atomic_file, node_state
 from hbcore.host.storage.config_versions import Versions
 from hbcore.ipc.protocol import Told, left_behind
 from hbcore.links.sockets import LinkError
@@ -53,8 +50,8 @@ def main(argv: list[str] | None = None) -> NoReturn:
     be_called("hbcored")
     options = build().parse_args(argv)
     signal.pthread_sigmask(signal.SIG_BLOCK, SUCCEED)  # Pulse.run takes them; until then they would end this process
-    outlet.patient_stderr(lambda count: say("lines-lost", count=count))
-    outlet.leave(_run(options))
+    async_writer.patient_stderr(lambda count: say("lines-lost", count=count))
+    async_writer.leave(_run(options))
 
 
 def _run(options: argparse.Namespace) -> int:
@@ -70,7 +67,7 @@ def _run(options: argparse.Namespace) -> int:
         return _elsewhere(running.args[0], options.runtime)
     except LinkError as error:
         print(say(error.code, **error.details), file=sys.stderr)
-    except files.FileTrouble as error:
+    except atomic_file.FileTrouble as error:
         print(say(error.code, **error.args_), file=sys.stderr)
     except OSError as error:
         print(say("hbcored-os-error", error=error.strerror or str(error), path=error.filename or "-"), file=sys.stderr)
@@ -91,7 +88,7 @@ def _go_home(options: argparse.Namespace) -> None:
 def _read(options: argparse.Namespace) -> Start | None:
     """From the files, without a life yet; None (and sentences on stderr) where they are wrong."""
     node = (options.node or os.uname().nodename).lower()
-    with contextlib.suppress(files.FileTrouble, OSError):  # else the files count as they are
+    with contextlib.suppress(atomic_file.FileTrouble, OSError):  # else the files count as they are
         Versions(options.config).finish()
     found = examine(options.config, node)
     for line in render(found.problems, f"{options.config}/"):
@@ -134,7 +131,7 @@ def _fresh(options: argparse.Namespace) -> Start | None:
         print(say("socket-path-long", path=str(options.runtime), most=MAX_SOCKET_PATH), file=sys.stderr)
         return None
     options.runtime.mkdir(mode=0o750, parents=True, exist_ok=True)
-    if holder := sole.take(options.runtime):
+    if holder := instance_lock.take(options.runtime):
         raise Running(holder)
     start = replace(start, incarnation=_remembered(options.state))
     _be_alone(start.config)
@@ -151,7 +148,7 @@ def _be_alone(config: ClusterConfig) -> None:
         links.open()
         busy = [health.details for health in links.health.values() if health.trouble == "link-port-busy"]
         links.close()
-        programs = proc.taken(proc.ROOT, {int(details["port"]) for details in busy}) if busy else ()
+        programs = procfs.taken(procfs.ROOT, {int(details["port"]) for details in busy}) if busy else ()
         if not any(name.startswith(RIVALS) for _, name in programs):
             return
         if time.monotonic() > end_s:
@@ -168,21 +165,21 @@ def _elsewhere(pid: int, runtime: Path) -> int:
 def _remembered(folder: Path) -> int:
     """The incarnation of this life. What is damaged is told here at once, and by the daemons as long as they live."""
     now = int(time.time())
-    _, stored_lost = state.load(folder, now)
-    incarnation, incarnation_lost = state.next_incarnation(folder, now)
+    _, stored_lost = node_state.load(folder, now)
+    incarnation, incarnation_lost = node_state.next_incarnation(folder, now)
     lost = [kept for kept in (stored_lost, incarnation_lost) if kept is not None]
     for kept in lost:
         print(say(kept.code, **dict(kept.args)), file=sys.stderr, flush=True)
     if lost:
-        outlet.drained()  # whatever comes next, it is said
-    state.tell(lost)
+        async_writer.drained()  # whatever comes next, it is said
+    node_state.tell(lost)
     return incarnation
 
 
 def _resumed(options: argparse.Namespace) -> Start:
     """From what the former pulse ran with: what lies on disk now is taken at a real start only."""
     hello = left_behind(int(os.environ.pop(RESUME)))
-    sole.succeed(options.runtime)
+    instance_lock.succeed(options.runtime)
     return Start(
         hello.node, hello.config, hello.keys, options.config, options.state, options.runtime,
         hello.incarnation, hello.generation + 1,

@@ -18,9 +18,8 @@ from collections.abc import Coroutine, Sequence
 from typing import TYPE_CHECKING
 
 from hbcore import fill_streams
-from hbcore.cli import parser as grammar
-from hbcore.messages import i18n as language
-from hbcore.messages import say
+from hbcore.cli import parser
+from hbcore.messages import i18n, say
 
 if TYPE_CHECKING:
     from hbcore.api.errors import ControlError
@@ -65,18 +64,18 @@ def main(argv: Sequence[str] | None = None, tool: str = "hbctl") -> int:
     """`tool`: the name it was called by, for messages and the event's actor."""
     fill_streams()
     if "HBCTL_COMPLETE" in os.environ:
-        from hbcore.cli import completion as complete
+        from hbcore.cli import completion
 
-        return complete.main()
+        return completion.main()
     typed = list(sys.argv[1:] if argv is None else argv)
-    language.choose(os.environ)
+    i18n.choose(os.environ)
     if any("=-" in word for word in typed):
         from hbcore.cli import passwords
 
         typed = passwords.filled_in(typed)
-    args = grammar.parse(typed)
+    args = parser.parse(typed)
     if args.json or args.command in FOR_PROGRAMS:
-        language.choose({})
+        i18n.choose({})
     args.tool = tool
     args.line = shlex.join([tool, *typed])
     args.words = typed[typed.index("group") + 1 :] if args.command == "group" else []
@@ -109,34 +108,34 @@ def _run(args: argparse.Namespace) -> int:
         if here and (args.host or args.socket):
             raise ControlError("only-here", command=args.command)
         match args.command:
-            case "group" if args.act in grammar.EDITS and not _configured_there(args):
+            case "group" if args.act in parser.EDITS and not _configured_there(args):
                 from hbcore.cli.configure import group
 
                 return group.group(args)
-            case "lvs" if args.act in grammar.LVS_EDITS:
-                from hbcore.cli.configure import lvs as lvs_edit
+            case "lvs" if args.act in parser.LVS_EDITS:
+                from hbcore.cli.configure import lvs
 
-                return lvs_edit.change(args)
+                return lvs.change(args)
             case "config":
-                from hbcore.cli.configure import config as history
+                from hbcore.cli.configure import config
 
-                return history.history(args)
+                return config.history(args)
             case "node":
-                from hbcore.cli.configure import node as node_list
+                from hbcore.cli.configure import node
 
-                return node_list.change(args)
+                return node.change(args)
             case "lvs" if args.act == "real-server":
                 from hbcore.cli.install import real_server
 
                 return real_server.real_server(args)
             case "key":
-                from hbcore.cli.configure import key as keys
+                from hbcore.cli.configure import key
 
-                return keys.renew(args)
+                return key.renew(args)
             case "alert":
-                from hbcore.alerts import delivery as alerts
+                from hbcore.alerts import delivery
 
-                return alerts.test(args)
+                return delivery.test(args)
             case "metrics":
                 from hbcore.cli.operate import metrics
 
@@ -146,9 +145,9 @@ def _run(args: argparse.Namespace) -> int:
 
                 return health.health(args)
             case "check":
-                from hbcore.cli.operate import status as look
+                from hbcore.cli.operate import status
 
-                return look.check(args)
+                return status.check(args)
             case "init":
                 from hbcore.cli.configure import init
 
@@ -176,9 +175,9 @@ def _run(args: argparse.Namespace) -> int:
             case "stdio":
                 return _bridge(args)
             case "install-compat":
-                from hbcore.cli.install import files as install
+                from hbcore.cli.install import files
 
-                return install.compat(args)
+                return files.compat(args)
             case "install-service":
                 from hbcore.cli.install import service
 
@@ -218,7 +217,7 @@ def _configured_there(args: argparse.Namespace) -> bool:
     """Groups are in the cluster's own configuration, or another machine's, and not in files here."""
     from hbcore.api.client.pacemaker_launcher import pacemaker_here
 
-    return bool(args.host or args.socket) or (args.config == grammar.default_config() and pacemaker_here())
+    return bool(args.host or args.socket) or (args.config == parser.default_config() and pacemaker_here())
 
 
 def _refused(args: argparse.Namespace, error: ControlError) -> int:
@@ -234,13 +233,13 @@ def _refused(args: argparse.Namespace, error: ControlError) -> int:
 def _bridge(args: argparse.Namespace) -> int:
     from hbcore.api.client.target import parse
     from hbcore.api.errors import ControlError
-    from hbcore.cli.operate import stdio as bridge
+    from hbcore.cli.operate import stdio
 
     path = parse(args.socket).socket
     if path is None or args.host:
         raise ControlError("bad-target", target=args.socket or args.host)
     args.json = False  # the bridge itself put the error on standard output
-    bridge.run(path, args.role)
+    stdio.run(path, args.role)
     return DONE
 
 
@@ -248,21 +247,18 @@ def _ask_daemon(args: argparse.Namespace) -> int:
     import asyncio
 
     from hbcore.api.client.target import Target, parse, parse_host
-    from hbcore.cli.configure import group_pacemaker as configured
+    from hbcore.cli.configure import group_pacemaker
     from hbcore.cli.diagnose import report
-    from hbcore.cli.operate import ack, lvs
-    from hbcore.cli.operate import actions as acts
-    from hbcore.cli.operate import agents as scripts
-    from hbcore.cli.operate import status as look
+    from hbcore.cli.operate import ack, actions, agents, lvs, status
     from hbcore.cli.prompts import asker
 
     target: Target = parse_host(args.host) if args.host else parse(args.socket)
     looking = {
-        "status": look.status, "events": look.events, "watch": look.watch, "output": scripts.output,
-        "agents": scripts.agents, "whatif": acts.whatif, "lvs": lvs.status, "report": report.report, "ack": ack.ack,
+        "status": status.status, "events": status.events, "watch": status.watch, "output": agents.output,
+        "agents": agents.agents, "whatif": actions.whatif, "lvs": lvs.status, "report": report.report, "ack": ack.ack,
     }  # fmt: skip
-    edits = args.command == "group" and args.act in grammar.EDITS
-    job = configured.change if edits else looking.get(args.command, acts.act)
+    edits = args.command == "group" and args.act in parser.EDITS
+    job = group_pacemaker.change if edits else looking.get(args.command, actions.act)
     try:
         return asyncio.run(_until_interrupted(job(args, target, asker())))
     except asyncio.CancelledError:

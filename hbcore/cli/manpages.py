@@ -10,21 +10,18 @@ import argparse
 from collections.abc import Iterable, Iterator, Mapping
 
 from hbcore import __version__
-from hbcore.config.parsers import ha_cf
-from hbcore.config.parsers import ha_cf_directives as directives
-from hbcore.messages import i18n as language
-from hbcore.messages import say
+from hbcore.config.parsers import ha_cf, ha_cf_directives
+from hbcore.messages import i18n, say
 from hbcore.messages.i18n import here
 
 
 def pages(locale: str = "C") -> dict[str, str]:
     """Name of the file -> its text, whatever the locale is here."""
-    from hbcore.cli import hbcored
-    from hbcore.cli import parser as grammar
+    from hbcore.cli import hbcored, parser
 
-    with language.reading({"LANG": locale}):
+    with i18n.reading({"LANG": locale}):
         return {
-            "hbctl.8": "".join(_hbctl(grammar.build())),
+            "hbctl.8": "".join(_hbctl(parser.build())),
             "hbcored.8": "".join(_hbcored(hbcored.build())),
             "hbcore-ha.cf.5": "".join(_ha_cf()),
         }
@@ -74,14 +71,14 @@ def _hbcored(parser: argparse.ArgumentParser) -> Iterator[str]:
 def _ha_cf() -> Iterator[str]:
     yield _title("hbcore-ha.cf", 5, say("man-ha-cf-about"))
     yield _section("DESCRIPTION", _prose("man-ha-cf"))
-    honoured = sorted(directives.HONOURED)
+    honoured = sorted(ha_cf_directives.HONOURED)
     yield _section("DIRECTIVES", (_item(name, say(f"man-cf-{name}")) for name in honoured))
     examples = [ha_cf.EXAMPLES[name] for name in honoured if name in ha_cf.EXAMPLES]
     yield _section("EXAMPLES", [".nf\n", _text("\n".join(examples)), "\n.fi\n"])
-    idle = (_item(name, say(idle.why, option=name)) for name, idle in sorted(directives.IDLE.items()))
+    idle = (_item(name, say(idle.why, option=name)) for name, idle in sorted(ha_cf_directives.IDLE.items()))
     yield _section("WITHOUT EFFECT", idle)
     yield _section(
-        "REFUSED", (_item(name, say(code, option=name)) for name, code in sorted(directives.REFUSED.items()))
+        "REFUSED", (_item(name, say(code, option=name)) for name, code in sorted(ha_cf_directives.REFUSED.items()))
     )
     yield _see("hbcored(8)", "hbctl(8)")
 

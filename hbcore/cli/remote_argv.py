@@ -11,7 +11,7 @@ import io
 from collections.abc import Sequence
 
 from hbcore.api.errors import ControlError
-from hbcore.cli import parser as grammar
+from hbcore.cli import parser
 
 
 def parsed(words: Sequence[str]) -> argparse.Namespace:
@@ -19,6 +19,6 @@ def parsed(words: Sequence[str]) -> argparse.Namespace:
     complaint = io.StringIO()
     try:
         with contextlib.redirect_stderr(complaint), contextlib.redirect_stdout(complaint):
-            return grammar.parse(words)
+            return parser.parse(words)
     except SystemExit:
         raise ControlError("draft-words", why=complaint.getvalue().strip().rpartition("\n")[2]) from None

@@ -13,15 +13,14 @@ from collections.abc import Iterable, Sequence
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from hbcore.config import exclusivity as weights
-from hbcore.config import members, timing
+from hbcore.config import exclusivity, members, timing
 from hbcore.config.parsers.constraints import relate
 from hbcore.config.parsers.ha_cf import HaCf
 from hbcore.config.parsers.haresources import GroupLine, written
 from hbcore.config.parsers.hbcore_yaml import HbcoreYaml, Tag
 from hbcore.config.syntax.lines import Findings, nearest
 from hbcore.config.syntax.values import spell
-from hbcore.model import serial_timing as serial
+from hbcore.model import serial_timing
 from hbcore.model.config import (
     Chosen,
     ClusterConfig,
@@ -135,7 +134,7 @@ def drafted(
 def _group(
     group: GroupLine, prefer: tuple[str, ...], tag: Tag | None, files: tuple[str, str, str], found: Findings
 ) -> GroupDef:
-    weight, why, of = weights.weigh(group.resources)
+    weight, why, of = exclusivity.weigh(group.resources)
     if tag is not None and tag.weight is not None:
         weight, why, of = tag.weight, "weight-tagged", f"{files[2]}:{tag.weight_line}"
     resources = group.resources if tag is None else _cared(group, tag, found)
@@ -182,8 +181,8 @@ def _carried(links: Sequence[Link], groups: int) -> tuple[Timing, str]:
     """The times of profile standard, or longer ones that every serial line carries; and what to call them."""
     times, name = STANDARD, "standard"
     for link in links:
-        if link.media is Media.SERIAL and not serial.carries(times, groups, link.baud):
-            least = serial.least_timing(times, groups, link.baud)
+        if link.media is Media.SERIAL and not serial_timing.carries(times, groups, link.baud):
+            least = serial_timing.least_timing(times, groups, link.baud)
             times = replace(times, keepalive_ns=least.keepalive_ns, deadtime_ns=least.deadtime_ns)
             name = f"standard, as slow as {link.device} at {link.baud} baud,"
     return times, name
@@ -192,9 +191,9 @@ def _carried(links: Sequence[Link], groups: int) -> tuple[Timing, str]:
 def _serial(links: Sequence[Link], groups: int, times: Timing, found: Findings) -> None:
     """A serial line alone can keep the cluster whole, or it is refused: a peer heard one-way now and then is worse."""
     for link in links:
-        if link.media is not Media.SERIAL or serial.carries(times, groups, link.baud):
+        if link.media is not Media.SERIAL or serial_timing.carries(times, groups, link.baud):
             continue
-        least, faster = serial.least_timing(times, groups, link.baud), serial.least_baud(times, groups)
+        least, faster = serial_timing.least_timing(times, groups, link.baud), serial_timing.least_baud(times, groups)
         found.error(
             link.where.line, "serial-slow" if faster else "serial-slow-only", device=link.device, baud=link.baud,
             groups=groups, keepalive=spell(times.keepalive_ns), deadtime=spell(times.deadtime_ns),

@@ -20,7 +20,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.api.schema import Actor, Event
-from hbcore.host.process import async_writer as outlet
+from hbcore.host.process import async_writer
 from hbcore.messages import say
 from hbcore.model import events as engine_events
 from hbcore.model.effects import Note
@@ -80,7 +80,7 @@ class Journal:
         self._elsewhere: dict[str, deque[Event]] = {}  # by node
         self._node = node
         self._path = Path(logfile) if logfile else None
-        self._log_file = outlet.Outlet(self._put, self._lost)
+        self._log_file = async_writer.Outlet(self._put, self._lost)
         self._fd = -1
         self._inode = 0
         self._told = told
@@ -189,7 +189,7 @@ class Journal:
         """In the outlet's thread: all of it may wait for a disk."""
         try:
             self._open()
-            outlet.write(self._fd, data)
+            async_writer.write(self._fd, data)
         except OSError as error:
             self._close()
             print(f"<4>hbcored: {self._path}: {error.strerror}", file=sys.stderr, flush=True)

@@ -35,7 +35,7 @@ from hbcore.daemon.drivers.scsi_fencing import DiskLock
 from hbcore.daemon.event_log import Journal
 from hbcore.daemon.executor import Hands
 from hbcore.daemon.hot_restart import HandOver
-from hbcore.daemon.monitors import installation as next_life
+from hbcore.daemon.monitors import installation
 from hbcore.daemon.monitors.interfaces import Lookout
 from hbcore.daemon.monitors.link_diagnosis import LinkCauses
 from hbcore.daemon.monitors.link_state import Ways
@@ -48,14 +48,12 @@ from hbcore.engine.policy.two_node_table import Peer
 from hbcore.history.recorder import Recorder
 from hbcore.history.store import Chronicle
 from hbcore.host import clock
-from hbcore.host.process import async_writer as outlet
-from hbcore.host.process import realtime, threads
+from hbcore.host.process import async_writer, realtime, threads
 from hbcore.host.process.run import asked
 from hbcore.host.process.spawn import spawn
-from hbcore.host.storage import free_space as room
-from hbcore.host.storage import node_state as state
+from hbcore.host.storage import free_space, node_state
 from hbcore.host.timer_alignment import next_turn
-from hbcore.ipc import protocol as pipe
+from hbcore.ipc import protocol
 from hbcore.messages import say
 from hbcore.model import events
 from hbcore.model.config import SECOND
@@ -74,8 +72,10 @@ BURST_S = 0.1  # changes closer together than this are published once
 class Manager:
     """One daemon. `status`: exit status once it ended."""
 
-    def __init__(self, sock: socket.socket, hello: pipe.Hello, arguments: dict[str, str], restart: list[str]) -> None:
-        self._pipe = pipe.Pipe(sock)
+    def __init__(
+        self, sock: socket.socket, hello: protocol.Hello, arguments: dict[str, str], restart: list[str]
+    ) -> None:
+        self._pipe = protocol.Pipe(sock)
         self._hello = hello
         folder = Path(arguments["state"])
         self._runtime = Path(arguments["runtime"])
@@ -90,8 +90,8 @@ class Manager:
         self._journal = Journal(hello.node, config.logfile, self._on_event)
         self._extra.failures, self._extra.seen = self._journal.failures, self._journal.seen
         self._journal.take_over(self._runtime / EVENTS)
-        stored, kept = state.load(folder, clock.unix_ns() // SECOND)
-        self._extra.lost = state.told() + ([kept] if kept else [])
+        stored, kept = node_state.load(folder, clock.unix_ns() // SECOND)
+        self._extra.lost = node_state.told() + ([kept] if kept else [])
         now = clock.now_ns()
         self._engine = Engine(
             config, hello.node, stored, now, born_ns=hello.born_ns, heard_ns=hello.heard_ns, asked_ns=hello.asked_ns,
@@ -118,7 +118,7 @@ class Manager:
         self._runner = Runner(
             node=hello.node, places=places, output_dir=self._output(),
             addresses=addresses, now_ns=clock.now_ns, say=say, logs=logs, printed=asked,
-            directors=self._directors.ask, full=room.full,
+            directors=self._directors.ask, full=free_space.full,
         )  # fmt: skip
         self._power = Power(config.fencing, self._step, self._jobs.spawn)
         self._extra.power = self._power.answers
@@ -170,7 +170,7 @@ class Manager:
         await self._lookout.refresh(*released)
         await self._server.start()
         self._loop.add_reader(self._pipe.fileno(), self._readable)
-        self._pipe.send(pipe.Ready(pipe.VERSION))
+        self._pipe.send(protocol.Ready(protocol.VERSION))
         self._journal.write(Note("daemon-resumed" if self._hello.resumed else "daemon-started",
                                  (("version", __version__),), kind="node", about=self._hello.node))  # fmt: skip
         for kept in self._extra.lost:
@@ -245,10 +245,10 @@ class Manager:
 
     async def _look_ahead(self) -> None:
         """Whether there could be a next daemon, should this one die."""
-        await asyncio.sleep(next_life.FIRST_S)
+        await asyncio.sleep(installation.FIRST_S)
         while True:
-            self._extra.last_life = await next_life.fault()
-            await asyncio.sleep(next_life.EVERY_S)
+            self._extra.last_life = await installation.fault()
+            await asyncio.sleep(installation.EVERY_S)
 
     def _communicating(self) -> bool:
         """As heartbeat had it: the other was heard, or initdead has passed."""
@@ -275,7 +275,7 @@ class Manager:
         told: list[events.Event] = []
         for message in self._pipe.drain():
             match message:
-                case pipe.Counts(datagrams, troubles, own, realtime, refused, namesake, beside, beats_from):
+                case protocol.Counts(datagrams, troubles, own, realtime, refused, namesake, beside, beats_from):
                     self._extra.counters, self._extra.troubles, self._extra.own = datagrams, troubles, own
                     self._extra.refused = refused
                     self._note_late(realtime)
@@ -283,17 +283,17 @@ class Manager:
                     self._others.beat_from(beats_from)
                     if any(code == "link-foreign-cluster" for code, _ in refused.values()):
                         told.append(events.OtherList(clock.now_ns()))
-                case pipe.Clients(flows):
+                case protocol.Clients(flows):
                     self._network.clients.heard(flows)
-                case pipe.Keys(keys):
+                case protocol.Keys(keys):
                     self._hello = replace(self._hello, keys=keys)
                     self._extra.key_bits = keys.weakest_bits
                     self._others.use(keys)
-                case pipe.Told(code, args, severity, kind):
+                case protocol.Told(code, args, severity, kind):
                     self._journal.write(Note(code, args, severity, kind, self._hello.node))
-                case pipe.Asked("leave"):
+                case protocol.Asked("leave"):
                     told.append(events.Leave())
-                case pipe.Retire():
+                case protocol.Retire():
                     self._hand_over.wanted = message
                 case events.Guarded(trouble):
                     self._network.gates.told(trouble)
@@ -340,13 +340,13 @@ class Manager:
         if self._engine.world.presence.refused:
             self._jobs.end(1)
             return
-        os.environ["HBCORE_RESUME"] = str(pipe.leave_behind(self._hello))
+        os.environ["HBCORE_RESUME"] = str(protocol.leave_behind(self._hello))
         realtime.schedule()  # nobody beats until the next one does
-        closed = self._disk.close(TURN_S) and self._chronicle.close(TURN_S) and outlet.drained(TURN_S)
+        closed = self._disk.close(TURN_S) and self._chronicle.close(TURN_S) and async_writer.drained(TURN_S)
         if closed and self._recorder.idle():
             os.execv(self._restart[0], self._restart)
         spawn(self._restart, os.environ)  # exec waits for a thread that a disk holds
-        outlet.leave(0)
+        async_writer.leave(0)
 
     def _step(self, *facts: events.Event) -> None:
         """Facts for the engine, after all that pulse said before: a heartbeat that nobody read is no silence."""
@@ -390,7 +390,7 @@ class Manager:
         if clean:
             self._disk_lock.leave()
         self._journal.leave_to_next(self._runtime / EVENTS)
-        self._pipe.send(pipe.Quit(clean))
+        self._pipe.send(protocol.Quit(clean))
         await asyncio.sleep(0.2)
         self._jobs.end(0 if clean else 1)
 
@@ -404,13 +404,13 @@ class Manager:
         if due is not None:
             self._jobs.spawn(self._rest(*due))
 
-    async def _rest(self, wanted: pipe.Retire, refused: Note | None) -> None:
+    async def _rest(self, wanted: protocol.Retire, refused: Note | None) -> None:
         agreed = await self._hand_over.agreed(wanted, lambda: self._hands.acting, refused)
         if agreed is None:
             return
         if agreed:
             self._journal.leave_to_next(self._runtime / EVENTS)
-        self._pipe.send(pipe.Retired(not agreed, wanted.successor))
+        self._pipe.send(protocol.Retired(not agreed, wanted.successor))
         if agreed:
             self._jobs.end(0)
 

@@ -13,9 +13,9 @@ from typing import NoReturn
 
 from hbcore import command
 from hbcore.daemon.loop import Manager
-from hbcore.host.process import async_writer as outlet
-from hbcore.host.storage import atomic_file as files
-from hbcore.ipc import protocol as pipe
+from hbcore.host.process import async_writer
+from hbcore.host.storage import atomic_file
+from hbcore.ipc import protocol
 from hbcore.messages import say
 
 END_S = 1.0  # for what is under way when the daemon ends
@@ -25,12 +25,12 @@ SWITCH_S = 0.0002  # for threads that ask the kernel or the disk, at each answer
 async def _main(sock: socket.socket, argv: list[str]) -> int:
     sock.setblocking(False)
     loop = asyncio.get_running_loop()
-    await loop.sock_sendall(sock, pipe.LIFE_SIGN)
-    packet = await loop.sock_recv(sock, pipe.MAX_PACKET)
+    await loop.sock_sendall(sock, protocol.LIFE_SIGN)
+    packet = await loop.sock_recv(sock, protocol.MAX_PACKET)
     if not packet:
         return 0  # of a successor that is not needed
-    hello = pipe.decode(packet)
-    assert isinstance(hello, pipe.Hello) and hello.version == pipe.VERSION, "pulse speaks another version"
+    hello = protocol.decode(packet)
+    assert isinstance(hello, protocol.Hello) and hello.version == protocol.VERSION, "pulse speaks another version"
     arguments = {name: argv[argv.index(f"--{name}") + 1] for name in ("state", "runtime")}
     restart = command(
         "hbcore.cli.hbcored", "--config", hello.config_dir, "--state", arguments["state"], "--runtime",
@@ -49,12 +49,12 @@ async def _main(sock: socket.socket, argv: list[str]) -> int:
 def run(sock: socket.socket, argv: list[str]) -> NoReturn:
     """The daemon until it ends, and this process with it. asyncio.run would wait for threads that a disk holds."""
     sys.setswitchinterval(SWITCH_S)
-    outlet.patient_stderr(lambda count: say("lines-lost", count=count))
+    async_writer.patient_stderr(lambda count: say("lines-lost", count=count))
     status = 1
     try:
         status = asyncio.new_event_loop().run_until_complete(_main(sock, argv))
-    except files.FileTrouble as trouble:
+    except atomic_file.FileTrouble as trouble:
         print(say(trouble.code, **trouble.args_), file=sys.stderr)
     except Exception:
         traceback.print_exc()
-    outlet.leave(status)
+    async_writer.leave(status)

@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from hbcore.host.process import threads
-from hbcore.host.storage import node_state as state
+from hbcore.host.storage import node_state
 from hbcore.host.timer_alignment import next_turn
 from hbcore.model.effects import Stored
 
@@ -64,7 +64,7 @@ class Disk:
 
     def _put(self, stored: Stored | None) -> None:
         if not self._known:
-            state.keep(self._folder, self._incarnation)
+            node_state.keep(self._folder, self._incarnation)
             self._known = True
         if stored is not None:
-            state.save(self._folder, stored)
+            node_state.save(self._folder, stored)

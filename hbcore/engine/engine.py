@@ -12,19 +12,14 @@ from copy import deepcopy
 
 from msgspec.structs import replace
 
-from hbcore.engine import event_handlers as senses
-from hbcore.engine import idle_groups as rest
-from hbcore.engine import node_report as speech
+from hbcore.engine import event_handlers, idle_groups, node_report
 from hbcore.engine.checkpoint import Checkpoint
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import Phase
 from hbcore.engine.membership.peer import Path, PeerView
 from hbcore.engine.operator import planner
 from hbcore.engine.operator.overrides import RuleBook
-from hbcore.engine.policy import delayed_takeover as reserved
-from hbcore.engine.policy import fencing
-from hbcore.engine.policy import majority as quorum
-from hbcore.engine.policy import two_node as classic
+from hbcore.engine.policy import delayed_takeover, fencing, majority, two_node
 from hbcore.engine.policy.constraints import Related
 from hbcore.engine.policy.two_node_table import Peer
 from hbcore.engine.state import OwnFiles, PulseTold, World
@@ -130,7 +125,7 @@ class Engine:
         self._scene: object = None
         self._shape: object = None
         self._shapes: dict[str, object] = {}
-        self._views: dict[str, speech.View] = {}
+        self._views: dict[str, node_report.View] = {}
 
     def checkpoint(self) -> Checkpoint:
         """All that it decides by, so that another engine can go on from here. Both look at every group then. To be
@@ -179,14 +174,14 @@ class Engine:
         out: list[Effect] = []
         self.world.refresh(now_ns)
         if now_ns - self._deadline_ns > self.world.lease.deadtime_ns // 2:  # this daemon was stopped, and not told yet
-            senses.lengthen(self.world, self._deadline_ns, now_ns)
+            event_handlers.lengthen(self.world, self._deadline_ns, now_ns)
         named: set[str] = set()
         for event in events:
             named |= self._named(event)
             self._take(now_ns, event, out)
         awake, concerned = self._to_look_at(events, named, now_ns)
         if self.world.pulse.stands_still(now_ns, self.world.lease.lease_ns):
-            senses.lengthen(self.world, self.world.pulse.listened_ns, now_ns)
+            event_handlers.lengthen(self.world, self.world.pulse.listened_ns, now_ns)
         else:
             self._judge(awake, concerned, now_ns, out)
             out += fencing.orders(self.world, now_ns)
@@ -205,7 +200,7 @@ class Engine:
 
         Where the scene of all groups changed, or something else than the routine happened, no group rests any more.
         """
-        scene = rest.scene(self.world, now_ns)
+        scene = idle_groups.scene(self.world, now_ns)
         if scene != self._scene or not all(isinstance(event, ROUTINE) for event in events):
             self._scene = scene
             planner.obey_clears(self.world, now_ns)
@@ -225,8 +220,8 @@ class Engine:
         for _ in range(rounds):
             before = _signature(awake)
             for group in concerned:
-                reserved.watch(self.world, group, now_ns)
-                (quorum if self.world.quorate else classic).evaluate(self.world, group, now_ns)
+                delayed_takeover.watch(self.world, group, now_ns)
+                (majority if self.world.quorate else two_node).evaluate(self.world, group, now_ns)
             self._persist(now_ns, out)
             self._advance(awake, now_ns, out)
             if _signature(awake) == before:
@@ -237,7 +232,7 @@ class Engine:
             self._rest(group, now_ns, probes_due[group.name])
 
     def _rest(self, group: Group, now_ns: int, probe_due_ns: int) -> None:
-        group.rests_until_ns = rest.until_ns(self.world, group, now_ns, probe_due_ns)
+        group.rests_until_ns = idle_groups.until_ns(self.world, group, now_ns, probe_due_ns)
 
     def _named(self, event: Event) -> set[str]:
         """The groups that an event is about: the results of one operation or probe are news for its own only, and what
@@ -265,7 +260,7 @@ class Engine:
 
     def concerns(self, seen: Seen) -> bool:
         """Who need not know of it need not be woken."""
-        return senses.concerns(self.world, seen)
+        return event_handlers.concerns(self.world, seen)
 
     def plan(self, now_ns: int, order: Order) -> Plan:
         """What an order would do now; nothing changes."""
@@ -282,11 +277,11 @@ class Engine:
                     self.world.notes.append(Note("persist-failed", (("error", error),), "error", "failure"))
             case Abandoned():
                 self._hold = Hold(())  # pulse dropped all leases: what this node holds has to be said again
-                out.extend(senses.record(self.world, event, now_ns))
+                out.extend(event_handlers.record(self.world, event, now_ns))
             case Asked():
                 planner.run(self.world, self.tickets, event, now_ns)
             case _:
-                out.extend(senses.record(self.world, event, now_ns))
+                out.extend(event_handlers.record(self.world, event, now_ns))
 
     # -- effects -------------------------------------------------------------------------------------------------------
 
@@ -325,7 +320,7 @@ class Engine:
             return 0
         suspect = world.peer.state(now_ns) is not Peer.TWO_WAY or world.peer.late(now_ns)
         at_work = group.owner and group.phase is not Phase.IDLE
-        unable = not group.holding and not classic.may_start(world, group, now_ns)
+        unable = not group.holding and not two_node.may_start(world, group, now_ns)
         calm = self._proved(group, now_ns) if at_work else unable or not suspect
         pace_ns = OWNER_PROBE_NS if group.owner else HEALTHY_PROBE_NS
         if unable:  # it would hold back a claim of the other with each question
@@ -384,17 +379,17 @@ class Engine:
     def _tell_pulse(self, awake: list[Group], now_ns: int, out: list[Effect]) -> None:
         world = self.world
         for group in awake:
-            self._views[group.name] = speech.view(world, group, now_ns)
+            self._views[group.name] = node_report.view(world, group, now_ns)
         due = now_ns >= self._say_again_ns()
         if not awake and not due and world.groups:
             return
-        hold = speech.hold(self._views.values())
+        hold = node_report.hold(self._views.values())
         if hold != self._hold:
             self._hold = hold
             out.append(hold)
-        say, said = speech.say(world, self._views.values(), now_ns), self._said
+        say, said = node_report.say(world, self._views.values(), now_ns), self._said
         if due or say.report != said:
-            urgent = said is None or speech.weighty(say.report) != speech.weighty(said)
+            urgent = said is None or node_report.weighty(say.report) != node_report.weighty(said)
             self._said, self._said_ns = say.report, now_ns
             out.append(replace(say, urgent=urgent))
 

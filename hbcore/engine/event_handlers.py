@@ -9,10 +9,7 @@ from __future__ import annotations
 from typing import assert_never
 
 from hbcore.engine.groups.lifecycle import Phase
-from hbcore.engine.policy import fencing
-from hbcore.engine.policy import majority as quorum
-from hbcore.engine.policy import ownership_transfer as ownership
-from hbcore.engine.policy import two_node as classic
+from hbcore.engine.policy import fencing, majority, ownership_transfer, two_node
 from hbcore.engine.policy.two_node_table import Peer
 from hbcore.engine.state import World
 from hbcore.model.effects import Effect, Note, Prove
@@ -73,7 +70,7 @@ def record(world: World, event: Sensed, now_ns: int) -> list[Effect]:
             _stalled(world, from_ns, to_ns)
         case Lapsed(name, at_ns, refused):
             if held := world.groups.get(name):
-                ownership.lapse(world, held, at_ns, now_ns, refused=refused)
+                ownership_transfer.lapse(world, held, at_ns, now_ns, refused=refused)
         case Elected(number, at_ns):
             for group in world.groups.values():
                 if group.number == number and group.ballot.vote == world.me:
@@ -91,7 +88,7 @@ def record(world: World, event: Sensed, now_ns: int) -> list[Effect]:
         case Abandoned(released):
             for name, epoch in released:
                 if lost := world.groups.get(name):
-                    (quorum if world.quorate else ownership).abandoned(world, lost, epoch, now_ns)
+                    (majority if world.quorate else ownership_transfer).abandoned(world, lost, epoch, now_ns)
         case Seen():
             _seen(world, event, now_ns)
         case Carrier():
@@ -181,7 +178,7 @@ def _probed(world: World, event: Probed, now_ns: int) -> list[Effect]:
         if event.neighbours and group.holding:
             proofs.append(Prove(group.name, "neighbour", event.begun_ns))
         if group.owner:
-            classic.looked_as_owner(world, group, now_ns)
+            two_node.looked_as_owner(world, group, now_ns)
     return proofs
 
 

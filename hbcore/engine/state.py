@@ -21,7 +21,7 @@ from hbcore.engine.groups.lifecycle import Phase
 from hbcore.engine.membership.connectivity import Control
 from hbcore.engine.membership.peer import PeerView, Rival
 from hbcore.engine.operator.overrides import RuleBook
-from hbcore.engine.policy import constraints as relations
+from hbcore.engine.policy import constraints
 from hbcore.engine.policy.constraints import Related
 from hbcore.engine.policy.two_node_table import Inputs, Peer, Vip
 from hbcore.model.config import MS, SECOND, ClusterConfig, GroupDef
@@ -362,7 +362,7 @@ class World:
 
     def _related(self, node: str, group: Group, now_ns: int) -> Iterator[str]:
         """What relations to other groups say against that node."""
-        return relations.obstacles(
+        return constraints.obstacles(
             group.definition, node, lambda name: self.node_of(name, now_ns),
             lambda one: not any(self._obstacles(one, group, now_ns)),
         )  # fmt: skip

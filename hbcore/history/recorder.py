@@ -20,7 +20,7 @@ from hbcore import __version__
 from hbcore.daemon.state_writer import Told
 from hbcore.engine import checkpoint
 from hbcore.engine.engine import Engine
-from hbcore.history import recording_retention as recordings
+from hbcore.history import recording_retention
 from hbcore.history.quota import RECORDINGS
 from hbcore.history.recording_format import Beginning, Step, Writer
 from hbcore.host import clock
@@ -77,7 +77,7 @@ class Recorder:
         if len(self._waiting) > MOST_STEPS:
             self._waiting.clear()
             self._begin(now_ns)
-        elif now_ns - self._begun_ns >= recordings.FILE_S * SECOND or self._tape.full:
+        elif now_ns - self._begun_ns >= recording_retention.FILE_S * SECOND or self._tape.full:
             self._begin(now_ns)
         due = now_ns - self._written_ns >= (NEWS_S if self._news else REST_S) * SECOND
         if due or len(self._waiting) >= SOME_STEPS:
@@ -134,11 +134,11 @@ class Tape:
         self._close()
         self._wall_ns = beginning.wall_ns
         begun = clock.unix_ns() / SECOND
-        recordings.tidy(self._folder, begun)
-        path, self._fd = recordings.create(self._folder, begun)
+        recording_retention.tidy(self._folder, begun)
+        path, self._fd = recording_retention.create(self._folder, begun)
         self._writer = Writer()
         if begun < self._incident_until:
-            recordings.keep(path)
+            recording_retention.keep(path)
 
     def _append(self, items: Sequence[Beginning | Step]) -> None:
         if self._writer is None:
@@ -152,10 +152,10 @@ class Tape:
 
     def _keep(self, first: float, last: float) -> None:
         """These files outlive the hour."""
-        self._incident_until = last + recordings.AROUND_S
-        for one in recordings.listed(self._folder):
-            if not one.incident and one.ended >= first - recordings.AROUND_S:
-                recordings.keep(one.path)
+        self._incident_until = last + recording_retention.AROUND_S
+        for one in recording_retention.listed(self._folder):
+            if not one.incident and one.ended >= first - recording_retention.AROUND_S:
+                recording_retention.keep(one.path)
 
     def _close(self) -> None:
         if self._fd >= 0:

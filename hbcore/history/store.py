@@ -19,12 +19,11 @@ from pathlib import Path
 
 import msgspec
 
-from hbcore.api.analysis import status_delta as past
+from hbcore.api.analysis import status_delta
 from hbcore.api.errors import ControlError
 from hbcore.api.schema import Event, Past, Record, Status
-from hbcore.history import quota as disk_share
-from hbcore.host.process import async_writer as outlet
-from hbcore.host.process import threads
+from hbcore.history import quota
+from hbcore.host.process import async_writer, threads
 
 BOOTED = "history.boot"  # in the runtime folder, which is empty after a boot
 KEPT_S = 30 * 86400.0
@@ -45,12 +44,12 @@ class Chronicle:
 
     def __init__(self, node: str, state: Path, runtime: Path) -> None:
         self._node = node
-        self._folder = state / disk_share.HISTORY
+        self._folder = state / quota.HISTORY
         marker = runtime / BOOTED
         self._booted = not marker.exists()
         with contextlib.suppress(OSError):
             marker.touch(0o600)
-        self._outlet = outlet.Outlet(self._put, self._lost)
+        self._outlet = async_writer.Outlet(self._put, self._lost)
         self._reader = threads.started(1, "history")
         self._fd = -1
         self._status: Status | None = None  # as it was written down last; None: the next one is written whole
@@ -93,12 +92,12 @@ class Chronicle:
         self._looked, self._generation, self._heard = now, generation, False
         if now - self._refused < REFUSED_S:
             return
-        found = past.steady(status(), self._status)
+        found = status_delta.steady(status(), self._status)
         if self._status is None or self._written > self._room or now - self._begun > PART_S:
             self._begin(found, now)
         else:
             try:
-                changed = past.changes(self._status, found)
+                changed = status_delta.changes(self._status, found)
             except ValueError:
                 self._begin(found, now)
             else:
@@ -156,12 +155,12 @@ class Chronicle:
             elif _WHOLE in line[:64]:
                 path = self._open(time.time())
                 try:
-                    outlet.write(self._fd, line)
+                    async_writer.write(self._fd, line)
                 except OSError:
                     path.unlink(missing_ok=True)  # without it nobody can read what follows
                     raise
             elif self._fd >= 0:
-                outlet.write(self._fd, line)
+                async_writer.write(self._fd, line)
         except OSError:
             self._close()
             self._broken = True
@@ -169,7 +168,7 @@ class Chronicle:
     def _open(self, now: float) -> Path:
         self._close()
         self._folder.mkdir(mode=0o750, parents=True, exist_ok=True)
-        _throw_away(self._folder, now, disk_share.room(self._folder.parent, disk_share.HISTORY))
+        _throw_away(self._folder, now, quota.room(self._folder.parent, quota.HISTORY))
         path = self._folder / f"{int(now * 1000):013d}"
         self._fd = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o640)
         return path

@@ -19,7 +19,7 @@ from hbcore.lab.errors import LabError
 from hbcore.lab.lab import TEMPLATE, Lab, Plan, hbcored
 from hbcore.lab.machines.sandbox import Room, enter
 from hbcore.lab.protocol import Server, write
-from hbcore.messages import i18n as language
+from hbcore.messages import i18n
 
 
 def parse(argv: list[str] | None = None) -> argparse.Namespace:
@@ -47,7 +47,7 @@ def main(argv: list[str] | None = None) -> int:
     parent = os.pidfd_open(os.getppid())  # readable when whoever started us is gone, by kill -9 too
     options = parse(argv)
     if options.once and not options.json:
-        language.choose(os.environ)
+        i18n.choose(os.environ)
     plan = Plan(
         nodes=tuple(options.nodes.split(",")),
         config=options.config.resolve(),

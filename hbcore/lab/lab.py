@@ -24,7 +24,7 @@ from msgspec import Struct, field
 
 from hbcore import command
 from hbcore.lab.errors import LabError
-from hbcore.lab.machines import namespace as cells
+from hbcore.lab.machines import namespace
 from hbcore.lab.machines.namespace import HOST_KINDS, PATH, Cell
 from hbcore.lab.machines.node import ECHO_PORT, Machine, Node, Off
 from hbcore.lab.machines.rootfs import Disk
@@ -127,7 +127,7 @@ class Lab:
         return disk
 
     def _host(self, machine: Machine) -> Cell:
-        cell = cells.make(HOST_KINDS, lambda: None)
+        cell = namespace.make(HOST_KINDS, lambda: None)
         machine.wire(cell, self.switch)
         return cell
 

@@ -15,7 +15,7 @@ import time
 from pathlib import Path
 
 from hbcore import command
-from hbcore.lab.machines import syscalls as kernel
+from hbcore.lab.machines import syscalls
 
 AGENT = "fence_lab"
 PROGRAMS = Path("/usr/sbin")  # where Pacemaker looks for agents
@@ -98,7 +98,7 @@ def main() -> int:
 
 def folders() -> None:
     """As the packages make them on a machine, since a node begins without them."""
-    kernel.mount("shm", "/dev/shm", "tmpfs", data="mode=1777")
+    syscalls.mount("shm", "/dev/shm", "tmpfs", data="mode=1777")
     for path, mode in (
         ("/run/hbcore", 0o700),
         ("/run/crm", 0o750),
@@ -138,7 +138,7 @@ def agent() -> None:
     shutil.copy(Path(__file__).with_name("fence_agent.py"), script)
     script.chmod(0o755)
     data = f"lowerdir={PROGRAMS},upperdir={upper},workdir={work}"
-    kernel.mount("overlay", str(PROGRAMS), "overlay", data=data)
+    syscalls.mount("overlay", str(PROGRAMS), "overlay", data=data)
 
 
 def corosync_conf(hosts: str) -> str:

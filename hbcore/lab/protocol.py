@@ -64,7 +64,7 @@ from msgspec.structs import asdict
 
 from hbcore.lab.errors import LabError
 from hbcore.lab.lab import Lab
-from hbcore.lab.machines import pdu as power
+from hbcore.lab.machines import pdu
 from hbcore.messages import say
 
 STATS_S = 0.25
@@ -253,7 +253,7 @@ class Server:
         for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
             loop.add_signal_handler(number, self._closing.set)
         await self.lab.client.start()
-        switch = await power.begin(self.lab.gateway, self._switched)
+        switch = await pdu.begin(self.lab.gateway, self._switched)
         self._ready()
         jobs = [asyncio.create_task(self._listen()), asyncio.create_task(self._tell())]
         closing = asyncio.create_task(self._closing.wait())

@@ -10,9 +10,7 @@ import select
 
 from msgspec import Struct
 
-from hbcore.links.codec import envelope as wire
-from hbcore.links.codec import serial_payload as compact
-from hbcore.links.codec import tcp_flows as pages
+from hbcore.links.codec import envelope, serial_payload, tcp_flows
 from hbcore.links.codec.envelope import Reject
 from hbcore.links.flood_filter import Strangers
 from hbcore.links.serial import SerialLines
@@ -74,12 +72,12 @@ class Carriers:
 
     def send(self, beat: Beat, key: Key) -> None:
         """Send one heartbeat on every link. Send errors are counted in `health`."""
-        self._udp.send(wire.encode(beat, key))
-        self._serial.send(lambda rich: compact.encode(beat, key, rich=rich))
+        self._udp.send(envelope.encode(beat, key))
+        self._serial.send(lambda rich: serial_payload.encode(beat, key, rich=rich))
 
     def send_flows(self, node: int, life: LifeKey, flows: Flows, key: Key) -> None:
         """A list of connections, on the network links only: it is for convenience, and serial lines are narrow."""
-        for datagram in pages.encode(node, life, self._clock.now_ns(), flows, self._cluster, key):
+        for datagram in tcp_flows.encode(node, life, self._clock.now_ns(), flows, self._cluster, key):
             self._udp.send(datagram)
 
     def drain(self, most: int, keys: Keyring) -> list[Received]:
@@ -92,7 +90,7 @@ class Carriers:
         for datagram, beat in said:
             if isinstance(beat, Reject):
                 self._refuse(datagram, _why(datagram.data, beat, self._cluster), key=datagram.data[5:6])
-        lines = [(d, compact.decode(d.data, keys, self._cluster, self._nodes)) for d in frames]
+        lines = [(d, serial_payload.decode(d.data, keys, self._cluster, self._nodes)) for d in frames]
         for frame, beat in lines:
             if isinstance(beat, Reject):
                 number = bytes([frame.data[0] & 15]) if frame.data else b""
@@ -123,7 +121,7 @@ class Carriers:
 
 def read(data: bytes, keys: Keyring, cluster: bytes, nodes: int) -> Beat | Page | Reject:
     """What a datagram is; `nodes`: how many the configuration has."""
-    decode = pages.decode if data.startswith(pages.MAGIC) else wire.decode
+    decode = tcp_flows.decode if data.startswith(tcp_flows.MAGIC) else envelope.decode
     return decode(data, keys, cluster, nodes)
 
 
@@ -135,7 +133,7 @@ def _why(data: bytes, reject: Reject, cluster: bytes) -> str:
     another.
     """
     match reject:
-        case Reject.BAD_SIGNATURE | Reject.UNKNOWN_KEY if wire.speaks_for(data) != cluster:
+        case Reject.BAD_SIGNATURE | Reject.UNKNOWN_KEY if envelope.speaks_for(data) != cluster:
             return "link-stranger"
         case Reject.BAD_SIGNATURE:
             return "link-wrong-key"

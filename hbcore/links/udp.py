@@ -14,7 +14,7 @@ import select
 import socket
 from collections.abc import Callable, Collection, Iterable, Mapping
 
-from hbcore.links import flood_filter as strangers
+from hbcore.links import flood_filter
 from hbcore.links.address_family import Family, Ipv4, Ipv6
 from hbcore.links.sockets import (
     ANCILLARY,
@@ -224,7 +224,7 @@ class _Socket:
             return self._troubled(self._open_error(error, link))
         self._sock, self._dropped = sock, 0
         if self._known is not None:
-            strangers.sift(sock, self._known)
+            flood_filter.sift(sock, self._known)
         return self._troubled(None)
 
     def _prepare(self, sock: socket.socket, link: Link) -> None:
@@ -291,7 +291,7 @@ class _Socket:
     def sift(self, known: Collection[str] | None) -> None:
         self._known = known
         if self._sock is not None:
-            strangers.sift(self._sock, known)
+            flood_filter.sift(self._sock, known)
 
     # -- traffic -------------------------------------------------------------------------------------------------------
 

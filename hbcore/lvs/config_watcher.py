@@ -10,7 +10,7 @@ import os
 from pathlib import Path
 
 from hbcore.api.schema import Said
-from hbcore.config.lvs import load as balancing
+from hbcore.config.lvs import load
 from hbcore.config.lvs.model import Director
 from hbcore.messages import say
 from hbcore.model.config import Problem, Severity
@@ -52,7 +52,7 @@ class Source:
         return found.st_mtime_ns, found.st_size, found.st_ino
 
     def _take(self) -> bool:
-        director, problems = balancing.load(self.file.parent, self.file.name)
+        director, problems = load.load(self.file.parent, self.file.name)
         self.troubles = [self._said(one) for one in problems if one.severity is Severity.ERROR]
         if self.troubles or director == self.director:
             return False

@@ -18,7 +18,7 @@ from hbcore.api.schema import Said
 from hbcore.config.lvs.model import Director, Place, Virtual, placed
 from hbcore.engine.groups.log_buffer import listed
 from hbcore.host.netlink.ipvs import Entry, Service, Table
-from hbcore.lvs import desired_table as plan
+from hbcore.lvs import desired_table
 from hbcore.lvs.checks.base import Answer, Check
 from hbcore.lvs.checks.runner import Asker
 from hbcore.lvs.config_watcher import Source
@@ -161,24 +161,26 @@ class Work:
         director, self._folder = self.source.director or Director(), self.source.maintained()
         self.maintained = frozenset(map(_place, self._folder))
         self._names.follow(one.host for virtual in director.virtuals for one in _places(virtual))
-        found = [(one, plan.located(one, self._names.known)) for one in director.virtuals]
+        found = [(one, desired_table.located(one, self._names.known)) for one in director.virtuals]
         self.virtuals = [there for _, there in found if there]
-        self._partly = {plan.service_of(there) for one, there in found if there and len(there.reals) < len(one.reals)}
+        self._partly = {
+            desired_table.service_of(there) for one, there in found if there and len(there.reals) < len(one.reals)
+        }
         self._ours.put(self._ours.services | self._named)
 
     @property
     def _named(self) -> set[Service]:
         """By the file as it is."""
-        return {plan.service_of(virtual) for virtual in self.virtuals}
+        return {desired_table.service_of(virtual) for virtual in self.virtuals}
 
     def _follow(self) -> None:
         """What the table has already counts as healthy until it is asked."""
         checks, up = set[Check](), set[Check]()
         for virtual in self.virtuals:
-            entry = self.kernel.table.get(plan.service_of(virtual))
+            entry = self.kernel.table.get(desired_table.service_of(virtual))
             there = {server.ip for server, way in entry.servers.items() if way.weight} if entry else set[str]()
             for real in virtual.reals:
-                check = plan.check_of(virtual, real)
+                check = desired_table.check_of(virtual, real)
                 checks.add(check)
                 if check.ip in there:
                     up.add(check)
@@ -194,13 +196,13 @@ class Work:
     def _wanted(self) -> Iterator[tuple[Service, Entry]]:
         healthy = self.watch.healthy
         for virtual in self.virtuals:
-            service = plan.service_of(virtual)
-            servers = plan.servers_of(virtual, healthy, self.maintained)
+            service = desired_table.service_of(virtual)
+            servers = desired_table.servers_of(virtual, healthy, self.maintained)
             if service in self._partly and (entry := self._former.get(service)):
                 # a server whose name is still looked up stays: this process may be new, and the name server down
                 known = {one.place.host for one in (*virtual.reals, virtual.fallback) if one}
                 servers |= {server: way for server, way in entry.servers.items() if server.ip not in known}
-            yield service, Entry(plan.manner_of(virtual, service.six), servers)
+            yield service, Entry(desired_table.manner_of(virtual, service.six), servers)
 
 
 def said_of(answer: Answer) -> str:

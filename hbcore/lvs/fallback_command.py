@@ -9,7 +9,7 @@ from contextlib import suppress
 
 from hbcore.config.lvs.model import Virtual, placed
 from hbcore.host.netlink.ipvs import Service
-from hbcore.lvs import desired_table as plan
+from hbcore.lvs import desired_table
 from hbcore.lvs.checks.base import Check
 from hbcore.lvs.checks.external import run
 
@@ -26,8 +26,8 @@ class LastResort:
     def look(self, virtuals: Sequence[Virtual], healthy: Collection[Check], *, serving: bool) -> None:
         """`serving`: they are balanced here, else no program is needed."""
         for virtual in virtuals:
-            service = plan.service_of(virtual)
-            lost = serving and not any(plan.check_of(virtual, real) in healthy for real in virtual.reals)
+            service = desired_table.service_of(virtual)
+            lost = serving and not any(desired_table.check_of(virtual, real) in healthy for real in virtual.reals)
             if not virtual.fallbackcommand or lost is (service in self._told):
                 continue
             (self._told.add if lost else self._told.remove)(service)

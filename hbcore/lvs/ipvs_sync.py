@@ -24,7 +24,7 @@ from hbcore.api.errors import said
 from hbcore.api.schema import Said
 from hbcore.config.lvs.model import placed
 from hbcore.host.netlink.ipvs import Balancer, Entry, Manner, Service, Table, Way
-from hbcore.lvs import desired_table as plan
+from hbcore.lvs import desired_table
 
 
 class Copying(Struct, frozen=True):
@@ -89,7 +89,7 @@ class Kernel:
         if self._balancer is None:
             return
         lost = set[Service]()
-        changes = list(plan.changes(self.table, wanted, ours))
+        changes = list(desired_table.changes(self.table, wanted, ours))
         for change in changes:
             if change.service in lost:
                 continue
@@ -111,7 +111,7 @@ class Kernel:
         return replace(entry, connections=before.connections) if before else entry
 
     @staticmethod
-    def _make(balancer: Balancer, change: plan.Change) -> None:
+    def _make(balancer: Balancer, change: desired_table.Change) -> None:
         if change.server is None:
             balancer.service(change.verb, change.service, change.to if isinstance(change.to, Manner) else None)
         else:
@@ -120,9 +120,9 @@ class Kernel:
             )
 
 
-def _refused(change: plan.Change, error: OSError) -> Said:
+def _refused(change: desired_table.Change, error: OSError) -> Said:
     """ENOENT for a service: the kernel knows no such scheduler (ip_vs_ctl.c, ip_vs_add_service)."""
-    service, why = plan.called(change.service), os.strerror(error.errno or 0)
+    service, why = desired_table.called(change.service), os.strerror(error.errno or 0)
     if isinstance(change.to, Manner) and error.errno == errno.ENOENT:
         return said("lvs-no-scheduler", service=service, scheduler=change.to.scheduler)
     server = placed(change.server.ip, change.server.port) if change.server else service

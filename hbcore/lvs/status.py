@@ -7,21 +7,21 @@ from collections.abc import Iterator
 from hbcore.api.schema import LvsDirector, LvsServer, LvsService
 from hbcore.config.lvs.model import Real, Virtual, called, placed
 from hbcore.host.netlink.ipvs import Entry
-from hbcore.lvs import desired_table as plan
+from hbcore.lvs import desired_table
 from hbcore.lvs.director import Work, said_of
 from hbcore.lvs.health_monitor import Health
 
 
 def shown(work: Work) -> LvsDirector:
     services = [_service(virtual, work) for virtual in work.virtuals]
-    serving = work.serving and any(plan.service_of(virtual) in work.kernel.table for virtual in work.virtuals)
+    serving = work.serving and any(desired_table.service_of(virtual) in work.kernel.table for virtual in work.virtuals)
     return LvsDirector(
         file=str(work.source.file), serving=serving, services=services, troubles=work.troubles,
     )  # fmt: skip
 
 
 def _service(virtual: Virtual, work: Work) -> LvsService:
-    entry = work.kernel.table.get(plan.service_of(virtual))
+    entry = work.kernel.table.get(desired_table.service_of(virtual))
     place, name = called(virtual), called(virtual, named=True)
     return LvsService(
         place=place, name=name if name != place else "", title=virtual.servicename, scheduler=virtual.scheduler,
@@ -31,9 +31,9 @@ def _service(virtual: Virtual, work: Work) -> LvsService:
 
 def _servers(virtual: Virtual, work: Work, entry: Entry | None) -> Iterator[LvsServer]:
     for real in virtual.reals:
-        health = work.watch.health.get(plan.check_of(virtual, real), Health())
+        health = work.watch.health.get(desired_table.check_of(virtual, real), Health())
         state = {None: "unknown", True: "up", False: "down"}[health.up]
-        if plan.is_drained(virtual, real, work.maintained) and health.up:
+        if desired_table.is_drained(virtual, real, work.maintained) and health.up:
             state = "drained"
         said = said_of(health.last) if health.last else ""
         yield _server(virtual, real, entry, state=state, since=health.since_s or None, said=said)
@@ -41,12 +41,12 @@ def _servers(virtual: Virtual, work: Work, entry: Entry | None) -> Iterator[LvsS
 
 def _fallback(virtual: Virtual, entry: Entry | None) -> Iterator[LvsServer]:
     """Only while it gets connections."""
-    if virtual.fallback and entry and plan.server_of(virtual, virtual.fallback) in entry.servers:
+    if virtual.fallback and entry and desired_table.server_of(virtual, virtual.fallback) in entry.servers:
         yield _server(virtual, virtual.fallback, entry, state="fallback")
 
 
 def _server(virtual: Virtual, real: Real, entry: Entry | None, **more: object) -> LvsServer:
-    server = plan.server_of(virtual, real)
+    server = desired_table.server_of(virtual, real)
     connections = entry.connections.get(server, 0) if entry else None
     place = placed(real.place.host, real.place.port or server.port)
     return LvsServer(place=place, name=real.place.name, weight=real.weight, connections=connections, **more)  # type: ignore[arg-type]

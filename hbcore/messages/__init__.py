@@ -13,7 +13,9 @@ from collections.abc import Mapping
 from hbcore.messages.en import (
     agents,
     alerts,
+    api,
     cli,
+    compat,
     config,
     doctor,
     engine,
@@ -27,16 +29,14 @@ from hbcore.messages.en import (
     report,
     service,
     sim,
+    split_brain,
     tui,
 )
-from hbcore.messages.en import api as control
-from hbcore.messages.en import compat as old
-from hbcore.messages.en import split_brain as split
 from hbcore.messages.i18n import text_of
 
 _PARTS = (
-    config, engine, agents, control, cli, init, explain, doctor, lab, links, lvs, old, pacemaker, service,
-    sim, tui, alerts, monitoring, report, split,
+    config, engine, agents, api, cli, init, explain, doctor, lab, links, lvs, compat, pacemaker, service,
+    sim, tui, alerts, monitoring, report, split_brain,
 )  # fmt: skip
 CATALOGUE: Mapping[str, str] = {code: text for part in _PARTS for code, text in part.SENTENCES.items()}
 

@@ -27,11 +27,8 @@ from hbcore.api.schema import Abilities, Action, Actor, Event, Outcome, Said, Se
 from hbcore.api.server.server import Server
 from hbcore.host.process.run import end, told
 from hbcore.messages import say
-from hbcore.pacemaker import history
-from hbcore.pacemaker import planner as plans
-from hbcore.pacemaker import snapshot as picture
-from hbcore.pacemaker import stop_reasons as reasons
-from hbcore.pacemaker.cib import constraint_edit as relations
+from hbcore.pacemaker import history, planner, snapshot, stop_reasons
+from hbcore.pacemaker.cib import constraint_edit
 from hbcore.pacemaker.event_store import Archive
 from hbcore.pacemaker.planner import LOOK_S, TRIES
 from hbcore.pacemaker.snapshot import Picture
@@ -56,9 +53,9 @@ MADE = "group-made"  # the verb of a ticket for a group that was created or chan
 PATIENCE_S, APPLY_S = 25.0, 350.0  # below those of control.connection
 
 ABILITIES = Abilities(
-    engine="pacemaker", verbs=list(plans.VERBS), scopes=["all"], edits=["add", "edit", "delete"],
+    engine="pacemaker", verbs=list(planner.VERBS), scopes=["all"], edits=["add", "edit", "delete"],
     answers=["fence-agents"],
-    options=["home", "name", "note", *relations.KINDS],
+    options=["home", "name", "note", *constraint_edit.KINDS],
 )  # fmt: skip
 
 
@@ -96,7 +93,7 @@ class Backend:
     @classmethod
     async def begin(cls, archive: Archive | None = None) -> Backend:
         """Raises ControlError where no cluster answers."""
-        return cls(await picture.look(), archive)
+        return cls(await snapshot.look(), archive)
 
     # -- what the control server asks ----------------------------------------------------------------------------------
 
@@ -137,9 +134,9 @@ class Backend:
     async def plan(self, action: Action) -> schema.Plan:
         return (await self._draft(action)).plan
 
-    async def _draft(self, action: Action) -> plans.OrderPlan:
+    async def _draft(self, action: Action) -> planner.OrderPlan:
         await self.look()
-        return await plans.draft(action, self._status, self._operations)
+        return await planner.draft(action, self._status, self._operations)
 
     async def act(self, action: Action, actor: Actor) -> Outcome:
         """What runs is what the plan showed: it is made anew, and refused where it would do something else by now.
@@ -151,14 +148,14 @@ class Backend:
             plan = made.plan
             if plan.refused is None and action.generation not in (None, plan.generation):
                 plan = replace(plan, refused=said("state-changed"))
-            if plan.refused is None and action.verb == plans.IF_OFF:
+            if plan.refused is None and action.verb == planner.IF_OFF:
                 plan = replace(plan, refused=said("only-planned"))
             if plan.refused is not None:
                 break
             if made.order.long:
-                running = plans.begin(made.order)
+                running = planner.begin(made.order)
                 break
-            plan = replace(plan, refused=await plans.carry_out(made))
+            plan = replace(plan, refused=await planner.carry_out(made))
             if plan.refused is None or plan.refused.code != "state-changed":
                 break
         if plan.refused is not None:
@@ -186,7 +183,7 @@ class Backend:
         if busy:
             return Settled(done=False, ok=False, said=[said("pcmk-busy")], elapsed_ms=elapsed_ms)
         wrong = [*_broken_off(asked), *self._not_running(asked.action)]
-        waits = reasons.everywhere(self._picture) if asked.action.verb == MADE and wrong else None
+        waits = stop_reasons.everywhere(self._picture) if asked.action.verb == MADE and wrong else None
         if waits is not None:  # the group is there, as it was wanted, and starts when the cluster starts anything
             return Settled(done=True, ok=True, said=[waits], elapsed_ms=elapsed_ms)
         return Settled(done=True, ok=not wrong, said=wrong, elapsed_ms=elapsed_ms)
@@ -197,9 +194,9 @@ class Backend:
         """
         if asked.process is not None and asked.process.poll() is None:
             return True
-        _, actions = await plans.scheduled("--live-check")
+        _, actions = await planner.scheduled("--live-check")
         await self.look()
-        home, wanted = plans.group_of_resource(self._status), asked.action.group
+        home, wanted = planner.group_of_resource(self._status), asked.action.group
         todo = [item for item in actions or () if item.get("blocked") != "true"]
         return any(wanted in (None, home.get(bare(item.get("resource", "")))) for item in todo) or any(
             group.state in ("starting", "stopping") and wanted in (None, group.name) for group in self._status.groups
@@ -280,10 +277,10 @@ class Backend:
         if time.monotonic() > self._devices_s and self._status.protection.level != "none":
             self._devices_s = time.monotonic() + DEVICES_S
             before = self._unfenced
-            self._unfenced = [node.name for node in self._status.nodes if not await plans.devices_for(node.name)]
+            self._unfenced = [node.name for node in self._status.nodes if not await planner.devices_for(node.name)]
             if self._unfenced != before:
                 await self.look()
-        found = await picture.link_statistics()
+        found = await snapshot.link_statistics()
         names = {node.get("id", ""): node.get("name", "") for node in self._picture.mon.iterfind("nodes/node")}
         seen = list(links({**self._picture.corosync, **found}, names))
         self._status = replace(self._status, links=seen)
@@ -302,7 +299,7 @@ class Backend:
     async def look(self) -> None:
         """Where two look at the same time, the one that began later knows better, whichever ends first."""
         begun_s = time.monotonic()
-        found = await picture.look()
+        found = await snapshot.look()
         if begun_s >= self._begun_s:
             self._begun_s = begun_s
             self._take(found)

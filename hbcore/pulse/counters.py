@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections import Counter
 
 from hbcore.engine.pulse.core import PulseCore
-from hbcore.ipc import protocol as pipe
+from hbcore.ipc import protocol
 from hbcore.links.link_set import Carriers
 from hbcore.model.config import SECOND
 
@@ -28,13 +28,13 @@ class Counts:
         """A heartbeat of `node` came by `link` from the address `source`."""
         self._sources.setdefault(node, {})[link] = source
 
-    def told(self, links: Carriers, realtime: str, core: PulseCore, now_ns: int) -> pipe.Counts:
+    def told(self, links: Carriers, realtime: str, core: PulseCore, now_ns: int) -> protocol.Counts:
         troubles = {name: (h.trouble, dict(h.details)) for name, h in links.health.items()}
         own = tuple(name for name, h in links.health.items() if h.own)
         name = core.name
         named = name.namesake[1] if name.refused else self._recent(name.namesake, now_ns)
         beside = self._recent(max(other.beside for other in core.others.values()), now_ns)
-        return pipe.Counts(
+        return protocol.Counts(
             dict(self._classes), troubles, own, realtime, links.refused, named, beside, dict(self._sources)
         )
 

@@ -14,7 +14,7 @@ from hbcore.engine.pulse.effects import Renew
 from hbcore.engine.pulse.leases import Answer, Answers, Steps, Swap, renewals
 from hbcore.host import clock
 from hbcore.host.firewall.guard import Gate, Guard, LeasedAddresses
-from hbcore.host.netlink import rtnetlink as rtnl
+from hbcore.host.netlink import rtnetlink
 from hbcore.host.process.worker_thread import Job
 from hbcore.ipc.protocol import Place
 from hbcore.model.config import MS, NEVER
@@ -29,8 +29,8 @@ class Gates:
         self._guard = Guard()
         self.trouble = self._guard.trouble
         # The kernel gives a process's first socket the process's own number: so the daemon knows these reports
-        self._refreshing: socket.socket = rtnl.open_socket()
-        self._netlink: socket.socket = rtnl.open_socket()
+        self._refreshing: socket.socket = rtnetlink.open_socket()
+        self._netlink: socket.socket = rtnetlink.open_socket()
         self._beside = beside
         self._places: dict[str, list[Place]] = {}
         self._leases: dict[str, LeasedAddresses] = {}  # by group, until its places or what was lifted changes
@@ -117,10 +117,10 @@ class Gates:
         wanted = {valid_s: [_where(p) for p in places if p.valid_s == valid_s] for valid_s in times}
         self._beside("refresh", lambda: self._refresh(wanted))
 
-    def _refresh(self, wanted: dict[int, list[rtnl.Where]]) -> None:
+    def _refresh(self, wanted: dict[int, list[rtnetlink.Where]]) -> None:
         for valid_s, places in wanted.items():
             with contextlib.suppress(OSError):
-                rtnl.refresh_addresses(self._refreshing, places, valid_s)
+                rtnetlink.refresh_addresses(self._refreshing, places, valid_s)
 
     # -- what others do to the rules -----------------------------------------------------------------------------------
 
@@ -169,8 +169,10 @@ class Gates:
         """They lapsed, or the daemon is gone and nobody manages them any more."""
         self.shut(groups)
         with contextlib.suppress(OSError):
-            rtnl.delete_addresses(self._netlink, [_where(p) for group in groups for p in self._places.get(group, ())])
+            rtnetlink.delete_addresses(
+                self._netlink, [_where(p) for group in groups for p in self._places.get(group, ())]
+            )
 
 
-def _where(place: Place) -> rtnl.Where:
-    return rtnl.Where(place.ifindex, place.ip, place.prefix)
+def _where(place: Place) -> rtnetlink.Where:
+    return rtnetlink.Where(place.ifindex, place.ip, place.prefix)

@@ -13,11 +13,10 @@ import socket
 from pathlib import Path
 
 from hbcore import command
-from hbcore.host.process import instance_lock as sole
-from hbcore.host.process import realtime
+from hbcore.host.process import instance_lock, realtime
 from hbcore.host.process.spawn import spawn
 from hbcore.host.sd_notify import Notifier
-from hbcore.ipc import protocol as pipe
+from hbcore.ipc import protocol
 from hbcore.model.config import ClusterConfig
 
 SUCCESSOR = "HBCORE_SUCCESSOR"  # a descriptor: the socket to the pulse that is to be succeeded
@@ -30,7 +29,7 @@ class Succession:
 
     def __init__(self, arguments: list[str], *, managed: bool) -> None:
         """Starts the successor. `managed`: as FormerPulse's. Raises OSError."""
-        ours, theirs = pipe.pair()
+        ours, theirs = protocol.pair()
         os.set_inheritable(theirs.fileno(), True)
         argv = command("hbcore.cli.hbcored", *arguments)
         environment = {**os.environ, SUCCESSOR: str(theirs.fileno())}
@@ -38,8 +37,8 @@ class Succession:
             self.pid = spawn(argv, environment)
         finally:
             theirs.close()
-        self.pipe = pipe.Pipe(ours)
-        self.ready: pipe.Successor | None = None
+        self.pipe = protocol.Pipe(ours)
+        self.ready: protocol.Successor | None = None
         self.agreed = False
         self.managed = managed
 
@@ -51,8 +50,8 @@ class Succession:
             return "successor-version"
         for message in messages:
             match message:
-                case pipe.Successor():
-                    if message.version != pipe.VERSION:
+                case protocol.Successor():
+                    if message.version != protocol.VERSION:
                         return "successor-version"
                     if message.cluster != config.cluster or message.node != node:
                         return "successor-cluster"
@@ -61,7 +60,7 @@ class Succession:
                     return "successor-failed"
         return "successor-failed" if self.pipe.closed else ""
 
-    def hand_over(self, former: pipe.FormerPulse) -> bool:
+    def hand_over(self, former: protocol.FormerPulse) -> bool:
         """Whether it has it; then this process only ends. The service manager believes the process that it watches, and
         no other in the unit: services run there, too.
         """
@@ -73,19 +72,21 @@ class Succession:
         return True
 
 
-def adopt(fd: int, config: ClusterConfig, node: str, runtime: Path) -> pipe.FormerPulse | None:
+def adopt(fd: int, config: ClusterConfig, node: str, runtime: Path) -> protocol.FormerPulse | None:
     """The successor's side: says that it is ready, and waits. None where the former pulse goes on, or is gone.
 
     `fd`: the descriptor that SUCCESSOR names. Raises ValueError for an undecodable message.
     """
     realtime.never_late()  # once the former is gone nothing may hold this process up
     with socket.socket(fileno=fd) as sock:
-        former = pipe.Pipe(sock)
-        former.send(pipe.Successor(pipe.VERSION, config.cluster, node, config.groups, config.voters, config.digest()))
+        former = protocol.Pipe(sock)
+        former.send(
+            protocol.Successor(protocol.VERSION, config.cluster, node, config.groups, config.voters, config.digest())
+        )
         sock.setblocking(True)
-        packet = sock.recv(pipe.MAX_PACKET)
-        message = pipe.decode(packet) if packet else None
-        if not isinstance(message, pipe.FormerPulse):
+        packet = sock.recv(protocol.MAX_PACKET)
+        message = protocol.decode(packet) if packet else None
+        if not isinstance(message, protocol.FormerPulse):
             return None
-        sole.succeed(runtime)
+        instance_lock.succeed(runtime)
         return message

@@ -40,7 +40,7 @@ from hbcore.host.process import realtime
 from hbcore.host.process.worker_thread import Beside
 from hbcore.host.sd_notify import Notifier
 from hbcore.host.watchdog import Watchdog
-from hbcore.ipc import protocol as pipe
+from hbcore.ipc import protocol
 from hbcore.links.codec.envelope import Reject
 from hbcore.links.link_set import Carriers
 from hbcore.links.ping import Pingers
@@ -69,7 +69,7 @@ SWITCH_S = 0.0002  # a renewal gets the interpreter back from a thread that read
 GIVE_UP_LEAVING_NS = 300 * SECOND
 
 
-Found = tuple[Keyring | None, list[pipe.Told]]  # new keys or None, and what to tell
+Found = tuple[Keyring | None, list[protocol.Told]]  # new keys or None, and what to tell
 Reread = Callable[[], Found]  # from the disk, in a thread
 
 
@@ -93,7 +93,7 @@ class Pulse:
     """`run()` returns the exit status."""
 
     def __init__(
-        self, start: Start, reread: Reread, former: pipe.FormerPulse | None = None, child: Child | None = None
+        self, start: Start, reread: Reread, former: protocol.FormerPulse | None = None, child: Child | None = None
     ) -> None:
         """`former`: of a pulse that ended for this one, which brings a daemon that waits for its first message."""
         self._start = start
@@ -229,8 +229,8 @@ class Pulse:
         self._daemon_seen_ns = now
         start = self._start
         child.send(
-            pipe.Hello(
-                pipe.VERSION, start.node, start.config, str(start.config_dir), self._born_ns,
+            protocol.Hello(
+                protocol.VERSION, start.node, start.config, str(start.config_dir), self._born_ns,
                 self._core.silence_ns, dict(self._core.pings.asked_ns), self._resumed, start.incarnation,
                 start.generation, self._keys, dict(self._core.released), self._core.votes, self._core.heard_of,
             )
@@ -243,7 +243,7 @@ class Pulse:
             child.send(Namesake(now, refused=True))
         self._lists.tell(child)
         if self._leaving_ns:
-            child.send(pipe.Asked("leave"))
+            child.send(protocol.Asked("leave"))
         if self._succession is not None:  # beside it a daemon died, perhaps for want of memory, and had not agreed
             self._tell_person("successor-dropped", "error")
             self._forget_successor(self._succession)
@@ -283,7 +283,7 @@ class Pulse:
             self._tell_person("successor-failed-managed" if succession.managed else code, "error")
             self._forget_successor(succession)
         elif (ready := succession.ready) and not was and self._child.pipe is not None:
-            self._child.pipe.send(pipe.Retire(ready.groups, succession.pid, ready.voters, ready.digest))
+            self._child.pipe.send(protocol.Retire(ready.groups, succession.pid, ready.voters, ready.digest))
 
     def _forget_successor(self, succession: Succession) -> None:
         self._poll.unregister(succession.pipe.fileno())
@@ -295,7 +295,7 @@ class Pulse:
         self._links.close()
         places, installed, lifted = self._gates.export()
         state = self._core.export()
-        former = pipe.FormerPulse(
+        former = protocol.FormerPulse(
             state, places, installed, lifted, self._born_ns, succession.managed, self._start.config.voters
         )
         if succession.hand_over(former):
@@ -304,7 +304,7 @@ class Pulse:
         self._forget_successor(succession)
         self._links.open()
 
-    def _go_on_from(self, former: pipe.FormerPulse, now: int) -> None:
+    def _go_on_from(self, former: protocol.FormerPulse, now: int) -> None:
         self._gates.adopt(former.places, former.installed, former.lifted)
         config = self._start.config
         state = translated(former.state, self._start.node, former.voters, config.voters)
@@ -315,7 +315,7 @@ class Pulse:
 
     def _tell_person(self, code: str, severity: str, **args: str) -> None:
         if self._child.pipe is not None:
-            self._child.pipe.send(pipe.Told(code, tuple(args.items()), severity, "node"))
+            self._child.pipe.send(protocol.Told(code, tuple(args.items()), severity, "node"))
 
     # -- reading -------------------------------------------------------------------------------------------------------
 
@@ -349,7 +349,7 @@ class Pulse:
                 self._tell(Tell(Stalled(begun, now)))
                 break
 
-    def _obey(self, child: pipe.Pipe) -> None:
+    def _obey(self, child: protocol.Pipe) -> None:
         messages = child.drain()
         if child.alive:
             child.alive = False
@@ -358,27 +358,27 @@ class Pulse:
             now = clock.now_ns()
             self._daemon_seen_ns = now
             match message:
-                case pipe.Ready():
+                case protocol.Ready():
                     self._core.daemon_changed(now)
                     self._ready = True
                     self._service_manager.ready()
                 case Say() | Hold() | Prove():
                     self._carry_out(self._core.obey(now, message))
-                case pipe.Places(places):
+                case protocol.Places(places):
                     self._gates.put(places)
-                case pipe.Lifted(ips, back=True):
+                case protocol.Lifted(ips, back=True):
                     self._core.leases.reopen(self._gates.back(ips))
-                case pipe.Lifted(ips):
+                case protocol.Lifted(ips):
                     self._gates.lifted(ips)
-                case pipe.Watch(pings):
+                case protocol.Watch(pings):
                     self._core.pings.watch(pings, now)
-                case pipe.Clients():
+                case protocol.Clients():
                     self._lists.send(message, self._keys.signer)
-                case pipe.Retired(lacking, pid) if self._succession is not None and pid == self._succession.pid:
+                case protocol.Retired(lacking, pid) if self._succession is not None and pid == self._succession.pid:
                     self._succession.agreed = not lacking
                     if lacking:
                         self._forget_successor(self._succession)
-                case pipe.Quit(clean):
+                case protocol.Quit(clean):
                     if clean:
                         self._watchdog.stop()
                     self._bye()
@@ -476,7 +476,7 @@ class Pulse:
         if pending & {signal.SIGTERM, signal.SIGINT}:
             self._service_manager.stopping()
             if not self._leaving_ns and self._child.pipe is not None:
-                self._child.pipe.send(pipe.Asked("leave"))
+                self._child.pipe.send(protocol.Asked("leave"))
             self._leaving_ns = self._leaving_ns or now
 
     def _reload(self) -> None:
@@ -500,13 +500,13 @@ class Pulse:
         with contextlib.suppress(BlockingIOError):  # full: it wakes anyway
             os.write(self._wake, b"\0")
 
-    def _take(self, keys: Keyring | None, notes: list[pipe.Told]) -> None:
+    def _take(self, keys: Keyring | None, notes: list[protocol.Told]) -> None:
         """New keys are taken when the file is right; a bad one leaves the old keys in force."""
         self._found, self._reading = None, False
         if keys is not None:
             self._keys = keys
         if self._child.pipe is not None:
-            self._child.pipe.send(pipe.Keys(self._keys))
+            self._child.pipe.send(protocol.Keys(self._keys))
             for note in notes:
                 self._child.pipe.send(note)
         self._service_manager.ready()
@@ -514,7 +514,7 @@ class Pulse:
 
 def _unread(error: Exception) -> Found:
     """The files could not be read: what is in force stays so."""
-    return None, [pipe.Told("keys-kept", (("problem", f"{type(error).__name__}: {error}"),), "error", "config")]
+    return None, [protocol.Told("keys-kept", (("problem", f"{type(error).__name__}: {error}"),), "error", "config")]
 
 
 def successors_arguments(start: Start) -> list[str]:

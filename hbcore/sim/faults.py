@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from hbcore.model.config import MS, SECOND
 from hbcore.model.effects import Stored
 from hbcore.model.events import Wall
-from hbcore.sim import network_faults as wires
+from hbcore.sim import network_faults
 from hbcore.sim.cluster.daemon import UNIX, Agent, Edge
 from hbcore.sim.cluster.machine import Machine
 from hbcore.sim.cluster.world import World
@@ -62,7 +62,7 @@ def heal(world: World) -> None:
     network = world.network
     for device in dict.fromkeys((*network.links, network.service)):
         for machine in world.machines:
-            wires.card_up(world, machine, device)
+            network_faults.card_up(world, machine, device)
     network.heal()
     del world.noises[1:]
     world.noises[0].loss = min(world.noises[0].loss, 0.01)
@@ -255,7 +255,7 @@ def _order(world: World, machine: Machine, fault: Fault) -> None:
 
 
 KINDS: dict[str, Callable[[World, Machine, Fault], Undo | None]] = {
-    **wires.KINDS,
+    **network_faults.KINDS,
     "freeze": _freeze,
     "hang": _hang,
     "still": _still,

@@ -22,8 +22,7 @@ from functools import partial
 from msgspec.structs import replace
 
 from hbcore.model.config import MS, SECOND, ClusterConfig, Link, Media, Timing
-from hbcore.sim import faults
-from hbcore.sim import scenario as draw
+from hbcore.sim import faults, scenario
 from hbcore.sim.cluster.daemon import Agent
 from hbcore.sim.cluster.world import Happened, World
 from hbcore.sim.fault_spec import Fault
@@ -68,9 +67,9 @@ def parse(text: str) -> tuple[Plan, float]:
                     struck.append(_fault(int(float(at) * SECOND), kind, rest))
         except (ValueError, KeyError, IndexError) as wrong:
             raise Unreadable(number, line) from wrong
-    groups = tuple(draw.group(n, kind, NAMES) for n, kind in enumerate(kinds))
+    groups = tuple(scenario.group(n, kind, NAMES) for n, kind in enumerate(kinds))
     links = tuple(Link(device, Media.MCAST, device, "225.100.0.1", 694) for device in devices)
-    pings = () if "ping" in without else (draw.PING,)
+    pings = () if "ping" in without else (scenario.PING,)
     config = ClusterConfig("story", NAMES, links, pings, groups, Timing(), "failback" not in without)
     guards = ("guard" not in without,) * 2
     plan = Plan(
@@ -89,7 +88,7 @@ def _fault(at_ns: int, kind: str, words: list[str]) -> Fault:
     for word in rest:
         if word in NAMES:
             fault = replace(fault, node=NAMES.index(word))
-        elif word in (draw.SERVICE, draw.WIRE):
+        elif word in (scenario.SERVICE, scenario.WIRE):
             fault = replace(fault, device=word)
         elif word == "for":
             fault = replace(fault, for_ns=int(float(next(rest)) * SECOND))

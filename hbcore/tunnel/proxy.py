@@ -25,9 +25,8 @@ import msgspec
 from hbcore.api.client.relay import greet, refusal
 from hbcore.api.errors import ControlError
 from hbcore.api.schema import HelloParams, Role
-from hbcore.api.server import listener as endpoint
 from hbcore.api.server.auth import peer_pid
-from hbcore.api.server.listener import accept
+from hbcore.api.server.listener import NAME, accept, listen
 from hbcore.api.tasks import first_of
 from hbcore.model.keys import Key, Keyring, Method
 from hbcore.tunnel.protocol import Listener, Setup, Trouble, path_to
@@ -127,7 +126,7 @@ class Tunnel:
                 return
             who = HelloParams(role=cast(Role, self._setup.role), tool="hbcored", node=node)
             try:
-                sock, hello = await asyncio.to_thread(greet, self._runtime / endpoint.NAME, who)
+                sock, hello = await asyncio.to_thread(greet, self._runtime / NAME, who)
             except ControlError as error:
                 far[1].write(refusal(error))
                 await far[1].drain()
@@ -149,7 +148,7 @@ class Tunnel:
         path = path_to(self._runtime, node)
         while True:
             try:
-                sock = endpoint.listen(path, ())
+                sock = listen(path, ())
                 break
             except ControlError as error:  # of a channel that is about to end
                 if error.code != "control-busy":

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from hbcore.api.client.public import ControlError, statuses
 from hbcore.api.schema import Event, Past, Status
 from hbcore.messages.time_format import clock
-from hbtui.views import formatting as figures
+from hbtui.views import formatting
 from hbtui.views.glyphs import EVENT, SEVERITY, Glyphs
 from hbtui.views.rows import Cell
 from hbtui.views.sparkline import Run
@@ -132,7 +132,7 @@ def _after(past: Past, at: float) -> Status | None:
 def timeline(moment: Moment, glyphs: Glyphs, width: int) -> list[Cell]:
     """A line for each node with its links, moves and failures, the worst of each cell; `|` is the moment."""
     names = [node.name for node in moment.status.nodes]
-    short = figures.short_names(names)
+    short = formatting.short_names(names)
     head = max(len(name) for name in short.values()) + 2
     cells = max(10, width - head - 1)
     near = sorted(abs(event.at - moment.at) * 2 for event in moment.events)

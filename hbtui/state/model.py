@@ -20,8 +20,7 @@ from hbtui.state.command_log import Log
 from hbtui.state.history_cursor import Moment
 from hbtui.state.node_views import Known, Opinions
 from hbtui.state.store import STALE_S, Source, Store
-from hbtui.views import formatting as figures
-from hbtui.views import split_brain_banner as band
+from hbtui.views import formatting, split_brain_banner
 from hbtui.views.glyphs import UNICODE, Glyphs
 from hbtui.views.rows import Cell, Kept, View
 
@@ -112,7 +111,7 @@ class Model(Struct):
 
     def short(self, node: str) -> str:
         status = self.status
-        return figures.short_names([n.name for n in status.nodes]).get(node, node) if status else node
+        return formatting.short_names([n.name for n in status.nodes]).get(node, node) if status else node
 
     def other_nodes(self) -> list[str]:
         """Some of them, whoever is on the screen."""
@@ -121,7 +120,11 @@ class Model(Struct):
 
     def shorten(self, text: str) -> str:
         """A sentence with the nodes' short names."""
-        return figures.shorten(text, figures.short_names([n.name for n in self.status.nodes])) if self.status else text
+        return (
+            formatting.shorten(text, formatting.short_names([n.name for n in self.status.nodes]))
+            if self.status
+            else text
+        )
 
     # --- what the nodes say of each other ---
 
@@ -139,10 +142,14 @@ class Model(Struct):
         source, status = self.present, self.present.status
         if status is None or not any(one.sure for one in self.opinions.found):
             twice, names = self.opinions.twice, [node.name for node in status.nodes] if status else []
-            return band.over(twice, figures.short_names(names), self.glyphs, width) if twice is not None else []
+            return (
+                split_brain_banner.over(twice, formatting.short_names(names), self.glyphs, width)
+                if twice is not None
+                else []
+            )
         views = list(self.opinions.views(self.store).values())
         now = status.at + max(0.0, source.age(self.clock()))
-        return band.lines(
+        return split_brain_banner.lines(
             self.opinions.alarms(self.store, source), self.opinions.found, views, self.glyphs, now, width, height
         )
 

@@ -17,7 +17,7 @@ from hbcore.messages.text_width import pad
 from hbcore.messages.time_format import clock
 from hbtui.state.node_views import Known, RanTwice
 from hbtui.state.store import STALE_S
-from hbtui.views import formatting as figures
+from hbtui.views import formatting
 from hbtui.views.glyphs import HEARD, Glyphs
 from hbtui.views.rows import Cell
 
@@ -33,7 +33,7 @@ def page(
     found: Sequence[Contradiction], twice: RanTwice | None, glyphs: Glyphs, now: float, lag: float,
 ) -> Lines:  # fmt: skip
     """`now`: the reader's clock; `lag`: the age of `status`, in seconds."""
-    short = figures.short_names([node.name for node in status.nodes])
+    short = formatting.short_names([node.name for node in status.nodes])
     wall = status.at + lag
     lines: Lines = []
     for one in known:
@@ -66,9 +66,9 @@ def _blank() -> Cell:
 def _alarm(one: Known, now: float, short: Mapping[str, str], glyphs: Glyphs) -> Lines:
     alarm = one.alarm
     tone = "bad" if alarm.severity == "critical" else "warn"
-    since = figures.duration(now - alarm.since)
+    since = formatting.duration(now - alarm.since)
     mark = glyphs.bad if tone == "bad" else glyphs.warn
-    text, when = figures.shorten(alarm.text, short), f"  {clock(alarm.since)}  {say('tui-for', age=since)}"
+    text, when = formatting.shorten(alarm.text, short), f"  {clock(alarm.since)}  {say('tui-for', age=since)}"
     lines: Lines = [((f"{mark} ", tone), (text, tone), (when, "muted"))]
     if one.seen is not None:
         lines.append((("  ", "text"), (f"{glyphs.ok} {seen_by(one.seen)}", "calm")))
@@ -95,7 +95,7 @@ def matrix(
         view = views.get(node)
         if view is None:
             reason = beside[node].reason if node in beside else ""
-            lines.append((*runs, (say("tui-belief-none", why=figures.shorten(reason, short) or "-"), "muted")))
+            lines.append((*runs, (say("tui-belief-none", why=formatting.shorten(reason, short) or "-"), "muted")))
             continue
         old = now - view.received >= STALE_S
         for other in names:
@@ -105,7 +105,7 @@ def matrix(
         side = f"{letter.get(node, '-')} " if len(parts) > 1 else ""
         votes = f"{quorum.votes}/{quorum.expected}" if quorum.mode != "classic" else ""
         runs.append((f"{side}{votes}".ljust(7), "muted" if old or quorum.quorate else "bad"))
-        runs.append((figures.age(now - view.received).ljust(7), "warn" if old else "muted"))
+        runs.append((formatting.age(now - view.received).ljust(7), "warn" if old else "muted"))
         held = {group.name: group.called for group in view.status.groups if group.name in view.holds}
         shown = [(f"{called} ", "bad" if name in twice else "text") for name, called in held.items()]
         lines.append((*runs, *(shown or [("-", "muted")])))
@@ -119,10 +119,10 @@ def _choices(views: Sequence[View], found: Sequence[Contradiction], short: Mappi
     critical = any(one.sure and one.kind in ("owners", "cut") for one in found)
     lines: Lines = [((say("tui-choices"), "title"),)]
     if critical:
-        lines.append(((figures.shorten(why, short), "strong"),))
+        lines.append(((formatting.shorten(why, short), "strong"),))
     for number, choice in enumerate(choices(views, found), 1):
-        lines.append(((f" {number} ", "key"), (figures.shorten(choice.title, short), "strong")))
-        lines.append((("   ", "text"), (figures.shorten(choice.follows, short), "text")))
+        lines.append(((f" {number} ", "key"), (formatting.shorten(choice.title, short), "strong")))
+        lines.append((("   ", "text"), (formatting.shorten(choice.follows, short), "text")))
         if choice.command:
-            lines.append((("   ", "text"), (figures.shorten(choice.command, short), "calm")))
+            lines.append((("   ", "text"), (formatting.shorten(choice.command, short), "calm")))
     return lines

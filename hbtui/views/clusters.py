@@ -9,8 +9,7 @@ from hbcore.api.schema import Status
 from hbcore.messages import say
 from hbcore.messages.i18n import here
 from hbtui.state.store import Source, worst_first
-from hbtui.views import formatting as figures
-from hbtui.views import header
+from hbtui.views import formatting, header
 from hbtui.views.rows import Column, Row, View, cell, sayings
 
 COLUMNS = (Column("CLUSTER", 14), Column("HEALTH", 9), Column("NODES", 6), Column("GROUPS", 6), Column("WHAT", 0))
@@ -43,7 +42,7 @@ def row(name: str, source: Source, here: bool, view: View) -> Row:
 
 def worst(status: Status) -> str:
     """What a person should know first, "" where all is well."""
-    short = figures.short_names([node.name for node in status.nodes])
+    short = formatting.short_names([node.name for node in status.nodes])
     said = [alarm.text for alarm in worst_first(status.alarms)[:1]]
     said += [
         f"{group.called} {here(group.state)}: {sayings(group.why)}"
@@ -51,4 +50,4 @@ def worst(status: Status) -> str:
         if group.wanted == "started" and group.state != "started"
     ]
     said += [f"{node.name} {here(node.state)}" for node in status.nodes if node.state != "online"]
-    return figures.shorten(said[0], short) if said else ""
+    return formatting.shorten(said[0], short) if said else ""

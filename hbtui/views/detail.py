@@ -15,7 +15,7 @@ from hbcore.messages import say
 from hbcore.messages.i18n import here
 from hbcore.messages.text_width import pad
 from hbcore.messages.time_format import day_clock, day_clock_of
-from hbtui.views import formatting as figures
+from hbtui.views import formatting
 from hbtui.views.glyphs import CONTROL, EVENT, GROUP, HEARD, LEVEL, LINK, NODE, PING, SEVERITY, look
 from hbtui.views.header import level_name
 from hbtui.views.rows import Cell, View, actor_name, concerns, event_key, link_key, moved, since_age, status_ms
@@ -77,7 +77,7 @@ def output(found: Sequence[Output], shorten: Callable[[str], str]) -> Lines:
         tone = "bad" if one.outcome in ("failed", "unknown") else "strong"
         what, came = f"{one.operation} {one.resource}", here(one.outcome)
         about = say("tui-printed", what=what, node=shorten(one.node), outcome=came) + ended
-        took = figures.latency(one.took_ms)
+        took = formatting.latency(one.took_ms)
         lines.append(((f"{day_clock(one.at)} ", "muted"), (about, tone), (f", {took}", "muted")))
         lines += [((f"  {line}", "text"),) for line in one.lines or [one.said]]
         lines.append((("", "text"),))
@@ -86,7 +86,7 @@ def output(found: Sequence[Output], shorten: Callable[[str], str]) -> Lines:
 
 def _since(status: Status, view: View, since: float | None) -> tuple[str, str]:
     old = since_age(status, view, since)
-    return ("" if old is None else f"  {say('tui-for', age=figures.duration(old))}", "muted")
+    return ("" if old is None else f"  {say('tui-for', age=formatting.duration(old))}", "muted")
 
 
 def _node(status: Status, node: Node, view: View) -> Lines:
@@ -110,7 +110,7 @@ def _node(status: Status, node: Node, view: View) -> Lines:
                 "links" if number == 0 else "",
                 (f"{link.name} ", "text"),
                 (mark.word, mark.tone),
-                (f"  {figures.latency(link.rtt_ms)}", "text"),
+                (f"  {formatting.latency(link.rtt_ms)}", "text"),
                 (f"  {link.reason or ''}", "warn"),
             )
         )
@@ -137,10 +137,10 @@ def _curve(status: Status, view: View, key: str) -> Lines:
     if known:
         median = known[len(known) // 2]
         worst = sum(1 for c in cells if c is not None and math.isinf(c))
-        best, middle, last = map(figures.latency, (known[0], median, known[-1]))
+        best, middle, last = map(formatting.latency, (known[0], median, known[-1]))
         down = f"  {say('tui-curve-down', count=worst, all=CELLS)}" if worst else ""
         lines.append(entry("", (say("tui-curve", best=best, median=middle, worst=last), "text"), (down, "bad")))
-    lines.append(entry("scale", (say("tui-curve-scale", dead=figures.latency(dead)), "muted")))
+    lines.append(entry("scale", (say("tui-curve-scale", dead=formatting.latency(dead)), "muted")))
     return lines
 
 
@@ -159,7 +159,7 @@ def _link(status: Status, link: Link, view: View) -> Lines:
         entry("media", (link.media or "-", "text"), (f"   {here('seen by')} ", "muted"), (status.node, "text"))
     )
     late = (str(link.late), "warn" if link.late else "text")
-    last = figures.latency(link.rtt_ms)
+    last = formatting.latency(link.rtt_ms)
     lines.append(
         entry(
             "round trip",
@@ -177,12 +177,12 @@ def _ping(status: Status, ping: Ping, view: View) -> Lines:
     lines = [heading(view.glyphs[shown.glyph], shown.tone, ping.name, (shown.word, shown.tone))]
     lines.append(entry("use", (say("tui-ping-use"), "text")))
     last = (f"   {here('last answer')} ", "muted")
-    lines.append(entry("round trip", (figures.latency(ping.rtt_ms), "text"), last, (_ago(ping.age_ms), "text")))
+    lines.append(entry("round trip", (formatting.latency(ping.rtt_ms), "text"), last, (_ago(ping.age_ms), "text")))
     return lines + _curve(status, view, f"ping:{ping.name}")
 
 
 def _ago(ms: float | None) -> str:
-    return here("never") if ms is None else say("tui-ago", age=figures.latency(ms))
+    return here("never") if ms is None else say("tui-ago", age=formatting.latency(ms))
 
 
 def pin_line(rule: Rule) -> Cell:

@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from textual.binding import Binding
 from textual.screen import Screen
 
-from hbcore.messages import text_width as cells
+from hbcore.messages import text_width
 from hbcore.messages.i18n import here
 from hbtui.keymap import BY_ID, KEYS, Key, keys_of
 from hbtui.views.rows import Cell
@@ -27,7 +27,7 @@ def possible(screen: Screen[None]) -> dict[str, bool]:
 
 
 def _size(key: str, label: str) -> int:
-    return len(key) + cells.width(label) + 3
+    return len(key) + text_width.width(label) + 3
 
 
 def own_keys(screen: Screen[None]) -> list[Key]:

@@ -10,12 +10,11 @@ from math import isinf
 
 from hbcore.api.client.public import health
 from hbcore.api.schema import Status
-from hbcore.messages import say
-from hbcore.messages import text_width as cells
+from hbcore.messages import say, text_width
 from hbcore.messages.i18n import here
 from hbcore.messages.time_format import clock, day_clock
 from hbtui.state.store import STALE_S, Source, worst_first
-from hbtui.views import formatting as figures
+from hbtui.views import formatting
 from hbtui.views.glyphs import LEVEL, Glyphs
 from hbtui.views.rows import Cell
 from hbtui.views.sparkline import Run
@@ -32,14 +31,14 @@ def judged(status: Status) -> Run:
 
 
 def width_of(runs: Cell) -> int:
-    return sum(cells.width(text) for text, _ in runs)
+    return sum(text_width.width(text) for text, _ in runs)
 
 
 def freshness(source: Source, now: float) -> Run:
     """ "live" | "live 1.3 s" | "stale 4.2 s" | "reconnecting in 2 s, data 4.2 s old" | "connecting", with its tone."""
     text, tone = _phase(source, now)
     known = source.status is not None and source.phase != "live"
-    return text + (say("tui-data-age", age=figures.age(source.age(now))) if known else ""), tone
+    return text + (say("tui-data-age", age=formatting.age(source.age(now))) if known else ""), tone
 
 
 def _phase(source: Source, now: float) -> Run:
@@ -47,8 +46,8 @@ def _phase(source: Source, now: float) -> Run:
     if source.phase == "live" and source.status is not None:
         old = source.age(now)
         if old < STALE_S:
-            return say("tui-live", age=figures.age(old) if old >= SPOKEN_S else "").rstrip(), "ok"
-        return say("tui-stale", age=figures.age(old)), "alarm"
+            return say("tui-live", age=formatting.age(old) if old >= SPOKEN_S else "").rstrip(), "ok"
+        return say("tui-stale", age=formatting.age(old)), "alarm"
     if source.phase == "lost":
         left = source.retry_at - now
         code = "tui-reconnects-now" if left < 0.5 else "tui-disconnected" if isinf(left) else "tui-reconnects"
@@ -64,7 +63,7 @@ def top_line(sources: list[Source], current: Source, now: float, wall: float, gl
         return past_line(sources, status, wall, width)
     runs: list[Run] = [(f" {status.cluster if status else 'hbtui'} ", "badge")]
     right: list[Run] = [(say(f"tui-role-{current.role}"), "calm")] if current.phase != "connecting" else []
-    short = figures.short_names([node.name for node in status.nodes]) if status else {}
+    short = formatting.short_names([node.name for node in status.nodes]) if status else {}
     way = f"{current.transport} {short.get(current.name, current.name)}".strip()
     parts: list[list[Run]] = [right, [(way, "text")], [freshness(current, now)]]
     if status is not None:
@@ -93,11 +92,11 @@ def top_line(sources: list[Source], current: Source, now: float, wall: float, gl
 def past_line(sources: list[Source], status: Status, wall: float, width: int) -> Cell:
     """All of the line says that this is not the present; and how the cluster is now."""
     now = next((say(f"tui-health-{health(one.status).state}") for one in sources if one.status is not None), "?")
-    node = figures.short_names([one.name for one in status.nodes]).get(status.node, status.node)
-    ago = figures.duration(wall - status.at)
+    node = formatting.short_names([one.name for one in status.nodes]).get(status.node, status.node)
+    ago = formatting.duration(wall - status.at)
     said = say("tui-past-line", at=day_clock(status.at), ago=ago, cluster=status.cluster, node=node)
     back = say("tui-past-back", health=now)
-    room = width - cells.width(said) - cells.width(back)
+    room = width - text_width.width(said) - text_width.width(back)
     return ((said + (" " * room + back if room > 1 else ""), "alarm"),)
 
 
@@ -142,7 +141,7 @@ def status_line(status: Status, glyphs: Glyphs, width: int) -> Cell:
             [
                 (f"{here('coordinator')} ", "muted"),
                 (
-                    figures.short_names([n.name for n in status.nodes]).get(status.coordinator, status.coordinator),
+                    formatting.short_names([n.name for n in status.nodes]).get(status.coordinator, status.coordinator),
                     "text",
                 ),
             ]
@@ -183,14 +182,14 @@ def alarm_lines(status: Status, glyphs: Glyphs, lag: float, most: int, width: in
     """Worst first, newest first; the last line says how many more there are. A critical one fills its line."""
     ranked = worst_first(status.alarms)
     lines: list[Cell] = []
-    short = figures.short_names([node.name for node in status.nodes])
+    short = formatting.short_names([node.name for node in status.nodes])
     for alarm in ranked[:most]:
         tone = "alarm" if alarm.severity == "critical" else "warn"
-        since = figures.duration(status.at + lag - alarm.since)
+        since = formatting.duration(status.at + lag - alarm.since)
         lines.append(
             (
                 (f" {glyphs.band} ", "bad" if tone == "alarm" else tone),
-                (f" {say('tui-alarm', text=figures.shorten(alarm.text, short), since=since)} ", tone),
+                (f" {say('tui-alarm', text=formatting.shorten(alarm.text, short), since=since)} ", tone),
             )
         )
     if len(ranked) > most and lines:

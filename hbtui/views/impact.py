@@ -10,7 +10,7 @@ from hbcore.messages import say
 from hbcore.messages.i18n import here
 from hbcore.messages.text_width import pad
 from hbtui.state.model import Model
-from hbtui.views import formatting as figures
+from hbtui.views import formatting
 from hbtui.views.rows import Cell
 from hbtui.views.wrap import wrap
 
@@ -34,7 +34,7 @@ def lines(effect: Effect, model: Model, width: int, mark: tuple[str, str] = ("  
     if effect.to and effect.to != effect.node:
         to = here(effect.to) if effect.kind == "mode" else model.short(effect.to)
         place = f"{place} > {to}".removeprefix(" > ")
-    outage = "" if effect.outage_ms is None else say("show-outage", time=figures.latency(effect.outage_ms))
+    outage = "" if effect.outage_ms is None else say("show-outage", time=formatting.latency(effect.outage_ms))
     if effect.kind == "move" and effect.outage_ms is None:
         outage = say("show-outage-unknown")
     subject = (f"{model.short(effect.subject):<16} ", "strong")

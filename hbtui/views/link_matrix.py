@@ -12,7 +12,7 @@ from hbcore.api.schema import Link, Status
 from hbcore.messages import say
 from hbcore.messages.text_width import pad
 from hbtui.state.latency_history import Curves
-from hbtui.views import formatting as figures
+from hbtui.views import formatting
 from hbtui.views.detail import Lines
 from hbtui.views.glyphs import LINK, PING, Glyphs, Look, look
 from hbtui.views.rows import Cell, Column, Row, View, best_link, cell, link_key, times_of
@@ -25,7 +25,7 @@ NAME = 14
 
 def names(views: Views) -> dict[str, str]:
     """All nodes that any of them knows, with their short names."""
-    return figures.short_names(list(dict.fromkeys(one.name for status in views.values() for one in status.nodes)))
+    return formatting.short_names(list(dict.fromkeys(one.name for status in views.values() for one in status.nodes)))
 
 
 def columns(views: Views, width: int) -> tuple[Column, ...]:
@@ -58,7 +58,7 @@ def rows(views: Views, view: View) -> list[Row]:
         cells = [_cell(node, other, links.get(other, []), status, view.glyphs) for other in short]
         name: Cell = ((called if roomy else f"{number:>2} {called}", "strong"),)
         if roomy:
-            latencies = [figures.latency(_rtt(links.get(other, []))) if other in links else "" for other in short]
+            latencies = [formatting.latency(_rtt(links.get(other, []))) if other in links else "" for other in short]
             each = [(*marks, (f" {rtt}", "text")) for marks, rtt in zip(cells, latencies, strict=True)]
             found.append(Row(f"node:{node}", (name, *each)))
         else:
@@ -94,14 +94,14 @@ def of_node(views: Views, node: str, curves: Curves, view: View) -> Lines:
         history = mine.get(key)
         mark, word = (view.glyphs[shown.glyph] + " ", shown.tone), (pad(shown.word, 8), shown.tone)
         curve = spark(history.cells(view.now, cells), view.glyphs, *times) if history else ()
-        return (mark, (f"{name:<21} ", "strong"), word, (f"{figures.latency(rtt_ms):>8}  ", "text"), *curve)
+        return (mark, (f"{name:<21} ", "strong"), word, (f"{formatting.latency(rtt_ms):>8}  ", "text"), *curve)
 
     lines: Lines = []
     for link in status.links:
         name = f"{short[link.peer]:<10} {link.name}"
         lines.append(line(look(LINK, link.state), name, link.rtt_ms, link_key(link)))
         if link.reason:
-            lines.append(((f"    {figures.shorten(link.reason, short)}", "warn"),))
+            lines.append(((f"    {formatting.shorten(link.reason, short)}", "warn"),))
         there = views.get(link.peer)
         other = next((one for one in there.links if (one.peer, one.name) == (node, link.name)), None) if there else None
         if other is not None and other.state != link.state:

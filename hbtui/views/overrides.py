@@ -13,7 +13,7 @@ from msgspec import Struct
 from hbcore.api.schema import Action, Rule, Standing, Status
 from hbcore.messages import say
 from hbcore.messages.time_format import day_clock_of, unix_of
-from hbtui.views import formatting as figures
+from hbtui.views import formatting
 from hbtui.views.rows import Cell, Column, Row, View, cell, note_rows
 
 WITH_UNTIL = 70  # cells: from here there is room for that column
@@ -77,14 +77,14 @@ def columns(width: int) -> tuple[Column, ...]:
 
 def rows(status: Status, view: View) -> list[Row]:
     found: list[Row] = []
-    short = figures.short_names([node.name for node in status.nodes])
+    short = formatting.short_names([node.name for node in status.nodes])
     now = status.at + view.lag
     for one in overrides(status):
         since = unix_of(one.at, now)
         cells: tuple[Cell, ...] = (
-            cell(figures.shorten(one.text, short), "strong"),
+            cell(formatting.shorten(one.text, short), "strong"),
             cell(one.by or "?", "text" if one.by else "muted"),
-            cell(figures.duration(None if since is None else now - since), "warn"),
+            cell(formatting.duration(None if since is None else now - since), "warn"),
         )
         if view.width >= WITH_UNTIL:
             until = day_clock_of(one.expires)[:16] if one.expires else say("tui-override-for-ever")

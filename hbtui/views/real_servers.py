@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from hbcore.api.schema import LvsDirector, LvsServer, LvsService
 from hbcore.messages import say
-from hbtui.views import formatting as figures
+from hbtui.views import formatting
 from hbtui.views.glyphs import SERVER, look
 from hbtui.views.rows import EMPTY, Cell, Column, Row, View, cell, note_rows
 from hbtui.views.sparkline import History, spark
@@ -71,7 +71,7 @@ def _cells(server: LvsServer, view: View, curve: History | None, now: float) -> 
     yield cell("-" if server.connections is None else str(server.connections))
     if view.width >= 60:
         yield spark(curve.cells(view.now, CURVE), view.glyphs, NEVER, MOST) if curve else EMPTY
-    yield cell(figures.duration(now - server.since) if server.since else "-", "muted")
+    yield cell(formatting.duration(now - server.since) if server.since else "-", "muted")
 
 
 def _doubts(

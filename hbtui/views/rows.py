@@ -16,7 +16,7 @@ from hbcore.messages import say
 from hbcore.messages.i18n import here
 from hbcore.messages.time_format import clock, day_clock_of
 from hbtui.state.filter import Filter
-from hbtui.views import formatting as figures
+from hbtui.views import formatting
 from hbtui.views.glyphs import EVENT, GROUP, HEARD, LINK, NODE, PING, SEVERITY, Glyphs, look
 from hbtui.views.sparkline import History, Run, spark
 from hbtui.views.wrap import wrap
@@ -81,7 +81,7 @@ def status_ms(status: Status, option: str, otherwise: float) -> float:
     """A timing of this cluster in ms, as its status tells it."""
     for value in status.values:
         if value.option == option:
-            return figures.milliseconds(value.value) or otherwise
+            return formatting.milliseconds(value.value) or otherwise
     return otherwise
 
 
@@ -123,7 +123,7 @@ def node_columns(width: int) -> tuple[Column, ...]:
 
 def node_rows(status: Status, view: View) -> list[Row]:
     """Each node followed by the links to it, then the ping nodes."""
-    short = figures.short_names([node.name for node in status.nodes])
+    short = formatting.short_names([node.name for node in status.nodes])
     rows: list[Row] = []
     times = times_of(status)
     links_to: dict[str, list[Link]] = {}
@@ -135,7 +135,7 @@ def node_rows(status: Status, view: View) -> list[Row]:
             rows.append(_node_row(status, view, node, links, short, times))
             rows += note_rows(
                 f"why:node:{node.name}",
-                figures.shorten(sayings(node.why), short),
+                formatting.shorten(sayings(node.why), short),
                 node.state not in ("online", "standby"),
                 view,
             )
@@ -161,7 +161,7 @@ def _node_row(
     name: Cell = ((view.glyphs[shown.glyph] + " ", shown.tone), (short[node.name], "strong"), (star, "muted"))
     best = best_link(links)
     latency = EMPTY if best is None or len(links) < 2 else _spark(view, times, link_key(best))
-    last = cell(figures.latency(best.rtt_ms) if best and len(links) > 1 else "", _latency_tone(best, times))
+    last = cell(formatting.latency(best.rtt_ms) if best and len(links) > 1 else "", _latency_tone(best, times))
     cells: tuple[Cell, ...] = (name, cell(shown.word, shown.tone), cell(here(heard), tone), latency, last)
     if view.width >= WIDE_ROW:
         runs = [group.name for group in status.groups if node.name in group.nodes]
@@ -174,7 +174,7 @@ def _link_row(view: View, link: Link, times: Times) -> Row:
     name: Cell = (("  " + view.glyphs[shown.glyph] + " ", shown.tone), (link.name, "text"), (" " + link.media, "muted"))
     late = cell(say("tui-late", count=link.late), "warn") if link.late else EMPTY
     latency = _spark(view, times, link_key(link))
-    last = cell(figures.latency(link.rtt_ms), _latency_tone(link, times))
+    last = cell(formatting.latency(link.rtt_ms), _latency_tone(link, times))
     cells = (name, cell(shown.word, shown.tone), late, latency, last)
     return Row(link_key(link), (*cells, EMPTY) if view.width >= WIDE_ROW else cells)
 
@@ -183,7 +183,7 @@ def _ping_row(view: View, ping: Ping, times: Times) -> Row:
     shown = look(PING, ping.state)
     name: Cell = ((view.glyphs[shown.glyph] + " ", shown.tone), (ping.name, "text"))
     latency = _spark(view, times, f"ping:{ping.name}")
-    last = cell(figures.latency(ping.rtt_ms), "text" if ping.state == "up" else "bad")
+    last = cell(formatting.latency(ping.rtt_ms), "text" if ping.state == "up" else "bad")
     cells = (name, cell(shown.word, shown.tone), cell("ping", "muted"), latency, last)
     return Row(f"ping:{ping.name}", (*cells, EMPTY) if view.width >= WIDE_ROW else cells)
 
@@ -234,7 +234,7 @@ def group_columns(width: int, names: Iterable[str]) -> tuple[Column, ...]:
 
 
 def group_rows(status: Status, view: View) -> list[Row]:
-    short = figures.short_names([node.name for node in status.nodes])
+    short = formatting.short_names([node.name for node in status.nodes])
     rules = {rule.group: rule for rule in status.rules}
     rows: list[Row] = []
     now = status.at + view.lag
@@ -311,7 +311,7 @@ def _group_row(status: Status, view: View, group: Group, short: Mapping[str, str
         cell(_places(group, short), "warn" if away else "text"),
         ((view.glyphs.moved + " " if away else "", "warn"), (home, "text" if away else "muted")),
         cell(str(fails), "warn" if fails else "muted"),
-        cell(figures.duration(since_age(status, view, group.since)), "muted"),
+        cell(formatting.duration(since_age(status, view, group.since)), "muted"),
     )
     return Row(f"group:{group.name}", _with_what(cells, group.kind or group.weight, view))
 
@@ -330,7 +330,7 @@ def _resource_row(status: Status, view: View, group: Group, resource: Resource, 
         cell(short.get(resource.node, resource.node) if resource.node else "-", "muted"),
         EMPTY,
         cell(str(resource.failcount), "warn" if resource.failcount else "muted"),
-        cell(figures.duration(since_age(status, view, resource.since)), "muted"),
+        cell(formatting.duration(since_age(status, view, resource.since)), "muted"),
     )
     return Row(f"resource:{group.name}/{resource.name}", _with_what(cells, resource.detail or resource.agent, view))
 
@@ -345,7 +345,7 @@ def _why_rows(group: Group, rule: Rule | None, short: Mapping[str, str], view: V
     parts += [said.text for resource in group.resources for said in resource.why]
     if view.folded(group.name) and not grave(group):
         return []
-    return note_rows(f"why:group:{group.name}", figures.shorten("; ".join(parts), short), grave(group), view)
+    return note_rows(f"why:group:{group.name}", formatting.shorten("; ".join(parts), short), grave(group), view)
 
 
 def pin_sentence(rule: Rule, short: Mapping[str, str]) -> str:
@@ -376,7 +376,7 @@ def event_row(event: Event, view: View, short: Mapping[str, str]) -> Row:
     tone = SEVERITY.get(event.severity, "text")
     reason = f' "{event.actor.reason}"' if event.actor and event.actor.reason else ""
     when = cell(clock(event.at), "muted")
-    text: Cell = ((glyph + " ", tone), (figures.shorten(event.text, short), tone), (reason, "muted"))
+    text: Cell = ((glyph + " ", tone), (formatting.shorten(event.text, short), tone), (reason, "muted"))
     by = actor_name(event)
     if view.width >= 100:
         node = cell(short.get(event.node, event.node), "muted")
@@ -399,7 +399,7 @@ def event_fields(event: Event) -> dict[str, str]:
 
 def event_rows(events: Iterable[Event], view: View, names: Sequence[str], about: str | None = None) -> list[Row]:
     """Newest first. `about`: only what names this node, group, link or resource."""
-    short = figures.short_names(names)
+    short = formatting.short_names(names)
     kept = (e for e in events if view.keep is None or view.keep(event_fields(e)))
     return [event_row(e, view, short) for e in kept if about is None or concerns(e, about)]
 

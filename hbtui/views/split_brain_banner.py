@@ -15,7 +15,7 @@ from hbcore.api.client.public import Contradiction, View, sides
 from hbcore.messages import say
 from hbcore.messages.i18n import first_sentence
 from hbtui.state.node_views import Known, RanTwice
-from hbtui.views import formatting as figures
+from hbtui.views import formatting
 from hbtui.views.glyphs import Glyphs
 from hbtui.views.rows import Cell
 
@@ -33,10 +33,10 @@ def lines(
         return []
     worst = ours[0]
     tone = "alarm" if worst.alarm.severity == "critical" else "warn"
-    short = figures.short_names([view.node for view in views])
+    short = formatting.short_names([view.node for view in views])
     more = f" +{len(ours) - 1}" if len(ours) > 1 else ""
-    end = f"{more}  {figures.duration(now - worst.alarm.since)}  {say('tui-band-key')} "
-    text = figures.shorten(worst.alarm.text, short)
+    end = f"{more}  {formatting.duration(now - worst.alarm.since)}  {say('tui-band-key')} "
+    text = formatting.shorten(worst.alarm.text, short)
     room = width - cell_len(end) - 4
     text = text if cell_len(text) <= room else first_sentence(text)
     text = text if cell_len(text) <= room else set_cell_size(text, max(0, room))
@@ -50,7 +50,7 @@ def lines(
 def over(twice: RanTwice, short: Mapping[str, str], glyphs: Glyphs, width: int) -> list[Cell]:
     """Once the nodes agree again: nobody may overlook that data was written twice."""
     nodes = say("tui-both").join(short.get(node, node) for node in twice.nodes)
-    span = figures.duration(twice.until - twice.since)
+    span = formatting.duration(twice.until - twice.since)
     text = say("tui-band-over", group=twice.group.called, nodes=nodes, span=span)
     return [_line(text, "warn", glyphs, width)]
 

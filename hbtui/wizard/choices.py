@@ -11,7 +11,7 @@ from collections.abc import Set as AbstractSet
 from hbcore.api.schema import Disk, Service, Status, Surveyed
 from hbcore.messages import say
 from hbcore.messages.i18n import here
-from hbtui.views import formatting as figures
+from hbtui.views import formatting
 
 WEB_SERVERS = ("apache", "apache2", "httpd", "nginx", "lighttpd", "caddy")
 
@@ -60,4 +60,4 @@ def _service(one: Service) -> str:
 
 
 def _disk(one: Disk) -> str:
-    return " ".join(filter(None, (one.device, one.fs, one.label, figures.size(one.size), one.mounted)))
+    return " ".join(filter(None, (one.device, one.fs, one.label, formatting.size(one.size), one.mounted)))

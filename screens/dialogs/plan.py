@@ -26,8 +26,7 @@ from hbtui.state.command_log import Ran
 from hbtui.state.model import Model
 from hbtui.terminal.clipboard import copy
 from hbtui.terminal.typeahead import unseen
-from hbtui.views import formatting as figures
-from hbtui.views import impact as effects
+from hbtui.views import formatting, impact
 from hbtui.views.rows import Cell
 from hbtui.views.wrap import wrap
 from hbtui.widgets.bar import Bar
@@ -243,7 +242,7 @@ class PlanScreen(ModalScreen[bool]):
 
     def effect_lines(self, effect: Effect) -> list[Cell]:
         mark = self.progress_mark(effect) if self.running_since is not None else ("  ", "text")
-        return effects.lines(effect, self.model, self.about.size.width, mark)
+        return impact.lines(effect, self.model, self.about.size.width, mark)
 
     # --- progress ---
 
@@ -261,9 +260,9 @@ class PlanScreen(ModalScreen[bool]):
         assert self.running_since is not None
         settled = self.settled
         if settled is None:
-            elapsed = figures.age(self.model.clock() - self.running_since)
+            elapsed = formatting.age(self.model.clock() - self.running_since)
             return [] if self.over else [((say("tui-plan-running", elapsed=elapsed), "busy"),)]
-        elapsed = figures.latency(max(1.0, settled.elapsed_ms))
+        elapsed = formatting.latency(max(1.0, settled.elapsed_ms))
         code, tone = ("tui-plan-timeout", "warn") if not settled.done else ("tui-plan-not-ok", "bad")
         if settled.done and settled.ok:
             code, tone = "tui-plan-done", "ok"
@@ -280,7 +279,7 @@ class PlanScreen(ModalScreen[bool]):
         if self.plan is None or self.plan.refused is not None or self.running_since is not None or not self.plan.level:
             return ""
         if self.plan.level >= 4 and self.model.source.age(self.model.clock()) > MOST_AGE_S:
-            return say("tui-plan-stale", age=figures.age(self.model.source.age(self.model.clock())))
+            return say("tui-plan-stale", age=formatting.age(self.model.source.age(self.model.clock())))
         if self.name_missing:
             self.armed_at = None
             return say("tui-plan-type", name=self.must_type)

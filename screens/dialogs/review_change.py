@@ -24,9 +24,7 @@ from hbcore.messages.text_width import pad
 from hbtui.state.model import Model
 from hbtui.terminal.clipboard import copy
 from hbtui.terminal.typeahead import unseen
-from hbtui.views import formatting as figures
-from hbtui.views import impact as effects
-from hbtui.views import validation as findings
+from hbtui.views import formatting, impact, validation
 from hbtui.views.rows import Cell
 from hbtui.views.wrap import wrap
 from hbtui.widgets.bar import Bar
@@ -112,7 +110,7 @@ class Change(ModalScreen[bool]):
             self.cancel.focus()
         elif self.name_missing:
             self.typed.focus()
-        if self.agreed and self.drafted is not None and not findings.to_read(self.drafted):
+        if self.agreed and self.drafted is not None and not validation.to_read(self.drafted):
             self.action_apply()
         self.agreed = False
 
@@ -132,7 +130,7 @@ class Change(ModalScreen[bool]):
     def tick(self) -> None:
         if self.since is not None and self.took is None:
             if self.made and not self.definition:
-                elapsed = figures.age(self.model.clock() - self.since)
+                elapsed = formatting.age(self.model.clock() - self.since)
                 self.note = ((say("tui-plan-running", elapsed=elapsed), "busy"),)
             self.check_loaded()
             self.paint()
@@ -146,10 +144,10 @@ class Change(ModalScreen[bool]):
         up = [node for node in status.nodes if node.state != "offline"]
         if not self.model.stale and all(node.definition == self.definition for node in up):
             self.took = now - self.since
-            self.note = ((say("tui-change-done", elapsed=figures.latency(self.took * 1000)), "ok"),)
+            self.note = ((say("tui-change-done", elapsed=formatting.latency(self.took * 1000)), "ok"),)
         elif now - self.since > LOAD_S:
             self.took = now - self.since
-            self.note = ((say("tui-change-late", elapsed=figures.age(self.took)), "warn"),)
+            self.note = ((say("tui-change-late", elapsed=formatting.age(self.took)), "warn"),)
 
     def paint(self) -> None:
         if not self.built:
@@ -176,10 +174,10 @@ class Change(ModalScreen[bool]):
         if drafted is None:
             return [((" ", "text"),)]
         if drafted.refused is not None:
-            return [line for text, tone in findings.sentences(drafted) for line in wrap(((text, tone),), width)]
+            return [line for text, tone in validation.sentences(drafted) for line in wrap(((text, tone),), width)]
         told = [
             line
-            for text, tone in findings.sentences(drafted)
+            for text, tone in validation.sentences(drafted)
             for line in wrap(((" ! ", tone), (self.model.shorten(text), tone)), width)
         ]
         command = wrap(((pad(here("command"), 9), "muted"), (drafted.command, "text")), width)
@@ -192,7 +190,7 @@ class Change(ModalScreen[bool]):
                 if not text.startswith("@@"):
                     changes += wrap(((f" {text}", _DIFF.get(text[:1], "muted")),), width)
         changes = changes or [((say("tui-plan-nothing"), "muted"),)]
-        told = [*(line for one in drafted.effects for line in effects.lines(one, self.model, width)), *told]
+        told = [*(line for one in drafted.effects for line in impact.lines(one, self.model, width)), *told]
         room = max(3, self.size.height - (OTHER_LINES if self.short else OTHER_LINES_TALL) - len(told) - len(command))
         if len(changes) > room:
             changes = [*changes[: room - 1], ((f"  {say('tui-plan-more', lines=len(changes) - room + 1)}", "muted"),)]
@@ -246,7 +244,7 @@ class Change(ModalScreen[bool]):
             return
         self.took = self.model.clock() - self.since
         if settled.ok and not settled.said:
-            self.note = ((say("tui-plan-done", elapsed=figures.latency(self.took * 1000)), "ok"),)
+            self.note = ((say("tui-plan-done", elapsed=formatting.latency(self.took * 1000)), "ok"),)
         else:
             said = " ".join(one.text for one in settled.said)
             self.note = ((said, "bad" if settled.done and not settled.ok else "warn"),)

@@ -17,7 +17,7 @@ import time
 from collections.abc import Iterator
 from contextlib import suppress
 
-from hbcore.host.neighbor import arp_frames as frames
+from hbcore.host.neighbor import arp_frames
 from hbcore.lab.machines.syscalls import hurry
 from hbcore.lab.probes.pcap import SO_RCVBUFFORCE
 
@@ -57,7 +57,7 @@ def wire(kind: int) -> socket.socket:
 def heard(opened: socket.socket) -> Iterator[bytes]:
     with suppress(BlockingIOError):
         while True:
-            frame, origin = opened.recvfrom(frames.SNAP)
+            frame, origin = opened.recvfrom(arp_frames.SNAP)
             if origin[2] != socket.PACKET_OUTGOING:
                 yield frame
 
@@ -65,7 +65,7 @@ def heard(opened: socket.socket) -> Iterator[bytes]:
 def main(mac: str, own: str, *addresses: str) -> None:
     hurry()
     target = bytes.fromhex(mac.replace(":", ""))
-    pings, arp = wire(IPV4), wire(frames.ETHERTYPE)
+    pings, arp = wire(IPV4), wire(arp_frames.ETHERTYPE)
     mine = pings.getsockname()[4]
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as s:
         s.connect((own, 9))  # sends nothing, tells my own address
@@ -95,7 +95,7 @@ def main(mac: str, own: str, *addresses: str) -> None:
                 if missing.pop(ip, None):
                     answered[ip] = time.monotonic()
         for frame in heard(arp):
-            spoken = frames.read(frame)
+            spoken = arp_frames.read(frame)
             if spoken and spoken.source == target and spoken.sender == spoken.target and spoken.sender in unsaid:
                 unsaid.remove(spoken.sender)
                 announced[spoken.sender] = time.monotonic()

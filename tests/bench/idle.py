@@ -13,7 +13,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from hbcore.daemon.monitors import installation as next_life
+from hbcore.daemon.monitors import installation
 from hbcore.lab.machines.node import ECHO_PORT, KINDS
 from tests.bench.pair import Asker, Shape, progress, running
 from tests.cluster.harness import Cluster
@@ -21,7 +21,7 @@ from tests.cluster.harness import Cluster
 HERTZ = os.sysconf("SC_CLK_TCK")
 # A minute after its start, and then each ten minutes, a daemon tries whether another one could start. That is 0.3 s of
 # work, 0.05 % of a core, but 1 % of the half minute in which it falls.
-AT_REST_S = next_life.FIRST_S + 10
+AT_REST_S = installation.FIRST_S + 10
 PROCESSES = ("pulse", "daemon")  # named each by itself; all else together
 
 

@@ -25,7 +25,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from hbcore.config.load import load
-from hbcore.links.codec import tcp_flows as pages
+from hbcore.links.codec import tcp_flows
 from hbcore.links.codec.envelope import decode, encode, seal
 from hbcore.links.link_set import read
 from hbcore.model.config import ClusterConfig
@@ -103,7 +103,9 @@ def fuzzed(count: int, seed: int, config: ClusterConfig, keys: Keyring) -> Itera
             pool.append((encode(replace(beat, frame=replace(beat.frame, cluster=config.cluster_id)), key), key))
         for _ in range(20):
             life = rng.getrandbits(63), 0, 1 + rng.getrandbits(63)
-            listed = pages.encode(rng.choice([0, 1, 2]), life, rng.getrandbits(63), some(50, 5), config.cluster_id, key)
+            listed = tcp_flows.encode(
+                rng.choice([0, 1, 2]), life, rng.getrandbits(63), some(50, 5), config.cluster_id, key
+            )
             pool += [(data, key) for data in listed]
     for n in range(count):
         good, key = rng.choice(pool)

@@ -14,10 +14,9 @@ import msgspec
 
 from hbcore.api.schema import Record
 from hbcore.cli.diagnose.replay import play, playable
-from hbcore.history import quota as disk_share
+from hbcore.history import quota
 from hbcore.history.quota import RECORDINGS
-from hbcore.host.storage import atomic_file as files
-from hbcore.host.storage import node_state as state
+from hbcore.host.storage import atomic_file, node_state
 from hbcore.model.effects import Stored
 from tests.cluster.asking import HOST, alarms, group, has_address, until, web
 from tests.cluster.harness import Cluster
@@ -26,7 +25,7 @@ EXPECTED = (b"\0-I\0-S\0-c\0", b"sh\0/var/log/boot\0")  # the lab's responder; w
 LINE = re.compile(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d (\S+) hbcored\[\d+\]: (info|warning|error): [a-z0-9-]+: \S.*")
 STORM = 400  # lines of log that one test may write on a node
 KNOWN = {
-    "state.json", "incarnation.json", ".state.json.new", ".incarnation.json.new", disk_share.HISTORY, RECORDINGS
+    "state.json", "incarnation.json", ".state.json.new", ".incarnation.json.new", quota.HISTORY, RECORDINGS
 }  # fmt: skip
 ENDING_S = 15.0
 ALARMS_S = 15.0  # a foreign host with the address is spoken of for 10 s after it was last heard
@@ -81,9 +80,9 @@ class Auditor:
     @staticmethod
     def _state(folder: Path) -> None:
         assert {path.name for path in folder.iterdir()} <= KNOWN, list(folder.iterdir())
-        assert files.read(folder / state.STATE, state.STATE_FORMAT, Stored) is not None
-        assert files.read(folder / state.INCARNATION, state.INCARNATION_FORMAT, int) is not None
-        for part in (folder / disk_share.HISTORY).iterdir():
+        assert atomic_file.read(folder / node_state.STATE, node_state.STATE_FORMAT, Stored) is not None
+        assert atomic_file.read(folder / node_state.INCARNATION, node_state.INCARNATION_FORMAT, int) is not None
+        for part in (folder / quota.HISTORY).iterdir():
             first, whole, _ = part.read_bytes().partition(b"\n")
             assert not whole or msgspec.json.decode(first, type=Record).whole is not None, part
 

@@ -27,7 +27,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
-from hbcore.host.neighbor import arp_frames as frames
+from hbcore.host.neighbor import arp_frames
 from hbcore.lab.machines.rootfs import programs
 from hbcore.lab.probes.address_owners import Sighting, verdict
 from tests.cluster.asking import until
@@ -139,7 +139,7 @@ class Wire(threading.Thread):
                 if time.monotonic() >= due:
                     due = time.monotonic() + ASK_S
                     self._question += 1
-                    self._send(frames.ask(OBSERVER_MAC, OBSERVER, self._address), self._ports)
+                    self._send(arp_frames.ask(OBSERVER_MAC, OBSERVER, self._address), self._ports)
 
     def stop(self) -> None:
         self._over.set()
@@ -162,9 +162,9 @@ class Wire(threading.Thread):
                 port.send(frame)
 
     def _hear(self, frame: bytes, port: socket.socket) -> None:
-        spoken = frames.read(frame)
-        if spoken is not None and spoken.op == frames.REQUEST and spoken.target == PING:
-            self._send(frames.build(frames.REPLY, PING_MAC, PING, spoken.sender, spoken.source), [port])
+        spoken = arp_frames.read(frame)
+        if spoken is not None and spoken.op == arp_frames.REQUEST and spoken.target == PING:
+            self._send(arp_frames.build(arp_frames.REPLY, PING_MAC, PING, spoken.sender, spoken.source), [port])
         elif spoken is not None and spoken.sender == self._address:
             asked = self._question if frame[:6] == OBSERVER_MAC else 0
             self.sightings.append(Sighting(time.monotonic(), spoken.source.hex(":"), asked))

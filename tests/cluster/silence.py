@@ -15,7 +15,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from hbcore.lab.probes import address_owners as owners
+from hbcore.lab.probes import address_owners
 from tests.cluster.asking import assert_one_owner, at_home
 from tests.cluster.harness import Cluster
 
@@ -80,7 +80,7 @@ def remove_guard(c: Cluster, command: str) -> Hurt:
 def spoke(c: Cluster, pcap: str, node: str) -> list[float]:
     """When this node sent a frame for the address: CLOCK_MONOTONIC seconds."""
     mac = c.ready["nodes"][node]["mac"]
-    frames = owners.capture(Path(pcap), c.ready["address"], time.monotonic() - time.time())
+    frames = address_owners.capture(Path(pcap), c.ready["address"], time.monotonic() - time.time())
     return [frame.t for frame in frames if frame.mac == mac]
 
 

@@ -37,12 +37,12 @@ from hbcore.daemon.drivers.guard import Gatekeeper
 from hbcore.engine.pulse.leases import Answer
 from hbcore.host import clock, sysctl
 from hbcore.host.firewall.guard import Guard
-from hbcore.host.neighbor import arp_frames as frames
+from hbcore.host.neighbor import arp_frames
 from hbcore.host.neighbor.probe import ProbeResult
 from hbcore.host.neighbor.service import ArpBook
 from hbcore.host.net.vip import Addresses, Finding, gateway
 from hbcore.host.net.vip_placement import HostAddress, Refused, Resolved
-from hbcore.host.netlink import rtnetlink as rtnl
+from hbcore.host.netlink import rtnetlink
 from hbcore.host.netlink.client import AddressEvent, LinkEvent, Netlink, Overrun, Put, Report
 from hbcore.host.process.run import end
 from hbcore.messages import say
@@ -223,14 +223,14 @@ async def quick(most_ms: float, play: Callable[[], Awaitable[ProbeResult]]) -> N
     assert min(spans) <= most_ms, spans
 
 
-def removed_at_once(where: rtnl.Where, *how: str) -> None:
+def removed_at_once(where: rtnetlink.Where, *how: str) -> None:
     """As pulse does it: the shortest of five times is judged, for a busy machine makes any of them longer."""
     spans = []
-    with rtnl.open_socket() as sock:
+    with rtnetlink.open_socket() as sock:
         for _ in range(5):
             ip("addr", "replace", f"{where.ip}/{where.prefix}", "dev", "eth0", *how)
             begun = time.perf_counter()
-            assert rtnl.delete_addresses(sock, [where]) == [0]
+            assert rtnetlink.delete_addresses(sock, [where]) == [0]
             spans.append(time.perf_counter() - begun)
     assert min(spans) < 0.05, spans
 
@@ -397,12 +397,12 @@ async def emergency_removal_by_pulse() -> None:
         (link,) = json.loads(ip("-j", "link", "show", "eth0"))
         ip("addr", "add", f"{VIP}/24", "dev", "eth0", "label", "eth0:0")
         ip("addr", "add", f"{OTHER}/24", "dev", "eth0", "label", "eth0:1")
-        sock = rtnl.open_socket()
-        assert rtnl.delete_addresses(sock, [rtnl.Where(link["ifindex"], VIP, 24)]) == [0]
+        sock = rtnetlink.open_socket()
+        assert rtnetlink.delete_addresses(sock, [rtnetlink.Where(link["ifindex"], VIP, 24)]) == [0]
         assert here.have() == {f"{OTHER}/24": "eth0:1"}
-        removed_at_once(rtnl.Where(link["ifindex"], VIP, 24))
-        assert rtnl.delete_addresses(sock, [rtnl.Where(link["ifindex"], VIP, 24)]) == [0]  # gone is gone
-        assert rtnl.delete_addresses(sock, [rtnl.Where(9999, VIP, 24)]) == [0]
+        removed_at_once(rtnetlink.Where(link["ifindex"], VIP, 24))
+        assert rtnetlink.delete_addresses(sock, [rtnetlink.Where(link["ifindex"], VIP, 24)]) == [0]  # gone is gone
+        assert rtnetlink.delete_addresses(sock, [rtnetlink.Where(9999, VIP, 24)]) == [0]
         assert here.have() == {f"{OTHER}/24": "eth0:1"}
         sock.close()
 
@@ -412,7 +412,7 @@ async def refused_without_the_right_to() -> None:
     """Both ways of changing an address say EPERM instead of success."""
     body = (
         "import asyncio\n"
-        "from hbcore.host.netlink import rtnetlink as rtnl\n"
+        "from hbcore.host.netlink import rtnetlink\n"
         "from hbcore.host.netlink.client import Netlink\n"
         "from hbcore.host.net.vip import Addresses\n"
         "from hbcore.model.config import Address\n"
@@ -421,7 +421,7 @@ async def refused_without_the_right_to() -> None:
         f"    (up,) = await addresses.up([(Address({OTHER!r}), 0, None)])\n"
         f"    (down,) = await addresses.down([Address({VIP!r})])\n"
         "    print(up[0].value, up[2]['why'], down[0].value, down[2]['why'])\n"
-        f"    print(*rtnl.delete_addresses(rtnl.open_socket(), [rtnl.Where(2, {VIP!r}, 24)]))\n"
+        f"    print(*rtnetlink.delete_addresses(rtnetlink.open_socket(), [rtnetlink.Where(2, {VIP!r}, 24)]))\n"
         "asyncio.run(main())\n"
     )
     async with host() as here:
@@ -484,8 +484,8 @@ async def reports_of_the_kernel() -> None:
         assert (heard[1].added, heard[1].ip, heard[1].label, heard[1].ours) == (True, VIP, "eth0:0", True)
         with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE) as pulse:
             pulse.bind((os.getppid(), 0))
-            where = rtnl.Where(socket.if_nametoindex("eth0"), VIP, 24)
-            assert rtnl.refresh_addresses(pulse, [where], 5) == [0], "which is no news"
+            where = rtnetlink.Where(socket.if_nametoindex("eth0"), VIP, 24)
+            assert rtnetlink.refresh_addresses(pulse, [where], 5) == [0], "which is no news"
         ip("addr", "del", f"{VIP}/24", "dev", "eth0")
         for _ in range(10):  # turns of the loop, none of which waits: the kernel told it before `ip` had ended
             await asyncio.sleep(0)
@@ -763,9 +763,9 @@ async def a_late_answer_is_not_the_next_ones() -> None:
         (link,) = json.loads(ip("-j", "link", "show", "eth0"))
         with Late(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE) as sock:
             with suppress(TimeoutError):
-                rtnl.delete_addresses(sock, [rtnl.Where(link["ifindex"], VIP, 24)])
+                rtnetlink.delete_addresses(sock, [rtnetlink.Where(link["ifindex"], VIP, 24)])
             assert sock.given_up
-            assert rtnl.refresh_addresses(sock, [rtnl.Where(link["ifindex"], BASE, 24)], 60) == [0]
+            assert rtnetlink.refresh_addresses(sock, [rtnetlink.Where(link["ifindex"], BASE, 24)], 60) == [0]
 
 
 @case
@@ -1022,7 +1022,7 @@ def wire(ethertype: int) -> socket.socket:
     return sock
 
 
-def listen(sock: socket.socket, read: Callable[[bytes], frames.Spoken | None]) -> None:
+def listen(sock: socket.socket, read: Callable[[bytes], arp_frames.Spoken | None]) -> None:
     """Prints what others say, with its time (unix seconds), until stdin ends and all was read."""
     while sock in select.select([sock, sys.stdin], [], [])[0]:
         frame, extra, _, sender = sock.recvmsg(128, 64)
@@ -1038,31 +1038,31 @@ def on_the_peer(role: str, *words: str) -> None:
     """What the machine at the other end does: ask, listen, say, flood, suppress."""
     if role == "ask":
         asyncio.run(keep_asking(*words))
-    sock = wire(frames.ETHERTYPE)
+    sock = wire(arp_frames.ETHERTYPE)
     if role == "listen":
-        listen(sock, frames.read)
+        listen(sock, arp_frames.read)
         return
     if role == "say":
         mac = bytes.fromhex(words[1].replace(":", ""))
         for _ in range(int(words[2])):
-            sock.send(frames.build(frames.REQUEST, mac, words[0], words[0]))
+            sock.send(arp_frames.build(arp_frames.REQUEST, mac, words[0], words[0]))
         print("sent", flush=True)
     elif role == "flood":
         for n in range(int(words[1])):
-            sock.send(frames.build(frames.REQUEST, b"\x02\0" + n.to_bytes(4, "big"), words[0], words[0]))
+            sock.send(arp_frames.build(arp_frames.REQUEST, b"\x02\0" + n.to_bytes(4, "big"), words[0], words[0]))
         print("sent", flush=True)
     elif role == "suppress":
         mac = bytes.fromhex(words[1].replace(":", ""))
         while True:
             frame, _ = sock.recvfrom(128)
-            arp = frames.read(frame)
+            arp = arp_frames.read(frame)
             if (
                 arp is not None
-                and arp.op == frames.REQUEST
+                and arp.op == arp_frames.REQUEST
                 and arp.target == words[0]
-                and frame[:6] == frames.BROADCAST
+                and frame[:6] == arp_frames.BROADCAST
             ):
-                sock.send(frames.build(frames.REPLY, mac, words[0], arp.sender, to=arp.source))
+                sock.send(arp_frames.build(arp_frames.REPLY, mac, words[0], arp.sender, to=arp.source))
     time.sleep(30)
 
 

@@ -26,14 +26,14 @@ if __name__ == "__main__":
 import pytest
 
 from hbcore.daemon.drivers.guard import Gatekeeper
-from hbcore.daemon.monitors import host_facts as facts
+from hbcore.daemon.monitors import host_facts
 from hbcore.host import clock, sysctl
 from hbcore.host.firewall.guard import Gate
 from hbcore.host.firewall.guard import Guard as KernelGuard
 from hbcore.host.neighbor import ndp
 from hbcore.host.neighbor.probe import ProbeResult
 from hbcore.host.net.vip import Addresses
-from hbcore.host.netlink import rtnetlink as rtnl
+from hbcore.host.netlink import rtnetlink
 from hbcore.host.netlink.client import AddressEvent, Report
 from hbcore.model.config import SECOND, Address, ClusterConfig, GroupDef, Guard, Link, Media, Resource, Timing, Weight
 from hbcore.model.effects import Run
@@ -232,14 +232,14 @@ async def emergency_removal_by_pulse() -> None:
     async with host() as here:
         for address in (VIP, OTHER):
             await here.outcome(Address(address))
-        sock = rtnl.open_socket()
-        assert rtnl.delete_addresses(sock, [rtnl.Where(index(), VIP, 64)]) == [0]
+        sock = rtnetlink.open_socket()
+        assert rtnetlink.delete_addresses(sock, [rtnetlink.Where(index(), VIP, 64)]) == [0]
         assert set(have()) == {f"{OTHER}/64", f"{BASE}/64"}
-        four.removed_at_once(rtnl.Where(index(), VIP, 64), "nodad")
-        assert rtnl.delete_addresses(sock, [rtnl.Where(index(), VIP, 64)]) == [0]  # gone is gone
-        assert rtnl.delete_addresses(sock, [rtnl.Where(9999, VIP, 64)]) == [0]
+        four.removed_at_once(rtnetlink.Where(index(), VIP, 64), "nodad")
+        assert rtnetlink.delete_addresses(sock, [rtnetlink.Where(index(), VIP, 64)]) == [0]  # gone is gone
+        assert rtnetlink.delete_addresses(sock, [rtnetlink.Where(9999, VIP, 64)]) == [0]
         put6("eth0", "disable_ipv6", 1)
-        assert rtnl.delete_addresses(sock, [rtnl.Where(index(), VIP, 64)]) == [0]
+        assert rtnetlink.delete_addresses(sock, [rtnetlink.Where(index(), VIP, 64)]) == [0]
         sock.close()
 
 
@@ -290,12 +290,12 @@ async def an_address_ends_unless_it_is_refreshed() -> None:
     """Both families; the refresh changes nothing but the end, and never brings back what is gone."""
     async with host() as here:
         here.base()
-        sock = rtnl.open_socket()
+        sock = rtnetlink.open_socket()
         vips = {Address(four.VIP): 24, Address(VIP): 64, Address(FAR, 64, "eth0"): 64}
 
         def refreshed(valid_s: int = 2) -> set[int]:
-            places = [rtnl.Where(index(), vip.ip, prefix) for vip, prefix in vips.items()]
-            return set(rtnl.refresh_addresses(sock, places, valid_s))
+            places = [rtnetlink.Where(index(), vip.ip, prefix) for vip, prefix in vips.items()]
+            return set(rtnetlink.refresh_addresses(sock, places, valid_s))
 
         begun = time.monotonic()
         for vip in vips:
@@ -317,10 +317,10 @@ async def an_address_ends_unless_it_is_refreshed() -> None:
         assert [lives(vip.ip) for vip in vips] == [None] * 3
 
         ip("addr", "add", f"{VIP}/64", "dev", "eth0", "nodad")  # as others add it: with a share in the route
-        assert rtnl.refresh_addresses(sock, [rtnl.Where(index(), VIP, 64)], 2) == [0]
+        assert rtnetlink.refresh_addresses(sock, [rtnetlink.Where(index(), VIP, 64)], 2) == [0]
         assert lives(VIP) == 2**32 - 1 and "expires" not in ip("-6", "route", "show", "fd00:100::/64")
-        assert rtnl.refresh_addresses(sock, [rtnl.Where(9999, VIP, 64)], 2) == [errno.EADDRNOTAVAIL]
-        assert rtnl.refresh_addresses(sock, [rtnl.Where(9999, four.VIP, 24)], 2) == [errno.EADDRNOTAVAIL]
+        assert rtnetlink.refresh_addresses(sock, [rtnetlink.Where(9999, VIP, 64)], 2) == [errno.EADDRNOTAVAIL]
+        assert rtnetlink.refresh_addresses(sock, [rtnetlink.Where(9999, four.VIP, 24)], 2) == [errno.EADDRNOTAVAIL]
         sock.close()
 
 
@@ -337,13 +337,13 @@ async def a_refresh_without_the_trick_would_bring_it_back() -> None:
 async def a_refresh_is_quick() -> None:
     async with host() as here:
         here.base()
-        sock = rtnl.open_socket()
+        sock = rtnetlink.open_socket()
         for vip, prefix in ((four.VIP, 24), (VIP, 64)):
             await here.up(Address(vip), valid_s=5)
             spans = []
             for _ in range(200):
                 begun = time.perf_counter()
-                assert rtnl.refresh_addresses(sock, [rtnl.Where(index(), vip, prefix)], 5) == [0]
+                assert rtnetlink.refresh_addresses(sock, [rtnetlink.Where(index(), vip, prefix)], 5) == [0]
                 spans.append((time.perf_counter() - begun) * 1000)
             print(f"refresh of {vip}: median {sorted(spans)[100]:.3f} ms, worst {max(spans):.3f} ms")
             assert sorted(spans)[100] < 2
@@ -434,9 +434,9 @@ def config(*addresses: Address, pings: tuple[str, ...] = ()) -> ClusterConfig:
     return ClusterConfig("test", ("node1", "node2"), (link,), pings, (group,))
 
 
-async def gather(here: Host, address: Address, pings: tuple[str, ...] = ()) -> facts.Look:
+async def gather(here: Host, address: Address, pings: tuple[str, ...] = ()) -> host_facts.Look:
     written = config(address, pings=pings)
-    return facts.gather(written, written.groups, await here.addresses.look_around(), Path("/nowhere"))
+    return host_facts.gather(written, written.groups, await here.addresses.look_around(), Path("/nowhere"))
 
 
 @case

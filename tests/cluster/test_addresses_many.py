@@ -14,7 +14,7 @@ if __name__ == "__main__":
 import pytest
 
 from hbcore.host import clock
-from hbcore.host.neighbor import announcer as announcing
+from hbcore.host.neighbor import announcer
 from hbcore.host.net.vip import Finding, Wanted
 from hbcore.host.netlink.client import AddressEvent, Report
 from hbcore.model.config import SECOND, Address, Resource
@@ -159,12 +159,12 @@ async def operations_that_meet_wait_for_each_other() -> None:
 
 
 def test_no_more_leave_in_one_go_than_a_switch_bears() -> None:
-    pace = announcing.Pace()
+    pace = announcer.Pace()
     begun = clock.now_ns()
     left = 0
     while left < 1000:
         left += pace.room()
-    assert clock.now_ns() - begun >= 8 * announcing.GAP_S * SECOND
+    assert clock.now_ns() - begun >= 8 * announcer.GAP_S * SECOND
 
 
 @pytest.mark.system

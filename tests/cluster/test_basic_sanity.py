@@ -21,7 +21,7 @@ from typing import Any
 import pytest
 
 from hbcore.config.load import Loaded, load
-from hbcore.lab.probes import address_owners as owners
+from hbcore.lab.probes import address_owners
 from hbcore.links.link_set import read
 from hbcore.model.heartbeat import Beat
 from hbcore.model.keys import Keyring
@@ -233,7 +233,7 @@ def test_one_node_beside_a_peer_that_is_never_there(lab: Lab) -> None:
         print(f"all is held {time.monotonic() - begun:.1f} s after the start")
     assert IP in addresses(c) and ip_addr(c, "status").code == ip_addr(c, "monitor").code == 0
     until(lambda: cl_status("nodestatus", DUMMY) == (1, "dead"))  # "init" again for a deadtime after an own pause
-    announced = owners.capture(Path(seen["file"]), IP, 0)
+    announced = address_owners.capture(Path(seen["file"]), IP, 0)
     assert announced and {(one.mac, one.round) for one in announced} == {(c.ready["nodes"]["node1"]["mac"], 0)}
     for line in (
         f": error: peer-not-met: {DUMMY} has not been heard",

@@ -17,8 +17,8 @@ from pathlib import Path
 import pytest
 from msgspec import Struct
 
-from hbcore.host.process import instance_lock as sole
-from hbcore.host.storage import atomic_file as files
+from hbcore.host.process import instance_lock
+from hbcore.host.storage import atomic_file
 from tests.cluster.stalls import ROOT
 from tests.unit.mistakes import BASE, MISTAKES, Mistake, write
 
@@ -53,7 +53,7 @@ def hbcored(place: Path, config: Path) -> Refusal:
         check=False,
     )
     left = [path.name for folder in (state, runtime) if folder.exists() for path in folder.iterdir()]
-    left = [name for name in left if name != sole.NAME]
+    left = [name for name in left if name != instance_lock.NAME]
     return Refusal(done.returncode, done.stdout, left)
 
 
@@ -145,7 +145,7 @@ def test_state_of_a_newer_version_is_refused_and_left_alone(tmp_path: Path, name
     config = write(tmp_path / "ha.d", HERE)
     path = tmp_path / "state" / name
     path.parent.mkdir()
-    files.write(path, 99, {"from": "the future"})
+    atomic_file.write(path, 99, {"from": "the future"})
     before = path.read_bytes()
     done = hbcored(tmp_path, config)
     assert done.code == 1 and done.left == [name], done

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import argparse
 
-from hbcore.admin.explain import drill_transcript as tale
+from hbcore.admin.explain import drill_transcript
 from hbcore.sim.cluster.world import Happened, World
 from hbcore.sim.run import run
 from hbcore.sim.scenario import plan
@@ -32,11 +32,11 @@ def main() -> int:
     print(f"groups {[(g.name, g.prefer) for g in config.groups]} links {[link.device for link in config.links]}")
     print(f"ping {config.pings} deadtime {config.timing.deadtime_ns // 10**6} ms, failback {config.auto_failback}")
     print(f"boots {one.boots_ns} ppm {one.ppm} noise {one.noise} neighbours {one.neighbours} capable {one.capable}")
-    print(*tale.faults(one), sep="\n")
+    print(*drill_transcript.faults(one), sep="\n")
     happened: list[Happened] = worlds[0].happened
     if result.broken and not options.all:
         happened = [h for h in happened if h.at_ns <= result.broken[0].at_ns][-60:]
-    print(*tale.lines(happened if result.broken or options.all else []), sep="\n")
+    print(*drill_transcript.lines(happened if result.broken or options.all else []), sep="\n")
     print("BROKEN" if result.broken else "held", [(b.invariant, b.text) for b in result.broken[:3]])
     return 1 if result.broken else 0
 

@@ -9,8 +9,7 @@ from concurrent.futures import ProcessPoolExecutor
 
 import pytest
 
-from hbcore.sim import majority_scenario as many
-from hbcore.sim import membership_scenario as changes
+from hbcore.sim import majority_scenario, membership_scenario
 from hbcore.sim.majority_scenario import FAULTS, Played
 
 
@@ -18,10 +17,9 @@ from hbcore.sim.majority_scenario import FAULTS, Played
 @pytest.mark.parametrize(
     "runs", [2, pytest.param(24, marks=pytest.mark.system), pytest.param(200, marks=pytest.mark.slow)]
 )
-@pytest.mark.parametrize("play", [many.play, changes.play], ids=["many", "changes"])
+@pytest.mark.parametrize("play", [majority_scenario.play, membership_scenario.play], ids=["many", "changes"])
 def test_one_owner_whatever_breaks(play: Callable[[int], Played], runs: int) -> None:
-    """`python -m hbcore.sim.majority_scenario SEED` tells one of them; `changes`: the list of nodes changes meanwhile.
-    """
+    """`python -m hbcore.sim.majority_scenario SEED` replays one run. `changes`: the node list changes too."""
     counts = Counter[str]()
     broken = list[str]()
     with ProcessPoolExecutor(len(os.sched_getaffinity(0)) if runs > 100 else 1) as pool:
@@ -29,8 +27,8 @@ def test_one_owner_whatever_breaks(play: Callable[[int], Played], runs: int) -> 
             counts += played.counts
             broken += [f"seed {played.seed}, {played.nodes} nodes: {one}" for one in played.broken[:1]]
     assert broken == []
-    assert play is many.play or counts["went on"] > 10 * counts["stopped and started"] > -1, counts
+    assert play is majority_scenario.play or counts["went on"] > 10 * counts["stopped and started"] > -1, counts
     struck = [kind.__name__[1:] for kind in FAULTS]
     assert runs < 100 or all(
-        counts[f"fault {kind}"] >= runs / (40 if play is changes.play else 20) for kind in struck
+        counts[f"fault {kind}"] >= runs / (40 if play is membership_scenario.play else 20) for kind in struck
     ), counts

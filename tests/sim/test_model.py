@@ -12,14 +12,13 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.engine.engine import Engine
-from hbcore.engine.groups import address_probe as probing
-from hbcore.engine.policy import ownership_transfer as ownership
-from hbcore.engine.policy import two_node_table as table
+from hbcore.engine.groups import address_probe
+from hbcore.engine.policy import ownership_transfer, two_node_table
 from hbcore.engine.policy.two_node_table import Act, Row
 from hbcore.engine.pulse import leases
 from hbcore.model.heartbeat import Beat, Echo, Stand
 from hbcore.model.timing import Evidence, lease_of
-from hbcore.sim import scenario_file as story
+from hbcore.sim import scenario_file
 from hbcore.sim.cluster.kernel import Kernel
 from tests.model import pair as pairs
 from tests.model.fields import NOW, OLD, unknown_fields
@@ -93,7 +92,9 @@ def test_without_a_ping_node_a_full_cut_splits_and_that_is_h3() -> None:
 def without(*rows: str) -> Callable[[pytest.MonkeyPatch], None]:
     def patch(monkeypatch: pytest.MonkeyPatch) -> None:
         for half in ("OWNER", "OTHER"):
-            monkeypatch.setattr(table, half, tuple(r for r in getattr(table, half) if r.name not in rows))
+            monkeypatch.setattr(
+                two_node_table, half, tuple(r for r in getattr(two_node_table, half) if r.name not in rows)
+            )
 
     return patch
 
@@ -105,12 +106,12 @@ def no_control_asked(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def never_claims(monkeypatch: pytest.MonkeyPatch) -> None:
-    rows = (Row(r.name, r.when, Act.WAIT) if r.name == "S5" else r for r in table.OTHER)
-    monkeypatch.setattr(table, "OTHER", tuple(rows))
+    rows = (Row(r.name, r.when, Act.WAIT) if r.name == "S5" else r for r in two_node_table.OTHER)
+    monkeypatch.setattr(two_node_table, "OTHER", tuple(rows))
 
 
 def taken_back_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(ownership, "VETO_PACE_NS", -probing.ROUND_NS)
+    monkeypatch.setattr(ownership_transfer, "VETO_PACE_NS", -address_probe.ROUND_NS)
 
 
 def lease_without_end(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -254,7 +255,7 @@ def _overlaps(run: Run, finding: Finding, early: int, tenth: int) -> bool:
 
 def test_who_has_the_key_can_forge_a_release_and_that_is_h7() -> None:
     """The nonces can be heard on the wire, so a key that can be broken is no protection: for a moment both run it."""
-    world, judge = story.play(*story.parse("cluster heavy\nlinks eth1\nends 10\n"))
+    world, judge = scenario_file.play(*scenario_file.parse("cluster heavy\nlinks eth1\nends 10\n"))
     owner, victim = (machine.pulse for machine in world.machines)
     assert world.owners("heavy0") == [0] and owner is not None and victim is not None
     link, last = victim.taken[-1]

@@ -11,8 +11,7 @@ import pytest
 from msgspec import Struct
 
 from hbcore.model.config import SECOND
-from hbcore.sim import majority_scenario as many
-from hbcore.sim import scenario_file as story
+from hbcore.sim import majority_scenario, scenario_file
 from hbcore.sim.cluster.machine import Machine
 from hbcore.sim.cluster.world import World
 from hbcore.sim.invariants.checker import Judge
@@ -77,7 +76,7 @@ def ordinary(seed: int) -> Course:
     """A cluster whose groups go to and fro, for all reasons but a cut of the network."""
     s = Stream(seed, "ordinary")
     kinds, script_ms = s.pick(("light", "heavy", "light heavy", "bare")), int(s.between(5, 900))
-    plan, _ = story.parse(f"cluster {kinds}\nlinks eth0 eth1\nscripts {script_ms}\n")
+    plan, _ = scenario_file.parse(f"cluster {kinds}\nlinks eth0 eth1\nscripts {script_ms}\n")
     world = build(plan, Judge(accurate=False))
     for number, at in enumerate(plan.boots_ns):
         world.later(at, partial(boot, world, number))
@@ -109,9 +108,9 @@ def test_ordinary_takeovers_raise_no_alarm(runs: int, soak: bool) -> None:
 @pytest.mark.parametrize("seed", range(5))
 def test_a_cut_is_told_in_time(seed: int) -> None:
     """Hole H2: every path between two nodes is cut, and both run the group then."""
-    plan, _ = story.parse("cluster light\nlinks eth0 eth1\n10.0 all-beats\n10.0 pair eth0\n")
+    plan, _ = scenario_file.parse("cluster light\nlinks eth0 eth1\n10.0 all-beats\n10.0 pair eth0\n")
     windows: list[Window] = []
-    world, _ = story.play(plan, 20, watch=lambda world: windows.append(Window(world, seed)))
+    world, _ = scenario_file.play(plan, 20, watch=lambda world: windows.append(Window(world, seed)))
     (window,) = windows
     cut_ns = world.begun + 10 * SECOND
     bound_ns = cut_ns + plan.config.timing.deadtime_ns + 2 * SECOND
@@ -121,7 +120,7 @@ def test_a_cut_is_told_in_time(seed: int) -> None:
 
 
 def test_of_five_nodes_those_that_are_cut_off_are_one_side() -> None:
-    config = many.cluster(5)
+    config = majority_scenario.cluster(5)
     world = World(config, Majority(), seed=1)
     window = Window(world, 1)
     for machine in world.machines:
@@ -142,5 +141,5 @@ def test_of_five_nodes_those_that_are_cut_off_are_one_side() -> None:
 def test_whatever_broke_nobody_contradicts_once_all_is_mended(seed: int) -> None:
     """Runs of three nodes and more with all kinds of faults."""
     windows: list[Window] = []
-    many.play(seed, lambda world: windows.append(Window(world, seed)))
+    majority_scenario.play(seed, lambda world: windows.append(Window(world, seed)))
     assert windows[0].views and [one for one in windows[0].found if one.sure] == []

@@ -19,8 +19,7 @@ from functools import partial
 from typing import Any
 
 from hbcore.model.config import SECOND
-from hbcore.sim import majority_scenario as many
-from hbcore.sim import membership_scenario as changes
+from hbcore.sim import majority_scenario, membership_scenario
 from tests.digest import RAW_RESULTS, ROOT, commit
 
 LINES = RAW_RESULTS / "majority.jsonl"
@@ -28,7 +27,7 @@ PAGE = ROOT / "docs/measurements/majority.md"
 RUNS = 10_000
 SLICE = 100  # half of them with a list of nodes that changes meanwhile
 FLOOR = 30  # so often each kind of fault has to have struck in 1000 runs
-FAULTS = [f"fault {kind.__name__[1:]}" for kind in many.FAULTS]
+FAULTS = [f"fault {kind.__name__[1:]}" for kind in majority_scenario.FAULTS]
 Line = dict[str, Any]
 HEAD = """# Simulated clusters where a majority decides
 
@@ -67,7 +66,7 @@ def lines() -> list[Line]:
 def played(pool: ProcessPoolExecutor, seeds: range) -> Line:
     """Each seed with a list of nodes that stays, and with one that changes."""
     counts, nodes, broken, length_ns = Counter[str](), Counter[str](), list[str](), 0
-    for name, play in ("many", many.play), ("changes", changes.play):
+    for name, play in ("many", majority_scenario.play), ("changes", membership_scenario.play):
         for one in pool.map(partial(_counted, play), seeds, chunksize=5):
             counts += one.counts
             nodes[str(one.nodes)] += 1
@@ -84,7 +83,7 @@ def played(pool: ProcessPoolExecutor, seeds: range) -> Line:
     }
 
 
-def _counted(play: Callable[[int], many.Played], seed: int) -> many.Played:
+def _counted(play: Callable[[int], majority_scenario.Played], seed: int) -> majority_scenario.Played:
     """Without what happened, which nobody reads here."""
     result = play(seed)
     result.happened, result.outages = [], []

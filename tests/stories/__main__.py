@@ -10,9 +10,9 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-from hbcore.admin.explain import drill_transcript as tale
+from hbcore.admin.explain import drill_transcript
 from hbcore.model.config import MS
-from hbcore.sim import scenario_file as story
+from hbcore.sim import scenario_file
 
 FOLDER = Path(__file__).parent
 LINE = "---\n"
@@ -25,9 +25,9 @@ def scenario(text: str) -> str:
 def told(text: str) -> str:
     """The scenario and its tale."""
     head = scenario(text)
-    plan, seconds = story.parse(head)
-    world, judge = story.play(plan, seconds)
-    lines = [line.rstrip() + "\n" for line in tale.lines(story.tale(world))]
+    plan, seconds = scenario_file.parse(head)
+    world, judge = scenario_file.play(plan, seconds)
+    lines = [line.rstrip() + "\n" for line in drill_transcript.lines(scenario_file.tale(world))]
     both = [
         f"two owners of {o.group} for {((o.until_ns or world.now) - o.from_ns) // MS} ms: {o.hole or 'NO HOLE'}\n"
         for o in judge.overlaps

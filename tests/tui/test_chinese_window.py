@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import pytest
 from rich.cells import cell_len
 
-from hbcore.messages import i18n as language
+from hbcore.messages import i18n
 from tests.tui.driving import NARROW, WIDE, window
 from tests.tui.fixtures import troubled
 from tests.tui.test_terminal import node
@@ -18,7 +18,7 @@ FRAMES = {"│": "│", "╭": "╮", "╰": "╯"}  # how a line of a pane begi
 
 @pytest.fixture(autouse=True)
 def reader() -> Iterator[None]:
-    with language.reading({"LANG": "zh_CN.UTF-8"}):
+    with i18n.reading({"LANG": "zh_CN.UTF-8"}):
         yield
 
 

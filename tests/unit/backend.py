@@ -14,34 +14,36 @@ from typing import Any
 
 import msgspec
 
-from hbcore.api import schema as api
+from hbcore.api import schema
 from hbcore.daemon.api.backend import ABILITIES
 
 LEVEL = {"online": 1, "group-clear": 1, "group-start": 1, "group-stop": 3, "fence": 4}
 
 
-def status(owner: str = "node1.xiaofei.com") -> api.Status:
+def status(owner: str = "node1.xiaofei.com") -> schema.Status:
     nodes = ["node1.xiaofei.com", "node2.xiaofei.com"]
-    hole = api.Said(code="H2", text="every direct path cut while both reach the control")
-    classic = api.Protection(level="classic", holes=[hole])
-    vip = api.Resource(
+    hole = schema.Said(code="H2", text="every direct path cut while both reach the control")
+    classic = schema.Protection(level="classic", holes=[hole])
+    vip = schema.Resource(
         name="192.168.100.100", agent="address", state="started", node=owner, failcount=0, detail="eth0:0"
     )
-    web = api.Resource(name="httpd", agent="script", state="started", node=owner, failcount=0)
+    web = schema.Resource(name="httpd", agent="script", state="started", node=owner, failcount=0)
     parts = [vip, web]
-    why = [api.Said(code="why-first-in-prefer", text=f"{owner} comes first in haresources")]
-    return api.Status(
-        api=api.API,
+    why = [schema.Said(code="why-first-in-prefer", text=f"{owner} comes first in haresources")]
+    return schema.Status(
+        api=schema.API,
         cluster="web",
         node=nodes[0],
         coordinator=None,
         generation=7,
-        quorum=api.Quorum(quorate=True, votes=2, expected=2, mode="classic"),
+        quorum=schema.Quorum(quorate=True, votes=2, expected=2, mode="classic"),
         protection=classic,
-        nodes=[api.Node(name=nodes[0], state="online"), api.Node(name=nodes[1], state="online", heard="two-way")],
-        links=[api.Link(name="eth0", peer=nodes[1], state="up", rtt_ms=0.4, reason=None, media="mcast", age_ms=40.0)],
+        nodes=[schema.Node(name=nodes[0], state="online"), schema.Node(name=nodes[1], state="online", heard="two-way")],
+        links=[
+            schema.Link(name="eth0", peer=nodes[1], state="up", rtt_ms=0.4, reason=None, media="mcast", age_ms=40.0)
+        ],
         groups=[
-            api.Group(
+            schema.Group(
                 name="vip", state="started", node=owner, prefer=nodes, protection=classic, why=why, resources=parts
             )
         ],
@@ -55,86 +57,88 @@ class Cluster:
 
     def __init__(self) -> None:
         self.now = status()
-        self.acted: list[api.Action] = []
-        self.actors: list[api.Actor] = []
+        self.acted: list[schema.Action] = []
+        self.actors: list[schema.Actor] = []
         self.log = [
-            api.Event(id=n, at=1000.0 + n, node=self.now.node, code="x", text=f"event {n}") for n in range(1, 6)
+            schema.Event(id=n, at=1000.0 + n, node=self.now.node, code="x", text=f"event {n}") for n in range(1, 6)
         ]
         self.hang = False
         self.abilities = ABILITIES
 
-    def status(self) -> api.Status:
+    def status(self) -> schema.Status:
         return msgspec.structs.replace(self.now, at=time.time())
 
-    def events(self, since: float | None, limit: int, *, own: bool) -> list[api.Event]:
+    def events(self, since: float | None, limit: int, *, own: bool) -> list[schema.Event]:
         return [e for e in self.log if since is None or e.at >= since][-limit:]
 
-    async def output(self, asked: api.OutputParams, *, own: bool) -> list[api.Output]:
+    async def output(self, asked: schema.OutputParams, *, own: bool) -> list[schema.Output]:
         lines = ["Starting httpd", "", "port 80 is taken"]
-        made = api.Output(
+        made = schema.Output(
             group=asked.group, resource=asked.resource, operation="start", outcome="failed", exit=7, said="failed",
             at=1000.0, took_ms=12.0, lines=lines,
         )  # fmt: skip
         return [made] if asked.resource == "httpd" and asked.operation in (None, "start") else []
 
-    async def directors(self, *, own: bool) -> list[api.LvsDirector]:
-        server = api.LvsServer(place="10.0.0.1:80", state="up", since=1000.0, said="It answered as it should.")
-        return [api.LvsDirector(node="node1", services=[api.LvsService(place="10.0.0.100:80", servers=[server])])]
+    async def directors(self, *, own: bool) -> list[schema.LvsDirector]:
+        server = schema.LvsServer(place="10.0.0.1:80", state="up", since=1000.0, said="It answered as it should.")
+        return [schema.LvsDirector(node="node1", services=[schema.LvsService(place="10.0.0.100:80", servers=[server])])]
 
-    async def past(self, asked: api.PastParams) -> api.Past:
-        return api.Past(node=asked.node or self.now.node, records=[api.Record(at=1000.0, whole=self.now)])
+    async def past(self, asked: schema.PastParams) -> schema.Past:
+        return schema.Past(node=asked.node or self.now.node, records=[schema.Record(at=1000.0, whole=self.now)])
 
-    async def files(self, method: str, params: api.Struct) -> list[api.Version] | api.Written:
+    async def files(self, method: str, params: schema.Struct) -> list[schema.Version] | schema.Written:
         """What a viewer may ask."""
         if method == "written":
-            return api.Written(home="node1", resources=["httpd"])
-        return [api.Version(id="1", digest="1")]
+            return schema.Written(home="node1", resources=["httpd"])
+        return [schema.Version(id="1", digest="1")]
 
-    async def agents(self, asked: api.AgentsParams) -> list[str]:
+    async def agents(self, asked: schema.AgentsParams) -> list[str]:
         listed = {"script": ["Filesystem"], "ocf": ["ocf:heartbeat:Filesystem"]}
         return [name for one, some in listed.items() for name in some if asked.kind in (None, one)]
 
-    async def agent(self, name: str) -> api.Agent:
-        problem = None if "Filesystem" in name else api.Said(code="agent-not-here", text=f"there is no {name}")
-        device = api.Parameter(name="device", required=True, type="string", default=None, short="device", about="")
-        slow = api.Parameter(name="slow", required=False, type="boolean", default="false", short="", about="wait long")
-        return api.Agent(
+    async def agent(self, name: str) -> schema.Agent:
+        problem = None if "Filesystem" in name else schema.Said(code="agent-not-here", text=f"there is no {name}")
+        device = schema.Parameter(name="device", required=True, type="string", default=None, short="device", about="")
+        slow = schema.Parameter(
+            name="slow", required=False, type="boolean", default="false", short="", about="wait long"
+        )
+        return schema.Agent(
             name=name, kind="ocf", path="" if problem else "/usr/lib/ocf/x", short="" if problem else "Mounts",
             about=[], parameters=[] if problem else [device, slow], problem=problem,
         )  # fmt: skip
 
-    async def plan(self, action: api.Action) -> api.Plan:
-        refused = api.Said(code="no-such-node", text="no such node") if action.node == "nowhere" else None
+    async def plan(self, action: schema.Action) -> schema.Plan:
+        refused = schema.Said(code="no-such-node", text="no such node") if action.node == "nowhere" else None
         if action.generation not in (None, self.now.generation):
-            refused = api.Said(code="state-changed", text="The state changed since the plan was made.")
+            refused = schema.Said(code="state-changed", text="The state changed since the plan was made.")
         if action.verb == "fence" and not action.confirm_off:
-            refused = api.Said(code="fence-no-device", text="no fence device: --confirm-off")
+            refused = schema.Said(code="fence-no-device", text="no fence device: --confirm-off")
         here = self.now.groups[0].node
-        move = api.Effect(kind="move", subject="vip", node=here, to="node2.xiaofei.com", outage_ms=40.0)
-        return api.Plan(
+        move = schema.Effect(kind="move", subject="vip", node=here, to="node2.xiaofei.com", outage_ms=40.0)
+        return schema.Plan(
             action=action.verb,
             command=f"hbctl {action.verb}",
             generation=self.now.generation,
             effects=[move],
-            warnings=[api.Said(code="w", text="node2 is then alone")],
+            warnings=[schema.Said(code="w", text="node2 is then alone")],
             refused=refused,
             level=LEVEL.get(action.verb, 2),
             undo="hbctl online",
         )
 
-    async def act(self, action: api.Action, actor: api.Actor) -> api.Outcome:
+    async def act(self, action: schema.Action, actor: schema.Actor) -> schema.Outcome:
         plan = await self.plan(action)
         if plan.refused is not None:
-            return api.Outcome(accepted=False, plan=plan)
+            return schema.Outcome(accepted=False, plan=plan)
         self.acted.append(action)
         self.actors.append(actor)
-        return api.Outcome(accepted=True, plan=plan, ticket=len(self.acted))
+        return schema.Outcome(accepted=True, plan=plan, ticket=len(self.acted))
 
-    async def settled(self, ticket: int, timeout_s: float) -> api.Settled:
+    async def settled(self, ticket: int, timeout_s: float) -> schema.Settled:
         if self.hang:
             await asyncio.sleep(timeout_s)
-        said = [api.Said(code="waiting", text="httpd is still stopping")] if self.hang else []
-        return api.Settled(done=not self.hang, ok=not self.hang, said=said, elapsed_ms=12.0)
+        said = [schema.Said(code="waiting", text="httpd is still stopping")] if self.hang else []
+        return schema.Settled(done=not self.hang, ok=not self.hang, said=said, elapsed_ms=12.0)
 
 
 class Raw:

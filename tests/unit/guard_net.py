@@ -21,7 +21,7 @@ from typing import TypeVar
 
 from hbcore.engine.pulse.leases import Answer, Swap
 from hbcore.host.firewall.guard import Guard
-from hbcore.host.neighbor import arp_frames as frames
+from hbcore.host.neighbor import arp_frames
 from tests import programs
 from tests.unit.links_net import Net, ip, until
 
@@ -135,13 +135,13 @@ class World:
 
     def arp(self, address: str) -> bool:
         with self.client:
-            sock = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(frames.ETHERTYPE))
+            sock = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(arp_frames.ETHERTYPE))
         with sock:
-            sock.bind(("eth0", frames.ETHERTYPE))
-            sock.send(frames.build(frames.REQUEST, self.client_mac, CLIENT4, address))
+            sock.bind(("eth0", arp_frames.ETHERTYPE))
+            sock.send(arp_frames.build(arp_frames.REQUEST, self.client_mac, CLIENT4, address))
             for frame in _heard(sock):
-                arp = frames.read(frame)
-                if arp is not None and (arp.op, arp.sender, arp.source) == (frames.REPLY, address, self.node_mac):
+                arp = arp_frames.read(frame)
+                if arp is not None and (arp.op, arp.sender, arp.source) == (arp_frames.REPLY, address, self.node_mac):
                     return True
         return False
 

@@ -9,7 +9,7 @@ from collections import Counter
 
 from msgspec.structs import replace
 
-from hbcore.engine import node_report as speech
+from hbcore.engine import node_report
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import Phase
@@ -95,9 +95,9 @@ class Lone:
         """What the newest beat says."""
         return [e for e in self.out if isinstance(e, Say)][-1].report.groups[0]
 
-    def view(self) -> speech.View:
+    def view(self) -> node_report.View:
         """What others would be told of the group now."""
-        return speech.view(self.engine.world, self.group, self.now)
+        return node_report.view(self.engine.world, self.group, self.now)
 
     def step(self, *events: Event) -> list[Effect]:
         """And what scripts and the disk answer to it."""

@@ -21,7 +21,7 @@ from typing import Any
 
 from msgspec import Struct
 
-from hbcore.host.process import instance_lock as sole
+from hbcore.host.process import instance_lock
 from tests.unit.links_net import ip, until
 
 HBCORED = str(Path(sys.executable).with_name("hbcored"))
@@ -58,7 +58,7 @@ class Node(Struct, frozen=True):
 
     def pulse(self) -> int:
         """The number of the process that is pulse now; 0: none."""
-        return sole.holder(self.place / "run")
+        return instance_lock.holder(self.place / "run")
 
     def daemon(self) -> int:
         """The number of pulse's daemon."""

@@ -7,8 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.agents import catalog as catalogue
-from hbcore.agents import metadata
+from hbcore.agents import catalog, metadata
 from hbcore.agents.catalog import Catalogue
 from hbcore.agents.lookup import Places
 from hbcore.agents.script import environment
@@ -120,7 +119,7 @@ async def test_what_is_not_there_is_said_and_nothing_else_is_run(
 async def test_an_agent_that_does_not_describe_itself(site: Catalogue, monkeypatch: pytest.MonkeyPatch) -> None:
     mute = await site.show("ocf:ours:mute")
     assert (mute.code, mute.args["exit"], mute.args["said"]) == ("agent-silent", "5", "no shellfuncs")
-    monkeypatch.setattr(catalogue, "ASK_S", 1)
+    monkeypatch.setattr(catalog, "ASK_S", 1)
     slow = await site.show("ocf:ours:slow")
     assert (slow.code, slow.args["why"]) == ("agent-silent", "timeout")
 

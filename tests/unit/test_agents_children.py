@@ -17,8 +17,7 @@ from typing import Any
 
 import pytest
 
-from hbcore.agents import orphans
-from hbcore.agents import respawn as children
+from hbcore.agents import orphans, respawn
 from hbcore.agents.respawn import MOST_SHORT, Children, Fate, fate
 from hbcore.model.config import Respawn
 
@@ -153,7 +152,7 @@ async def test_a_user_that_a_directory_knows_later_is_waited_for(
 ) -> None:
     """A name that libc does not know at first, as while LDAP cannot be reached."""
     known: dict[str, pwd.struct_passwd] = {}
-    monkeypatch.setattr(children, "USER_S", 0.01)
+    monkeypatch.setattr(respawn, "USER_S", 0.01)
     monkeypatch.setattr(pwd, "getpwnam", known.__getitem__)
     kept = Kept(tmp_path, "exit 100", user="of-ldap")
     await kept.until(lambda: kept.codes() == ["respawn-no-user-yet"])

@@ -10,9 +10,8 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from hbcore.agents import output as capture
 from hbcore.agents.lookup import Places
-from hbcore.agents.output import Output, Outputs, raw_of
+from hbcore.agents.output import ROOM, Output, Outputs, path_for, raw_of
 from hbcore.agents.runner import Runner
 from hbcore.host import clock
 from hbcore.host.net.vip import Addresses
@@ -207,7 +206,7 @@ async def test_only_three_operations(place: Place) -> None:
 
 async def test_trim_cuts_what_services_print_and_nothing_else(place: Place) -> None:
     big, small = place.output / "a.out", place.output / "b.out"
-    big.write_bytes(b"x" * (capture.ROOM + 1))
+    big.write_bytes(b"x" * (ROOM + 1))
     small.write_bytes(b"y")
     place.runner.trim()
     assert (big.stat().st_size, small.read_bytes()) == (0, b"y")
@@ -215,7 +214,7 @@ async def test_trim_cuts_what_services_print_and_nothing_else(place: Place) -> N
 
 def test_output_stays_in_its_folder_whatever_a_resource_is_called() -> None:
     for name in ("../../etc/passwd", "/etc/passwd", "a::b", "x" * 500, "é" * 100):
-        path = capture.path_for(Path("/run/hbcore/output"), name)
+        path = path_for(Path("/run/hbcore/output"), name)
         assert path.parent == Path("/run/hbcore/output")
         assert len(path.name.encode()) <= 255
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.agents import output as capture
+from hbcore.agents import output
 from hbcore.agents.exit_status import Kind
 from hbcore.agents.script import Result, Run, environment
 from hbcore.model.config import SECOND
@@ -38,7 +38,7 @@ class Scripts:
         timeout_ns: int = 60 * SECOND, first: str = "#!/bin/sh\n",
     ) -> Result:  # fmt: skip
         one = Run(self.write(body, first), kind, args, operation, ENV)
-        return await one.result(timeout_ns, capture.path_for(self.folder, "httpd"))
+        return await one.result(timeout_ns, output.path_for(self.folder, "httpd"))
 
     def pids(self) -> list[int]:
         path = self.folder / "pids"
@@ -141,7 +141,7 @@ async def test_a_script_that_ignores_sigterm_is_killed_too(scripts: Scripts) -> 
 
 async def test_kill(scripts: Scripts) -> None:
     one = Run(scripts.write("sleep 300"), Kind.LSB, (), "start", ENV)
-    running = asyncio.create_task(one.result(60 * SECOND, capture.path_for(scripts.folder, "httpd")))
+    running = asyncio.create_task(one.result(60 * SECOND, output.path_for(scripts.folder, "httpd")))
     await asyncio.sleep(0)  # it has begun
     one.kill()
     result = await running
@@ -165,7 +165,7 @@ async def test_a_service_left_behind_does_not_hold_us_up_and_may_go_on_talking(s
         "echo started; exit 0"
     )
     assert (await scripts.run(body, "start")).outcome is Outcome.OK, "though it never ends"
-    kept = capture.path_for(scripts.folder, "httpd")
+    kept = output.path_for(scripts.folder, "httpd")
     size = kept.stat().st_size
     await until(lambda: kept.stat().st_size > size)
     assert alive(scripts.pids()[0])
@@ -174,16 +174,16 @@ async def test_a_service_left_behind_does_not_hold_us_up_and_may_go_on_talking(s
 
 
 async def test_output_is_bounded_while_it_runs(scripts: Scripts) -> None:
-    kept = capture.path_for(scripts.folder, "httpd")
+    kept = output.path_for(scripts.folder, "httpd")
     result = await scripts.run("yes 0123456789 & echo $! >> pids; sleep 0.5; kill $!; wait; echo end; exit 1".replace(
         "pids", f"{scripts.folder}/pids"), "start")  # fmt: skip
     assert result.outcome is Outcome.FAILED
-    assert len(result.output) <= capture.TAIL
+    assert len(result.output) <= output.TAIL
     assert result.output.endswith("end")
     await asyncio.sleep(0.05)
     again = await scripts.run("echo once more", "start")  # the next start cuts what is left
     assert again.output == "once more"
-    assert kept.stat().st_size <= capture.ROOM
+    assert kept.stat().st_size <= output.ROOM
 
 
 async def test_each_run_shows_its_own_words_only(scripts: Scripts) -> None:

@@ -12,9 +12,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from hbcore.alerts import delivery as sending
-from hbcore.alerts import dispatcher as alerts
-from hbcore.alerts import incidents
+from hbcore.alerts import delivery, dispatcher, incidents
 from hbcore.alerts.compose import Errand, Message, written
 from hbcore.alerts.dispatcher import Alerts, Kept
 from hbcore.alerts.incidents import CALM_S, TAKEN, TURN_S, Book, Incident, judge
@@ -192,7 +190,7 @@ def test_the_cause_comes_first_and_then_the_service() -> None:
 
 def test_many_messages_become_one() -> None:
     made = [Message(str(n), f"title {n}", (f"line {n}",), 1000.0, late=n == 0) for n in range(3)]
-    title, text = sending.joined(made, 7, 1120.0)
+    title, text = delivery.joined(made, 7, 1120.0)
     assert title == "title 0 (and 2 more)" and "comes 2 min late" in text and "7 older" in text
     assert [line for line in text.splitlines() if line.startswith("title")] == [f"title {n}" for n in range(3)]
 
@@ -224,9 +222,9 @@ def test_each_mistake_has_its_line(line: str, code: str) -> None:
 
 @pytest.fixture
 def hurry(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(alerts, "LOOK_S", 0.01)
-    monkeypatch.setattr(alerts, "AGAIN_S", (0.1,))
-    monkeypatch.setattr(alerts, "MOST_SENT", 1000)
+    monkeypatch.setattr(dispatcher, "LOOK_S", 0.01)
+    monkeypatch.setattr(dispatcher, "AGAIN_S", (0.1,))
+    monkeypatch.setattr(dispatcher, "MOST_SENT", 1000)
 
 
 @pytest.fixture
@@ -298,12 +296,12 @@ def test_a_file_of_secrets_that_others_may_read_is_not_used(secret: Path) -> Non
     secret.write_text("slack://T1JJ3T3L2/A1BRTD4JD/TIiajkdnlazkcOXrIdevi7FQ\nnosuch://x\n")
     secret.chmod(0o644)
     targets = (AlertTarget(str(secret), Where("hbcore.yaml", 3)),)
-    (told,) = sending.problems(targets)
+    (told,) = delivery.problems(targets)
     assert told.where.line == 3 and "chmod 600" in str(told)
     secret.chmod(0o600)
-    (told,) = sending.problems(targets)
+    (told,) = delivery.problems(targets)
     assert told.where == Where(str(secret), 2)
-    found = sending.deliver(Errand((AlertTarget("slack://T1JJ3T3L2/A1BRTD4JD/TIiajkdnlazkcOXrIdevi7FQ"),), ()))
+    found = delivery.deliver(Errand((AlertTarget("slack://T1JJ3T3L2/A1BRTD4JD/TIiajkdnlazkcOXrIdevi7FQ"),), ()))
     assert "TIiajkdnlazkcOXrIdevi7FQ" not in str(found)
 
 

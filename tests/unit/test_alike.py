@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from hbcore.daemon.loop import Manager
 from hbcore.engine.effect_dispatch import alike
-from hbcore.ipc import protocol as pipe
+from hbcore.ipc import protocol
 from hbcore.model.config import SECOND, Address, Resource
 from hbcore.model.effects import Announce, Effect, Note, Probe, Run
 from hbcore.model.events import Done, Event, Outcome
@@ -49,7 +49,7 @@ def test_the_answers_to_many_are_one_step() -> None:
             super()._judge(*facts)
 
     async def lives_and_leaves(folder: str) -> None:
-        ours, theirs = pipe.pair()
+        ours, theirs = protocol.pair()
         with ours, theirs:
             words = hello(replace(config(), groups=()), folder)
             manager = Told(theirs, words, {"state": folder, "runtime": folder}, [])
@@ -57,7 +57,7 @@ def test_the_answers_to_many_are_one_step() -> None:
             manager._carry_out([run(op) for op in range(1, 101)])
             dones = await asyncio.wait_for(steps.get(), 60)
             assert [(done.op, done.outcome) for done in dones] == [(op, Outcome.OK) for op in range(1, 101)]
-            pipe.Pipe(ours).send(pipe.Asked("leave"))
+            protocol.Pipe(ours).send(protocol.Asked("leave"))
             assert await asyncio.wait_for(daemon, 60) == 0
 
     with tempfile.TemporaryDirectory() as folder:

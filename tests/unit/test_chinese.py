@@ -13,23 +13,21 @@ from unicodedata import east_asian_width
 
 import pytest
 
-from hbcore.alerts import delivery as alerts
+from hbcore.alerts import delivery
 from hbcore.alerts.compose import Message
 from hbcore.api import schema
 from hbcore.api.client.translate import retold
-from hbcore.messages import CATALOGUE, say
-from hbcore.messages import i18n as language
-from hbcore.messages import text_width as cells
+from hbcore.messages import CATALOGUE, i18n, say, text_width
 from tests import chinese
 
-PAIRS = language.read()
+PAIRS = i18n.read()
 ZH = {"LANG": "zh_CN.UTF-8"}
 
 
 @pytest.fixture
 def reader() -> Iterator[None]:
     """One who reads Chinese."""
-    with language.reading(ZH):
+    with i18n.reading(ZH):
         yield
 
 
@@ -56,7 +54,7 @@ def test_every_terminal_agrees_how_wide_a_text_is() -> None:
      {"LC_ALL": "", "LANG": "zh_SG.GB18030"}, {"HBCORE_LANG": "zh", "LC_ALL": "C", "TERM": "linux"}],
 )  # fmt: skip
 def test_chinese_where_the_locale_asks_for_it(env: dict[str, str]) -> None:
-    assert language.chinese(env)
+    assert i18n.chinese(env)
 
 
 @pytest.mark.parametrize(
@@ -66,38 +64,36 @@ def test_chinese_where_the_locale_asks_for_it(env: dict[str, str]) -> None:
 )  # fmt: skip
 def test_english_elsewhere(env: dict[str, str]) -> None:
     """Also on the kernel's own console, which has no Chinese letters."""
-    assert not language.chinese(env)
+    assert not i18n.chinese(env)
 
 
 def test_what_has_no_chinese_text_is_english(reader: None, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(CATALOGUE, "mode-online", "{node} was changed since")
     assert say("mode-online", node="node1") == "node1 was changed since"
     assert say("mode-standby", node="node1").startswith("在运行")
-    assert language.here("no word of ours") == "no word of ours"
+    assert i18n.here("no word of ours") == "no word of ours"
 
 
 def examples() -> dict[str, tuple[str, str]]:
     """Each sentence as a node says it, and as it should be shown: code -> English, Chinese."""
     found = {}
     for code, (en, zh) in PAIRS.items():
-        args = {name: language.Value(f"<{name}>") for name in chinese.fields(en)}
+        args = {name: i18n.Value(f"<{name}>") for name in chinese.fields(en)}
         if not code.startswith(("=", "argparse-")) and "!r" not in en:
             found[code] = en.format_map(args), zh.format_map(args)
     return found
 
 
 def test_a_nodes_sentences_are_told_anew(reader: None) -> None:
-    wrong = {
-        code: language.retold(en, code) for code, (en, zh) in examples().items() if language.retold(en, code) != zh
-    }
+    wrong = {code: i18n.retold(en, code) for code, (en, zh) in examples().items() if i18n.retold(en, code) != zh}
     assert not wrong
 
 
 def test_a_sentence_within_a_sentence_is_told_anew(reader: None) -> None:
     reason = say("link-is-down")
-    with language.reading({}):
+    with i18n.reading({}):
         english = say("alarm-unheard", node="node2", link="eth0", reason=say("link-is-down"))
-    assert language.retold(english, "alarm-unheard") == say("alarm-unheard", node="node2", link="eth0", reason=reason)
+    assert i18n.retold(english, "alarm-unheard") == say("alarm-unheard", node="node2", link="eth0", reason=reason)
 
 
 def test_a_cause_is_the_same_wherever_it_stands(reader: None) -> None:
@@ -105,12 +101,12 @@ def test_a_cause_is_the_same_wherever_it_stands(reader: None) -> None:
     causes = {code: pair for code, pair in PAIRS.items() if code.startswith("cause-")}
     assert len(causes) > 20
     for code, (en, zh) in causes.items():
-        told = language.retold(f"web: handing over to node2 ({en})", "moving")
+        told = i18n.retold(f"web: handing over to node2 ({en})", "moving")
         assert told.endswith(f" ({zh})"), code
 
 
 def test_a_nodes_answer_keeps_all_but_its_sentences(reader: None) -> None:
-    with language.reading({}):
+    with i18n.reading({}):
         text = say("mode-online", node="online")
         reason = say("link-is-late")
     said = schema.Said(code="mode-online", text=text)
@@ -127,17 +123,17 @@ def test_a_nodes_answer_keeps_all_but_its_sentences(reader: None) -> None:
     assert retold(link) == schema.Link(
         name="eth0", peer="late", state="late", rtt_ms=None, reason="最近一次心跳已晚于 warntime"
     )
-    with language.reading({}):
+    with i18n.reading({}):
         assert retold(plan) is plan
 
 
 def test_a_message_is_read_in_chinese(reader: None) -> None:
     """It comes from hbcored, in English: the cause of an alarm alone, then the rest of it."""
-    with language.reading({}):
+    with i18n.reading({}):
         cause, _, advice = say("alarm-lost", node="node2").partition(". ")
         title = say("alert-over", span="2 min", cause=cause)
         lines = say("alert-runs", group="web", node="node1"), f"{advice}.", say("alert-look", node="node1")
-    shown, body = alerts.joined([Message("node2", title, lines, 0.0)], 0, 0.0)
+    shown, body = delivery.joined([Message("node2", title, lines, 0.0)], 0, 0.0)
     assert shown == "已恢复，历时 2 min：node2 已失联：收不到它的心跳"
     words = re.findall(r"[a-zA-Z]\w+", body)
     assert set(words) == {"web", "node1", "node2", "systemctl", "status", "hbcored", "hbctl"}, body
@@ -147,15 +143,15 @@ def test_a_message_is_read_in_chinese(reader: None) -> None:
 def test_lines_break_where_chinese_lines_may(room: int) -> None:
     for code, (_, zh) in PAIRS.items():
         text = " ".join(zh.split())
-        lines = cells.fold(text, room, "  ")
-        longest = max(map(cells.width, cells.PIECES.findall(text)), default=0)
-        assert all(cells.width(line) <= max(room, longest + 2) for line in lines), code
+        lines = text_width.fold(text, room, "  ")
+        longest = max(map(text_width.width, text_width.PIECES.findall(text)), default=0)
+        assert all(text_width.width(line) <= max(room, longest + 2) for line in lines), code
         assert "".join("".join(lines).split()) == "".join(text.split()), code
         assert not any(line.strip()[:1] in "，。；：、）" for line in lines[1:]), (code, lines)
 
 
 def hbctl(*words: str, **env: str) -> subprocess.CompletedProcess[str]:
-    clean = {key: value for key, value in os.environ.items() if key not in language.LOCALE}
+    clean = {key: value for key, value in os.environ.items() if key not in i18n.LOCALE}
     command = [sys.executable, "-m", "hbcore.cli.hbctl", *words]
     return subprocess.run(command, capture_output=True, text=True, env={**clean, **env}, timeout=60, check=False)
 
@@ -174,6 +170,6 @@ def test_hbcored_speaks_english_in_every_locale(tmp_path: Path) -> None:
     """What it says goes into a log that people search, and on to nodes with another locale."""
     (tmp_path / "ha.cf").write_text("keepalive often\n")
     command = [sys.executable, "-m", "hbcore.cli.hbcored", "--config", str(tmp_path)]
-    clean = {key: value for key, value in os.environ.items() if key not in language.LOCALE}
+    clean = {key: value for key, value in os.environ.items() if key not in i18n.LOCALE}
     done = subprocess.run(command, capture_output=True, text=True, env={**clean, **ZH}, timeout=60, check=False)
     assert "often is not a time" in done.stderr and done.stderr.isascii()

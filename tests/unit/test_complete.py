@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.cli import completion as complete
-from hbcore.cli import parser as grammar
+from hbcore.cli import completion
+from hbcore.cli.parser import build
 from tests.tui.tmux import Tmux
 from tests.unit.test_hbctl import NODE1, TREE, Served, runtime, served
 
@@ -30,11 +30,11 @@ Ask = Callable[[str], tuple[int, list[str]]]
 @pytest.fixture
 def ask(served: Served, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> Ask:
     monkeypatch.setenv("HBCORE_RUNTIME", str(served.runtime))
-    monkeypatch.setattr(complete, "WAIT_S", 60)
+    monkeypatch.setattr(completion, "WAIT_S", 60)
 
     def asked(line: str) -> tuple[int, list[str]]:
-        monkeypatch.setenv(complete.ASKED, line)
-        return complete.main(), [one.partition("\t")[0] for one in capsys.readouterr().out.splitlines()]
+        monkeypatch.setenv(completion.ASKED, line)
+        return completion.main(), [one.partition("\t")[0] for one in capsys.readouterr().out.splitlines()]
 
     return asked
 
@@ -49,7 +49,7 @@ def test_what_may_come_next(ask: Ask) -> None:
     assert ask("hbctl standby node1") == (0, [NODE1])
     assert NODE1 in ask("hbctl group move 192.168.100.100 ")[1]
     assert ask("hbctl --host else.where standby node1") == (0, []), "another cluster"
-    assert ask("hbctl check /et")[0] == complete.FILE
+    assert ask("hbctl check /et")[0] == completion.FILE
     assert ask("hbctl frob ")[0] == 0
 
 
@@ -62,17 +62,17 @@ def test_names_of_groups_and_resources_come_from_the_cluster(served: Served, ask
 
 def test_nobody_waits_for_a_daemon_that_is_silent(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("HBCORE_RUNTIME", str(tmp_path))
-    assert complete.status() == {}
+    assert completion.status() == {}
     with socket.socket(socket.AF_UNIX) as silent:
         silent.bind(str(tmp_path / "hbcore.sock"))
         silent.listen()
-        assert complete.status() == {}
+        assert completion.status() == {}
 
 
 def lines(parser: object, before: str = "hbctl") -> Iterator[str]:
     """Every command, with a blank after it."""
     for action in parser._actions:  # type: ignore[attr-defined]
-        if isinstance(action, complete.Parsers):
+        if isinstance(action, completion.Parsers):
             for name, command in action.choices.items():
                 yield f"{before} {name} "
                 yield from lines(command, f"{before} {name}")
@@ -80,7 +80,7 @@ def lines(parser: object, before: str = "hbctl") -> Iterator[str]:
 
 def test_no_command_is_forgotten(ask: Ask) -> None:
     """Each is offered where it belongs, and has options."""
-    for line in lines(grammar.build()):
+    for line in lines(build()):
         before, name = line.rstrip().rsplit(" ", 1)
         assert name in ask(f"{before} {name[:2]}")[1], line
         assert "--json" in ask(f"{line}--")[1], line

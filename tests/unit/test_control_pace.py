@@ -23,7 +23,7 @@ import pytest
 from hbcore.agents.catalog import Catalogue
 from hbcore.agents.lookup import Places
 from hbcore.agents.output import Outputs
-from hbcore.api import sanitize as sanitise
+from hbcore.api import sanitize
 from hbcore.api.client.public import ControlError, connect
 from hbcore.api.methods import LONGEST
 from hbcore.api.schema import Action, Plan, Role, Status
@@ -135,12 +135,12 @@ def test_only_what_a_message_has_room_for_is_cleaned() -> None:
 
     def seen(frame: FrameType, event: str, _: Any) -> None:
         nonlocal cleaned
-        cleaned += event == "call" and frame.f_code is sanitise.clean.__code__
+        cleaned += event == "call" and frame.f_code is sanitize.clean.__code__
 
     line = b'{"verb":"stand\\nby","more":[' + b'"\\n",' * 3000 + b"1]}"
     sys.setprofile(seen)
     try:
-        action = sanitise.decode(line, Action)
+        action = sanitize.decode(line, Action)
     finally:
         sys.setprofile(None)
     assert action.verb == "stand by"

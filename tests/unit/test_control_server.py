@@ -24,7 +24,7 @@ import pytest
 from hbcore.api.client.public import ControlError, connect
 from hbcore.api.methods import LONGEST, METHODS
 from hbcore.api.schema import Action, Event, Response, Role, Status
-from hbcore.api.server import auth as callers
+from hbcore.api.server import auth
 from hbcore.api.server.auth import Caller, role_of
 from hbcore.api.server.connection import Peer
 from hbcore.api.server.listener import listen
@@ -205,7 +205,7 @@ async def test_the_kernel_names_all_groups_of_the_caller(path: Path, count: int)
         loop = asyncio.get_running_loop()
         there, _ = await loop.sock_accept(sock)
         with there:
-            who = callers.caller(there)
+            who = auth.caller(there)
             there.sendall(b'{"error":1}\n')
         await child
     assert who.gids == {65534, *groups} and who.uid == 65534 and who.name == "nobody"
@@ -214,7 +214,7 @@ async def test_the_kernel_names_all_groups_of_the_caller(path: Path, count: int)
 def test_the_kernel_names_the_other_end() -> None:
     here, there = socket.socketpair()
     with here, there:
-        who = callers.caller(here)
+        who = auth.caller(here)
     assert (who.pid, who.uid) == (os.getpid(), os.geteuid())
     assert set(os.getgroups()) | {os.getegid()} == set(who.gids)
 

@@ -17,8 +17,8 @@ from msgspec.structs import replace
 
 from hbcore.daemon.loop import Manager
 from hbcore.host import clock
-from hbcore.host.process import async_writer as outlet
-from hbcore.ipc import protocol as pipe
+from hbcore.host.process import async_writer
+from hbcore.ipc import protocol
 from hbcore.model.config import MS, SECOND, ClusterConfig, GroupDef, Resource, Timing
 from hbcore.model.effects import Say
 from hbcore.model.events import Heard
@@ -30,19 +30,19 @@ from tests.unit.links_net import in_namespace, ip
 KEYS = Keyring(1, (Key(1, Method.SHA256, b"k" * 32),))
 
 
-def hello(cluster: ClusterConfig, folder: str) -> pipe.Hello:
-    return pipe.Hello(pipe.VERSION, NAMES[0], cluster, folder, clock.now_ns(), 0, {}, False, 1, 0, KEYS, {})
+def hello(cluster: ClusterConfig, folder: str) -> protocol.Hello:
+    return protocol.Hello(protocol.VERSION, NAMES[0], cluster, folder, clock.now_ns(), 0, {}, False, 1, 0, KEYS, {})
 
 
 def first_words(cluster: ClusterConfig) -> NodeReport:
-    ours, theirs = pipe.pair()
+    ours, theirs = protocol.pair()
     with tempfile.TemporaryDirectory() as folder:
         places = ["--state", folder, "--runtime", folder]
         argv = [sys.executable, "-m", "hbcore.daemon", "--fd", str(theirs.fileno()), *places]
         daemon = subprocess.Popen(argv, pass_fds=[theirs.fileno()])
         theirs.close()
         try:
-            end = pipe.Pipe(ours)
+            end = protocol.Pipe(ours)
             end.send(hello(cluster, folder))
             while True:
                 assert select.select([end], [], [], 120)[0], "it says nothing"
@@ -79,20 +79,20 @@ def test_one_that_starts_slowly_calls_nobody_lost() -> None:
     ip("link add eth0 type veth peer name eth1")
     beat = Beat(Frame(config().cluster_id, 1, 1, 0, 1, 9), NodeReport())
 
-    async def lives_and_leaves(sock: socket.socket, pulse: pipe.Pipe, folder: str) -> None:
+    async def lives_and_leaves(sock: socket.socket, pulse: protocol.Pipe, folder: str) -> None:
         now, deadtime = clock.now_ns(), 60 * SECOND  # after which it would rightly call it lost
         cluster = replace(config(), groups=(), logfile=f"{folder}/log", timing=Timing(deadtime_ns=deadtime))
         words = replace(hello(cluster, folder), born_ns=now - deadtime, heard_ns=now - deadtime + 50 * MS)
         manager = Manager(sock, words, {"state": folder, "runtime": folder}, [])
         time.sleep(0.1)  # noqa: ASYNC251 -- the deadtime passes
         pulse.send(Heard("eth0", clock.now_ns(), beat))
-        pulse.send(pipe.Asked("leave"))
+        pulse.send(protocol.Asked("leave"))
         assert await asyncio.wait_for(manager.run(), 60) == 0
 
-    ours, theirs = pipe.pair()
+    ours, theirs = protocol.pair()
     with tempfile.TemporaryDirectory() as folder, ours, theirs:
-        asyncio.run(lives_and_leaves(theirs, pipe.Pipe(ours), folder))
-        assert outlet.drained()
+        asyncio.run(lives_and_leaves(theirs, protocol.Pipe(ours), folder))
+        assert async_writer.drained()
         said = Path(folder, "log").read_text()
         assert "daemon-started" in said and "is lost" not in said, said
 
@@ -102,13 +102,13 @@ def test_no_job_outlives_the_sockets_that_it_uses() -> None:
     """A probe that went on while the daemon ended met a closed socket, and left a traceback in the log."""
     ip("link add eth0 type veth peer name eth1")
 
-    async def lives_and_leaves(sock: socket.socket, pulse: pipe.Pipe, folder: str) -> None:
+    async def lives_and_leaves(sock: socket.socket, pulse: protocol.Pipe, folder: str) -> None:
         words = hello(replace(config(), groups=()), folder)
         daemon = asyncio.create_task(Manager(sock, words, {"state": folder, "runtime": folder}, []).run())
-        pulse.send(pipe.Asked("leave"))
+        pulse.send(protocol.Asked("leave"))
         assert await asyncio.wait_for(daemon, 60) == 0
         assert asyncio.all_tasks() == {asyncio.current_task()}
 
-    ours, theirs = pipe.pair()
+    ours, theirs = protocol.pair()
     with tempfile.TemporaryDirectory() as folder, ours, theirs:
-        asyncio.run(lives_and_leaves(theirs, pipe.Pipe(ours), folder))
+        asyncio.run(lives_and_leaves(theirs, protocol.Pipe(ours), folder))

@@ -7,7 +7,7 @@ from collections.abc import Collection, Mapping
 from hbcore.config.lvs.ldirectord import parse
 from hbcore.config.lvs.model import Place, Virtual
 from hbcore.host.netlink.ipvs import PERSISTENT, Entry, Manner, Server, Service, Table, Way
-from hbcore.lvs import desired_table as plan
+from hbcore.lvs import desired_table
 from hbcore.lvs.desired_table import changes, check_of, located, manner_of, servers_of, service_of
 
 HEAD = "fallback=127.0.0.1:80\nvirtual=10.0.0.100:80\n"
@@ -109,6 +109,6 @@ def test_persistence_counts_so_many_bits_of_a_clients_address() -> None:
 
 
 def test_people_read_a_service_as_they_wrote_it() -> None:
-    assert plan.called(Service("10.0.0.1", 80, 6)) == "10.0.0.1:80"
-    assert plan.called(Service("2001:db8::1", 80, 6, six=True)) == "[2001:db8::1]:80"
-    assert plan.called(Service(mark=7)) == "mark 7"
+    assert desired_table.called(Service("10.0.0.1", 80, 6)) == "10.0.0.1:80"
+    assert desired_table.called(Service("2001:db8::1", 80, 6, six=True)) == "[2001:db8::1]:80"
+    assert desired_table.called(Service(mark=7)) == "mark 7"

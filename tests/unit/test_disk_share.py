@@ -7,8 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.history import quota as disk_share
-from hbcore.history import recording_retention as recordings
+from hbcore.history import quota, recording_retention
 from hbcore.history.quota import HISTORY, MOST, MOST_HISTORY, RECORDINGS, shares
 
 MB = 1 << 20
@@ -24,21 +23,21 @@ def test_together_they_have_no_more_than_they_leave_free(free: int, history: int
 
 
 def test_what_history_has_the_recordings_cannot_have(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(disk_share, "MOST", 1000)
+    monkeypatch.setattr(quota, "MOST", 1000)
     for name in (HISTORY, RECORDINGS):
         (tmp_path / name).mkdir()
     now = time.time()
     for ago in (900, 600, 300):
-        path, _ = recordings.create(tmp_path / RECORDINGS, now - ago)
+        path, _ = recording_retention.create(tmp_path / RECORDINGS, now - ago)
         path.write_bytes(bytes(300))
-    recordings.tidy(tmp_path / RECORDINGS, now)
-    assert len(recordings.listed(tmp_path / RECORDINGS)) == 3
+    recording_retention.tidy(tmp_path / RECORDINGS, now)
+    assert len(recording_retention.listed(tmp_path / RECORDINGS)) == 3
     (tmp_path / HISTORY / "1").write_bytes(bytes(500))
-    recordings.tidy(tmp_path / RECORDINGS, now)
-    assert len(recordings.listed(tmp_path / RECORDINGS)) == 1, "the newest"
+    recording_retention.tidy(tmp_path / RECORDINGS, now)
+    assert len(recording_retention.listed(tmp_path / RECORDINGS)) == 1, "the newest"
 
 
 def test_a_full_disk_gets_nothing_more(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(disk_share, "LEAST_FREE", 1 << 62)
+    monkeypatch.setattr(quota, "LEAST_FREE", 1 << 62)
     with pytest.raises(OSError, match="No space left"):
-        disk_share.room(tmp_path, HISTORY)
+        quota.room(tmp_path, HISTORY)

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.admin import name_matching as names
+from hbcore.admin import name_matching
 from hbcore.admin.change.changeset import Draft
 from hbcore.api.errors import ControlError
 from hbcore.host.storage.config_versions import Versions
@@ -39,11 +39,15 @@ def test_what_stops_and_what_goes_on_by_another_name(
 
 def test_only_a_whole_name_is_enough_to_delete() -> None:
     titles = {"10.0.0.10": "web", "10.0.0.100": "", "web": "", "fd00::1": "six", "apache2.service": ""}
-    assert names.group("10.0.0.100", titles) == names.group("10.0.0.100", titles, prefix=False) == "10.0.0.100"
-    assert names.group("web", titles) == "web", "a group's own name comes first"
-    assert names.group("FD00:0:0::1", titles, prefix=False) == "fd00::1"
-    assert names.group("apache2", titles, prefix=False) == "apache2.service"
-    assert names.group("si", titles) == "fd00::1"
+    assert (
+        name_matching.group("10.0.0.100", titles)
+        == name_matching.group("10.0.0.100", titles, prefix=False)
+        == "10.0.0.100"
+    )
+    assert name_matching.group("web", titles) == "web", "a group's own name comes first"
+    assert name_matching.group("FD00:0:0::1", titles, prefix=False) == "fd00::1"
+    assert name_matching.group("apache2", titles, prefix=False) == "apache2.service"
+    assert name_matching.group("si", titles) == "fd00::1"
     for given in ("si", "10.0.0.1", "10"):
         with pytest.raises(ControlError):
-            names.group(given, titles, prefix=False)
+            name_matching.group(given, titles, prefix=False)

@@ -6,7 +6,7 @@ from copy import deepcopy
 
 import pytest
 
-from hbcore.engine import event_handlers as senses
+from hbcore.engine import event_handlers
 from hbcore.engine.groups.lifecycle import Phase
 from hbcore.engine.policy.two_node_table import Peer
 from hbcore.model.config import MS, SECOND
@@ -67,7 +67,7 @@ def test_what_is_of_the_second_group_reaches_it() -> None:
     lone.step(Seen("eth0", VIP, PEERS, "probe", lone.now))
     backed_off = lone.group.claim.backoff_ns
     lone.group.claim.backoff_ns, lone.group.sequence.phase = 0, Phase.CLAIMING
-    senses.record(beside(lone).engine.world, Seen("eth0", VIP, PEERS, "probe", lone.now), lone.now)
+    event_handlers.record(beside(lone).engine.world, Seen("eth0", VIP, PEERS, "probe", lone.now), lone.now)
     assert lone.group.claim.backoff_ns == backed_off
 
 

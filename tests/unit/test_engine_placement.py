@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from hbcore.engine.groups.blockers import SCRIPT_MISSING, Obstacle
 from hbcore.engine.groups.lifecycle import Phase
 from hbcore.engine.operator.planner import whereabouts
-from hbcore.engine.policy import two_node as classic
+from hbcore.engine.policy import two_node
 from hbcore.engine.policy.placement import place
 from hbcore.engine.policy.two_node_table import Peer
 from hbcore.model.commands import Order, Verb
@@ -190,9 +190,9 @@ def test_a_node_in_standby_starts_only_what_the_other_in_standby_cannot(mine: bo
     lone.step(lone.beat(mode=Mode.STANDBY if theirs else Mode.ONLINE))
     if mine:
         lone.engine.world.book.put("mode", "node1", "standby", now_s=0)
-    assert classic.may_start(lone.engine.world, lone.group, lone.now) is starts
+    assert two_node.may_start(lone.engine.world, lone.group, lone.now) is starts
     lone.group.sequence.failed = True
-    assert not classic.may_start(lone.engine.world, lone.group, lone.now)
+    assert not two_node.may_start(lone.engine.world, lone.group, lone.now)
 
 
 @pytest.mark.parametrize("ms", [999, 1000])
@@ -269,5 +269,5 @@ def test_who_lost_the_other_and_has_not_asked_yet_says_so() -> None:
         lone.now += 20 * MS
         lone._probes = []  # no round comes back
         lone.step(Listened(lone.now), Answered(PING, lone.now - MS, lone.now), Tick())
-        said.append(classic.why_not(lone.engine.world, lone.group, lone.now))
+        said.append(two_node.why_not(lone.engine.world, lone.group, lone.now))
     assert list(dict.fromkeys(said)) == ["", "one-way", "probing"]

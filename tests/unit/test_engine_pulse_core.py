@@ -10,7 +10,7 @@ from hbcore.engine.pulse.core import SENT_KEPT, PulseCore
 from hbcore.engine.pulse.effects import AskPing, PulseEffect, RenewAll, Send, TakeOff, Tell
 from hbcore.engine.pulse.leases import Answer
 from hbcore.engine.pulse.peer_session import LISTEN_BEATS, LIVES_KEPT, Class
-from hbcore.ipc import protocol as pipe
+from hbcore.ipc import protocol
 from hbcore.model.config import MS, SECOND, Timing, Voters
 from hbcore.model.effects import Held, Hold, Prove, Say
 from hbcore.model.events import Abandoned, Answered, Heard, Lapsed, Listened, Namesake, Stalled
@@ -618,8 +618,10 @@ def test_a_successor_is_the_same_life_and_keeps_what_was_proved() -> None:
     old.obey(START, Hold((HELD,)))
     sent = [e.beat.frame.seq for _, e in run(old, START, START + 250 * MS) if isinstance(e, Send)]
     now = START + 260 * MS
-    message = pipe.decode(pipe.encode(pipe.FormerPulse(old.export(), (), (), (), 0, False, Voters(("a", "b"), False))))
-    assert isinstance(message, pipe.FormerPulse)
+    message = protocol.decode(
+        protocol.encode(protocol.FormerPulse(old.export(), (), (), (), 0, False, Voters(("a", "b"), False)))
+    )
+    assert isinstance(message, protocol.FormerPulse)
     successor = PulseCore(
         me=0, cluster=ID, incarnation=0, generation=0, nonce=7, timing=Timing(), pings=("gw",), now_ns=now
     )

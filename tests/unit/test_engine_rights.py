@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.engine.groups.lifecycle import Phase
-from hbcore.engine.policy import ownership_transfer as ownership
+from hbcore.engine.policy import ownership_transfer
 from hbcore.engine.policy.two_node import why_not
 from hbcore.engine.policy.two_node_table import Peer
 from hbcore.engine.state import CARDS_KEPT
@@ -162,7 +162,7 @@ def test_a_release_that_can_never_be_taken_is_made_again_by_one_of_the_two(
     lone.group.right.epoch = 4
     word = lone.engine.world.peer.says_of(lone.group.number)
     assert word is not None
-    assert ownership._stale_release(lone.engine.world, lone.group, word) is again
+    assert ownership_transfer._stale_release(lone.engine.world, lone.group, word) is again
 
 
 def test_a_release_is_over_when_the_peer_holds_it_and_not_before() -> None:

@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine import node_report as speech
+from hbcore.engine import node_report
 from hbcore.engine.engine import HEALTHY_PROBE_NS, OWNER_PROBE_NS
 from hbcore.engine.groups.address_probe import Probing
 from hbcore.engine.groups.lifecycle import Phase
-from hbcore.engine.policy import two_node as classic
+from hbcore.engine.policy import two_node
 from hbcore.model.config import MS, SECOND
 from hbcore.model.effects import Announce, Gone, Hold, Note, Persist, Probe, Prove, Run, Say
 from hbcore.model.events import (
@@ -253,7 +253,7 @@ def test_only_what_the_peer_asks_for_an_address_of_ours_while_i_claim_it_is_a_ri
     assert lone.group.claim.begun_ns == lone.now, "it is taken: look again"
     lone.step(Seen("eth0", VIP, PEERS, "probe", lone.now))
     assert lone.group.claim.backoff_ns - lone.now == 500 * MS
-    assert classic.why_not(lone.engine.world, lone.group, lone.now) == "rival-claim"
+    assert two_node.why_not(lone.engine.world, lone.group, lone.now) == "rival-claim"
 
 
 # -- disk, clock and book ----------------------------------------------------------------------------------------------
@@ -304,7 +304,7 @@ def test_what_is_said_of_this_node_and_of_each_group() -> None:
     world.version = "9.9"
     lone.now += 50 * MS
     lone.step(lone.beat(epoch=4), Listened(lone.now))
-    words = speech.say(world, [lone.view()], lone.now).report
+    words = node_report.say(world, [lone.view()], lone.now).report
     assert (words.mode, words.config, words.deadtime_ms) == (Mode.ONLINE, lone.config.digest(), 500)
     assert (words.services, words.release) == ((Service(MINE, "192.168.100.1"),), "9.9")
     assert words.rules_digest == world.book.digest()

@@ -8,10 +8,10 @@ from itertools import pairwise
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine import event_handlers as senses
+from hbcore.engine import event_handlers
 from hbcore.engine.groups.group import CONFLICT_OVER_NS
 from hbcore.engine.groups.lifecycle import Phase
-from hbcore.engine.policy import two_node as classic
+from hbcore.engine.policy import two_node
 from hbcore.engine.policy.two_node_table import Peer, Vip
 from hbcore.model.config import MS, SECOND, Weight
 from hbcore.model.effects import (
@@ -51,7 +51,9 @@ def test_an_own_stall_or_a_carrier_change_begins_the_proofs_anew() -> None:
         lone.run(300)
         world = lone.engine.world
         assert world.controls[PING].steady(lone.now) and lone.group.probing.vip(lone.now) is Vip.FREE
-        senses.lengthen(lone.engine.world, lone.now, lone.now) if isinstance(trouble, Stalled) else lone.step(trouble)
+        event_handlers.lengthen(lone.engine.world, lone.now, lone.now) if isinstance(trouble, Stalled) else lone.step(
+            trouble
+        )
         assert not world.controls[PING].steady(lone.now) and lone.group.probing.vip(lone.now) is Vip.UNKNOWN
 
 
@@ -322,12 +324,12 @@ def test_who_rests_and_is_heard_one_way_leaves_it_to_who_has_a_control(
     assert ("right-passed" in lone.codes) is passes
 
 
-@pytest.mark.parametrize(("ago_ns", "stops"), [(classic.HEAVY_GRACE_NS - 1, False), (classic.HEAVY_GRACE_NS, True)])
+@pytest.mark.parametrize(("ago_ns", "stops"), [(two_node.HEAVY_GRACE_NS - 1, False), (two_node.HEAVY_GRACE_NS, True)])
 def test_an_isolated_heavy_group_is_stopped_after_its_grace(ago_ns: int, stops: bool) -> None:
     lone = owner(Weight.HEAVY)
     world, group = lone.engine.world, lone.group
     group.isolated_ns = lone.now - ago_ns
-    classic._isolated(world, group, world.inputs(group, lone.now), lone.now)
+    two_node._isolated(world, group, world.inputs(group, lone.now), lone.now)
     assert (group.phase is Phase.STOPPING) is stops
 
 
@@ -352,7 +354,7 @@ def test_an_idle_owner_that_is_cut_off_keeps_the_right_while_the_other_is_in_sta
 def test_a_right_is_not_passed_on_twice_in_two_deadtimes(stopped: bool, ago: int, passes: bool) -> None:
     lone = resting() if stopped else owner()
     lone.group.right.passed_ns = lone.now - 2 * lone.engine.world.lease.deadtime_ns + ago
-    classic._pass_on(lone.engine.world, lone.group, "isolated-handover", lone.now)
+    two_node._pass_on(lone.engine.world, lone.group, "isolated-handover", lone.now)
     assert lone.group.owner is not passes
     assert [dict(n.args) for n in lone.group.notes.waiting] == [
         {"group": "web", "to": "node2", "why": "isolated-handover"}

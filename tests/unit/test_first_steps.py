@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.admin.doctor import rules as judge
+from hbcore.admin.doctor import rules
 from hbcore.admin.doctor.facts import Checked, Facts
 from hbcore.messages import say
 from tests.unit.mistakes import BASE, write
@@ -150,7 +150,7 @@ def test_agents_are_listed_and_described_without_a_daemon(tmp_path: Path) -> Non
 
 
 def fix(facts: Facts, code: str) -> str:
-    (found,) = [one for one in judge.alone(facts) if one.code == code]
+    (found,) = [one for one in rules.alone(facts) if one.code == code]
     return say(found.fix, **found.args)
 
 

@@ -7,8 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.config.parsers import ha_cf
-from hbcore.config.parsers import ha_cf_directives as directives
+from hbcore.config.parsers import ha_cf, ha_cf_directives
 from hbcore.config.syntax import values
 from hbcore.config.syntax.lines import Findings
 from hbcore.config.timing import Source, complete
@@ -149,28 +148,32 @@ IDLE_VALUES = {
 }
 
 
-@pytest.mark.parametrize("option", sorted(directives.IDLE))
+@pytest.mark.parametrize("option", sorted(ha_cf_directives.IDLE))
 def test_idle_directives_are_said_once_and_change_nothing(option: str) -> None:
     text = NODES + f"{option} {IDLE_VALUES.get(option, 'yes')}\n"
     (problem,) = ha_cf.parse(text)[1]
-    assert (problem.where.line, problem.code) == (3, directives.IDLE[option].why)
+    assert (problem.where.line, problem.code) == (3, ha_cf_directives.IDLE[option].why)
     assert problem.severity is not Severity.ERROR
     assert ha_cf.parse(text)[0] == ha_cf.parse(NODES)[0]
 
 
-@pytest.mark.parametrize("option", sorted(directives.REFUSED))
+@pytest.mark.parametrize("option", sorted(ha_cf_directives.REFUSED))
 def test_refused_directives_say_why_whatever_follows(option: str) -> None:
     for rest in ("", " x", " /dev/ttyS0 y z"):
         (problem,) = ha_cf.parse(NODES + option + rest + "\n")[1]
-        assert (problem.where.line, problem.code, problem.severity) == (3, directives.REFUSED[option], Severity.ERROR)
+        assert (problem.where.line, problem.code, problem.severity) == (
+            3,
+            ha_cf_directives.REFUSED[option],
+            Severity.ERROR,
+        )
 
 
 def test_the_tables_do_not_overlap_and_are_in_the_manual() -> None:
-    assert directives.HONOURED & directives.IDLE.keys() == set()
-    assert directives.HONOURED & directives.REFUSED.keys() == set()
-    assert directives.IDLE.keys() & directives.REFUSED.keys() == set()
+    assert ha_cf_directives.HONOURED & ha_cf_directives.IDLE.keys() == set()
+    assert ha_cf_directives.HONOURED & ha_cf_directives.REFUSED.keys() == set()
+    assert ha_cf_directives.IDLE.keys() & ha_cf_directives.REFUSED.keys() == set()
     manual = set(re.findall(r"`([a-z_0-9]+)`", (ROOT / "docs" / "ha.cf.md").read_text()))
-    assert sorted(directives.KNOWN - manual) == []
+    assert sorted(ha_cf_directives.KNOWN - manual) == []
 
 
 @pytest.mark.parametrize("program", ["ipfail", "pingd"])

@@ -14,7 +14,7 @@ from hbcore.agents.lookup import ALIASES, Missing, find_script
 from hbcore.config.load import load
 from hbcore.host.net.procfs_net import arp_ignore, device_of, own_addresses, own_devices, own_subnets, speaks_ipv6
 from hbcore.host.net.vip_placement import some
-from hbcore.model import serial_timing as serial
+from hbcore.model import serial_timing
 from hbcore.model.config import Severity
 from hbcore.model.timing import STANDARD
 from tests.unit.mistakes import BASE, SCRIPT, write
@@ -301,7 +301,10 @@ def test_who_wrote_no_times_gets_those_that_the_serial_line_carries(tmp_path: Pa
         assert (loaded.config is not None) is fits, loaded.problems
         if loaded.config is not None:
             timing = loaded.config.timing
-            assert serial.carries(timing, 10, serial.DEFAULT_BAUD) and timing.deadtime_ns > STANDARD.deadtime_ns
+            assert (
+                serial_timing.carries(timing, 10, serial_timing.DEFAULT_BAUD)
+                and timing.deadtime_ns > STANDARD.deadtime_ns
+            )
             assert loaded.config.chosen[0].profile == "standard, as slow as /dev/ttyS0 at 19200 baud,"
 
 

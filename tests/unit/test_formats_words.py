@@ -9,15 +9,15 @@ from pathlib import Path
 
 import hbcore.messages
 from hbcore.config.lvs import ldirectord
-from hbcore.config.parsers import ha_cf_directives as directives
+from hbcore.config.parsers import ha_cf_directives
 from hbcore.messages.en.config import SENTENCES
 
 ROOT = Path(__file__).resolve().parents[2]
 SOURCES = [path for package in ("config", "admin/check") for path in sorted((ROOT / "hbcore" / package).rglob("*.py"))]
 # Codes that are put together or looked up at run time, with what they are given.
 BUILT: dict[str, set[str]] = {
-    **{idle.why: {"option"} for idle in directives.IDLE.values()},
-    **{code: {"option"} for code in directives.REFUSED.values()},
+    **{idle.why: {"option"} for idle in ha_cf_directives.IDLE.values()},
+    **{code: {"option"} for code in ha_cf_directives.REFUSED.values()},
     **{code: set() for code in (*ldirectord.IDLE.values(), *ldirectord.STRANGE.values())},
     "refused-stonith-agent": {"option", "type", "agent"},
     "refused-stonith-person": {"option", "type"},

@@ -13,10 +13,10 @@ import pytest
 from msgspec import Struct
 from msgspec.structs import fields, replace
 
-from hbcore.history import recording_format as recording
-from hbcore.host.storage import node_state as state
-from hbcore.ipc import protocol as pipe
-from hbcore.links.codec import envelope as wire
+from hbcore.history import recording_format
+from hbcore.host.storage import node_state
+from hbcore.ipc import protocol
+from hbcore.links.codec import envelope
 from hbcore.model.config import ClusterConfig
 from hbcore.model.effects import Effect, Stored
 from hbcore.model.events import Event
@@ -48,41 +48,44 @@ def test_format_matches_golden_file(name: str) -> None:
 
 
 def test_every_message_has_its_own_explicit_tag() -> None:
-    kinds = get_args(pipe.Message | Event | Effect)
+    kinds = get_args(protocol.Message | Event | Effect)
     tags = [kind.__struct_config__.tag for kind in kinds]
     assert all(isinstance(tag, str) and tag.islower() for tag in tags), "tag=True would use the class name"
     assert len(set(tags)) == len(kinds)
 
 
 def test_golden_heartbeat_decodes() -> None:
-    beat = wire.decode(golden_bytes("heartbeats.txt", "udp"), Keyring(KEY.id, (KEY,)), HEARTBEAT.frame.cluster, 2)
-    assert not isinstance(beat, wire.Reject)
+    beat = envelope.decode(golden_bytes("heartbeats.txt", "udp"), Keyring(KEY.id, (KEY,)), HEARTBEAT.frame.cluster, 2)
+    assert not isinstance(beat, envelope.Reject)
     rules = tuple(sorted(beat.report.rules, key=lambda rule: rule.version))  # the sender rotates them
     assert replace(beat, report=replace(beat.report, rules=rules)) == HEARTBEAT
 
 
 def test_golden_ipc_messages_decode() -> None:
-    for tag, kind in by_tag(pipe.Message).items():
-        assert pipe.decode(golden_bytes("ipc.txt", tag)) == example(kind)
+    for tag, kind in by_tag(protocol.Message).items():
+        assert protocol.decode(golden_bytes("ipc.txt", tag)) == example(kind)
 
 
 def test_unknown_ipc_tag_is_rejected() -> None:
     with pytest.raises(ValueError, match="from-the-future"):
-        pipe.decode(msgspec.msgpack.encode({"type": "from-the-future"}))
+        protocol.decode(msgspec.msgpack.encode({"type": "from-the-future"}))
 
 
 def test_golden_recording_decodes_and_tolerates_an_unknown_effect(tmp_path: Path) -> None:
     path = tmp_path / "recording.gz"
     unknown = b'{"at_ns":4,"events":[],"effects":[{"type":"from-the-future"}]}\n'
     path.write_bytes(gzip.compress((FOLDER / "recording.jsonl").read_bytes() + unknown))
-    steps = list(recording.read(path)[1])
+    steps = list(recording_format.read(path)[1])
     assert [event for step in steps for event in step.events] == [example(kind) for kind in by_tag(Event).values()]
-    assert [type(effect) for step in steps for effect in step.effects] == [*by_tag(Effect).values(), recording.Unknown]
+    assert [type(effect) for step in steps for effect in step.effects] == [
+        *by_tag(Effect).values(),
+        recording_format.Unknown,
+    ]
 
 
 def test_golden_state_file_loads(tmp_path: Path) -> None:
     (tmp_path / "state.json").write_bytes((FOLDER / "state.json").read_bytes())
-    assert state.load(tmp_path, 0) == (example(Stored), None)
+    assert node_state.load(tmp_path, 0) == (example(Stored), None)
 
 
 def variants(value: Any, path: str = "") -> Iterator[tuple[str, Any]]:

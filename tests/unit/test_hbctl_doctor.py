@@ -16,8 +16,7 @@ from typing import Any, Literal
 import msgspec
 import pytest
 
-from hbcore.admin.doctor import collect as gather
-from hbcore.admin.doctor import rules as judge
+from hbcore.admin.doctor import collect
 from hbcore.admin.doctor.facts import (
     AlarmSeen,
     Checked,
@@ -33,10 +32,11 @@ from hbcore.admin.doctor.facts import (
     Shut,
     User,
 )
+from hbcore.admin.doctor.rules import Finding, alone, sorted_findings, together, wrong
 from hbcore.api.sanitize import MalformedError, decode
 from hbcore.cli.diagnose.doctor import _text
 from hbcore.config.load import load
-from hbcore.host import procfs as proc
+from hbcore.host import procfs
 from hbcore.host.firewall.inspect_nftables import Packet
 from hbcore.messages import CATALOGUE, say
 from hbcore.model.config import SECOND, Severity
@@ -67,8 +67,8 @@ def found(root: Path, tmp_path: Path) -> set[tuple[str, bool, bool]]:
     folder = tmp_path / "ha.d"
     config = load(folder if folder.exists() else write(folder, {**BASE, "haresources": RESOURCES})).config
     assert config is not None
-    running = {name for _, name in proc.programs(root)}
-    return {(s.unit, s.enabled, s.runs) for s in gather.services(config, root, running)}
+    running = {name for _, name in procfs.programs(root)}
+    return {(s.unit, s.enabled, s.runs) for s in collect.services(config, root, running)}
 
 
 def enable(root: Path, unit: str) -> None:
@@ -110,8 +110,8 @@ def test_without_systemd_the_links_of_init_and_the_programs_tell(root: Path, tmp
 def test_other_managers(root: Path) -> None:
     enable(root, "keepalived.service")
     begin(root, 10, "corosync")
-    running = {name for _, name in proc.programs(root)}
-    assert set(gather.managers(root, running)) == {Manager("keepalived", False), Manager("corosync", True)}
+    running = {name for _, name in procfs.programs(root)}
+    assert set(collect.managers(root, running)) == {Manager("keepalived", False), Manager("corosync", True)}
 
 
 @pytest.mark.parametrize(
@@ -124,9 +124,9 @@ def test_other_managers(root: Path) -> None:
 def test_a_mount_point_that_is_not_there(root: Path, tmp_path: Path, line: str) -> None:
     config = load(write(tmp_path / "ha.d", {**BASE, "haresources": f"node1 {line}\n"})).config
     assert config is not None
-    assert [f.path for f in gather.folders(config, root)] == ["/srv/www"]
+    assert [f.path for f in collect.folders(config, root)] == ["/srv/www"]
     (root / "srv/www").mkdir(parents=True)
-    assert list(gather.folders(config, root)) == []
+    assert list(collect.folders(config, root)) == []
 
 
 @pytest.mark.parametrize(("family", "address"), [(socket.AF_INET, "127.0.0.1"), (socket.AF_INET6, "::")])
@@ -135,18 +135,18 @@ def test_a_port_that_another_program_has(family: int, address: str) -> None:
         sock.bind((address, 0))
         port = sock.getsockname()[1]
         own = Path("/proc/self/comm").read_text().strip()
-        assert list(proc.taken(Path("/"), {port})) == [(port, own)]
-    assert list(proc.taken(Path("/"), {port})) == []
+        assert list(procfs.taken(Path("/"), {port})) == [(port, own)]
+    assert list(procfs.taken(Path("/"), {port})) == []
 
 
 def test_names_and_users(tmp_path: Path) -> None:
-    assert set(gather.resolved("localhost")) <= {"127.0.0.1", "::1"} and gather.resolved("localhost")
-    assert gather.resolved("no-such-name.invalid") == []
+    assert set(collect.resolved("localhost")) <= {"127.0.0.1", "::1"} and collect.resolved("localhost")
+    assert collect.resolved("no-such-name.invalid") == []
     ha_cf = BASE["ha.cf"] + "respawn daemon /bin/true\n"
     config = load(write(tmp_path / "ha.d", {**BASE, "ha.cf": ha_cf})).config
     assert config is not None
-    assert "daemon" in {user.name for user in gather.users(config)}
-    assert "root" not in {user.name for user in gather.users(config)}
+    assert "daemon" in {user.name for user in collect.users(config)}
+    assert "root" not in {user.name for user in collect.users(config)}
 
 
 # -- the firewall ------------------------------------------------------------------------------------------------------
@@ -166,7 +166,7 @@ def test_beats_that_the_firewall_surely_drops() -> None:
         Packet("in", "eth1", 694, True, target="ff05::694"),
     ]
     drops = "inet filter input"
-    assert list(gather.shut(rules, beats)) == [Shut("eth0", 694, drops), Shut("eth1", 694, drops)]
+    assert list(collect.shut(rules, beats)) == [Shut("eth0", 694, drops), Shut("eth1", 694, drops)]
 
 
 # -- what it means -----------------------------------------------------------------------------------------------------
@@ -198,12 +198,12 @@ def but(facts: Facts, **changed: Any) -> Facts:
     return msgspec.structs.replace(facts, **changed)
 
 
-def codes(findings: Iterable[judge.Finding]) -> list[str]:
+def codes(findings: Iterable[Finding]) -> list[str]:
     return sorted(one.code.removeprefix("dr-") for one in findings)
 
 
 def test_of_two_that_are_well_nothing_is_said() -> None:
-    assert not [*judge.alone(WELL, PEER), *judge.alone(PEER, WELL), *judge.together(WELL, PEER, SECOND // 2, 0)]
+    assert not [*alone(WELL, PEER), *alone(PEER, WELL), *together(WELL, PEER, SECOND // 2, 0)]
 
 
 @pytest.mark.parametrize(
@@ -231,71 +231,71 @@ def test_of_two_that_are_well_nothing_is_said() -> None:
     ],
 )
 def test_one_thing_wrong_on_a_node(changed: dict[str, Any], code: str, fix: str) -> None:
-    (one,) = judge.alone(but(PEER, **changed), WELL)
-    assert (one.node, one.code.removeprefix("dr-")) == ("node2", code) and judge.wrong([one])
+    (one,) = alone(but(PEER, **changed), WELL)
+    assert (one.node, one.code.removeprefix("dr-")) == ("node2", code) and wrong([one])
     assert fix in say(one.fix, **one.args)
 
 
 def test_what_hbcored_reports_is_repeated() -> None:
     told = but(WELL, alarms=[alarm("lost"), alarm("link", "warning")])
-    assert [(one.code, one.severity, one.text) for one in judge.alone(told)] == [
+    assert [(one.code, one.severity, one.text) for one in alone(told)] == [
         ("alarm-lost", Severity.ERROR, "a sentence"), ("alarm-link", Severity.WARNING, "a sentence"),
     ]  # fmt: skip
 
 
 def test_before_the_first_start_a_daemon_that_does_not_run_is_a_note() -> None:
-    (one,) = judge.alone(but(WELL, daemon=False), but(PEER, daemon=False))
-    assert one.code == "dr-off" and not judge.wrong([one])
-    found = judge.alone(but(PEER, services=[service(runs=True)], daemon=False), WELL)
+    (one,) = alone(but(WELL, daemon=False), but(PEER, daemon=False))
+    assert one.code == "dr-off" and not wrong([one])
+    found = alone(but(PEER, services=[service(runs=True)], daemon=False), WELL)
     assert codes(found) == ["off", "runs-before"]
 
 
 def test_files_that_differ() -> None:
     here = but(WELL, files=[FileSeen("authkeys", "12ab"), FileSeen("ha.cf", "1" * 16)])
     there = but(PEER, files=[FileSeen("authkeys", "12ac"), FileSeen("ha.cf", "2" * 16)])
-    assert codes(judge.together(here, there, 0, 0)) == ["files", "keys"]
-    assert codes(judge.together(here, but(there, files=here.files), 0, 0)) == []
-    assert codes(judge.together(but(here, alarms=[alarm("config")]), there, 0, 0)) == [], "hbcored tells it better"
+    assert codes(together(here, there, 0, 0)) == ["files", "keys"]
+    assert codes(together(here, but(there, files=here.files), 0, 0)) == []
+    assert codes(together(but(here, alarms=[alarm("config")]), there, 0, 0)) == [], "hbcored tells it better"
 
 
 def test_what_hbcored_runs_here_may_run() -> None:
-    assert not list(judge.alone(but(WELL, services=[service(runs=True)])))
+    assert not list(alone(but(WELL, services=[service(runs=True)])))
 
 
 @pytest.mark.parametrize("offset_ns", [3 * SECOND, -3 * SECOND])
 def test_a_clock_that_is_off_by_more_than_the_way_can_explain(offset_ns: int) -> None:
-    assert codes(judge.together(WELL, PEER, offset_ns, SECOND)) == ["clock"]
-    assert codes(judge.together(WELL, PEER, offset_ns, 2 * SECOND)) == []
+    assert codes(together(WELL, PEER, offset_ns, SECOND)) == ["clock"]
+    assert codes(together(WELL, PEER, offset_ns, 2 * SECOND)) == []
 
 
 def test_two_machines_with_one_name_are_told_apart_by_their_cards() -> None:
-    (one,) = judge.together(WELL, but(PEER, node="node1"), 0, 0)
+    (one,) = together(WELL, but(PEER, node="node1"), 0, 0)
     text = _text(one)
     assert one.severity is Severity.ERROR and "02:00:00:00:00:01" in text and "02:00:00:00:00:02" in text
-    assert codes(judge.together(WELL, but(WELL), 0, 0)) == ["peer-is-self"]
-    assert codes(judge.together(WELL, but(PEER, node="node7"), 0, 0)) == ["stranger"]
+    assert codes(together(WELL, but(WELL), 0, 0)) == ["peer-is-self"]
+    assert codes(together(WELL, but(PEER, node="node7"), 0, 0)) == ["stranger"]
 
 
 def test_what_only_both_show() -> None:
     here = but(WELL, users=[User("mysql", 100, 101), User("www-data", 33, 33)], pings=["10.0.0.2"])
     there = but(PEER, users=[User("mysql", 102, 101), User("www-data", 33, 33), User("bind", 5, 5)])
     there = but(there, links=[LinkSeen("eth0", "one-way", ""), LinkSeen("eth1", "up", "")])
-    assert codes(judge.together(here, there, 0, 0)) == ["link", "ping-member", "user"]
-    assert codes(judge.together(but(here, daemon=False), there, 0, 0)) == ["ping-member", "user"]
+    assert codes(together(here, there, 0, 0)) == ["link", "ping-member", "user"]
+    assert codes(together(but(here, daemon=False), there, 0, 0)) == ["ping-member", "user"]
 
 
 def test_a_script_that_is_missing_on_one_node_only() -> None:
     lost = [Checked("/etc/ha.d/haresources:1", "error", "script-missing-near", "there is no script httpd", "httpd")]
-    (one,) = judge.alone(but(PEER, problems=lost), WELL)
+    (one,) = alone(but(PEER, problems=lost), WELL)
     assert one.code == "script-missing-near" and "node1 has it" in say(one.fix, **one.args)
-    (one,) = judge.alone(but(PEER, problems=lost), but(WELL, problems=lost))
+    (one,) = alone(but(PEER, problems=lost), but(WELL, problems=lost))
     assert "edit /etc/ha.d/haresources:1" in say(one.fix, **one.args)
 
 
 def test_the_worst_comes_first_and_what_is_only_a_note_is_nothing_wrong() -> None:
-    every = [*judge.alone(but(WELL, unseen=["firewall"], uname="x", managers=[Manager("corosync", True)]))]
-    assert [one.severity for one in judge.sorted_findings([*every, *every])] == list(Severity)
-    assert not judge.wrong(judge.alone(but(WELL, unseen=["firewall"])))
+    every = [*alone(but(WELL, unseen=["firewall"], uname="x", managers=[Manager("corosync", True)]))]
+    assert [one.severity for one in sorted_findings([*every, *every])] == list(Severity)
+    assert not wrong(alone(but(WELL, unseen=["firewall"])))
 
 
 def test_every_finding_has_both_sentences_and_fills_them() -> None:
@@ -313,7 +313,7 @@ def test_every_finding_has_both_sentences_and_fills_them() -> None:
         files=[FileSeen("authkeys", "1"), FileSeen("ha.cf", "1")],
     )  # fmt: skip
     there = but(PEER, users=[User("u", 2, 2)], node="node3", files=[FileSeen("ha.cf", "2")])
-    for one in [*judge.alone(here), *judge.alone(here, there), *judge.together(here, there, 9 * SECOND, 0)]:
+    for one in [*alone(here), *alone(here, there), *together(here, there, 9 * SECOND, 0)]:
         assert one.code in CATALOGUE and one.fix in CATALOGUE
         for text in (_text(one), say(one.fix, **one.args)):
             assert not [name for _, name, _, _ in string.Formatter().parse(text) if name], text

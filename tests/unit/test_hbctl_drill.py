@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from hbcore.admin.check.preflight import guard_trouble
-from hbcore.admin.explain import drill_transcript as tale
+from hbcore.admin.explain import drill_transcript
 from hbcore.admin.explain.drill_scenario import scene
 from hbcore.cli.diagnose.drill import Sum, _text
 from hbcore.config.load import load
@@ -118,7 +118,7 @@ def test_faults_are_told_of_the_machine_they_strike(tmp_path: Path) -> None:
     one = plan(0, config)
     machines = build(one, Judge()).machines
     assert one.faults
-    for fault, told in zip(one.faults, tale.faults(one), strict=True):
+    for fault, told in zip(one.faults, drill_transcript.faults(one), strict=True):
         assert machines[fault.node].name in told.split()
 
 

@@ -13,12 +13,12 @@ from msgspec.structs import replace
 from hbcore.admin.name_matching import resolve
 from hbcore.api.client.public import ControlError
 from hbcore.api.schema import Actor, Alarm, Effect, Event, Ping, Plan, Rule, Said, Value
-from hbcore.cli import render as show
+from hbcore.cli import render
 from hbcore.cli.operate.status import changes, moment
 from tests.unit.backend import status
 
 NOW = time.mktime((2026, 11, 22, 12, 0, 0, 0, 0, -1))
-PLAIN = show.Paint(io.StringIO())
+PLAIN = render.Paint(io.StringIO())
 
 
 @pytest.mark.parametrize(
@@ -45,7 +45,7 @@ def test_no_moments(text: str) -> None:
      (7200, "2 h 00 min"), (172800, "2 d 0 h"), (274000, "3 d 4 h")],
 )  # fmt: skip
 def test_spans_have_units(seconds: float, want: str) -> None:
-    assert show.span(seconds) == want
+    assert render.span(seconds) == want
 
 
 def test_names() -> None:
@@ -77,7 +77,7 @@ def test_everything_a_status_knows_is_shown() -> None:
         groups=[msgspec.structs.replace(status().groups[0], since=NOW - 3600, wanted="stopped",
                                         weight_why=Said(code="w", text="httpd may run twice"))],
     )  # fmt: skip
-    text = "\n".join(show.status_lines(full, PLAIN, 0.31))
+    text = "\n".join(render.status_lines(full, PLAIN, 0.31))
     for part in (
         "0.3 s old", "orders under way: 2", "192.168.100.254  up  0.2 ms",
         "critical  75 s  vip  the VIP answers elsewhere",
@@ -92,24 +92,24 @@ def test_everything_a_status_knows_is_shown() -> None:
 def test_an_event_names_who_and_the_tools_own_words_in_brackets() -> None:
     actor = Actor(uid=1000, login=1000, name="xiaofei", ssh="192.0.2.7 5 192.0.2.1 22", tool="hbctl", reason="update")
     event = Event(id=1, at=NOW, node="node1", code="c", text="node1 goes standby", severity="warning", actor=actor)
-    assert show.event_line(event) == (
+    assert render.event_line(event) == (
         "2026-11-22 12:00:00 ! node1  node1 goes standby  by xiaofei (hbctl, 192.0.2.7): update"
     )
 
 
 def test_events_stand_in_columns() -> None:
     events = [Event(id=1, at=NOW, node=node, code="c", text="is up", severity="info") for node in ("n1", "node-two")]
-    first, second = (show.event_line(event, 8) for event in events)
+    first, second = (render.event_line(event, 8) for event in events)
     assert first.index("is up") == second.index("is up")
 
 
 def test_long_lines_go_on_below_further_in_and_lose_nothing() -> None:
     line = "  hole H6: " + "everything of ours " * 12
-    fitted = show.fit([line, "short"], 80)
+    fitted = render.fit([line, "short"], 80)
     assert all(len(part) <= 80 for part in fitted) and len(fitted) > 3 and fitted[-1] == "short"
     assert all(part.startswith(("      every", "      o")) for part in fitted[1:-1])
     assert " ".join(fitted[:-1]).split() == line.split()
-    assert show.fit([line], 0) == [line], "into a pipe a line stays a line"
+    assert render.fit([line], 0) == [line], "into a pipe a line stays a line"
 
 
 def test_what_the_planner_says_stands_below_the_effect() -> None:
@@ -121,7 +121,7 @@ def test_what_the_planner_says_stands_below_the_effect() -> None:
         action="standby", generation=1, effects=effects, warnings=[], undo="hbctl online n1", refused=None, level=2,
         command="hbctl standby n1",
     )  # fmt: skip
-    assert show.plan_lines(plan, PLAIN) == [
+    assert render.plan_lines(plan, PLAIN) == [
         "hbctl standby n1", "  move  web  n1 -> n2  takes ~16.4 ms", "  mode  n1", "    takes nothing",
         "  undo: hbctl online n1",
     ]  # fmt: skip
@@ -130,7 +130,7 @@ def test_what_the_planner_says_stands_below_the_effect() -> None:
 def test_an_operators_stop_is_said_once() -> None:
     why = [Said(code="why-stopped-by-operator", text="stopped by the operator")]
     stopped = msgspec.structs.replace(status().groups[0], wanted="stopped", state="stopped", why=why)
-    text = "\n".join(show.status_lines(msgspec.structs.replace(status(), groups=[stopped]), PLAIN, 0.0))
+    text = "\n".join(render.status_lines(msgspec.structs.replace(status(), groups=[stopped]), PLAIN, 0.0))
     assert text.count("stopped by") == 1
 
 
@@ -150,9 +150,9 @@ def test_many_addresses_side_by_side_have_one_line() -> None:
     many = [replace(address, name=f"10.0.0.{n}", state="failed" if n == 30 else "started") for n in range(1, 41)]
     script = replace(address, name="httpd", agent="script")
     full = replace(status(), groups=[replace(group, resources=[*many, script])])
-    text = "\n".join(show.status_lines(full, PLAIN, 0.0))
+    text = "\n".join(render.status_lines(full, PLAIN, 0.0))
     assert re.search(r"10\.0\.0\.1 to 10\.0\.0\.29 +started +29 addresses", text)
     assert re.search(r"10\.0\.0\.30 +failed", text) and re.search(r"10\.0\.0\.31 to 10\.0\.0\.40", text)
     assert "httpd" in text and "10.0.0.2 " not in text
     stops = [Effect(kind="stop", subject=one.name, node="node1") for one in reversed(many)]
-    assert show.effect_lines(stops, PLAIN) == ["  stop  10.0.0.40 to 10.0.0.1  node1  40 addresses"]
+    assert render.effect_lines(stops, PLAIN) == ["  stop  10.0.0.40 to 10.0.0.1  node1  40 addresses"]

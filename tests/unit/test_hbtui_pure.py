@@ -11,12 +11,10 @@ from hypothesis import strategies as st
 from rich.cells import cell_len
 
 from hbcore.api.schema import Effect, Group, Said, Status
-from hbtui import keymap
-from hbtui import text_mode as once
+from hbtui import keymap, text_mode
 from hbtui.state import filter
 from hbtui.state.store import Source
-from hbtui.views import detail, header
-from hbtui.views import formatting as figures
+from hbtui.views import detail, formatting, header
 from hbtui.views.glyphs import ASCII, UNICODE, Glyphs, choose
 from hbtui.views.rows import Row, View, event_rows, group_rows, node_rows
 from hbtui.views.sparkline import CELL_S, CELLS, LOST, History, spark, step
@@ -67,7 +65,7 @@ def test_history_keeps_the_worst_of_a_window_and_leaves_gaps() -> None:
     [(None, "-"), (-3, "0s"), (8.9, "8s"), (125, "2m05s"), (11_220, "3h07m"), (273_600, "3d04h"), (35_600_000, "412d")],
 )
 def test_durations(seconds: float | None, text: str) -> None:
-    assert figures.duration(seconds) == text and len(text) <= 6
+    assert formatting.duration(seconds) == text and len(text) <= 6
 
 
 @pytest.mark.parametrize(
@@ -75,28 +73,28 @@ def test_durations(seconds: float | None, text: str) -> None:
     [(None, "-"), (0.04, "0.04 ms"), (0.41, "0.4 ms"), (38.12, "38.1 ms"), (412, "412 ms"), (1234, "1.2 s")],
 )
 def test_latencies(ms: float | None, text: str) -> None:
-    assert figures.latency(ms) == text and len(text) <= 8
+    assert formatting.latency(ms) == text and len(text) <= 8
 
 
 def test_a_timing_in_a_status_is_read_back() -> None:
-    assert [figures.milliseconds(t) for t in ("500 ms", "12 s", "0.5s", "2", "on", "-1 s", "1e9")] == [
+    assert [formatting.milliseconds(t) for t in ("500 ms", "12 s", "0.5s", "2", "on", "-1 s", "1e9")] == [
         500.0, 12_000.0, 500.0, 2000.0, None, None, None,
     ]  # fmt: skip
 
 
 def test_short_names_only_where_they_stay_distinct() -> None:
-    assert figures.short_names([ONE, TWO]) == {ONE: "node1", TWO: "node2"}
-    assert figures.short_names(["a.x", "a.y"]) == {"a.x": "a.x", "a.y": "a.y"}
-    assert figures.short_names(["10.0.0.1", "10.0.0.2"]) == {"10.0.0.1": "10.0.0.1", "10.0.0.2": "10.0.0.2"}
-    assert figures.short_names(["n1", "n2"]) == {"n1": "n1", "n2": "n2"}
+    assert formatting.short_names([ONE, TWO]) == {ONE: "node1", TWO: "node2"}
+    assert formatting.short_names(["a.x", "a.y"]) == {"a.x": "a.x", "a.y": "a.y"}
+    assert formatting.short_names(["10.0.0.1", "10.0.0.2"]) == {"10.0.0.1": "10.0.0.1", "10.0.0.2": "10.0.0.2"}
+    assert formatting.short_names(["n1", "n2"]) == {"n1": "n1", "n2": "n2"}
 
 
 def test_sentences_take_short_names_only_for_whole_names() -> None:
-    short = figures.short_names([ONE, TWO])
-    assert figures.shorten(f"{ONE}: run `hbctl online {TWO}`.", short) == "node1: run `hbctl online node2`."
+    short = formatting.short_names([ONE, TWO])
+    assert formatting.shorten(f"{ONE}: run `hbctl online {TWO}`.", short) == "node1: run `hbctl online node2`."
     for kept in (f"my{ONE}", f"www.{ONE}", f"{ONE}-old", f"x-{ONE}", "node1"):
-        assert figures.shorten(kept, short) == kept
-    assert figures.shorten("a.x and a.y", figures.short_names(["a.x", "a.y"])) == "a.x and a.y"
+        assert formatting.shorten(kept, short) == kept
+    assert formatting.shorten("a.x and a.y", formatting.short_names(["a.x", "a.y"])) == "a.x and a.y"
 
 
 # --- filter ---
@@ -319,6 +317,6 @@ def test_ids_are_unique_and_keys_do_not_clash_or_get_eaten() -> None:
 
 def test_text_report_is_plain() -> None:
     for status in (two_nodes(), troubled(), many(3, 2, 2)):
-        text = once.report(status, Cluster(status).log, UNICODE)
+        text = text_mode.report(status, Cluster(status).log, UNICODE)
         assert "\x1b" not in text and "joined the cluster" in text
         assert all(line == line.rstrip() for line in text.splitlines())

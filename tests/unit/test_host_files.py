@@ -12,7 +12,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from hbcore.host.storage import atomic_file as files
+from hbcore.host.storage import atomic_file
 
 
 class State(msgspec.Struct, frozen=True):
@@ -22,9 +22,9 @@ class State(msgspec.Struct, frozen=True):
 
 def test_round_trip_and_mode(tmp_path: Path) -> None:
     path = tmp_path / "engine.json"
-    assert files.read(path, 1, State) is None
-    files.write(path, 1, State(7, ["web"]))
-    assert files.read(path, 1, State) == State(7, ["web"])
+    assert atomic_file.read(path, 1, State) is None
+    atomic_file.write(path, 1, State(7, ["web"]))
+    assert atomic_file.read(path, 1, State) == State(7, ["web"])
     assert path.stat().st_mode & 0o777 == 0o600
     assert [p.name for p in tmp_path.iterdir()] == ["engine.json"]
 
@@ -32,19 +32,19 @@ def test_round_trip_and_mode(tmp_path: Path) -> None:
 def test_a_crash_between_leaves_the_old_content(tmp_path: Path) -> None:
     """What an unfinished write leaves behind neither is read nor stands in the way."""
     path = tmp_path / "engine.json"
-    files.write(path, 1, State(1))
+    atomic_file.write(path, 1, State(1))
     (tmp_path / ".engine.json.new").write_bytes(b'{"format": 1, "chec')
-    assert files.read(path, 1, State) == State(1)
-    files.write(path, 1, State(2))
-    assert files.read(path, 1, State) == State(2)
+    assert atomic_file.read(path, 1, State) == State(1)
+    atomic_file.write(path, 1, State(2))
+    assert atomic_file.read(path, 1, State) == State(2)
 
 
 def test_a_newer_format_is_refused_by_name_and_left_alone(tmp_path: Path) -> None:
     path = tmp_path / "engine.json"
-    files.write(path, 3, {"from": "the future"})
+    atomic_file.write(path, 3, {"from": "the future"})
     before = path.read_bytes()
-    with pytest.raises(files.NewerFormat) as caught:
-        files.read(path, 2, State)
+    with pytest.raises(atomic_file.NewerFormat) as caught:
+        atomic_file.read(path, 2, State)
     assert caught.value.code == "state-newer-format"
     assert caught.value.args_ == {"path": str(path), "found": "3", "known": "2"}
     assert path.read_bytes() == before
@@ -53,13 +53,13 @@ def test_a_newer_format_is_refused_by_name_and_left_alone(tmp_path: Path) -> Non
 @pytest.mark.parametrize("where", range(8))
 def test_any_flipped_bit_of_the_payload_is_noticed(tmp_path: Path, where: int) -> None:
     path = tmp_path / "engine.json"
-    files.write(path, 1, State(7, ["web", "db"]))
+    atomic_file.write(path, 1, State(7, ["web", "db"]))
     data = bytearray(path.read_bytes())
     start = data.index(b"payload") + 10
     data[start + where * (len(data) - start - 2) // 8] ^= 1
     path.write_bytes(bytes(data))
-    with pytest.raises(files.Damaged):
-        files.read(path, 1, State)
+    with pytest.raises(atomic_file.Damaged):
+        atomic_file.read(path, 1, State)
 
 
 @pytest.mark.parametrize(
@@ -68,62 +68,63 @@ def test_any_flipped_bit_of_the_payload_is_noticed(tmp_path: Path, where: int) -
 def test_what_is_no_envelope_is_damaged_not_absent(tmp_path: Path, text: str) -> None:
     path = tmp_path / "engine.json"
     path.write_text(text)
-    with pytest.raises(files.Damaged):
-        files.read(path, 1, State)
+    with pytest.raises(atomic_file.Damaged):
+        atomic_file.read(path, 1, State)
 
 
 def test_a_payload_of_another_shape_is_damaged(tmp_path: Path) -> None:
     path = tmp_path / "engine.json"
-    files.write(path, 1, {"epoch": "seven"})
-    with pytest.raises(files.Damaged):
-        files.read(path, 1, State)
+    atomic_file.write(path, 1, {"epoch": "seven"})
+    with pytest.raises(atomic_file.Damaged):
+        atomic_file.read(path, 1, State)
 
 
 def test_too_large_is_refused_both_ways(tmp_path: Path) -> None:
     path = tmp_path / "engine.json"
     with pytest.raises(ValueError, match="bytes"):
-        files.write(path, 1, "x" * files.MAX_BYTES)
-    path.write_bytes(b" " * (files.MAX_BYTES + 1))
-    with pytest.raises(files.Damaged):
-        files.read(path, 1, State)
+        atomic_file.write(path, 1, "x" * atomic_file.MAX_BYTES)
+    path.write_bytes(b" " * (atomic_file.MAX_BYTES + 1))
+    with pytest.raises(atomic_file.Damaged):
+        atomic_file.read(path, 1, State)
 
 
 def test_a_folder_in_its_place_is_unreadable_not_absent(tmp_path: Path) -> None:
-    with pytest.raises(files.Unreadable) as caught:
-        files.read(tmp_path, 1, State)
+    with pytest.raises(atomic_file.Unreadable) as caught:
+        atomic_file.read(tmp_path, 1, State)
     assert caught.value.code == "state-unreadable"
 
 
 def test_unknown_older_format_is_rejected(tmp_path: Path) -> None:
     path = tmp_path / "engine.json"
-    files.write(path, 0, State(7))
-    with pytest.raises(files.Damaged):
-        files.read(path, 1, State)
+    atomic_file.write(path, 0, State(7))
+    with pytest.raises(atomic_file.Damaged):
+        atomic_file.read(path, 1, State)
 
 
 def test_a_full_disk_leaves_the_old_file(tmp_path: Path) -> None:
     path = tmp_path / "engine.json"
-    files.write(path, 1, State(1))
+    atomic_file.write(path, 1, State(1))
     body = (
-        "import resource, signal, sys; from pathlib import Path; from hbcore.host.storage import atomic_file as files\n"
+        "import resource, signal, sys; from pathlib import Path; from hbcore.host.storage import atomic_file\n"
         "signal.signal(signal.SIGXFSZ, signal.SIG_IGN); resource.setrlimit(resource.RLIMIT_FSIZE, (64, 64))\n"
-        "try: files.write(Path(sys.argv[1]), 1, {'epoch': 2, 'names': ['x' * 1000]})\n"
+        "try: atomic_file.write(Path(sys.argv[1]), 1, {'epoch': 2, 'names': ['x' * 1000]})\n"
         "except OSError as error: print(error.errno)\n"
     )
     run = subprocess.run(
         [sys.executable, "-c", body, str(path)], capture_output=True, text=True, check=True, timeout=30
     )
     assert run.stdout == "27\n"  # EFBIG, as ENOSPC would come
-    assert files.read(path, 1, State) == State(1)
+    assert atomic_file.read(path, 1, State) == State(1)
 
 
 def test_kill_minus_nine_at_any_moment_leaves_a_whole_file(tmp_path: Path) -> None:
     path = tmp_path / "engine.json"
     body = (
-        "import sys; from pathlib import Path; from hbcore.host.storage import atomic_file as files\n"
+        "import sys; from pathlib import Path; from hbcore.host.storage import atomic_file\n"
         "n = 0\n"
         "while True:\n"
-        "    n += 1; files.write(Path(sys.argv[1]), 1, {'epoch': n, 'names': ['x' * 5000]}); print(n, flush=True)\n"
+        "    n += 1; atomic_file.write(Path(sys.argv[1]), 1, {'epoch': n, 'names': ['x' * 5000]})\n"
+        "    print(n, flush=True)\n"
     )
     for pause in (0.05, 0.1, 0.13, 0.17, 0.2):
         writer = subprocess.Popen([sys.executable, "-c", body, str(path)], stdout=subprocess.PIPE, text=True)
@@ -134,18 +135,18 @@ def test_kill_minus_nine_at_any_moment_leaves_a_whole_file(tmp_path: Path) -> No
         confirmed = [int(line) for line in writer.stdout.read().split()]
         writer.wait()
         writer.stdout.close()
-        state = files.read(path, 1, State)
+        state = atomic_file.read(path, 1, State)
         assert state is not None
         assert state.epoch >= max(confirmed, default=1)  # what was confirmed is there
 
 
 def test_writers_in_threads_do_not_tear_each_other(tmp_path: Path) -> None:
     path = tmp_path / "engine.json"
-    threads = [threading.Thread(target=files.write, args=(path, 1, State(n, ["y" * n * 100]))) for n in range(20)]
+    threads = [threading.Thread(target=atomic_file.write, args=(path, 1, State(n, ["y" * n * 100]))) for n in range(20)]
     for thread in threads:
         thread.start()
     for thread in threads:
         thread.join()
-    state = files.read(path, 1, State)
+    state = atomic_file.read(path, 1, State)
     assert state is not None
     assert state.names == ["y" * state.epoch * 100]

@@ -9,9 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hbcore.host.neighbor import arp_frames as frames
-from hbcore.host.neighbor import ndp
-from hbcore.host.neighbor import protocol as spelling
+from hbcore.host.neighbor import arp_frames, ndp, protocol
 from hbcore.host.neighbor.arp_frames import REPLY, REQUEST, Spoken
 from hbcore.host.net.interface_table import Tables
 from hbcore.host.net.vip_placement import HostAddress, Link, Refused, Resolved, dependents
@@ -210,6 +208,6 @@ def test_the_filter_passes_what_is_asked_for(count: int) -> None:
 
 
 def test_each_address_is_spoken_of_in_one_protocol() -> None:
-    assert [spelling.of(ip) for ip in ("192.168.100.100", VIP)] == [frames, ndp]
+    assert [protocol.of(ip) for ip in ("192.168.100.100", VIP)] == [arp_frames, ndp]
     assert ndp.groups([VIP, "fd00::7:0:5"]) == {"ff02::1:ff00:5"}
-    assert frames.groups(["192.168.100.100"]) == frozenset()
+    assert arp_frames.groups(["192.168.100.100"]) == frozenset()

@@ -14,10 +14,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hbcore.host.firewall import guard_ruleset as ruleset
+from hbcore.host.firewall import guard_ruleset
 from hbcore.host.firewall.guard import Gate, Guard
 from hbcore.host.firewall.guard_ruleset import TABLE
-from hbcore.host.netlink import nftables as nft
+from hbcore.host.netlink import nftables
 from hbcore.host.netlink.nftables_socket import ANSWER_NS, Asker, Refused
 from tests.unit.guard_net import NFT
 from tests.unit.links_net import in_namespace
@@ -29,31 +29,35 @@ NETFILTER = 12
 @given(st.builds(struct.pack, st.sampled_from(["=H", "=I"]), st.integers(0, 64)), st.binary(max_size=120))
 def test_reading_never_raises(length: bytes, rest: bytes) -> None:
     packet = length + rest
-    for answer in nft.answers(packet):
+    for answer in nftables.answers(packet):
         assert answer.code >= 0
-    assert nft.left_ms(packet) >= 0
-    assert all(isinstance(key, bytes) for key in nft.keys_in(packet))
-    assert isinstance(nft.covers(packet, ruleset.rules(ruleset.CHAINS[0])[0].body), bool)
+    assert nftables.left_ms(packet) >= 0
+    assert all(isinstance(key, bytes) for key in nftables.keys_in(packet))
+    assert isinstance(nftables.covers(packet, guard_ruleset.rules(guard_ruleset.CHAINS[0])[0].body), bool)
 
 
 def test_an_element_that_opens_cannot_be_without_a_time() -> None:
     for ms in (0, -1):
         with pytest.raises(ValueError, match="for ever"):
-            nft.timed(nft.INET, TABLE, "open4", [([b"\0\0\0\1"], 5), ([bytes(4)], ms)])
+            nftables.timed(nftables.INET, TABLE, "open4", [([b"\0\0\0\1"], 5), ([bytes(4)], ms)])
 
 
 def test_a_rule_covers_itself_and_more_attributes_but_no_other_rule() -> None:
-    every = [message.body for chain in ruleset.CHAINS for message in ruleset.rules(chain)]
+    every = [message.body for chain in guard_ruleset.CHAINS for message in guard_ruleset.rules(chain)]
     for one in every:
         for other in every:
-            assert nft.covers(one, other) is (one == other)
+            assert nftables.covers(one, other) is (one == other)
     handle = struct.pack("=HHQ", 12, 3, 5)
-    assert nft.covers(handle + every[0] + handle, every[0])
-    first = nft.rule(1, TABLE, "c", nft.lookup("a"), nft.drop()).body
-    assert not nft.covers(nft.rule(1, TABLE, "c", nft.lookup("a"), nft.drop(), nft.drop()).body, first)
-    assert not nft.covers(nft.rule(1, TABLE, "c", nft.lookup("a", inverted=True), nft.drop()).body, first)
-    assert not nft.covers(nft.rule(1, TABLE, "c", nft.drop(), nft.lookup("a")).body, first)
-    assert not nft.covers(b"", first)
+    assert nftables.covers(handle + every[0] + handle, every[0])
+    first = nftables.rule(1, TABLE, "c", nftables.lookup("a"), nftables.drop()).body
+    assert not nftables.covers(
+        nftables.rule(1, TABLE, "c", nftables.lookup("a"), nftables.drop(), nftables.drop()).body, first
+    )
+    assert not nftables.covers(
+        nftables.rule(1, TABLE, "c", nftables.lookup("a", inverted=True), nftables.drop()).body, first
+    )
+    assert not nftables.covers(nftables.rule(1, TABLE, "c", nftables.drop(), nftables.lookup("a")).body, first)
+    assert not nftables.covers(b"", first)
 
 
 @in_namespace
@@ -64,20 +68,20 @@ def test_answers_that_the_kernel_did_not_give_are_not_believed() -> None:
         for number in range(1, 60):
             lie = struct.pack("=IHHIIi16x", 36, 2, 0, number, 0, -errno.EEXIST)
             liar.sendto(lie, (asker.port, 0))
-    assert asker.commit(ruleset.anew()) == []
-    assert len(asker.ask(nft.rules_of(nft.INET, TABLE, "prerouting"))) == 3
+    assert asker.commit(guard_ruleset.anew()) == []
+    assert len(asker.ask(nftables.rules_of(nftables.INET, TABLE, "prerouting"))) == 3
 
 
 @in_namespace
 def test_a_late_answer_is_not_taken_for_the_next_one() -> None:
     asker = Asker()
-    missing = [nft.no_table(nft.INET, "nowhere")]
+    missing = [nftables.no_table(nftables.INET, "nowhere")]
     assert asker.commit(missing) == [Refused(0, errno.ENOENT)]
-    asker._sock.send(nft.packed(missing[0], 1, ack=True))  # outside a transaction: EINVAL; nobody waits for it
-    asker._sock.send(nft.packed(nft.generation(), 2))
-    assert asker.commit(ruleset.anew()) == []
+    asker._sock.send(nftables.packed(missing[0], 1, ack=True))  # outside a transaction: EINVAL; nobody waits for it
+    asker._sock.send(nftables.packed(nftables.generation(), 2))
+    assert asker.commit(guard_ruleset.anew()) == []
     with pytest.raises(FileNotFoundError):
-        asker.ask(nft.look(nft.table(nft.INET, "nowhere")))
+        asker.ask(nftables.look(nftables.table(nftables.INET, "nowhere")))
 
 
 @in_namespace
@@ -85,7 +89,7 @@ def test_a_kernel_that_does_not_answer_is_waited_for_one_second() -> None:
     """Its answers are dropped by a filter on the socket. After that a new socket with the same port goes on."""
     asker = Asker()
     port, took = asker.port, []
-    for ask in (lambda: asker.commit(ruleset.anew()), lambda: asker.ask(nft.generation())):
+    for ask in (lambda: asker.commit(guard_ruleset.anew()), lambda: asker.ask(nftables.generation())):
         program = array.array("B", struct.pack("=HBBI", 6, 0, 0, 0))
         asker._sock.setsockopt(socket.SOL_SOCKET, 26, struct.pack("HP", 1, program.buffer_info()[0]))
         begun = time.monotonic_ns()
@@ -93,7 +97,7 @@ def test_a_kernel_that_does_not_answer_is_waited_for_one_second() -> None:
             ask()
         took.append(time.monotonic_ns() - begun)
     assert ANSWER_NS <= min(took) < 2 * ANSWER_NS, "a busy machine may add to one of them"
-    assert len(asker.ask(nft.generation())) == 1
+    assert len(asker.ask(nftables.generation())) == 1
     assert asker.port == port == asker._sock.getsockname()[0]
 
 
@@ -105,7 +109,7 @@ def test_a_port_that_another_process_took_is_done_without() -> None:
     with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, NETFILTER) as thief:
         thief.bind((asker.port, 0))
         asker._afresh()
-        assert len(asker.ask(nft.generation())) == 1
+        assert len(asker.ask(nftables.generation())) == 1
         assert asker.port == asker._sock.getsockname()[0] != thief.getsockname()[0]
 
 
@@ -116,7 +120,7 @@ def test_more_than_anybody_needs_to_hear_is_not_read_to_its_end() -> None:
     asker = Asker()
     for n in range(35):
         stuffing = [struct.pack("!I", 0x0B000000 + n * 2_000 + i) for i in range(2_000)]
-        assert asker.commit(nft.lasting(nft.INET, TABLE, "gated4", stuffing)) == []
+        assert asker.commit(nftables.lasting(nftables.INET, TABLE, "gated4", stuffing)) == []
     assert not guard.stands()
     assert guard.trouble == "EMSGSIZE"
     subprocess.run([NFT, "flush set inet hbcore_guard gated4"], check=True)
@@ -129,7 +133,7 @@ def test_sequence_numbers_begin_anew_in_time() -> None:
     asker = Asker()
     asker._sequence = (1 << 31) - 20
     for _ in range(4):
-        assert asker.commit(ruleset.anew()) == []
+        assert asker.commit(guard_ruleset.anew()) == []
     assert asker._sequence < 1000
 
 

@@ -7,7 +7,7 @@ import struct
 
 import pytest
 
-from hbcore.host.neighbor import arp_frames as frames
+from hbcore.host.neighbor import arp_frames
 from hbcore.host.net.interface_table import Tables
 from hbcore.host.net.vip_placement import HostAddress, Labels, Link, Refused, Resolved, dependents
 from hbcore.model.config import Address
@@ -136,30 +136,30 @@ def test_gratuitous_frame_by_hand() -> None:
     expected = bytes.fromhex(
         "ffffffffffff 020000000001 0806 0001 0800 06 04 0001 020000000001 c0a86464 000000000000 c0a86464"
     )
-    assert frames.build(frames.REQUEST, MAC, VIP, VIP) == expected.ljust(60, b"\0")
-    reply = frames.build(frames.REPLY, MAC, VIP, VIP)
+    assert arp_frames.build(arp_frames.REQUEST, MAC, VIP, VIP) == expected.ljust(60, b"\0")
+    reply = arp_frames.build(arp_frames.REPLY, MAC, VIP, VIP)
     assert (reply[20:22], reply[32:38]) == (b"\0\2", b"\xff" * 6)
 
 
 def test_frames_read_back_and_nothing_else_is_read() -> None:
-    frame = frames.build(frames.REQUEST, MAC, "10.0.0.1", VIP)
-    assert frames.read(frame) == frames.Spoken(frames.REQUEST, MAC, "10.0.0.1", VIP, MAC)
-    assert frames.read(frame[:42]) is not None
-    assert frames.read(frame[:41]) is None
-    assert frames.read(b"") is None
+    frame = arp_frames.build(arp_frames.REQUEST, MAC, "10.0.0.1", VIP)
+    assert arp_frames.read(frame) == arp_frames.Spoken(arp_frames.REQUEST, MAC, "10.0.0.1", VIP, MAC)
+    assert arp_frames.read(frame[:42]) is not None
+    assert arp_frames.read(frame[:41]) is None
+    assert arp_frames.read(b"") is None
     for at, value in ((12, 0x86), (14, 9), (16, 9), (18, 8), (19, 16), (21, 8)):
         broken = bytearray(frame)
         broken[at] = value
-        assert frames.read(bytes(broken)) is None, at
+        assert arp_frames.read(bytes(broken)) is None, at
 
 
 @pytest.mark.parametrize("count", [0, 1, 2, 50, 100, 101, 500])
 def test_the_filter_passes_what_is_asked_for(count: int) -> None:
     ips = [socket.inet_ntoa(struct.pack("!I", 0x0A000000 + n)) for n in range(count)]
-    program = frames.only_about(ips)
+    program = arp_frames.only_about(ips)
     assert len(program) // 8 <= 255
     for ip in ips:
-        assert run_filter(program, frames.build(1, MAC, ip, "192.0.2.1"))
-        assert run_filter(program, frames.build(1, MAC, "192.0.2.1", ip))
-    other = run_filter(program, frames.build(1, MAC, "192.0.2.1", "192.0.2.2"))
+        assert run_filter(program, arp_frames.build(1, MAC, ip, "192.0.2.1"))
+        assert run_filter(program, arp_frames.build(1, MAC, "192.0.2.1", ip))
+    other = run_filter(program, arp_frames.build(1, MAC, "192.0.2.1", "192.0.2.2"))
     assert bool(other) is False

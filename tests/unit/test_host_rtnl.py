@@ -11,7 +11,7 @@ from contextlib import closing
 
 import pytest
 
-from hbcore.host.netlink import rtnetlink as rtnl
+from hbcore.host.netlink import rtnetlink
 from tests.unit.links_net import in_namespace, ip
 
 
@@ -19,7 +19,7 @@ from tests.unit.links_net import in_namespace, ip
 def test_no_other_process_can_answer_for_the_kernel(protocol: int) -> None:
     """Who may administer the network could send to any netlink socket: "your address is off"."""
     forger = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, protocol)
-    with closing(rtnl.open_socket(protocol=protocol)) as asking, closing(forger):
+    with closing(rtnetlink.open_socket(protocol=protocol)) as asking, closing(forger):
         with pytest.raises((ConnectionRefusedError, PermissionError)):  # the latter: not root
             forger.sendto(b"\0" * 16, (asking.getsockname()[0], 0))
 
@@ -47,16 +47,16 @@ def test_hundreds_of_addresses_are_refreshed_and_taken_off_in_one_go() -> None:
     ip("link set eth0 up")
     ip("address add 10.9.0.1/16 dev eth0")
     index = socket.if_nametoindex("eth0")
-    wanted = [rtnl.Where(index, f"10.9.{n // 250 + 1}.{n % 250 + 1}", 16) for n in range(500)]
-    wanted += [rtnl.Where(index, f"fd09::{n:x}", 64) for n in range(1, 101)]
+    wanted = [rtnetlink.Where(index, f"10.9.{n // 250 + 1}.{n % 250 + 1}", 16) for n in range(500)]
+    wanted += [rtnetlink.Where(index, f"fd09::{n:x}", 64) for n in range(1, 101)]
     there = [one for n, one in enumerate(wanted) if n % 3]
     lines = (f"address add {one.ip}/{one.prefix} dev eth0 valid_lft 60 preferred_lft 60\n" for one in there)
     subprocess.run(["ip", "-batch", "-"], check=True, input="".join(lines), text=True)
-    with closing(rtnl.open_socket()) as plain, closing(Counted(fileno=plain.detach())) as sock:
+    with closing(rtnetlink.open_socket()) as plain, closing(Counted(fileno=plain.detach())) as sock:
         sock.settimeout(0.5)
         roomy = sock.getsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF) >= 1 << 20  # as root; else it takes more goes
         begun = time.perf_counter()
-        said = rtnl.refresh_addresses(sock, wanted, 900)
+        said = rtnetlink.refresh_addresses(sock, wanted, 900)
         took = time.perf_counter() - begun
         assert said == [0 if one in there else errno.EADDRNOTAVAIL for one in wanted]
         assert sock.sent == 2 or not roomy, "IPv6 is asked for its flags before"
@@ -64,7 +64,7 @@ def test_hundreds_of_addresses_are_refreshed_and_taken_off_in_one_go() -> None:
         assert lives.keys() == {"10.9.0.1", *(one.ip for one in there)}
         assert all(890 <= lives[one.ip] <= 900 for one in there)
         begun = time.perf_counter()
-        assert rtnl.delete_addresses(sock, wanted) == [0] * len(wanted)
+        assert rtnetlink.delete_addresses(sock, wanted) == [0] * len(wanted)
         assert sock.sent == 3 or not roomy
         print(f"refreshed in {took * 1000:.1f} ms, taken off in {(time.perf_counter() - begun) * 1000:.1f} ms")
         assert have().keys() == {"10.9.0.1"}
@@ -73,7 +73,7 @@ def test_hundreds_of_addresses_are_refreshed_and_taken_off_in_one_go() -> None:
 @in_namespace
 def test_where_there_is_little_room_for_answers_it_takes_more_goes_and_waits_for_none() -> None:
     """None of them is there, so each is answered; an answer without room would be waited for until the timeout."""
-    wanted = [rtnl.Where(9999, f"10.9.{n // 250}.{n % 250}", 24) for n in range(1_000)]
-    with closing(rtnl.open_socket(timeout_s=0)) as sock:
+    wanted = [rtnetlink.Where(9999, f"10.9.{n // 250}.{n % 250}", 24) for n in range(1_000)]
+    with closing(rtnetlink.open_socket(timeout_s=0)) as sock:
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 13)
-        assert rtnl.refresh_addresses(sock, wanted, 5) == [errno.EADDRNOTAVAIL] * len(wanted)
+        assert rtnetlink.refresh_addresses(sock, wanted, 5) == [errno.EADDRNOTAVAIL] * len(wanted)

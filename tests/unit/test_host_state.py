@@ -16,8 +16,7 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from hbcore.host.storage import atomic_file as files
-from hbcore.host.storage import node_state as state
+from hbcore.host.storage import atomic_file, node_state
 from hbcore.messages import CATALOGUE, say
 from hbcore.model.config import Address, GroupDef, Guard, Resource, Where
 from hbcore.model.effects import Stored, StoredGroup
@@ -40,8 +39,8 @@ STORED = Stored(
 def whole() -> bytes:
     """The bytes of a valid state file."""
     with TemporaryDirectory() as folder:
-        state.save(Path(folder), STORED)
-        return (Path(folder) / state.STATE).read_bytes()
+        node_state.save(Path(folder), STORED)
+        return (Path(folder) / node_state.STATE).read_bytes()
 
 
 VALID = whole()
@@ -49,9 +48,9 @@ UTC = "20261126T131415Z"
 
 
 def test_what_was_saved_is_loaded_and_nothing_else_is_there(tmp_path: Path) -> None:
-    assert state.load(tmp_path, NOW) == (Stored(), None)
-    state.save(tmp_path, STORED)
-    assert state.load(tmp_path, NOW) == (STORED, None)
+    assert node_state.load(tmp_path, NOW) == (Stored(), None)
+    node_state.save(tmp_path, STORED)
+    assert node_state.load(tmp_path, NOW) == (STORED, None)
     assert [path.name for path in tmp_path.iterdir()] == ["state.json"]
 
 
@@ -67,7 +66,7 @@ DAMAGED = {
     "twice": VALID + VALID,
     "not UTF-8": VALID.replace(b'"checksum":"', b'"checksum":"\xff'),
     "brackets without end": b'{"format":1,"checksum":"","payload":' + DEEP,
-    "too large": VALID + b" " * files.MAX_BYTES,
+    "too large": VALID + b" " * atomic_file.MAX_BYTES,
     "a format that never was": VALID.replace(b'"format":1', b'"format":0'),
     "a negative format": VALID.replace(b'"format":1', b'"format":-9999999999999999'),
 }
@@ -76,7 +75,7 @@ DAMAGED = {
 @pytest.mark.parametrize("name", DAMAGED)
 def test_a_damaged_file_is_kept_aside_and_the_node_knows_nothing(tmp_path: Path, name: str) -> None:
     (tmp_path / "state.json").write_bytes(DAMAGED[name])
-    stored, kept = state.load(tmp_path, NOW)
+    stored, kept = node_state.load(tmp_path, NOW)
     assert stored == Stored()
     assert kept is not None and kept.code == "state-damaged" and kept.trouble.isprintable()
     assert (kept.path, kept.kept) == (str(tmp_path / "state.json"), f"{tmp_path}/state.json.damaged-{UTC}")
@@ -86,46 +85,46 @@ def test_a_damaged_file_is_kept_aside_and_the_node_knows_nothing(tmp_path: Path,
     assert kept.path in sentence and kept.kept in sentence and "{" not in sentence.replace(kept.trouble, "")
     for lost in ("which groups it may run", "settings last agreed", "failbacks"):
         assert lost in sentence
-    assert state.load(tmp_path, NOW) == (Stored(), None)  # it goes on as one that never had any
+    assert node_state.load(tmp_path, NOW) == (Stored(), None)  # it goes on as one that never had any
 
 
 @pytest.mark.parametrize("payload", [b"7}", b'{"groups":' + DEEP + b"]" * len(DEEP) + b"}}", b'"\xff"}'])
 def test_a_payload_whose_checksum_fits_is_looked_at_too(tmp_path: Path, payload: bytes) -> None:
     raw = payload[:-1]
-    head = b'{"format":1,"checksum":"' + files._checksum(raw).encode() + b'","payload":'
+    head = b'{"format":1,"checksum":"' + atomic_file._checksum(raw).encode() + b'","payload":'
     (tmp_path / "state.json").write_bytes(head + payload)
-    assert state.load(tmp_path, NOW)[1] is not None
+    assert node_state.load(tmp_path, NOW)[1] is not None
 
 
 def test_the_kept_ones_are_never_overwritten_and_five_stay(tmp_path: Path) -> None:
     for number in range(8):
         (tmp_path / "state.json").write_text(str(number))
-        _, kept = state.load(tmp_path, NOW + number // 2)  # two in a second
+        _, kept = node_state.load(tmp_path, NOW + number // 2)  # two in a second
         assert kept is not None and Path(kept.kept).read_text() == str(number)
     names = sorted(path.name for path in tmp_path.iterdir())
     assert [(tmp_path / name).read_text() for name in names] == ["3", "4", "5", "6", "7"]
     (tmp_path / "state.json").write_text("8")  # the clock was reset meanwhile: what is newest is kept all the same
-    _, kept = state.load(tmp_path, 0)
+    _, kept = node_state.load(tmp_path, 0)
     assert kept is not None and kept.kept.endswith("state.json.damaged-19700101T000000Z")
     assert Path(kept.kept).read_text() == "8" and len(list(tmp_path.iterdir())) == 5
     (tmp_path / "incarnation.json").write_text("")
-    state.next_incarnation(tmp_path, NOW)
+    node_state.next_incarnation(tmp_path, NOW)
     assert len([path for path in tmp_path.iterdir() if path.name.startswith("state.json")]) == 5
 
 
 def test_a_newer_format_and_what_cannot_be_read_are_refused_and_left_as_they_are(tmp_path: Path) -> None:
     newer = VALID.replace(b'"format":1', b'"format":2')
     (tmp_path / "state.json").write_bytes(newer)
-    with pytest.raises(files.NewerFormat):
-        state.load(tmp_path, NOW)
+    with pytest.raises(atomic_file.NewerFormat):
+        node_state.load(tmp_path, NOW)
     assert (tmp_path / "state.json").read_bytes() == newer
     (tmp_path / "state.json").unlink()
     (tmp_path / "state.json").mkdir()
-    with pytest.raises(files.Unreadable):
-        state.load(tmp_path, NOW)
+    with pytest.raises(atomic_file.Unreadable):
+        node_state.load(tmp_path, NOW)
     (tmp_path / "incarnation.json").symlink_to("incarnation.json")
-    with pytest.raises(files.Unreadable):
-        state.next_incarnation(tmp_path, NOW)
+    with pytest.raises(atomic_file.Unreadable):
+        node_state.next_incarnation(tmp_path, NOW)
     assert sorted(os.listdir(tmp_path)) == ["incarnation.json", "state.json"]
 
 
@@ -134,30 +133,33 @@ def test_where_it_cannot_be_kept_aside_nothing_is_lost_in_silence(tmp_path: Path
     path = tmp_path / ("x" * 245)
     path.write_bytes(b"damaged")
     with pytest.raises(OSError, match="too long"):
-        files.recover(path, 1, Stored, NOW)
+        atomic_file.recover(path, 1, Stored, NOW)
     assert path.read_bytes() == b"damaged"
 
 
 def test_the_incarnation_counts_up_and_from_the_clock_where_it_is_lost(tmp_path: Path) -> None:
-    assert state.next_incarnation(tmp_path, NOW) == (NOW, None)
-    assert state.next_incarnation(tmp_path, NOW) == (NOW + 1, None)
-    assert state.next_incarnation(tmp_path, NOW - 1000) == (NOW + 2, None)  # the clock was set back
+    assert node_state.next_incarnation(tmp_path, NOW) == (NOW, None)
+    assert node_state.next_incarnation(tmp_path, NOW) == (NOW + 1, None)
+    assert node_state.next_incarnation(tmp_path, NOW - 1000) == (NOW + 2, None)  # the clock was set back
     (tmp_path / "incarnation.json").write_bytes(b"\x00" * 90)
-    again, kept = state.next_incarnation(tmp_path, NOW + 60)
+    again, kept = node_state.next_incarnation(tmp_path, NOW + 60)
     assert again == NOW + 60
     assert kept is not None and kept.code == "incarnation-damaged" and kept.code in CATALOGUE
     assert kept.kept == f"{tmp_path}/incarnation.json.damaged-20261126T131515Z"
-    assert state.next_incarnation(tmp_path, NOW + 60) == (NOW + 61, None)
+    assert node_state.next_incarnation(tmp_path, NOW + 60) == (NOW + 61, None)
 
 
 def test_what_was_lost_is_told_through_the_environment() -> None:
     environment: dict[str, str] = {}
-    assert state.told(environment) == []
-    lost = [files.Kept("/a/state.json", "/a/state.json.damaged-x", "checksum"), files.Kept("/b c", '"', "\n")]
-    state.tell(lost, environment)
-    assert state.told(environment) == lost
-    state.tell([], environment)
-    assert state.told(environment) == []
+    assert node_state.told(environment) == []
+    lost = [
+        atomic_file.Kept("/a/state.json", "/a/state.json.damaged-x", "checksum"),
+        atomic_file.Kept("/b c", '"', "\n"),
+    ]
+    node_state.tell(lost, environment)
+    assert node_state.told(environment) == lost
+    node_state.tell([], environment)
+    assert node_state.told(environment) == []
 
 
 # -- any damage -----------------------------------------------------------------------------------------------------
@@ -200,10 +202,10 @@ def test_no_damage_crashes_it_or_is_read_as_something_else(seed: int) -> None:
         folder = Path(name)
         (folder / "state.json").write_bytes(data)
         try:
-            stored, kept = state.load(folder, NOW)
-        except files.NewerFormat:  # the number of the format was hit
+            stored, kept = node_state.load(folder, NOW)
+        except atomic_file.NewerFormat:  # the number of the format was hit
             assert (folder / "state.json").read_bytes() == data
-            assert msgspec.json.decode(data, type=files.Envelope).format > state.STATE_FORMAT
+            assert msgspec.json.decode(data, type=atomic_file.Envelope).format > node_state.STATE_FORMAT
             return
         if kept is None:
             assert stored == STORED  # nothing that counts was hit, such as a blank or a repeated key
@@ -221,8 +223,8 @@ def test_the_corpus_holds_every_outcome(tmp_path: Path) -> None:
         folder.mkdir()
         (folder / "state.json").write_bytes(damaged(seed))
         try:
-            seen.add("damaged" if state.load(folder, NOW)[1] else "harmless")
-        except files.NewerFormat:
+            seen.add("damaged" if node_state.load(folder, NOW)[1] else "harmless")
+        except atomic_file.NewerFormat:
             seen.add("newer")
         shutil.rmtree(folder)
     assert seen == {"damaged", "newer", "harmless"}

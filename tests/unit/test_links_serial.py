@@ -21,12 +21,10 @@ from hbcore.engine.pulse.core import PulseCore
 from hbcore.engine.pulse.effects import Send
 from hbcore.engine.pulse.peer_session import Class
 from hbcore.host import clock
-from hbcore.links.codec import cobs
-from hbcore.links.codec import envelope as wire
-from hbcore.links.codec import serial_payload as compact
+from hbcore.links.codec import cobs, envelope, serial_payload
 from hbcore.links.codec.envelope import Reject
 from hbcore.links.link_set import Carriers
-from hbcore.model import serial_timing as serial
+from hbcore.model import serial_timing
 from hbcore.model.config import MS, SECOND, ClusterConfig, Link, Media, Timing
 from hbcore.model.effects import Say
 from hbcore.model.heartbeat import (
@@ -77,14 +75,18 @@ def test_what_no_frame_could_have_made_is_told(stuffed: bytes) -> None:
 
 
 def read(data: bytes, ring: Keyring = RING, cluster: bytes = CLUSTER) -> Beat | Reject:
-    return compact.decode(data, ring, cluster, 2)
+    return serial_payload.decode(data, ring, cluster, 2)
 
 
 @pytest.mark.parametrize("key", RING.keys, ids=[key.method.value for key in RING.keys])
 def test_a_rich_beat_says_all_that_a_datagram_says(key: Key) -> None:
     beat = with_rules(RULE)
-    assert read(compact.encode(beat, key, rich=True)) == beat == wire.decode(wire.encode(beat, key), RING, CLUSTER, 2)
-    plain = read(compact.encode(beat, key, rich=False))
+    assert (
+        read(serial_payload.encode(beat, key, rich=True))
+        == beat
+        == envelope.decode(envelope.encode(beat, key), RING, CLUSTER, 2)
+    )
+    plain = read(serial_payload.encode(beat, key, rich=False))
     assert isinstance(plain, Beat)
     assert plain.frame == beat.frame
     assert plain.report == replace(beat.report, services=(), rules=())
@@ -92,7 +94,7 @@ def test_a_rich_beat_says_all_that_a_datagram_says(key: Key) -> None:
 
 def test_every_rule_has_its_turn() -> None:
     rules = tuple(replace(RULE, subject=f"node{n}") for n in range(5))
-    said = [read(compact.encode(with_rules(*rules, seq=seq), SHA1, rich=True)) for seq in range(1, 60)]
+    said = [read(serial_payload.encode(with_rules(*rules, seq=seq), SHA1, rich=True)) for seq in range(1, 60)]
     assert {rule for beat in said if isinstance(beat, Beat) for rule in beat.report.rules} == set(rules)
 
 
@@ -102,9 +104,9 @@ def test_it_is_as_small_as_check_believes() -> None:
     group = replace(GROUP, epoch=16_000)
     for groups in range(MAX_GROUPS + 1):
         words = replace(YOUNG.report, groups=(group,) * groups, deadtime_ms=3_600_000)
-        data = compact.encode(Beat(frame, words, (65535,) * groups), SHA1, rich=False)
-        assert len(cobs.frame(data)) <= serial.frame_bytes(groups)
-    assert len(cobs.frame(compact.encode(YOUNG, SHA1, rich=False))) < len(wire.encode(YOUNG, SHA1)) * 2 // 3
+        data = serial_payload.encode(Beat(frame, words, (65535,) * groups), SHA1, rich=False)
+        assert len(cobs.frame(data)) <= serial_timing.frame_bytes(groups)
+    assert len(cobs.frame(serial_payload.encode(YOUNG, SHA1, rich=False))) < len(envelope.encode(YOUNG, SHA1)) * 2 // 3
 
 
 def test_the_longest_beat_fits() -> None:
@@ -112,22 +114,22 @@ def test_the_longest_beat_fits() -> None:
     frame = replace(beat.frame, node=1)
     for rich in (False, True):
         full = replace(beat, frame=frame, report=replace(beat.report, rules=(RULE,)))
-        data = compact.encode(full, SHA1, rich=rich)
-        assert len(data) <= compact.MAX_FRAME
+        data = serial_payload.encode(full, SHA1, rich=rich)
+        assert len(data) <= serial_payload.MAX_FRAME
         assert isinstance(read(data), Beat)
 
 
 def test_what_is_no_beat_has_one_reason() -> None:
-    data = compact.encode(YOUNG, SHA1, rich=True)
+    data = serial_payload.encode(YOUNG, SHA1, rich=True)
     other = Key(2, Method.SHA1, b"another")
     assert read(b"") is Reject.NOT_OURS
     assert read(data[:9]) is Reject.TRUNCATED
-    assert read(bytes(compact.MAX_FRAME + 1)) is Reject.OVERSIZED
-    assert read(compact.encode(YOUNG, other, rich=False)) is Reject.BAD_SIGNATURE
+    assert read(bytes(serial_payload.MAX_FRAME + 1)) is Reject.OVERSIZED
+    assert read(serial_payload.encode(YOUNG, other, rich=False)) is Reject.BAD_SIGNATURE
     assert read(data, cluster=b"another1") is Reject.BAD_SIGNATURE
     assert read(data, Keyring(4, RING.keys[3:])) is Reject.UNKNOWN_KEY
-    assert compact.decode(data, RING, CLUSTER, 1) is Reject.UNKNOWN_NODE
-    assert isinstance(read(wire.encode(YOUNG, SHA1)), Reject)
+    assert serial_payload.decode(data, RING, CLUSTER, 1) is Reject.UNKNOWN_NODE
+    assert isinstance(read(envelope.encode(YOUNG, SHA1)), Reject)
     for at in range(len(data)):
         assert isinstance(read(data[:at] + bytes([data[at] ^ 1]) + data[at + 1 :]), Reject), at
 
@@ -136,7 +138,7 @@ def test_what_is_no_beat_has_one_reason() -> None:
 @given(st.binary(max_size=200))
 def test_a_signed_body_of_any_bytes_never_raises(body: bytes) -> None:
     head = bytes([0x10 | SHA1.id])
-    data = head + compact._signature(SHA1, CLUSTER, head + body) + body
+    data = head + serial_payload._signature(SHA1, CLUSTER, head + body) + body
     assert isinstance(read(data), (Beat, Reject))
 
 
@@ -245,7 +247,7 @@ def usual_echo_ms(station: Station) -> float:
 @pytest.mark.parametrize("baud", [19200, 115200])
 def test_two_hearts_hear_each_other_two_way_with_half_of_the_line(ends: tuple[Path, Path], baud: int) -> None:
     """Profile standard and the baud rate that applies where none is named."""
-    assert serial.carries(TIMING, 1, baud)
+    assert serial_timing.carries(TIMING, 1, baud)
     with Cable(*ends, baud) as cable:
         stations = [Station(me, end, baud) for me, end in enumerate(ends)]
         run_until(stations, hear_more(stations, 5))
@@ -253,7 +255,7 @@ def test_two_hearts_hear_each_other_two_way_with_half_of_the_line(ends: tuple[Pa
         run_until(stations, hear_more(stations, 25))
         seconds = time.monotonic() - begun
         for sent, was in zip(cable.do("count"), before, strict=True):
-            assert 20 * 70 < sent - was <= seconds * baud / serial.BITS / 2 + serial.frame_bytes(1)
+            assert 20 * 70 < sent - was <= seconds * baud / serial_timing.BITS / 2 + serial_timing.frame_bytes(1)
     for station in stations:
         assert usual_echo_ms(station) <= lease_of(TIMING).lease_ns / MS
         assert not station.rejects
@@ -353,20 +355,20 @@ def test_a_rule_for_the_peer_goes_over_the_line(pair: tuple[Cable, list[Station]
 # -- the arithmetic ----------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("baud", serial.BAUDS)
+@pytest.mark.parametrize("baud", serial_timing.BAUDS)
 @pytest.mark.parametrize("groups", [1, 2, 5, 20, 64])
 def test_what_is_offered_holds_and_less_does_not(baud: int, groups: int) -> None:
-    least = serial.least_timing(TIMING, groups, baud)
-    assert serial.carries(least, groups, baud)
-    assert 2 * serial.wire_ns(serial.frame_bytes(groups), baud) <= serial.pace_ns(
-        serial.frame_bytes(groups), baud, least.keepalive_ns
+    least = serial_timing.least_timing(TIMING, groups, baud)
+    assert serial_timing.carries(least, groups, baud)
+    assert 2 * serial_timing.wire_ns(serial_timing.frame_bytes(groups), baud) <= serial_timing.pace_ns(
+        serial_timing.frame_bytes(groups), baud, least.keepalive_ns
     )
-    faster = serial.least_baud(TIMING, groups)
+    faster = serial_timing.least_baud(TIMING, groups)
     if faster is not None:
-        assert serial.carries(TIMING, groups, faster)
-        assert serial.carries(TIMING, groups, baud) is (baud >= faster)
+        assert serial_timing.carries(TIMING, groups, faster)
+        assert serial_timing.carries(TIMING, groups, baud) is (baud >= faster)
 
 
 def test_profile_standard_needs_no_faster_line_than_the_default() -> None:
-    assert serial.carries(TIMING, 1, serial.DEFAULT_BAUD)
-    assert not serial.carries(TIMING, 1, 9600)
+    assert serial_timing.carries(TIMING, 1, serial_timing.DEFAULT_BAUD)
+    assert not serial_timing.carries(TIMING, 1, 9600)

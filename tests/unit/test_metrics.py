@@ -18,7 +18,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from hbcore.admin.metrics import prometheus as exposition
+from hbcore.admin.metrics import prometheus
 from hbcore.admin.metrics.http_server import Door
 from hbcore.admin.metrics.prometheus import Metric, Sample
 from hbcore.api.schema import (
@@ -94,7 +94,7 @@ def balancer() -> LvsDirector:
 
 
 def test_all_that_a_status_has_is_there() -> None:
-    found = read(exposition.text(exposition.metrics(full(), [balancer()])))
+    found = read(prometheus.text(prometheus.metrics(full(), [balancer()])))
     of = f'cluster="{NODE1}"'  # nobody gave the cluster a name
     want = {
         "hbcore_up": 1,
@@ -128,19 +128,19 @@ def test_all_that_a_status_has_is_there() -> None:
 
 
 def test_each_metric_is_explained_and_each_explanation_used() -> None:
-    told = {metric.name for metric in exposition.metrics(full(), [balancer()])}
+    told = {metric.name for metric in prometheus.metrics(full(), [balancer()])}
     assert {f"metric-{name}" for name in told} == {code for code in CATALOGUE if code.startswith("metric-")}
 
 
 def test_names_from_outside_break_no_line_and_no_series_comes_twice() -> None:
     bad = 'a"} 1\nhbcore_up 0 # \\'
     twice = Metric("hbcore_alarm", [Sample({"text": bad}, 1), Sample({"text": bad}, 0), Sample({"text": "é" * 999}, 1)])
-    assert list(read(exposition.text([twice])).values()) == [1, 1]
+    assert list(read(prometheus.text([twice])).values()) == [1, 1]
 
 
 def test_a_named_cluster_keeps_its_name() -> None:
-    assert exposition.called(replace(full(), cluster="shop")) == "shop"
-    assert exposition.called(replace(full(), nodes=full().nodes[::-1])) == NODE1, "both nodes have to say the same"
+    assert prometheus.called(replace(full(), cluster="shop")) == "shop"
+    assert prometheus.called(replace(full(), nodes=full().nodes[::-1])) == NODE1, "both nodes have to say the same"
 
 
 def test_hbctl_prints_them_and_puts_them_into_a_file(served: Served) -> None:
@@ -203,7 +203,7 @@ async def test_however_many_ask_the_daemon_is_asked_once() -> None:
     async def ask() -> list[Metric]:
         asked.append(1)
         await answered.wait()
-        return exposition.silence(1.0)
+        return prometheus.silence(1.0)
 
     door = Door(ask)
     visits = [asyncio.create_task(door.latest()) for _ in range(50)]

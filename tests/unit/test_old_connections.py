@@ -20,11 +20,11 @@ import pytest
 if __name__ == "__main__":
     sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
 
-from hbcore.daemon.drivers import connection_reset as old_connections
+from hbcore.daemon.drivers import connection_reset
 from hbcore.daemon.drivers.connection_reset import OldConnections
 from hbcore.daemon.drivers.guard import Gatekeeper
 from hbcore.host.firewall.guard import Guard
-from hbcore.host.net import tcp_tickle as tcp
+from hbcore.host.net import tcp_tickle
 from hbcore.ipc.protocol import Clients
 from hbcore.messages import say
 from hbcore.model.config import MS, Address, GroupDef, Resource, Timing, Weight
@@ -88,7 +88,7 @@ async def ended(theirs: socket.socket, seconds: float) -> bool:
 
 async def nothing_is_sent_before_the_gate_is_open() -> None:
     """What is sent before would be lost."""
-    old_connections.ROUNDS_S = (0.0,)
+    connection_reset.ROUNDS_S = (0.0,)
     put(FOUR, CLIENT)
     theirs, flow = orphan(Server())
     web = GroupDef("web", ("a", "b"), (Resource(FOUR, "address", "IPaddr2", (), Address(FOUR)),), Weight.LIGHT)
@@ -109,7 +109,7 @@ async def nothing_is_sent_before_the_gate_is_open() -> None:
 
 
 async def it_is_repeated_for_who_is_away_and_forgotten_afterwards() -> None:
-    old_connections.ROUNDS_S = (0.0, 1000, 2000, 2000)
+    connection_reset.ROUNDS_S = (0.0, 1000, 2000, 2000)
     put(FOUR, CLIENT)
     theirs, flow = orphan(Server())
     nft("table ip away { chain out { type filter hook output priority 0; ip saddr 10.1.1.1 drop; }; }")
@@ -167,7 +167,7 @@ async def what_is_held_is_told_and_once_more_when_it_goes() -> None:
         await asyncio.sleep(0.1)
     assert host.sent == [], "nothing is held"
     host.held = {FOUR, "10.7.7.7"}
-    old_connections.EVERY_S = old_connections.SELDOM_S = 3600  # no look comes by itself
+    connection_reset.EVERY_S = connection_reset.SELDOM_S = 3600  # no look comes by itself
     async with host.watching():
         await until(lambda: host.sent)
         assert host.sent == [((FOUR, (server.flow(first),)),)]
@@ -180,7 +180,7 @@ async def what_is_held_is_told_and_once_more_when_it_goes() -> None:
 
 
 async def a_kernel_that_lists_nothing_is_told_of_once() -> None:
-    tcp._SOCK_DIAG = 31  # a netlink family that no kernel has: its own refusal
+    tcp_tickle._SOCK_DIAG = 31  # a netlink family that no kernel has: its own refusal
     put(FOUR)
     host = Host()
     host.held = {FOUR}

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.host.neighbor import arp_frames as frames
+from hbcore.host.neighbor import arp_frames
 from tests.forking import run_module
 from tests.unit.links_net import in_namespace, two_nodes, until
 from tests.unit.test_hbctl import NODE1, TREE, Served
@@ -84,8 +84,8 @@ def send_arp(*words: str) -> subprocess.CompletedProcess[str]:
 def test_the_neighbours_hear_pairs_of_request_and_reply() -> None:
     a, b = two_nodes()
     with b:
-        ear = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(frames.ETHERTYPE))
-        ear.bind(("eth0", frames.ETHERTYPE))
+        ear = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(arp_frames.ETHERTYPE))
+        ear.bind(("eth0", arp_frames.ETHERTYPE))
     with a:
         with socket.socket(socket.AF_PACKET, socket.SOCK_RAW) as card:
             card.bind(("eth0", 0))
@@ -97,14 +97,14 @@ def test_the_neighbours_hear_pairs_of_request_and_reply() -> None:
     heard: list[tuple[int, bytes, str, str]] = []
     ear.settimeout(2)
     while len(heard) < 6:
-        spoken = frames.read(ear.recv(200))
+        spoken = arp_frames.read(ear.recv(200))
         if spoken is not None and spoken.sender in ("10.0.0.100", "10.0.0.101"):
             heard.append((spoken.op, spoken.source, spoken.sender, spoken.target))
             assert spoken.frame_source == hers
     mine, given = "10.0.0.100", "10.0.0.101"
     theirs = bytes.fromhex("020000000009")
-    both = [(frames.REQUEST, hers, mine, mine), (frames.REPLY, hers, mine, mine)]
-    assert heard == both * 2 + [(op, theirs, given, given) for op in (frames.REQUEST, frames.REPLY)]
+    both = [(arp_frames.REQUEST, hers, mine, mine), (arp_frames.REPLY, hers, mine, mine)]
+    assert heard == both * 2 + [(op, theirs, given, given) for op in (arp_frames.REQUEST, arp_frames.REPLY)]
 
 
 @in_namespace

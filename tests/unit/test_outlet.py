@@ -12,10 +12,10 @@ from contextlib import AbstractContextManager, contextmanager
 
 import pytest
 
-from hbcore.host.process import async_writer as outlet
+from hbcore.host.process import async_writer
 
 LINE = b"x" * 1023 + b"\n"
-MOST = outlet.ROOM // len(LINE)
+MOST = async_writer.ROOM // len(LINE)
 
 
 def test_what_finds_no_room_is_counted_and_told_in_its_place() -> None:
@@ -25,9 +25,9 @@ def test_what_finds_no_room_is_counted_and_told_in_its_place() -> None:
 
     def write(line: bytes) -> None:
         begins.wait()
-        outlet.write(writer, line)
+        async_writer.write(writer, line)
 
-    out = outlet.Outlet(write, lambda count: b"%d lost\n" % count)
+    out = async_writer.Outlet(write, lambda count: b"%d lost\n" % count)
     for _ in range(MOST + 7):
         out.put(LINE)
     assert not out.drained(0)
@@ -45,7 +45,7 @@ def test_what_finds_no_room_is_counted_and_told_in_its_place() -> None:
 def test_a_descriptor_that_somebody_made_non_blocking_gets_all() -> None:
     reader, writer = os.pipe()
     os.set_blocking(writer, False)
-    sent = threading.Thread(target=outlet.write, args=(writer, LINE * 500))
+    sent = threading.Thread(target=async_writer.write, args=(writer, LINE * 500))
     sent.start()
     with open(reader, "rb") as pipe:
         assert pipe.read(len(LINE) * 500) == LINE * 500

@@ -12,8 +12,7 @@ import pytest
 
 from hbcore.api.errors import ControlError
 from hbcore.lab.pacemaker import ADDRESS, CIB
-from hbcore.pacemaker.cib import constraint_edit as relations
-from hbcore.pacemaker.cib import groups, primitives
+from hbcore.pacemaker.cib import constraint_edit, groups, primitives
 from hbcore.pacemaker.cib.groups import About, Edit
 from hbcore.pacemaker.cib.primitives import Wanted
 from hbcore.pacemaker.tools import parsed
@@ -132,11 +131,11 @@ def test_a_group_changes_as_wanted_and_nothing_else(
     cib: Element, wanted: Edit, words: Sequence[str], tmp_path: Path
 ) -> None:
     website = ElementTree.tostring(groups.found(cib, "website"))
-    relations.write(cib, "shop", "starts-after", ["website"])
+    constraint_edit.write(cib, "shop", "starts-after", ["website"])
     assert groups.edit(cib, "shop", wanted, About(), advice) == "shop"
     assert [primitives.word(one) for one in groups.members(cib, "shop").values()] == words
     assert ElementTree.tostring(groups.found(cib, "website")) == website
-    assert relations.read(cib, "shop")["starts-after"] == ["website"]
+    assert constraint_edit.read(cib, "shop")["starts-after"] == ["website"]
     accept(cib, tmp_path)
 
 
@@ -148,7 +147,7 @@ def test_a_resource_that_only_moves_stays_the_same(cib: Element) -> None:
 
 @pytest.mark.needs("crm_verify")
 def test_rules_follow_a_new_name_and_go_with_the_group(cib: Element, tmp_path: Path) -> None:
-    relations.write(cib, "website", "runs-with", ["shop"])
+    constraint_edit.write(cib, "website", "runs-with", ["shop"])
     assert groups.edit(cib, "shop", Edit(), About(name="store"), advice) == "store"
     assert "website runs where store runs." in shown(cib, "website")
     accept(cib, tmp_path)
@@ -163,12 +162,12 @@ def test_one_resource_alone_becomes_a_group_when_another_comes(cib: Element, tmp
     groups.add(cib, [DUMMY], About(name="alone", relations={"home": ["node1"]}), advice)
     name = groups.edit(cib, "alone", Edit(added=[("alone", "httpd")]), About(), advice)
     assert (name, list(groups.members(cib, name))) == ("alone-group", ["alone", "alone-group-httpd"])
-    assert relations.read(cib, name)["home"] == ["node1"]
+    assert constraint_edit.read(cib, name)["home"] == ["node1"]
     accept(cib, tmp_path)
 
 
 def test_a_rule_with_more_to_it_is_neither_shown_nor_touched(cib: Element) -> None:
-    place = cib.find(relations.CONSTRAINTS)
+    place = cib.find(constraint_edit.CONSTRAINTS)
     assert place is not None
     for text in (
         '<rsc_order id="a" first="website" then="shop" kind="Optional"/>',
@@ -178,9 +177,9 @@ def test_a_rule_with_more_to_it_is_neither_shown_nor_touched(cib: Element) -> No
     ):
         place.append(xml(text))
     before = ElementTree.tostring(place)
-    assert relations.read(cib, "shop") == {"starts-after": [], "runs-with": [], "never-with": [], "home": []}
-    for kind in relations.KINDS:
-        relations.write(cib, "shop", kind, [])
+    assert constraint_edit.read(cib, "shop") == {"starts-after": [], "runs-with": [], "never-with": [], "home": []}
+    for kind in constraint_edit.KINDS:
+        constraint_edit.write(cib, "shop", kind, [])
     assert ElementTree.tostring(place) == before
 
 
@@ -204,7 +203,7 @@ def test_each_new_part_has_a_name_of_its_own(cib: Element, tmp_path: Path) -> No
     """A parameter may be called as a rule is, and a renamed group leaves its rules' names behind."""
     oracle = "ocf:heartbeat:oracle::sid=X::home=/opt/oracle"
     groups.add(cib, [oracle], About(relations={"home": ["node1"]}), advice)
-    relations.write(cib, "shop", "starts-after", ["website"])
+    constraint_edit.write(cib, "shop", "starts-after", ["website"])
     groups.edit(cib, "shop", Edit(), About(name="store"), advice)
     groups.add(cib, [IP, DUMMY], About(name="shop", relations={"starts-after": ["website"]}), advice)
     accept(cib, tmp_path)
@@ -231,7 +230,7 @@ def test_what_else_names_a_group_follows_it_and_goes_with_it(cib: Element, tmp_p
 
 
 def test_a_rule_that_is_lost_with_a_resource_is_shown(cib: Element) -> None:
-    insert(cib, relations.CONSTRAINTS, '<rsc_order id="o" first="shop-dummy" then="website"/>')
+    insert(cib, constraint_edit.CONSTRAINTS, '<rsc_order id="o" first="shop-dummy" then="website"/>')
     assert "website starts after shop-dummy." in shown(cib, "website")
     groups.edit(cib, "shop", Edit(changed={"shop-dummy": "httpd"}), About(), advice)
     assert "website starts after shop-dummy." not in shown(cib, "website")
@@ -240,10 +239,12 @@ def test_a_rule_that_is_lost_with_a_resource_is_shown(cib: Element) -> None:
 def test_another_home_keeps_the_second_best_node(cib: Element) -> None:
     for node, score in (("node1", 200), ("node2", 100)):
         text = f'<rsc_location id="{node}" rsc="shop" node="{node}" score="{score}"/>'
-        insert(cib, relations.CONSTRAINTS, text)
-    insert(cib, relations.CONSTRAINTS, '<rsc_location id="r" rsc="shop" node="node3" score="300" role="Promoted"/>')
-    relations.write(cib, "shop", "home", ["node2"])
-    place = cib.find(relations.CONSTRAINTS)
+        insert(cib, constraint_edit.CONSTRAINTS, text)
+    insert(
+        cib, constraint_edit.CONSTRAINTS, '<rsc_location id="r" rsc="shop" node="node3" score="300" role="Promoted"/>'
+    )
+    constraint_edit.write(cib, "shop", "home", ["node2"])
+    place = cib.find(constraint_edit.CONSTRAINTS)
     assert place is not None
     assert [(one.get("node"), one.get("score")) for one in place] == [
         ("node2", "200"), ("node1", "100"), ("node3", "300")

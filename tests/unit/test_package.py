@@ -9,17 +9,16 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.cli import parser as grammar
-from hbcore.cli.install import files as install
-from hbcore.cli.install import service
+from hbcore.cli import parser
+from hbcore.cli.install import files, service
 
 TREE = Path(__file__).parents[2]
 SCRIPTS = TREE / "scripts/package"
 
 
 def test_the_units_of_a_package_name_its_own_programs() -> None:
-    texts = service.packaged(f"{install.PACKAGE}/bin")
-    assert "ExecStart=/usr/sbin/hbcored\n" in texts[install.PACKAGED_UNIT]
+    texts = service.packaged(f"{files.PACKAGE}/bin")
+    assert "ExecStart=/usr/sbin/hbcored\n" in texts[files.PACKAGED_UNIT]
     assert not [path for path, text in texts.items() if re.search("@[A-Z]+@", text) or str(TREE) in text]
     assert all(path.startswith(("/usr/", "/etc/logrotate.d/")) for path in texts), "/etc/ha.d is the administrator's"
 
@@ -28,7 +27,7 @@ def test_its_scripts_are_sound_and_give_orders_that_hbctl_knows() -> None:
     for name in ("steps", "postinst", "prerm", "postrm"):
         subprocess.run(["sh", "-n", str(SCRIPTS / name)], check=True)
     orders = re.findall(r"^[^#\n]*\bhbctl ([a-z][\w -]*)", (SCRIPTS / "steps").read_text(), re.MULTILINE)
-    assert {grammar.parse(order.split()).command for order in orders} == {"restart", "stop", "install-compat"}
+    assert {parser.parse(order.split()).command for order in orders} == {"restart", "stop", "install-compat"}
 
 
 def test_one_folder_can_have_the_libraries_for_every_python() -> None:
@@ -38,7 +37,7 @@ def test_one_folder_can_have_the_libraries_for_every_python() -> None:
 
 def test_a_package_has_nothing_to_install(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
     """Else the unit in /etc would hide the package's own, and stay as it is for ever."""
-    monkeypatch.setattr(sys, "prefix", install.PACKAGE)
-    assert service.service(grammar.parse(["install-service"])) == 0
+    monkeypatch.setattr(sys, "prefix", files.PACKAGE)
+    assert service.service(parser.parse(["install-service"])) == 0
     said = capsys.readouterr().out
     assert "brought the service" in said and "systemctl enable --now hbcored" in said

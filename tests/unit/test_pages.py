@@ -13,8 +13,7 @@ from msgspec.structs import replace
 from hbcore.engine.pulse.core import PulseCore
 from hbcore.engine.pulse.flow_reassembly import Gathering
 from hbcore.engine.pulse.peer_session import Class
-from hbcore.links.codec import envelope as wire
-from hbcore.links.codec import tcp_flows as pages
+from hbcore.links.codec import envelope, tcp_flows
 from hbcore.links.codec.envelope import Reject, seal
 from hbcore.links.link_set import read
 from hbcore.model.config import MS, SECOND, Timing
@@ -46,13 +45,13 @@ def some(four: int, six: int = 0) -> Flows:
 
 
 def told(flows: Flows, key: Key = SHA1, number: int = 2**62) -> list[bytes]:
-    return pages.encode(1, LIFE, number, flows, CLUSTER, key)
+    return tcp_flows.encode(1, LIFE, number, flows, CLUSTER, key)
 
 
 def pages_of(datagrams: list[bytes]) -> list[Page]:
     found = []
     for data in datagrams:
-        page = pages.decode(data, RING, CLUSTER, 2)
+        page = tcp_flows.decode(data, RING, CLUSTER, 2)
         assert isinstance(page, Page), page
         found.append(page)
     return found
@@ -96,8 +95,8 @@ def test_many_addresses_fill_the_pages_and_no_more_than_there_may_be() -> None:
 
 def test_older_releases_count_it_as_another_protocol() -> None:
     (data,) = told(some(1))
-    assert wire.decode(data, RING, CLUSTER, 2) is Reject.NOT_OURS
-    assert pages.decode(wire.encode(YOUNG, SHA1), RING, CLUSTER, 2) is Reject.NOT_OURS
+    assert envelope.decode(data, RING, CLUSTER, 2) is Reject.NOT_OURS
+    assert tcp_flows.decode(envelope.encode(YOUNG, SHA1), RING, CLUSTER, 2) is Reject.NOT_OURS
 
 
 def record(client: str, port: int = 443, client_port: int = 1024) -> bytes:
@@ -127,7 +126,7 @@ BAD: list[dict[str, object]] = [
 def test_what_is_out_of_bounds_is_no_page(changed: dict[str, object]) -> None:
     def decoded(**fields: object) -> Page | Reject:
         payload = msgspec.msgpack.encode(list((GOOD | fields).values()))
-        return pages.decode(seal(payload, CLUSTER, SHA1, pages.VERSION, pages.MAGIC), RING, CLUSTER, 2)
+        return tcp_flows.decode(seal(payload, CLUSTER, SHA1, tcp_flows.VERSION, tcp_flows.MAGIC), RING, CLUSTER, 2)
 
     assert isinstance(decoded(), Page)
     assert decoded(**changed) is Reject.MALFORMED
@@ -159,7 +158,7 @@ def test_one_class_for_each_damaged_datagram() -> None:
         if rightly:
             inner = good[len(good) - int.from_bytes(good[6:8], "big") :]
             inner = misused(inner, rng) if rng.random() < 0.5 else damaged(inner, rng)
-            data = seal(inner, CLUSTER if rng.random() < 0.98 else b"another1", key, pages.VERSION, pages.MAGIC)
+            data = seal(inner, CLUSTER if rng.random() < 0.98 else b"another1", key, tcp_flows.VERSION, tcp_flows.MAGIC)
         else:
             data = unsigned(good, key, rng)
         got = read(data, RING, CLUSTER, 2)

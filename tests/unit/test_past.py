@@ -14,8 +14,7 @@ from hbcore.api.errors import ControlError
 from hbcore.api.schema import Changes, Event, Past, Record, Status
 from hbcore.daemon.api.status import Extra, snapshot
 from hbcore.daemon.event_log import Journal
-from hbcore.history import quota as disk_share
-from hbcore.history import store as chronicle
+from hbcore.history import quota, store
 from hbcore.history.store import Chronicle, read
 from hbcore.model.effects import Note
 from tests.unit.links_net import in_namespace, until
@@ -46,11 +45,11 @@ class Daemon:
         assert self.chronicle._outlet.drained(60)
 
     def parts(self) -> list[Path]:
-        return sorted((self.state / disk_share.HISTORY).iterdir())
+        return sorted((self.state / quota.HISTORY).iterdir())
 
     def past(self, at: float) -> Past:
         assert self.chronicle._outlet.drained(60)
-        return msgspec.json.decode(read(self.state / disk_share.HISTORY, "node1", at), type=Past)
+        return msgspec.json.decode(read(self.state / quota.HISTORY, "node1", at), type=Past)
 
 
 def test_a_cluster_at_rest_has_nothing_to_write_down() -> None:
@@ -122,9 +121,9 @@ async def test_after_a_boot_a_node_still_knows_what_happened_before(tmp_path: Pa
 @in_namespace
 def test_a_real_node_tells_what_it_wrote_down_before_its_boot() -> None:
     def prepare(place: Path) -> None:
-        (place / "state" / disk_share.HISTORY).mkdir()
+        (place / "state" / quota.HISTORY).mkdir()
         record = msgspec.json.encode(Record(at=1000.0, event=replace(event(7), at=1000.0, node="node1", code="old")))
-        (place / "state" / disk_share.HISTORY / f"{int(time.time() * 1000) - 5000:013d}").write_bytes(record + b"\n")
+        (place / "state" / quota.HISTORY / f"{int(time.time() * 1000) - 5000:013d}").write_bytes(record + b"\n")
 
     with running(prepare=prepare) as node:
         until(lambda: node.told("old"), UP_S)
@@ -146,12 +145,12 @@ def test_a_file_that_was_cut_off_is_read_up_to_there(tmp_path: Path) -> None:
 
 
 def test_it_stays_within_its_size_and_its_time(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(disk_share, "MOST_HISTORY", 200_000)
-    monkeypatch.setattr(chronicle, "PART_BYTES", 20_000)
+    monkeypatch.setattr(quota, "MOST_HISTORY", 200_000)
+    monkeypatch.setattr(store, "PART_BYTES", 20_000)
     daemon, lone = Daemon(tmp_path), owner()
-    folder = tmp_path / disk_share.HISTORY
+    folder = tmp_path / quota.HISTORY
     folder.mkdir()
-    old = int((time.time() - chronicle.KEPT_S - 86400) * 1000)
+    old = int((time.time() - store.KEPT_S - 86400) * 1000)
     for name in (old, old + 1000):
         (folder / f"{name:013d}").write_bytes(b"{}\n")
     daemon.look(status_of(lone))
@@ -177,23 +176,23 @@ def test_a_disk_that_is_nearly_full_is_left_to_others(tmp_path: Path) -> None:
     for number in range(1, 11):
         (tmp_path / f"{int(time.time() * 1000) + number}").write_bytes(bytes(100_000))
     for room, left in ((10_000_000, 10), (500_000, 2)):
-        chronicle._throw_away(tmp_path, time.time(), room)
+        store._throw_away(tmp_path, time.time(), room)
         assert len(list(tmp_path.iterdir())) == left
 
 
 async def test_a_disk_that_cannot_be_read_is_named(tmp_path: Path) -> None:
     daemon = Daemon(tmp_path)
-    (tmp_path / disk_share.HISTORY / "1").mkdir(parents=True)
+    (tmp_path / quota.HISTORY / "1").mkdir(parents=True)
     with pytest.raises(ControlError, match="cannot be read"):
         await daemon.chronicle.read(time.time())
 
 
 def test_a_disk_that_refuses_leaves_a_gap_and_no_wrong_status(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(chronicle, "REFUSED_S", 0.0)
+    monkeypatch.setattr(store, "REFUSED_S", 0.0)
     daemon, lone = Daemon(tmp_path), owner()
-    (tmp_path / disk_share.HISTORY).write_text("no folder")
+    (tmp_path / quota.HISTORY).write_text("no folder")
     daemon.look(status_of(lone))
-    (tmp_path / disk_share.HISTORY).unlink()
+    (tmp_path / quota.HISTORY).unlink()
     daemon.chronicle.hear(event(1))
     daemon.look(status_of(lone))
     daemon.look(status_of(lone))

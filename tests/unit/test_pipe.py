@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 from msgspec.structs import replace
 
-from hbcore.ipc import protocol as pipe
+from hbcore.ipc import protocol
 from hbcore.model.events import Heard
 from tests.unit.test_wire import RULE, YOUNG, with_rules
 
@@ -16,9 +16,9 @@ def test_a_heartbeat_without_news_brings_the_same_report_again() -> None:
     news = replace(first, beat=with_rules(RULE))
     got = []
     for event in (first, again, news, first):
-        packet = pipe.encode(event)
+        packet = protocol.encode(event)
         assert packet == msgspec.msgpack.encode(event), "the cached encoding equals the plain one"
-        told = pipe.decode(packet)
+        told = protocol.decode(packet)
         assert isinstance(told, Heard) and told == event
         got.append(told.beat.report)
     assert got[0] is got[1] is got[3] is not got[2]

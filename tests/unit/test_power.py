@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from hbcore.daemon.drivers import fencing as power
+from hbcore.daemon.drivers import fencing
 from hbcore.model.config import SECOND, Device
 from hbcore.model.effects import Fence
 from hbcore.model.events import Event, Fenced
@@ -24,7 +24,7 @@ esac
 
 @pytest.fixture
 def bin(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    monkeypatch.setattr(power, "FOLDERS", f"{tmp_path}:/usr/bin:/bin")
+    monkeypatch.setattr(fencing, "FOLDERS", f"{tmp_path}:/usr/bin:/bin")
     return tmp_path
 
 
@@ -38,7 +38,7 @@ def agent(folder: Path, name: str = "fence_a", status: int = 2, off: str = "exit
 async def fenced(*devices: Device) -> Fenced:
     said: list[Event] = []
     jobs: list[Coroutine[Any, Any, None]] = []
-    power.Power(devices, lambda *facts: said.extend(facts), jobs.append).fence(Fence("node1", 7))
+    fencing.Power(devices, lambda *facts: said.extend(facts), jobs.append).fence(Fence("node1", 7))
     await jobs[0]
     (event,) = said
     assert isinstance(event, Fenced)

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.daemon import event_log as repeats
+from hbcore.daemon import event_log
 from hbcore.daemon.event_log import KINDS, MOST_ORDERED_REPEATS, MOST_REPEATS, PERIOD_S, Journal, Repeats
-from hbcore.host.process import async_writer as outlet
+from hbcore.host.process import async_writer
 from hbcore.model.effects import Note
 from hbcore.model.events import Actor
 
@@ -26,12 +26,12 @@ def test_a_host_with_ever_new_hardware_addresses_fills_neither_log_nor_memory(
     for number in range(50_000):
         journal.write(conflict(number))
     assert [event.code for event in journal.events] == ["leaving", *["vip-conflict"] * MOST_REPEATS]
-    monkeypatch.setattr(repeats, "PERIOD_S", 0.0)
+    monkeypatch.setattr(event_log, "PERIOD_S", 0.0)
     journal.count_repeats()
     last = journal.events[-1]
     assert (last.code, last.severity, last.about) == ("said-again", "error", "web")
     assert f"said {50_000 - MOST_REPEATS} times more" in last.text and "00:00:00:00:c3:4f" in last.text
-    assert outlet.drained(60) and (tmp_path / "ha-log").stat().st_size < 4096
+    assert async_writer.drained(60) and (tmp_path / "ha-log").stat().st_size < 4096
 
 
 def test_an_operator_is_heard_longer_and_each_thing_has_its_own_count() -> None:

@@ -9,12 +9,11 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.cli import hbcored
-from hbcore.cli import manpages as manual
-from hbcore.cli import parser as grammar
-from hbcore.config.parsers import ha_cf_directives as directives
+from hbcore.cli import hbcored, manpages
+from hbcore.cli.parser import build
+from hbcore.config.parsers import ha_cf_directives
 from hbcore.daemon.event_log import Journal
-from hbcore.host.process import async_writer as outlet
+from hbcore.host.process import async_writer
 from hbcore.model.effects import Note
 from tests.unit.test_hbctl import HBCTL, TREE
 
@@ -102,11 +101,11 @@ def test_a_log_that_was_moved_away_is_begun_anew(tmp_path: Path) -> None:
     log, old = tmp_path / "ha-log", tmp_path / "ha-log.1"
     journal = Journal("node1", str(log), lambda event: None)
     journal.write(Note("leaving"))
-    assert outlet.drained(60)
+    assert async_writer.drained(60)
     log.rename(old)
     journal.write(Note("leaving"))
     journal.write(Note("leaving"))
-    assert outlet.drained(60)
+    assert async_writer.drained(60)
     assert [len(path.read_text().splitlines()) for path in (old, log)] == [1, 2]
     assert log.stat().st_mode & 0o777 == 0o640
 
@@ -119,8 +118,8 @@ def plain(page: str) -> str:
 
 
 def test_every_command_and_option_is_in_the_manual() -> None:
-    pages = {name: plain(text) for name, text in manual.pages().items()}
-    parser = grammar.build()
+    pages = {name: plain(text) for name, text in manpages.pages().items()}
+    parser = build()
     (commands,) = [action.choices for action in parser._actions if isinstance(action.choices, dict)]
     assert len(commands) > 12
     for name, command in commands.items():
@@ -131,12 +130,12 @@ def test_every_command_and_option_is_in_the_manual() -> None:
             assert all(option in where for option in action.option_strings), (name, action)
     for action in hbcored.build()._actions:
         assert all(option in pages["hbcored.8"] for option in action.option_strings)
-    for word in directives.KNOWN:
+    for word in ha_cf_directives.KNOWN:
         assert f"\n.B {word}\n" in pages["hbcore-ha.cf.5"], word
 
 
 def test_no_text_of_the_manual_is_missing_or_unfilled() -> None:
-    for name, page in manual.pages().items():
+    for name, page in manpages.pages().items():
         assert not re.search(r"\{\w+\}|^man\\?-", page, re.M), name
         assert page.isascii(), name
 

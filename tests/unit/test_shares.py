@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.daemon.monitors import network_mounts as shares
+from hbcore.daemon.monitors import network_mounts
 from hbcore.daemon.monitors.network_mounts import Shares
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import Phase
@@ -22,7 +22,7 @@ async def test_one_that_hangs_is_found_each_time_it_is_asked(tmp_path: Path, mon
     stat.write_text("#!/bin/sh\nexec /bin/sleep 60\n")
     stat.chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:/usr/bin:/bin")
-    monkeypatch.setattr(shares, "PATIENCE_S", 0.3)
+    monkeypatch.setattr(network_mounts, "PATIENCE_S", 0.3)
     group = Group.of(GroupDef("web", ("node1", "node2"), (SHARE,)), 0)
     found = Shares(lambda: [group])
     assert not await found.hold_up(["web"]), "it does not run here"
@@ -33,5 +33,5 @@ async def test_one_that_hangs_is_found_each_time_it_is_asked(tmp_path: Path, mon
     assert not await found.hold_up(["web"]), "what has stopped has stopped"
     group.sequence.phase = Phase.RUNNING
     stat.write_text("#!/bin/sh\nexit 1\n")
-    monkeypatch.setattr(shares, "PATIENCE_S", 60)
+    monkeypatch.setattr(network_mounts, "PATIENCE_S", 60)
     assert not await found.hold_up(["web"]) and found.hang == ()

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from hbcore.config.load import load
 from hbcore.daemon.event_log import Journal
-from hbcore.host.process import async_writer as outlet
+from hbcore.host.process import async_writer
 from hbcore.model.effects import Note
 from hbcore.pulse.loop import Found, Pulse, Start
 from tests.unit.links_net import in_namespace, until
@@ -31,7 +31,7 @@ def test_a_log_that_takes_nothing_does_not_hold_up_its_writer(tmp_path: Path) ->
     assert len(journal.events) == 3
     with log.open("rb") as reader:
         assert sum(b": leaving: " in reader.readline() for _ in range(3)) == 3
-    assert outlet.drained(60)
+    assert async_writer.drained(60)
 
 
 def stuffed() -> int:

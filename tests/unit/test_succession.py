@@ -11,7 +11,7 @@ import msgspec
 import pytest
 
 from hbcore.cli.hbcored import build
-from hbcore.ipc import protocol as pipe
+from hbcore.ipc import protocol
 from hbcore.model.keys import Key, Keyring, Method
 from hbcore.pulse.hot_restart import SUCCESSOR, Succession
 from hbcore.pulse.loop import Start, successors_arguments
@@ -38,11 +38,11 @@ def test_a_successor_has_the_machines_name_of_now_unless_another_was_told(
 @pytest.mark.parametrize(
     ("version", "cluster", "node", "groups", "code"),
     [
-        (pipe.VERSION, CLUSTER, NODE, [], ""),
-        (pipe.VERSION + 1, CLUSTER, NODE, [], "successor-version"),
-        (pipe.VERSION + 1, CLUSTER, NODE, [GROUP], "successor-version"),
-        (pipe.VERSION, "another", NODE, [], "successor-cluster"),
-        (pipe.VERSION, CLUSTER, "node2", [], "successor-cluster"),
+        (protocol.VERSION, CLUSTER, NODE, [], ""),
+        (protocol.VERSION + 1, CLUSTER, NODE, [], "successor-version"),
+        (protocol.VERSION + 1, CLUSTER, NODE, [GROUP], "successor-version"),
+        (protocol.VERSION, "another", NODE, [], "successor-cluster"),
+        (protocol.VERSION, CLUSTER, "node2", [], "successor-cluster"),
     ],
 )
 def test_a_successor_of_another_release_is_not_our_end(

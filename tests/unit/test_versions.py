@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.host.storage import config_versions as versions
+from hbcore.host.storage import config_versions
 from hbcore.host.storage.config_versions import ChangedMeanwhile, Relation, Step, Version, Versions
 
 A, B, C = Step("a", "1"), Step("b", "2"), Step("c", "3")
@@ -36,9 +36,9 @@ HAND = Step("", "9")
     ],
 )
 def test_who_is_behind(mine: list[Step], theirs: list[Step], relation: str) -> None:
-    assert versions.relation(mine, theirs) == relation
+    assert config_versions.relation(mine, theirs) == relation
     turned = {"behind": Relation.AHEAD, "ahead": Relation.BEHIND}
-    assert versions.relation(theirs, mine) == turned.get(relation, relation)
+    assert config_versions.relation(theirs, mine) == turned.get(relation, relation)
 
 
 def node(place: Path, haresources: bytes = b"node1 10.0.0.1\n") -> Versions:
@@ -56,7 +56,7 @@ def change(node: Versions, text: bytes, id: str = "") -> Version:
 def catch_up(here: Versions, there: Versions) -> None:
     """As hbcore.admin.change.worker does."""
     mine, theirs = here.steps(), there.steps()
-    if versions.relation(mine, theirs) is Relation.BEHIND:
+    if config_versions.relation(mine, theirs) is Relation.BEHIND:
         here.take(there.all()[0], mine[0].digest)
 
 
@@ -84,7 +84,7 @@ def test_a_disk_that_refuses_leaves_all_as_it_was(tmp_path: Path) -> None:
 
 
 def test_a_file_that_is_too_long_is_never_cut(tmp_path: Path) -> None:
-    one = node(tmp_path / "one", b"#" * (versions.MAX_FILE + 1))
+    one = node(tmp_path / "one", b"#" * (config_versions.MAX_FILE + 1))
     with pytest.raises(OSError, match="too large"):
         one.present()
 

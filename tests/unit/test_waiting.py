@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from hbcore.cli import hbcored
 from hbcore.daemon.monitors.host_facts import missing
 from hbcore.daemon.state_writer import Disk
-from hbcore.host.storage import node_state as state
+from hbcore.host.storage import node_state
 from hbcore.links.sockets import LinkError
 from hbcore.model.config import Address, GroupDef, Link, Media, Resource
 from hbcore.model.effects import Stored
@@ -59,14 +59,14 @@ async def test_what_the_disk_refuses_is_written_as_soon_as_it_takes_it(tmp_path:
     assert await asyncio.wait_for(told.get(), 60) == "persist-again" and disk.error == ""
     watching.cancel()
     disk.close()
-    assert state.load(place / "hbcore", 0) == (newest, None)
-    assert state.next_incarnation(place / "hbcore", 0) == (8, None)
+    assert node_state.load(place / "hbcore", 0) == (newest, None)
+    assert node_state.next_incarnation(place / "hbcore", 0) == (8, None)
 
 
 def test_a_disk_that_takes_nothing_is_no_reason_not_to_start() -> None:
     """/proc refuses new folders, whoever asks."""
-    assert state.next_incarnation(Path("/proc/hbcore"), 1000) == (1000, None)
-    assert state.load(Path("/proc/hbcore"), 1000) == (Stored(), None)
+    assert node_state.next_incarnation(Path("/proc/hbcore"), 1000) == (1000, None)
+    assert node_state.load(Path("/proc/hbcore"), 1000) == (Stored(), None)
 
 
 @in_namespace

@@ -13,7 +13,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from hbcore.links.codec import envelope as wire
+from hbcore.links.codec import envelope
 from hbcore.links.codec.envelope import Reject, decode, encode, seal
 from hbcore.model.heartbeat import (
     ECHO,
@@ -177,7 +177,7 @@ def test_sizes_the_docstring_tells() -> None:
     assert len(data) == 1390 < MAX_BYTES
     assert decode(data, RING, CLUSTER, 256) == longest()
     for figure in ("1390", "130 bytes", "134 after", "adds 18"):
-        assert figure in (wire.__doc__ or "")
+        assert figure in (envelope.__doc__ or "")
 
 
 def test_rotation_both_keys_verify_whoever_signs() -> None:

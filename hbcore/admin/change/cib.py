@@ -25,7 +25,7 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.admin import name_matching as names
+from hbcore.admin import name_matching
 from hbcore.admin.check import preflight
 from hbcore.agents import metadata
 from hbcore.agents.exit_status import Kind
@@ -38,12 +38,8 @@ from hbcore.config.parsers.haresources import UNITS, without_secrets
 from hbcore.config.syntax.lines import Findings
 from hbcore.messages import say
 from hbcore.model.config import Problem, Resource
-from hbcore.pacemaker import fence_agents as fencing
-from hbcore.pacemaker import history, tools
-from hbcore.pacemaker import planner as plans
-from hbcore.pacemaker import snapshot as picture
-from hbcore.pacemaker.cib import constraint_edit as relations
-from hbcore.pacemaker.cib import groups, primitives
+from hbcore.pacemaker import fence_agents, history, planner, snapshot, tools
+from hbcore.pacemaker.cib import constraint_edit, groups, primitives
 from hbcore.pacemaker.cib.groups import About, Edit
 from hbcore.pacemaker.cib.primitives import ADDRESS, Wanted
 from hbcore.pacemaker.planner import LOOK_S, TRIES
@@ -73,14 +69,17 @@ class GroupChange(Struct, frozen=True):
 
 async def written(name: str) -> Written:
     """A group as the configuration has it. Raises ControlError."""
-    cib = (await picture.look()).cib
-    group = names.resolve("group", name, groups.names(cib))
-    ties = relations.read(cib, group)
+    cib = (await snapshot.look()).cib
+    group = name_matching.resolve("group", name, groups.names(cib))
+    ties = constraint_edit.read(cib, group)
     words = [primitives.word(one) for one in groups.members(cib, group).values()]
     return Written(
-        home=" ".join(ties.pop(relations.HOME)), resources=words, note=groups.found(cib, group).get("description", ""),
-        title=group, relations={kind: " ".join(others) for kind, others in ties.items()},
-    )  # fmt: skip
+        home=" ".join(ties.pop(constraint_edit.HOME)),
+        resources=words,
+        note=groups.found(cib, group).get("description", ""),
+        title=group,
+        relations={kind: " ".join(others) for kind, others in ties.items()},
+    )
 
 
 async def drafted(words: Sequence[str]) -> Drafted:
@@ -122,7 +121,7 @@ async def _write(asked: ApplyParams) -> str:
         made = await _change(asked.words)
         if made.digest != asked.base:
             break
-        refused = await plans.send(made.patch)
+        refused = await planner.send(made.patch)
         if refused is None:
             return made.group
         if refused.code != "state-changed":
@@ -133,7 +132,7 @@ async def _write(asked: ApplyParams) -> str:
 async def _change(words: Sequence[str]) -> GroupChange:
     """Raises ControlError."""
     args = parsed(words)
-    look = await picture.look()
+    look = await snapshot.look()
     operations = history.operations(look.cib)
     status = status_of(look, operations, time.time())
     before, after = look.cib, copy.deepcopy(look.cib)
@@ -146,10 +145,10 @@ async def _change(words: Sequence[str]) -> GroupChange:
         for path, cib in ((old, before), (new, after)):
             path.write_text(ElementTree.tostring(cib, encoding="unicode"))
         (actions, patch), known, complaints = await asyncio.gather(
-            plans.difference(old, new, status), _complaints(old), _complaints(new)
+            planner.difference(old, new, status), _complaints(old), _complaints(new)
         )
         interrupted = await _interrupted(before, stops, folder)
-        forbidden = not await plans.fits(patch, old)
+        forbidden = not await planner.fits(patch, old)
     found = list(_of_resources(before, after, group))
     for text in [one for one in complaints if one not in known] or ["-"] * forbidden:
         text = say("pcmk-forbidden", why=text) if forbidden else text
@@ -158,9 +157,9 @@ async def _change(words: Sequence[str]) -> GroupChange:
     news = waits is not None and (bool(group) or waits != everywhere(look))
     if waits is not None and news and not any(one.severity == "error" for one in found):
         found.append(Found(severity="warning", code=waits.code, text=waits.text, place=group))
-    home = {**plans.group_of_resource(status), **groups.group_of_resource(after)}
-    effects = [*plans.effects_of(actions, home, operations)]
-    effects += [one for one in plans.effects_of(interrupted, home, operations) if one not in effects]
+    home = {**planner.group_of_resource(status), **groups.group_of_resource(after)}
+    effects = [*planner.effects_of(actions, home, operations)]
+    effects += [one for one in planner.effects_of(interrupted, home, operations) if one not in effects]
     files = dict(_differences(before, after))
     digest = hashlib.sha256(msgspec.json.encode(files)).hexdigest()
     shown = {name: [without_secrets(text) for text in texts] for name, texts in files.items()}
@@ -175,21 +174,21 @@ def _changed(args: argparse.Namespace, cib: Element, nodes: Sequence[str]) -> st
     if args.act == "undo":
         raise ControlError("pcmk-no-undo")
     known = groups.names(cib)
-    name = "" if args.act == "add" else names.resolve("group", args.group, known, prefix=args.act != "delete")
+    name = "" if args.act == "add" else name_matching.resolve("group", args.group, known, prefix=args.act != "delete")
     if args.act == "delete":
         groups.delete(cib, name)
         return ""
     for option, written_as in OURS_ONLY.items():
         if getattr(args, option):
             raise ControlError("pcmk-option", option=written_as)
-    given = {kind: getattr(args, kind.replace("-", "_")) for kind in relations.KINDS}
+    given = {kind: getattr(args, kind.replace("-", "_")) for kind in constraint_edit.KINDS}
     others = [one for one in (*known, *groups.group_of_resource(cib)) if one != name]
     ties = {
-        kind: [names.resolve("group", one, others) for one in text.replace(",", " ").split()]
+        kind: [name_matching.resolve("group", one, others) for one in text.replace(",", " ").split()]
         for kind, text in given.items() if text is not None
     }  # fmt: skip
     if args.home is not None:
-        ties[relations.HOME] = [names.resolve("node", args.home, nodes)] if args.home else []
+        ties[constraint_edit.HOME] = [name_matching.resolve("node", args.home, nodes)] if args.home else []
     about = About(name=args.name, note=args.note, relations=ties)
     if args.act == "add":
         return groups.add(cib, args.resources, about, _advice)
@@ -210,7 +209,7 @@ def _member(given: str, members: Mapping[str, Wanted]) -> str:
     for name, one in members.items():
         if given == primitives.word(one):
             return name
-    return names.resolve("resource", given.partition("@")[0], list(members))
+    return name_matching.resolve("resource", given.partition("@")[0], list(members))
 
 
 def _advice(wanted: Wanted) -> Mapping[str, int]:
@@ -277,7 +276,7 @@ def _judged(wanted: Wanted) -> Sequence[Problem]:
         found.error(0, "pcmk-no-script-near" if near else "pcmk-no-script", kind=agent.kind, near=near)
     elif wanted.agent[0] == "stonith":
         for name in wanted.parameters:
-            if name.startswith("pcmk_") and not fencing.OF_PACEMAKER.fullmatch(name):
+            if name.startswith("pcmk_") and not fence_agents.OF_PACEMAKER.fullmatch(name):
                 found.error(0, "pcmk-parameter", name=name)
     elif isinstance(agent, Missing):
         preflight.lost_agent(agent, 0, PLACES.config_dir, found)
@@ -317,7 +316,7 @@ async def _interrupted(cib: Element, stops: Mapping[str, Sequence[str]], folder:
     for name in stops:
         groups.hold(held, name, _until())
     path.write_text(ElementTree.tostring(held, encoding="unicode"))
-    _, actions = await plans.scheduled("--xml-file", str(path))
+    _, actions = await planner.scheduled("--xml-file", str(path))
     gone = {member for members in stops.values() for member in members}
     found = [one for one in actions or () if one.get("action") == "stop" and bare(one.get("resource", "")) not in gone]
     for one in found:
@@ -334,14 +333,14 @@ def _until() -> str:
 async def _patched(change: Callable[[Element], None]) -> None:
     """Change the cluster's configuration, whatever others change at that moment. Raises ControlError."""
     for _ in range(TRIES):
-        before = (await picture.look()).cib
+        before = (await snapshot.look()).cib
         after = copy.deepcopy(before)
         change(after)
         with tools.folder() as folder:
             old, new = folder / "before.xml", folder / "after.xml"
             for path, cib in ((old, before), (new, after)):
                 path.write_text(ElementTree.tostring(cib, encoding="unicode"))
-            refused = await plans.send(await plans.patch_between(old, new))
+            refused = await planner.send(await planner.patch_between(old, new))
         if refused is None:
             return
         if refused.code != "state-changed":
@@ -361,7 +360,7 @@ async def _stop(stops: Mapping[str, Sequence[str]]) -> None:
     await _patched(held)
     end, gone = time.monotonic() + STOP_S, [member for members in stops.values() for member in members]
     while left := await _running(gone):
-        _, actions = await plans.scheduled("--live-check")
+        _, actions = await planner.scheduled("--live-check")
         stuck = all(item.get("blocked") == "true" for item in actions or ()) and bool(await _running(gone))
         if stuck or time.monotonic() > end:
             raise ControlError("pcmk-not-stopped", names=", ".join(left), why=await _obstacle(left))
@@ -370,7 +369,7 @@ async def _stop(stops: Mapping[str, Sequence[str]]) -> None:
 
 async def _running(wanted: Sequence[str]) -> list[str]:
     """Those of them that run somewhere."""
-    mon = (await picture.look()).mon if wanted else None
+    mon = (await snapshot.look()).mon if wanted else None
     active = [one for one in mon.iter("resource") if one.get("active") == "true"] if mon is not None else []
     names_of = {bare(one.get("id", "")) for one in active}
     return [name for name in wanted if name in names_of]
@@ -378,7 +377,7 @@ async def _running(wanted: Sequence[str]) -> list[str]:
 
 async def _obstacle(left: Sequence[str]) -> str:
     """What keeps them from stopping, as the status has it."""
-    look = await picture.look()
+    look = await snapshot.look()
     status = status_of(look, history.operations(look.cib), time.time())
     around = [group for group in status.groups if any(one.name.partition("@")[0] in left for one in group.resources)]
     failed = [one for group in around for one in group.resources if one.state in ("blocked", "failed")]

@@ -14,8 +14,7 @@ from typing import Any
 
 import msgspec
 
-from hbcore.admin import inventory as survey
-from hbcore.admin import offline_agents as unaided
+from hbcore.admin import inventory, offline_agents
 from hbcore.admin.change import cib
 from hbcore.admin.change.worker import put
 from hbcore.api.errors import ControlError
@@ -29,7 +28,7 @@ from hbcore.api.schema import (
     SurveyParams,
     WrittenParams,
 )
-from hbcore.pacemaker import fence_agents as fencing
+from hbcore.pacemaker import fence_agents
 
 ANSWER_S = 23.0  # below pacemaker.backend.PATIENCE_S
 
@@ -44,11 +43,11 @@ async def answer(params: msgspec.Struct) -> Any:
         case ApplyParams():
             return await cib.applied(params)
         case SurveyParams():  # only this node: there is no channel to the others
-            return [survey.here(os.uname().nodename, cib.PLACES.config_dir)]
+            return [inventory.here(os.uname().nodename, cib.PLACES.config_dir)]
         case AgentsParams(kind=kind, fencing=wanted):
-            return await (fencing.names() if wanted else unaided.names(kind))
+            return await (fence_agents.names() if wanted else offline_agents.names(kind))
         case AgentParams(name=name):
-            return await (fencing.described if name.startswith(fencing.CLASS) else unaided.show)(name)
+            return await (fence_agents.described if name.startswith(fence_agents.CLASS) else offline_agents.show)(name)
     raise ControlError("pcmk-no-order")
 
 

@@ -27,7 +27,7 @@ from hbcore.admin.check.preflight import examine, failed, render
 from hbcore.api.sanitize import MalformedError, decode
 from hbcore.cli.operate.restart import service_started
 from hbcore.config.load import PARTS, largest
-from hbcore.host.storage import atomic_file as files
+from hbcore.host.storage import atomic_file
 from hbcore.messages import say
 
 SECRET = "authkeys"
@@ -141,9 +141,9 @@ def _take(folder: Path, offered: Mapping[str, bytes], before: Mapping[str, bytes
                 continue
             mode = _mode(path)
             if was is not None:
-                files.put(path.with_name(name + KEPT), was, mode)
+                atomic_file.put(path.with_name(name + KEPT), was, mode)
                 kept.append(name + KEPT)
-            files.put(path, data, mode)
+            atomic_file.put(path, data, mode)
             replaced.append(name)
         if SECRET in offered:
             _close(folder / SECRET)

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from hbcore.api.client.public import ControlError, Target, connect
 from hbcore.api.server.listener import NAME
-from hbcore.host.process import instance_lock as sole
+from hbcore.host.process import instance_lock
 from hbcore.messages import say
 
 ANSWER_S = 20.0
@@ -25,11 +25,11 @@ async def reread() -> str:
     """ "" where it is in force, or no hbcored runs here; else a sentence."""
     runtime = Path(os.environ.get("HBCORE_RUNTIME", "/run/hbcore"))
     try:
-        if not sole.holder(runtime):
+        if not instance_lock.holder(runtime):
             return ""
         async with connect(Target(socket=runtime / NAME), tool="hbctl") as client:
             me, begun = (await client.status()).node, time.time()
-            sole.signal_holder(runtime, signal.SIGHUP)
+            instance_lock.signal_holder(runtime, signal.SIGHUP)
             async with asyncio.timeout(ANSWER_S):
                 while True:
                     for event in await client.events(begun, 1000):

@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from pathlib import Path
 from typing import TypeVar
 
-from hbcore.admin import local_daemon as local
+from hbcore.admin import local_daemon
 from hbcore.api.client.public import LOAD_S, Client, ControlError, Target, connect
 from hbcore.api.schema import Action, Examined, Group, NodeChange, Status, Surveyed, Version
 from hbcore.cli.operate import restart
@@ -68,7 +68,7 @@ class Cluster:
         if folder.resolve() != Path(os.environ.get("HBCORE_CONFIG", "/etc/ha.d")).resolve():
             return None
         try:
-            return cls(runtime, local.status())
+            return cls(runtime, local_daemon.status())
         except ControlError as error:
             if error.code == "no-daemon":
                 return None
@@ -79,7 +79,7 @@ class Cluster:
         `former`, which gets this name, goes on. `former` "": it is new.
         """
         action = Action(verb="group-inherit", group=group, resource=former, reason=reason)
-        refused = local.ask(lambda client: client.act(action)).plan.refused
+        refused = local_daemon.ask(lambda client: client.act(action)).plan.refused
         if refused is not None and refused.code not in ("nothing-to-inherit", "group-is-there", "unknown-verb"):
             raise ControlError(refused.code, refused.text)
 
@@ -109,11 +109,11 @@ class Cluster:
 
     def _group(self, name: str) -> Group | None:
         """None for one that the daemon does not know: its files were not loaded yet."""
-        return next((group for group in local.status().groups if group.name == name), None)
+        return next((group for group in local_daemon.status().groups if group.name == name), None)
 
     def _act(self, verb: str, group: str, reason: str) -> None:
         action = Action(verb=verb, group=group, reason=reason)
-        refused = local.ask(lambda client: client.act(action)).plan.refused
+        refused = local_daemon.ask(lambda client: client.act(action)).plan.refused
         if refused is not None:
             raise ControlError(refused.code, refused.text)
 
@@ -187,7 +187,7 @@ class Cluster:
         """Raises Gone for another node that went down: it takes the change later, as those that were down before."""
         if node in self.others:
             with contextlib.suppress(ControlError):  # this daemon loads its files just now
-                if any(one.name == node and one.state == "offline" for one in local.status().nodes):
+                if any(one.name == node and one.state == "offline" for one in local_daemon.status().nodes):
                     self.others.remove(node)
                     self.down.append(node)
         if node in self.down:
@@ -196,7 +196,7 @@ class Cluster:
     def _runs_by(self, name: str) -> str:
         """By which files, "" where that cannot be said now."""
         try:
-            return next(node.definition for node in local.status().nodes if node.name == name)
+            return next(node.definition for node in local_daemon.status().nodes if node.name == name)
         except ControlError:
             return ""
 

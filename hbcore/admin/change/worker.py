@@ -17,8 +17,8 @@ from typing import Any
 
 import msgspec
 
-from hbcore.admin import inventory as survey
-from hbcore.admin.change import changeset as draft
+from hbcore.admin import inventory
+from hbcore.admin.change import changeset
 from hbcore.admin.change.changeset import Draft
 from hbcore.admin.change.rollout import Cluster
 from hbcore.admin.change.staging import examine_offered
@@ -41,11 +41,10 @@ from hbcore.api.schema import (
     VersionParams,
     WrittenParams,
 )
-from hbcore.cli.configure import group
-from hbcore.cli.configure import lvs as lvs_edit
-from hbcore.config.edit import node_edit as node_list
+from hbcore.cli.configure import group, lvs
+from hbcore.config.edit import node_edit
 from hbcore.daemon.api.config_worker import CatchUpResult
-from hbcore.host.storage import config_versions as versions
+from hbcore.host.storage import config_versions
 from hbcore.host.storage.config_versions import SHARED, ChangedMeanwhile, Relation, Step, Versions
 from hbcore.messages import say
 from hbcore.tunnel.protocol import path_to
@@ -115,14 +114,14 @@ def drafted(folder: Path, kept: Versions, words: Sequence[str]) -> Drafted:
     found = {node: there.found for node, there in made.found.items()}
     return Drafted(
         command=command, files=made.differences(), found=found, stops=made.gone, later=made.later, down=made.down,
-        base=versions.digest(made.before),
+        base=config_versions.digest(made.before),
     )  # fmt: skip
 
 
 def surveyed(folder: Path, *, own: bool) -> list[Surveyed]:
     cluster = None if own else Cluster.around(folder)
     node = cluster.me if cluster else os.environ.get("HBCORE_NODE", "")
-    return [survey.here(node, folder), *(cluster.survey() if cluster else [])]
+    return [inventory.here(node, folder), *(cluster.survey() if cluster else [])]
 
 
 def apply(folder: Path, asked: ApplyParams) -> int:
@@ -131,7 +130,7 @@ def apply(folder: Path, asked: ApplyParams) -> int:
     kept.finish()
     try:
         made = _draft(folder, kept, asked.words)
-        if versions.digest(made.before) != asked.base:
+        if config_versions.digest(made.before) != asked.base:
             raise ControlError("review-changed", name=SHARED[0])
         if made.refused:
             raise ControlError("review-refused")
@@ -152,12 +151,12 @@ def apply(folder: Path, asked: ApplyParams) -> int:
 def _draft(folder: Path, kept: Versions, words: Sequence[str]) -> Draft:
     """Raises ControlError."""
     change = _of(words)
-    return draft.make(folder, kept, *change.changed(change.parsed(words), folder, kept))
+    return changeset.make(folder, kept, *change.changed(change.parsed(words), folder, kept))
 
 
 def _of(words: Sequence[str]) -> Any:
     """The command that has them: `lvs` stands before its words, and of `group` those behind it are enough."""
-    return lvs_edit if words[:1] == ["lvs"] else group
+    return lvs if words[:1] == ["lvs"] else group
 
 
 def listed(kept: Versions) -> list[Version]:
@@ -167,11 +166,11 @@ def listed(kept: Versions) -> list[Version]:
     return known if now.id else [Version(id="", digest=now.digest), *known]
 
 
-def shown(one: versions.Version, *, files: bool = False) -> Version:
+def shown(one: config_versions.Version, *, files: bool = False) -> Version:
     """As the API has it."""
     texts = {name: one.files.get(name) for name in SHARED} if files else {}
     return Version(
-        id=one.id, digest=versions.digest(one.files), at=one.at, by=one.by, what=one.what,
+        id=one.id, digest=config_versions.digest(one.files), at=one.at, by=one.by, what=one.what,
         reason=one.reason, files=texts, nodes=msgspec.convert(one.nodes, NodeChange | None),
     )  # fmt: skip
 
@@ -180,14 +179,14 @@ def listed_here(kept: Versions, nodes: NodeChange | None) -> dict[str, bytes | N
     """This node's ha.cf with another list of nodes; nothing where that stays."""
     if nodes is None:
         return {}
-    change = node_list.Change(nodes.add, nodes.drop, tuple(nodes.ucast), tuple(nodes.gone))
+    change = node_edit.Change(nodes.add, nodes.drop, tuple(nodes.ucast), tuple(nodes.gone))
     text = (kept.present()["ha.cf"] or b"").decode("utf-8", "surrogateescape")
-    return {"ha.cf": node_list.in_ha_cf(text, change).encode("utf-8", "surrogateescape")}
+    return {"ha.cf": node_edit.in_ha_cf(text, change).encode("utf-8", "surrogateescape")}
 
 
 def take(kept: Versions, version: Version, onto: str) -> Taken:
     """A version that was made on another node."""
-    made = versions.Version(
+    made = config_versions.Version(
         number=0, id=version.id, at=version.at, by=version.by, what=version.what, reason=version.reason,
         files=version.files, nodes=msgspec.to_builtins(version.nodes),
     )  # fmt: skip
@@ -212,10 +211,10 @@ async def catch_up(folder: Path, runtime: Path, node: str) -> CatchUpResult:
                 return CatchUpResult()  # a weak key: the alarm that the files differ says what to do
             theirs = await client.versions()
             mine = kept.steps()
-            relation = versions.relation(mine, [Step(one.id, one.digest) for one in theirs])
+            relation = config_versions.relation(mine, [Step(one.id, one.digest) for one in theirs])
             if relation is Relation.APART:
                 return CatchUpResult(code="files-apart", args={"node": node})
-            missed = theirs[: versions.missed(mine, [Step(one.id, one.digest) for one in theirs])]
+            missed = theirs[: config_versions.missed(mine, [Step(one.id, one.digest) for one in theirs])]
             lists = [one for one in missed if one.nodes is not None]  # each changes ha.cf, which no other one brings
             if relation is Relation.SAME and not lists and mine[0].id and kept.present() == kept.all()[0].files:
                 return CatchUpResult(definition=examine_offered(folder, {}).definition)  # nor was ha.cf edited

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from hbcore.agents.exit_status import Kind
 from hbcore.agents.lookup import NO_FILE, Agent, Places, find
-from hbcore.config.lvs import load as balancing
+from hbcore.config.lvs import load
 from hbcore.config.syntax.lines import Findings
 from hbcore.daemon.drivers.lvs import TABLE
 from hbcore.model.config import ClusterConfig, GroupDef, Problem
@@ -48,7 +48,7 @@ def _kernel(file: Path) -> tuple[Problem, ...]:
 
 def _of(file: Path, folder: Path, group: GroupDef) -> Iterator[Problem]:
     name = str(file.relative_to(folder)) if file.is_relative_to(folder) else str(file)
-    director, problems = balancing.load(folder, name)
+    director, problems = load.load(folder, name)
     yield from problems
     found, own = Findings(name), {address.ip for address in group.addresses}
     for virtual in director.virtuals:

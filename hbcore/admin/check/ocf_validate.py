@@ -15,8 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from hbcore.admin.check.mounts import mounted
-from hbcore.agents import ocf
-from hbcore.agents import output as capture
+from hbcore.agents import ocf, output
 from hbcore.agents.exit_status import Kind
 from hbcore.agents.lookup import Agent, Places, find
 from hbcore.agents.script import Run, environment
@@ -70,4 +69,4 @@ async def _said(agent: Agent, resource: Resource, told: Mapping[str, str], scrat
     if result.code not in MEANT:
         return ""
     reason = REASON.search(result.output)
-    return shorten(reason[1] if reason else capture.last_words(result.output))
+    return shorten(reason[1] if reason else output.last_words(result.output))

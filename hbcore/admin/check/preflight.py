@@ -30,7 +30,7 @@ from hbcore.config.parsers.haresources import is_secret
 from hbcore.config.syntax.lines import Findings, nearest
 from hbcore.config.syntax.values import show
 from hbcore.engine.groups.log_buffer import listed
-from hbcore.host.net import vip_placement as placing
+from hbcore.host.net import vip_placement
 from hbcore.host.net.procfs_net import (
     PROC,
     Subnets,
@@ -114,9 +114,9 @@ def examine(config_dir: Path, node: str | None = None, *, here: bool = True, pro
             problems += (*_fixed(config, proc), *_answering(config, proc), *_unguarded(mine))
     config = None if failed(problems) else config
     if draft is not None and any(group.director for group in draft.groups):
-        from hbcore.admin.check import lvs as balancer_files  # with libraries that only those need who balance
+        from hbcore.admin.check import lvs  # with libraries that only those need who balance
 
-        problems += balancer_files.problems(draft, config_dir)
+        problems += lvs.problems(draft, config_dir)
     return Examined(config, loaded.keys, scripts, tuple(sorted(problems, key=place)), draft)
 
 
@@ -276,7 +276,9 @@ def _parameters(agent: Agent, resource: Resource, line: int, found: Findings) ->
         if near:
             found.error(line, "ocf-param-near", resource=resource.name, name=name, near=near)
         else:
-            found.warning(line, "ocf-param-unknown", resource=resource.name, name=name, known=placing.some(list(known)))
+            found.warning(
+                line, "ocf-param-unknown", resource=resource.name, name=name, known=vip_placement.some(list(known))
+            )
     for name in (name for name, required in known.items() if required and name not in given):
         if (agent.name, name) not in ocf.STARTS_WITHOUT:
             found.error(line, "ocf-param-missing", resource=resource.name, name=name)
@@ -364,7 +366,7 @@ def _instead(device: str, config: ClusterConfig, devices: Sequence[str], subnets
     """
     there = [link.target for link in config.links if link.to_peer and link.device == device]
     there += [address.ip for group in config.groups for address in group.addresses if address.device == device]
-    return next(filter(None, (device_of(ip, subnets) for ip in there)), "") or placing.meant(device, devices)
+    return next(filter(None, (device_of(ip, subnets) for ip in there)), "") or vip_placement.meant(device, devices)
 
 
 def _missing(
@@ -374,7 +376,9 @@ def _missing(
     if real := name_behind(device):
         found.error(line, "device-altname", device=device, real=real)
         return
-    found.warning(line, code + "-near" * bool(near), device=device, near=near, devices=placing.some(devices), **args)
+    found.warning(
+        line, code + "-near" * bool(near), device=device, near=near, devices=vip_placement.some(devices), **args
+    )
 
 
 def _wider(address: Address, device: str, subnets: Subnets) -> IPv4Network | IPv6Network | None:

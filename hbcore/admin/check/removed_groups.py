@@ -5,7 +5,7 @@ Owns that warning, before a restart is tried; daemon/orphaned.py refuses it. Mus
 
 from __future__ import annotations
 
-from hbcore.admin import local_daemon as local
+from hbcore.admin import local_daemon
 from hbcore.api.client.public import ControlError
 from hbcore.config.syntax.lines import Findings
 from hbcore.model.config import ClusterConfig, Problem
@@ -16,7 +16,7 @@ ASK_S = 3.0
 def left_out(config: ClusterConfig) -> tuple[Problem, ...]:
     """By what hbcored says now; nothing where none runs."""
     try:
-        status = local.status(seconds=ASK_S)
+        status = local_daemon.status(seconds=ASK_S)
     except ControlError:
         return ()
     found = Findings("haresources")

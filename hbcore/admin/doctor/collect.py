@@ -15,7 +15,7 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Literal
 
-from hbcore.admin import local_daemon as local
+from hbcore.admin import local_daemon
 from hbcore.admin.check import preflight
 from hbcore.admin.doctor.facts import (
     LONGEST,
@@ -40,8 +40,8 @@ from hbcore.api.schema import Status
 from hbcore.cli.install.firewall import openings
 from hbcore.config.load import PARTS, load
 from hbcore.config.mounts import mounts
-from hbcore.host.firewall import inspect_nftables as firewall
-from hbcore.host.net import procfs_net as network
+from hbcore.host.firewall import inspect_nftables
+from hbcore.host.net import procfs_net
 from hbcore.host.procfs import ROOT, children, programs, read, taken
 from hbcore.messages import say
 from hbcore.model.config import ClusterConfig, Problem, Resource, Severity
@@ -68,7 +68,7 @@ def facts(folder: Path, root: Path = ROOT) -> Facts:
     if trouble not in ("", "no-daemon"):
         unseen.append("daemon")
     running = dict(programs(root))
-    own = sorted(network.own_addresses(root / "proc"))
+    own = sorted(procfs_net.own_addresses(root / "proc"))
     known = Facts(
         node=node,
         uname=uname,
@@ -92,7 +92,7 @@ def facts(folder: Path, root: Path = ROOT) -> Facts:
         return known
     ports = {link.port for link in config.links if link.on_network}
     wanted = openings(config, set(own))
-    rules = asyncio.run(firewall.ruleset())
+    rules = asyncio.run(inspect_nftables.ruleset())
     if rules is None:
         unseen.append("firewall")
     found = {
@@ -260,11 +260,11 @@ def audited(root: Path, running: set[str]) -> bool:
     return "auditd" in running and "NETFILTER_CFG" not in rules + read(root / "etc/audit/audit.rules")
 
 
-def shut(rules: Iterable[dict[str, object]], wanted: Iterable[firewall.Packet]) -> Iterator[Shut]:
+def shut(rules: Iterable[dict[str, object]], wanted: Iterable[inspect_nftables.Packet]) -> Iterator[Shut]:
     """Those of another node that a rule here surely drops."""
     book = list(rules)
     for packet in wanted:
-        ruled = firewall.dropped(book, packet)
+        ruled = inspect_nftables.dropped(book, packet)
         if ruled is not None and ruled.sure:
             yield Shut(packet.device, packet.port, ruled.chain, packet.kind)
 
@@ -272,7 +272,7 @@ def shut(rules: Iterable[dict[str, object]], wanted: Iterable[firewall.Packet]) 
 def _status() -> tuple[Status | None, str]:
     """What hbcored says here, or None and the code of why not."""
     try:
-        return local.status(seconds=ASK_S), ""
+        return local_daemon.status(seconds=ASK_S), ""
     except ControlError as error:
         return None, error.code
 

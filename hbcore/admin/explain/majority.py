@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from hbcore.admin.explain import two_node as pair
+from hbcore.admin.explain import two_node
 from hbcore.admin.explain.model import HEAVY, LIGHT, Fault, View, hole
 from hbcore.admin.explain.monitoring import Said
 from hbcore.config.syntax.values import show
@@ -21,7 +21,7 @@ def _power(view: View) -> Fault:
     here += view.of("m-light", "open", after=show(deadtime_ns + valid_s(view.lease) * SECOND))
     here += view.of("x-fenced", "fenced", deadtime=view.deadtime)
     here += view.of("m-watched", "watched", after=show(deadtime_ns + RESET_NS)) + view.of("m-waits", *HEAVY)
-    return Fault("when-power", (*here, *pair.waiting(view), pair.back(view)))
+    return Fault("when-power", (*here, *two_node.waiting(view), two_node.back(view)))
 
 
 def _frozen(view: View) -> Fault:
@@ -65,6 +65,19 @@ def _boot(view: View) -> Fault:
 
 
 ANSWERS: tuple[Callable[[View], Fault | None], ...] = (
-    _power, _frozen, pair.process, _paused, _minority, _parted, _witness, pair.one_link, _card, pair.idle, _boot,
-    pair.leave, pair.service, pair.start, pair.stop,
-)  # fmt: skip
+    _power,
+    _frozen,
+    two_node.process,
+    _paused,
+    _minority,
+    _parted,
+    _witness,
+    two_node.one_link,
+    _card,
+    two_node.idle,
+    _boot,
+    two_node.leave,
+    two_node.service,
+    two_node.start,
+    two_node.stop,
+)

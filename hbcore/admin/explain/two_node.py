@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from hbcore.admin.explain import monitoring as care
+from hbcore.admin.explain import monitoring
 from hbcore.admin.explain.model import HEAVY, LIGHT, Fault, View, hole
 from hbcore.admin.explain.monitoring import Said
 from hbcore.config.syntax.values import show
@@ -140,19 +140,19 @@ def leave(view: View) -> Fault:
 
 def service(view: View) -> Fault | None:
     """`x-address`: of groups that have one."""
-    here = care.failing(view.config.groups)
+    here = monitoring.failing(view.config.groups)
     if any(group.addresses for group in view.config.groups):
         here.append(("x-address", {}))
     return Fault("when-service", tuple(here), (("hb-service", {}),)) if here else None
 
 
 def start(view: View) -> Fault:
-    hangs = care.hanging("x-start-hangs", view.config.groups, lambda one: one.start_ns)
+    hangs = monitoring.hanging("x-start-hangs", view.config.groups, lambda one: one.start_ns)
     return Fault("when-start", (("x-start", {}), *hangs), (("hb-start", {}),))
 
 
 def stop(view: View) -> Fault:
-    hangs = care.hanging("x-stop-hangs", view.config.groups, lambda one: one.stop_ns)
+    hangs = monitoring.hanging("x-stop-hangs", view.config.groups, lambda one: one.stop_ns)
     return Fault("when-stop", (("x-stop", {"tries": 1 + STOP_RETRIES}), *hangs), (("hb-stop", {}),))
 
 

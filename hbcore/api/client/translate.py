@@ -14,7 +14,7 @@ from msgspec import inspect
 from msgspec.structs import replace
 
 from hbcore.api.schema import Link, LvsServer, Output, PowerSwitch, Resource, Struct
-from hbcore.messages import i18n as language
+from hbcore.messages import i18n
 
 T = TypeVar("T")
 
@@ -25,7 +25,7 @@ WITHOUT_CODE: dict[Any, str] = {
 
 def retold(answer: T) -> T:
     """An answer, a list of them, or anything else, which stays."""
-    return cast(T, _retold(answer)) if language.foreign() else answer
+    return cast(T, _retold(answer)) if i18n.foreign() else answer
 
 
 def _retold(value: Any) -> Any:
@@ -43,7 +43,7 @@ def _struct(value: Any) -> Any:
     sentence, others = _where(kind)
     new = {}
     if sentence and (text := getattr(value, sentence)):
-        told = language.retold(text, getattr(value, "code", ""))
+        told = i18n.retold(text, getattr(value, "code", ""))
         if told != text:
             new[sentence] = told
     for name in others:

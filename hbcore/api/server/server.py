@@ -26,8 +26,7 @@ from hbcore.api.schema import (
     RpcError,
     Status,
 )
-from hbcore.api.server import auth as callers
-from hbcore.api.server import listener as endpoint
+from hbcore.api.server import auth, listener
 from hbcore.api.server.auth import Caller
 from hbcore.api.server.connection import Latest, Peer
 from hbcore.api.server.fair_queue import Turns
@@ -48,11 +47,11 @@ class Server:
     """
 
     def __init__(
-        self, backend: ClusterBackend, path: Path | None = None, groups: Mapping[str, Role] = callers.GROUPS
+        self, backend: ClusterBackend, path: Path | None = None, groups: Mapping[str, Role] = auth.GROUPS
     ) -> None:
         """`groups`: by name, the role of their members, the most powerful first."""
         self.backend = backend
-        self.path = path or endpoint.default_path()
+        self.path = path or listener.default_path()
         self.dropped = 0
         self._peers: list[Peer] = []  # the oldest first
         self._turns = Turns()
@@ -60,7 +59,7 @@ class Server:
         self._names = ("", "")  # node and cluster
         self._tasks: set[asyncio.Task[None]] = set()
         self._named = next(iter(groups))
-        self._groups = {gid: role for name, role in groups.items() if (gid := callers.gid_of(name)) is not None}
+        self._groups = {gid: role for name, role in groups.items() if (gid := auth.gid_of(name)) is not None}
         self._listening: socket.socket | None = None
         self._inode = 0
 
@@ -75,7 +74,7 @@ class Server:
 
     async def start(self) -> None:
         """Raises ControlError where the socket cannot be had (endpoint.listen)."""
-        self._listening = endpoint.listen(self.path, list(self._groups))
+        self._listening = listener.listen(self.path, list(self._groups))
         self._inode = os.stat(self.path).st_ino
         self._learn_names()
         self._tasks.add(asyncio.create_task(self._welcome(self._listening)))
@@ -83,9 +82,9 @@ class Server:
     async def serve(self, sock: socket.socket) -> None:
         """Nobody but the one at the other end of `sock`, who has started this process, until he leaves."""
         self._learn_names()
-        who = callers.caller(sock)
+        who = auth.caller(sock)
         sock.setblocking(False)
-        await (await self._join(sock, who, callers.role_of(who, self._groups) or "viewer"))
+        await (await self._join(sock, who, auth.role_of(who, self._groups) or "viewer"))
 
     def _learn_names(self) -> None:
         status = self.backend.status()
@@ -99,7 +98,7 @@ class Server:
         await asyncio.gather(*tasks, return_exceptions=True)
         if self._listening is not None:
             self._listening.close()
-            endpoint.remove(self.path, self._inode)
+            listener.remove(self.path, self._inode)
 
     def publish(self, status: Status) -> None:
         """Send `status` to the windows that subscribed; encoded once, and it takes the place of one not yet sent."""
@@ -144,8 +143,8 @@ class Server:
 
     def _admitted(self, sock: socket.socket) -> tuple[Caller, Role] | None:
         """Who it is and may be; None where it was told why not, and closed."""
-        who = callers.caller(sock)
-        role = callers.role_of(who, self._groups)
+        who = auth.caller(sock)
+        role = auth.role_of(who, self._groups)
         if role is None:
             _refuse(sock, -32001, "not-permitted", group=self._named)
             return None

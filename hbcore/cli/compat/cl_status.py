@@ -65,10 +65,10 @@ def main(argv: Sequence[str] | None = None) -> int:
 
 
 def _ask(asked: Asked) -> Answer:
-    from hbcore.admin import local_daemon as local
+    from hbcore.admin import local_daemon
 
     try:
-        return answer(asked, local.status(tool="cl_status", seconds=ANSWER_S))
+        return answer(asked, local_daemon.status(tool="cl_status", seconds=ANSWER_S))
     except ControlError as error:
         return without(asked, error)
 

@@ -15,8 +15,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from hbcore import fill_streams
-from hbcore.messages import i18n as language
-from hbcore.messages import say
+from hbcore.messages import i18n, say
 
 if TYPE_CHECKING:
     from hbcore.api.schema import Status
@@ -37,7 +36,7 @@ def main(argv: Sequence[str] | None = None) -> int:
         sys.stderr.write(say("old-which", names=", ".join(NAMES)) + "\n")
         return FAILED
     if name not in FOR_SCRIPTS:
-        language.choose(os.environ)
+        i18n.choose(os.environ)
     return NAMES[name](words)
 
 
@@ -73,11 +72,11 @@ def _moved(name: str, command: str, words: Sequence[str], *, serve: bool = False
 
 def _asked(name: str) -> Status | None:
     """None where no daemon answers, which is told with the order itself."""
-    from hbcore.admin import local_daemon as local
+    from hbcore.admin import local_daemon
     from hbcore.api.client.public import ControlError
 
     try:
-        return local.status(tool=name)
+        return local_daemon.status(tool=name)
     except ControlError:
         return None
 
@@ -89,9 +88,9 @@ def _status(words: Sequence[str]) -> int:
 
 
 def _propagate(words: Sequence[str]) -> int:
-    from hbcore.cli.configure import config_copy as propagate
+    from hbcore.cli.configure import config_copy
 
-    return propagate.main(words)
+    return config_copy.main(words)
 
 
 def _send_arp(words: Sequence[str]) -> int:

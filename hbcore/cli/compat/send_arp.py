@@ -19,7 +19,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import NoReturn
 
-from hbcore.host.neighbor import arp_frames as frames
+from hbcore.host.neighbor import arp_frames
 from hbcore.messages import say
 
 MOST_TIMES, MOST_MS = 10_000, 3_600_000
@@ -55,10 +55,10 @@ def _send(args: argparse.Namespace) -> None:
     device = args.device.partition(":")[0]  # eth0:0 was the name of an address on eth0
     try:
         with socket.socket(socket.AF_PACKET, socket.SOCK_RAW | socket.SOCK_CLOEXEC, 0) as sock:
-            sock.bind((device, frames.ETHERTYPE))
+            sock.bind((device, arp_frames.ETHERTYPE))
             own = bytes(sock.getsockname()[4])
             # the frame itself comes from this card, whatever it says: switches learn from that where the card is
-            both = [frame[:6] + own + frame[12:] for frame in frames.tell(args.mac or own, args.ip)]
+            both = [frame[:6] + own + frame[12:] for frame in arp_frames.tell(args.mac or own, args.ip)]
             for left in range(args.times * len(both) - 1, -1, -1):
                 sock.send(both[-1 - left % len(both)])
                 if left:

@@ -10,9 +10,8 @@ import sys
 from pathlib import Path
 
 from hbcore.api.errors import ControlError
-from hbcore.cli import confirm as review
-from hbcore.cli import render as show
-from hbcore.cli.configure import config_copy as propagate
+from hbcore.cli import confirm, render
+from hbcore.cli.configure import config_copy
 from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.config.load import PARTS
 from hbcore.host.storage.config_versions import NAMES, SHARED, Texts, Version, Versions, digest
@@ -26,9 +25,9 @@ def history(args: argparse.Namespace) -> int:
     versions = Versions(folder)
     versions.finish()
     if args.act == "copy":
-        return propagate.bring(args, Path(args.config), PARTS)
+        return config_copy.bring(args, Path(args.config), PARTS)
     if args.act == "rollback":
-        return review.change(args, versions, *_back(versions, numbered(folder, versions, args.version)))
+        return confirm.change(args, versions, *_back(versions, numbered(folder, versions, args.version)))
     known = versions.all()
     if args.act == "history":
         _list(args, known, versions)
@@ -82,7 +81,7 @@ def _list(args: argparse.Namespace, known: list[Version], versions: Versions) ->
         (str(one.number), day_clock(one.at), one.by or "-", one.what or say("version-found"), one.reason)
         for one in known
     ]
-    put_lines(show.table(rows, show.Paint(sys.stdout), ""))
+    put_lines(render.table(rows, render.Paint(sys.stdout), ""))
     if not known or known[0].files != versions.present():
         put_lines([say("version-by-hand" if known else "version-none", path=args.config)])
 
@@ -93,4 +92,4 @@ def _whole(texts: dict[str, str]) -> list[str]:
 
 def _difference(name: str, before: Version | None, after: Version) -> list[str]:
     old = (before.files[name] if before else None) or b""
-    return show.difference(old, after.files[name] or b"", f"{name} {after.number - 1}", f"{name} {after.number}")
+    return render.difference(old, after.files[name] or b"", f"{name} {after.number - 1}", f"{name} {after.number}")

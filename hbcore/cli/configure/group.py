@@ -15,18 +15,15 @@ from pathlib import Path
 
 import msgspec
 
-from hbcore.admin import name_matching as names
+from hbcore.admin import name_matching
 from hbcore.agents import metadata
 from hbcore.agents.exit_status import Kind
 from hbcore.agents.lookup import LDIRECTORD, UNIT_DIRS, Agent, Places, find
 from hbcore.api.errors import ControlError
 from hbcore.api.schema import Written
-from hbcore.cli import confirm as review
-from hbcore.cli import parser as grammar
-from hbcore.cli import remote_argv as sent
-from hbcore.cli.configure import config as history
-from hbcore.config.edit import group_edit as change
-from hbcore.config.edit import haresources_edit, ldirectord_edit
+from hbcore.cli import confirm, parser, remote_argv
+from hbcore.cli.configure import config
+from hbcore.config.edit import group_edit, haresources_edit, ldirectord_edit
 from hbcore.config.edit.group_edit import Edit, Files
 from hbcore.config.parsers import ha_cf, haresources, hbcore_yaml
 from hbcore.config.parsers.haresources import GroupLine
@@ -52,7 +49,7 @@ def group(args: argparse.Namespace) -> int:
     _refuse_masks(args.words)
     args.line = line(args.words)
     before, after = changed(args, folder, versions)
-    return review.change(args, versions, before, after)
+    return confirm.change(args, versions, before, after)
 
 
 def line(words: Sequence[str]) -> str:
@@ -62,8 +59,8 @@ def line(words: Sequence[str]) -> str:
 
 def parsed(words: Sequence[str]) -> argparse.Namespace:
     """`words`: those behind `hbctl group`. Raises ControlError where they mean no change."""
-    args = sent.parsed(["group", *words])
-    if args.act not in grammar.EDITS:
+    args = remote_argv.parsed(["group", *words])
+    if args.act not in parser.EDITS:
         raise ControlError("draft-words", why=args.act)
     _refuse_masks(words)
     return args
@@ -78,8 +75,8 @@ def _refuse_masks(words: Sequence[str]) -> None:
 def changed(args: argparse.Namespace, folder: Path, versions: Versions) -> tuple[Texts, Texts]:
     """The files before and after. Raises ControlError as `group`."""
     if args.act == "undo":
-        return history.before_last(folder, versions)
-    for option in grammar.RELATIONS:
+        return config.before_last(folder, versions)
+    for option in parser.RELATIONS:
         if getattr(args, option.replace("-", "_"), None) is not None:
             raise ControlError("only-pacemaker", option=f"--{option}")
     before = versions.present()
@@ -88,7 +85,7 @@ def changed(args: argparse.Namespace, folder: Path, versions: Versions) -> tuple
     nodes = [one.word for one in ha_cf.parse((before["ha.cf"] or b"").decode("utf-8", "replace"))[0].nodes]
     try:
         new = {"add": _added, "edit": _edited, "delete": _deleted}[args.act](args, old, nodes, folder)
-    except change.Unsafe:
+    except group_edit.Unsafe:
         raise ControlError("group-unsafe", act=args.act) from None
     after = {**before, "haresources": new.haresources.encode("utf-8", "surrogateescape")}
     if servers := getattr(args, "servers", ""):
@@ -145,12 +142,12 @@ def _readable(folder: Path, files: Files) -> None:
 def _added(args: argparse.Namespace, old: Files, nodes: Sequence[str], folder: Path) -> Files:
     groups = haresources.parse(old.haresources)[0]
     if args.home:
-        home = names.resolve("node", args.home, nodes) if nodes else args.home
+        home = name_matching.resolve("node", args.home, nodes) if nodes else args.home
     elif nodes:
         home = min(nodes, key=lambda node: sum(group.node == node for group in groups))
     else:
         raise ControlError("group-home", path=folder / "ha.cf")
-    new = change.add(old, [home, *map(_word, args.resources)], _line(args.note))
+    new = group_edit.add(old, [home, *map(_word, args.resources)], _line(args.note))
     return _cared(args, new, len(groups), range(len(args.resources)), folder)
 
 
@@ -165,13 +162,13 @@ def _edited(args: argparse.Namespace, old: Files, nodes: Sequence[str], folder: 
         for word, after in args.add
     ]
     wanted = Edit(
-        home=names.resolve("node", args.home, nodes) if args.home else "",
+        home=name_matching.resolve("node", args.home, nodes) if args.home else "",
         note=None if args.note is None else _line(args.note),
         changed={_resource(name, group, words): _word(word) for name, word in args.changed},
         dropped=dropped,
         added=added,
     )
-    new = change.edit(old, place, wanted)
+    new = group_edit.edit(old, place, wanted)
     moved = {words[place] for place in dropped}
     fresh = {word for _, word in added if word not in moved} | {word for _, word in args.changed}
     now = haresources.parse(new.haresources)[0][place : place + 1]  # none where a new word is wrong
@@ -180,7 +177,7 @@ def _edited(args: argparse.Namespace, old: Files, nodes: Sequence[str], folder: 
 
 
 def _deleted(args: argparse.Namespace, old: Files, nodes: Sequence[str], folder: Path) -> Files:
-    return change.delete(old, _find(args.group, old)[0], keep_comments=args.keep_comments)
+    return group_edit.delete(old, _find(args.group, old)[0], keep_comments=args.keep_comments)
 
 
 def _title(given: str | None) -> str | None:
@@ -204,7 +201,7 @@ def _cared(args: argparse.Namespace, files: Files, place: int, fresh: Sequence[i
             raise ControlError("group-care", given=text)
         cares.setdefault(_resource(said[1], group, words), {})[said[2]] = said[3]
     said_of = {n: care for n, care in cares.items() if care}
-    return change.edit(files, place, Edit(weight=args.weight, title=_title(args.name), cares=said_of))
+    return group_edit.edit(files, place, Edit(weight=args.weight, title=_title(args.name), cares=said_of))
 
 
 def _advised(resource: Resource, folder: Path) -> dict[str, str]:
@@ -221,7 +218,7 @@ def _find(given: str, files: Files) -> tuple[int, GroupLine]:
     groups = haresources.parse(files.haresources)[0]
     titles = {tag.group: tag.title for tag in _tags(files)}
     known = [group.name for group in groups]
-    place = known.index(names.group(given, {name: titles.get(name, "") for name in known}, prefix=False))
+    place = known.index(name_matching.group(given, {name: titles.get(name, "") for name in known}, prefix=False))
     return place, groups[place]
 
 
@@ -239,7 +236,7 @@ def _resource(given: str, group: GroupLine, words: Sequence[str]) -> int:
     if given in words:
         return words.index(given)
     known = [resource.name for resource in group.resources]
-    return known.index(names.resolve("resource", given, known))
+    return known.index(name_matching.resolve("resource", given, known))
 
 
 def _word(given: str) -> str:

@@ -15,7 +15,7 @@ import msgspec
 from hbcore.api.client.public import ControlError, Target, connect
 from hbcore.api.client.transport import Ask
 from hbcore.api.schema import Applied, Drafted, Settled
-from hbcore.cli import render as show
+from hbcore.cli import render
 from hbcore.cli.operate.actions import told
 from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.messages import say
@@ -57,7 +57,7 @@ def lines(drafted: Drafted) -> Iterator[str]:
     """What would change, what follows from it, and what is to say about it."""
     for name, difference in drafted.files.items():
         yield from (name, *(f"  {line}" for line in difference))
-    yield from show.effect_lines(drafted.effects, show.Paint(sys.stdout))
+    yield from render.effect_lines(drafted.effects, render.Paint(sys.stdout))
     for there in drafted.found.values():
         yield from (f"{one.severity}: {one.text}" for one in there)
     yield from (say("review-stops", group=name) for name in drafted.stops)

@@ -24,10 +24,9 @@ from hbcore.api.errors import ControlError
 from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.config.load import FILES, OPTIONAL
 from hbcore.config.parsers.ha_cf_links import MCAST_EXAMPLE
-from hbcore.config.syntax import address, values
-from hbcore.config.syntax import paste_artifacts as pasted
+from hbcore.config.syntax import address, paste_artifacts, values
 from hbcore.config.syntax.values import Fault
-from hbcore.host.net import procfs_net as network
+from hbcore.host.net import procfs_net
 from hbcore.messages import say
 from hbcore.messages.text_width import fold
 from hbcore.model.config import Address, Problem, Severity
@@ -93,7 +92,7 @@ def init(args: argparse.Namespace) -> int:
 # -- what is asked and found out ---------------------------------------------------------------------------------------
 
 
-def wished(args: argparse.Namespace, proc: Path = network.PROC) -> Wish:
+def wished(args: argparse.Namespace, proc: Path = procfs_net.PROC) -> Wish:
     """From the options, and from this machine what they leave out. Raises ControlError naming the option."""
     if not args.peer:
         raise ControlError("init-no-peer")
@@ -102,8 +101,8 @@ def wished(args: argparse.Namespace, proc: Path = network.PROC) -> Wish:
     peers = tuple(dict.fromkeys((*(_read("--peer", name, values.node) for name in args.peer), *witness)))
     if node in peers:
         raise ControlError("init-peer-self", peer=node)
-    vip = _vip(args.address, network.own_subnets(proc)) if args.address else None
-    route = network.default_route(proc)
+    vip = _vip(args.address, procfs_net.own_subnets(proc)) if args.address else None
+    route = procfs_net.default_route(proc)
     ping = _read("--ping", args.ping, values.host_ipv4) if args.ping else route[0] if route else None
     wires = tuple(_wires(args, vip, route, proc))
     spec = "/".join(str(part) for part in (vip.ip, vip.prefix, vip.device, vip.broadcast) if part) if vip else None
@@ -114,7 +113,7 @@ def wished(args: argparse.Namespace, proc: Path = network.PROC) -> Wish:
 
 
 def _read(option: str, word: str, read: Callable[[str], str | Fault]) -> str:
-    if (found := pasted.trace(word)) is not None:
+    if (found := paste_artifacts.trace(word)) is not None:
         what = say(found.code, column=found.column, write=found.line, **found.args)
         raise ControlError("init-option", option=option, what=what)
     value = read(word)
@@ -123,7 +122,7 @@ def _read(option: str, word: str, read: Callable[[str], str | Fault]) -> str:
     return value
 
 
-def _vip(spec: str, subnets: network.Subnets) -> Address:
+def _vip(spec: str, subnets: procfs_net.Subnets) -> Address:
     """The address with its mask and device, which the subnet tells where they are left out."""
     read = address.parse(spec)
     if isinstance(read, Fault):
@@ -141,7 +140,7 @@ def _vip(spec: str, subnets: network.Subnets) -> Address:
 def _wires(
     args: argparse.Namespace, vip: Address | None, route: tuple[str, str] | None, proc: Path
 ) -> Iterator[tuple[str, tuple[str, ...]]]:
-    devices = [d for d in network.own_devices(proc) if d != "lo"]
+    devices = [d for d in procfs_net.own_devices(proc) if d != "lo"]
     for device in args.device or ():
         if device not in devices:
             raise ControlError("init-device", device=device, devices=", ".join(devices) or "-")
@@ -159,8 +158,8 @@ def _wires(
 
 def _ucast(ip: str, vip: Address | None, proc: Path) -> tuple[str, tuple[str, ...]]:
     """Device, own address and the peer's."""
-    for net, device in network.own_subnets(proc):
-        own = sorted(a for a in network.own_addresses(proc) if ip_address(a) in net and (vip is None or a != vip.ip))
+    for net, device in procfs_net.own_subnets(proc):
+        own = sorted(a for a in procfs_net.own_addresses(proc) if ip_address(a) in net and (vip is None or a != vip.ip))
         if ip_address(ip) in net and own:
             return device, (own[0], ip)
     raise ControlError("init-peer-far", ip=ip)

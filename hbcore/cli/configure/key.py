@@ -23,7 +23,7 @@ from hbcore.api.sanitize import clean
 from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.config.load import load
 from hbcore.config.parsers import authkeys
-from hbcore.host.storage import atomic_file as files
+from hbcore.host.storage import atomic_file
 from hbcore.messages import say
 from hbcore.model.keys import Keyring
 
@@ -62,7 +62,7 @@ def renew(args: argparse.Namespace) -> int:
 def _put_here(path: Path, text: str, before: str, me: str) -> None:
     if digest(path.read_bytes()) != before:
         raise ControlError("key-kept", node=me, why=say("review-changed", name=SECRET))
-    files.put(path, text.encode(), 0o600)
+    atomic_file.put(path, text.encode(), 0o600)
     if why := asyncio.run(reread()):
         raise ControlError("key-kept", node=me, why=why)
 

@@ -12,9 +12,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from hbcore.api.errors import ControlError
-from hbcore.cli import confirm as review
-from hbcore.cli import parser as grammar
-from hbcore.cli import remote_argv as sent
+from hbcore.cli import confirm, parser, remote_argv
 from hbcore.config.edit import ldirectord_edit
 from hbcore.host.storage.config_versions import LDIRECTORD_CF, Texts, Versions
 
@@ -24,7 +22,7 @@ def change(args: argparse.Namespace) -> int:
     folder = Path(args.config).absolute()
     versions = Versions(folder)
     versions.finish()
-    return review.change(args, versions, *changed(args, folder, versions))
+    return confirm.change(args, versions, *changed(args, folder, versions))
 
 
 def line(words: Sequence[str]) -> str:
@@ -34,8 +32,8 @@ def line(words: Sequence[str]) -> str:
 
 def parsed(words: Sequence[str]) -> argparse.Namespace:
     """`words`: those behind `hbctl`. Raises ControlError where they mean no change."""
-    args = sent.parsed(words)
-    if args.command != "lvs" or args.act not in grammar.LVS_EDITS:
+    args = remote_argv.parsed(words)
+    if args.command != "lvs" or args.act not in parser.LVS_EDITS:
         raise ControlError("draft-words", why=" ".join(words[:2]))
     return args
 

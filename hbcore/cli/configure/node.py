@@ -15,18 +15,17 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from hbcore.admin import local_daemon as local
-from hbcore.admin import name_matching as names
-from hbcore.admin.change import changeset as draft
+from hbcore.admin import local_daemon, name_matching
+from hbcore.admin.change import changeset
 from hbcore.admin.change.receive import File
 from hbcore.admin.change.rollout import Cluster
 from hbcore.admin.check import unicast
 from hbcore.api.client.target import parse_host
 from hbcore.api.errors import ControlError
-from hbcore.cli import confirm as review
-from hbcore.cli.configure import config_copy as propagate
+from hbcore.cli import confirm
+from hbcore.cli.configure import config_copy
 from hbcore.cli.operate.status import put_json, put_lines
-from hbcore.config.edit import node_edit as node_list
+from hbcore.config.edit import node_edit
 from hbcore.config.edit.node_edit import Change
 from hbcore.config.load import PARTS, load
 from hbcore.config.parsers import ha_cf, haresources
@@ -59,14 +58,15 @@ def change(args: argparse.Namespace) -> int:
         _refuse(cluster, wanted)
     steps = [(after, wanted)] if args.only_here else list(_steps(before, after, wanted, back))
     drafts = [
-        draft.make(folder, versions, present, texts, only_here=args.only_here, nodes=nodes) for texts, nodes in steps
+        changeset.make(folder, versions, present, texts, only_here=args.only_here, nodes=nodes)
+        for texts, nodes in steps
     ]
     heard = None
     if not args.json:
-        review.show(drafts[-1], folder)
+        confirm.show(drafts[-1], folder)
     refused = any(one.refused for one in drafts)
     if not refused and not args.dry_run:
-        if not review.agreed(args):
+        if not confirm.agreed(args):
             raise ControlError("act-nothing-done")
         heard = _carried_out(args, folder, versions, steps, wanted)
     if args.json:
@@ -100,7 +100,7 @@ def _wanted(args: argparse.Namespace, before: Texts) -> Change:
         return Change()
     old = _nodes(before)
     add = _name(args.new) if args.act != "remove" else ""
-    drop = names.resolve("node", args.node, old) if args.act != "add" else ""
+    drop = name_matching.resolve("node", args.node, old) if args.act != "add" else ""
     if add in old:
         raise ControlError("node-there", node=add)
     home = [one.name for one in haresources.parse(_text(before, "haresources"))[0] if one.node == drop]
@@ -130,11 +130,11 @@ def _text(texts: Texts, name: str) -> str:
 
 
 def _after(before: Texts, wanted: Change, *, witness: bool) -> Texts:
-    yaml = node_list.in_yaml(_text(before, "hbcore.yaml"), wanted, witness=witness)
+    yaml = node_edit.in_yaml(_text(before, "hbcore.yaml"), wanted, witness=witness)
     made = {
-        "ha.cf": node_list.in_ha_cf(_text(before, "ha.cf"), wanted),
-        "haresources": node_list.in_haresources(_text(before, "haresources"), wanted),
-        "hbcore.yaml": node_list.with_majority(yaml, wanted=False),
+        "ha.cf": node_edit.in_ha_cf(_text(before, "ha.cf"), wanted),
+        "haresources": node_edit.in_haresources(_text(before, "haresources"), wanted),
+        "hbcore.yaml": node_edit.with_majority(yaml, wanted=False),
     }
     changed = {name: text.encode("utf-8", "surrogateescape") for name, text in made.items() if text}
     return {**before, **changed}
@@ -154,7 +154,7 @@ def _steps(before: Texts, after: Texts, nodes: Change, back: Change) -> Iterator
 
 
 def _agreeing(texts: Texts) -> Texts:
-    yaml = node_list.with_majority(_text(texts, "hbcore.yaml"), wanted=True)
+    yaml = node_edit.with_majority(_text(texts, "hbcore.yaml"), wanted=True)
     return {**texts, "hbcore.yaml": yaml.encode("utf-8", "surrogateescape")}
 
 
@@ -180,7 +180,7 @@ def _carried_out(
     if wanted.drop and not args.only_here:
         _rest(folder)  # it may have left just now
     for number, (texts, nodes) in enumerate(steps):
-        step = draft.make(folder, versions, versions.present(), texts, only_here=args.only_here, nodes=nodes)
+        step = changeset.make(folder, versions, versions.present(), texts, only_here=args.only_here, nodes=nodes)
         try:
             if step.cluster is not None and nodes.add:
                 _refuse(step.cluster, wanted)  # one may have gone down since the step before
@@ -199,10 +199,10 @@ def _carried_out(
 def _take_back(args: argparse.Namespace, folder: Path, versions: Versions, agreeing: Texts, wanted: Change) -> None:
     """Two nodes that both had to agree for a third one go on as before."""
     _rest(folder)  # until a node that was lost counts as down
-    yaml = node_list.with_majority(_text(agreeing, "hbcore.yaml"), wanted=False)
+    yaml = node_edit.with_majority(_text(agreeing, "hbcore.yaml"), wanted=False)
     before = {**agreeing, "hbcore.yaml": yaml.encode("utf-8", "surrogateescape")}
     targets = tuple(words.split()[-1] for words in wanted.ucast)
-    step = draft.make(folder, versions, versions.present(), before, nodes=Change("", wanted.add, (), targets))
+    step = changeset.make(folder, versions, versions.present(), before, nodes=Change("", wanted.add, (), targets))
     step.write(args.line, args.reason)
     step.load(together=True)
 
@@ -215,7 +215,7 @@ def _copy(args: argparse.Namespace, folder: Path, texts: Texts, *, start: bool =
     own = {name: (folder / name).read_bytes() for name in PARTS if name not in texts}
     files = [File(name, data) for name, data in {**texts, **own}.items() if data is not None]
     with contextlib.redirect_stdout(sys.stderr if args.json else sys.stdout):
-        taken = asyncio.run(propagate.propagate(target, files, args, start=start))
+        taken = asyncio.run(config_copy.propagate(target, files, args, start=start))
     if taken.error:
         raise ControlError("node-not-copied", node=target.host, why=taken.error)
     return taken.started
@@ -249,7 +249,7 @@ def _heard(node: str) -> bool:
 def _hearing() -> set[str]:
     """The nodes that this one hears, and that hear it."""
     try:
-        return {node.name for node in local.status().nodes if node.heard == "two-way"}
+        return {node.name for node in local_daemon.status().nodes if node.heard == "two-way"}
     except ControlError:  # the daemon loads its files just now
         return set()
 

@@ -15,7 +15,7 @@ from typing import Any
 
 import msgspec
 
-from hbcore.admin.doctor import rules as judge
+from hbcore.admin.doctor import rules
 from hbcore.admin.doctor.facts import Ask, Clock, Facts
 from hbcore.admin.doctor.rules import Finding
 from hbcore.api.client.target import Target, parse_host
@@ -31,39 +31,39 @@ QUESTIONS = 8  # of one conversation
 
 def doctor(args: argparse.Namespace) -> int:
     """Raises ControlError where there is no such directory, or nobody to be the peer."""
-    from hbcore.admin.doctor import collect as gather
+    from hbcore.admin.doctor import collect
 
     folder = Path(args.config)
     if not folder.exists():
         raise ControlError("no-such-path", path=folder)
-    here = gather.facts(folder.absolute())
+    here = collect.facts(folder.absolute())
     looked: list[Facts] = []
     found: list[Finding] = []
     for target in _peers(args.peer, here) if args.peer is not None else ():
         try:
             there, offset_ns, unsure_ns = _ask(target)
             looked.append(there)
-            found += judge.together(here, there, offset_ns, unsure_ns)
-            found += judge.alone(there, here)
+            found += rules.together(here, there, offset_ns, unsure_ns)
+            found += rules.alone(there, here)
         except ControlError as error:
             why = error.text.rstrip(".")
             found.append(Finding(str(target), Severity.WARNING, "dr-peer-unseen", "fix-peer-unseen", {"why": why}))
-    found = judge.sorted_findings([*judge.alone(here, looked[0] if looked else None), *found])
+    found = rules.sorted_findings([*rules.alone(here, looked[0] if looked else None), *found])
     if args.json:
         put_json([_as_json(one) for one in found])
     else:
-        good = [] if judge.wrong(found) else _good(here, looked)
+        good = [] if rules.wrong(found) else _good(here, looked)
         put_lines([*(line for one in found for line in _lines(one)), *good])
-    return 1 if judge.wrong(found) else 0
+    return 1 if rules.wrong(found) else 0
 
 
 def serve() -> int:
     """`hbctl facts`: answers on standard output what is asked on standard input. At a terminal the facts at once."""
-    from hbcore.admin.doctor import collect as gather
+    from hbcore.admin.doctor import collect
 
     folder = Path(os.environ.get("HBCORE_CONFIG") or "/etc/ha.d").absolute()
     if sys.stdin.isatty():
-        put_json(gather.facts(folder))
+        put_json(collect.facts(folder))
         return 0
     for _ in range(QUESTIONS):
         if not (line := sys.stdin.buffer.readline(MAX_LINE)):
@@ -72,7 +72,7 @@ def serve() -> int:
             what = decode(line, Ask).what
         except MalformedError:
             return 1
-        answer = Clock(time.time_ns()) if what == "clock" else gather.facts(folder)
+        answer = Clock(time.time_ns()) if what == "clock" else collect.facts(folder)
         sys.stdout.buffer.write(msgspec.json.encode(answer) + b"\n")
         sys.stdout.buffer.flush()
     return 0

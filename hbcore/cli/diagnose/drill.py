@@ -22,7 +22,7 @@ from typing import Any
 
 from msgspec import Struct, field
 
-from hbcore.admin.explain import drill_transcript as tale
+from hbcore.admin.explain import drill_transcript
 from hbcore.admin.explain.drill_scenario import Scene, scene
 from hbcore.api.errors import ControlError
 from hbcore.cli.operate.status import put_json, put_lines
@@ -232,7 +232,7 @@ def _broken(one: Result | Played) -> Iterator[str]:
     yield say("drill-seed", seed=one.seed, count=sum(n for name, n in one.counts.items() if name.startswith("fault ")))
     happened = [h for h in one.happened if h.at_ns <= one.broken[0].at_ns and h.code != "rules-changed"]
     late = happened[-TALE_LINES:]
-    yield from tale.lines([h for h in happened[:-TALE_LINES] if h.code.startswith("fault-")] + late)
+    yield from drill_transcript.lines([h for h in happened[:-TALE_LINES] if h.code.startswith("fault-")] + late)
 
 
 def _rank(values: Sequence[float], share: float) -> float:
@@ -270,7 +270,7 @@ def _as_json(played: Scene, total: Sum, shown: Sequence[Result | Played], speed:
             for b in result.broken[:1]
         ],
         "shortest": [
-            {"seed": one.seed, "faults": list(tale.faults(one.plan)) if isinstance(one, Result) else []}
+            {"seed": one.seed, "faults": list(drill_transcript.faults(one.plan)) if isinstance(one, Result) else []}
             for one in shown
         ],
     }  # fmt: skip

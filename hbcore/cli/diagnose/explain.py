@@ -12,9 +12,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from hbcore.admin.explain import majority as explain_majority
-from hbcore.admin.explain import monitoring as care
-from hbcore.admin.explain import two_node as explain_pair
+from hbcore.admin.explain import majority, monitoring, two_node
 from hbcore.admin.explain.model import Fault, View, hole
 from hbcore.admin.explain.monitoring import Said
 from hbcore.admin.load_config import readable
@@ -45,9 +43,9 @@ def explain(args: argparse.Namespace) -> int:
 def _faults(view: View) -> list[Fault]:
     """heartbeat 3 has no answer where a majority decides: its groups knew two nodes only."""
     if view.config.quorate:
-        answers = [answer(view) for answer in explain_majority.ANSWERS]
+        answers = [answer(view) for answer in majority.ANSWERS]
         return [replace(fault, heartbeat=()) for fault in answers if fault is not None]
-    return [fault for answer in explain_pair.ANSWERS if (fault := answer(view)) is not None]
+    return [fault for answer in two_node.ANSWERS if (fault := answer(view)) is not None]
 
 
 def ipfail(problems: tuple[Problem, ...]) -> bool:
@@ -93,7 +91,7 @@ def _group(group: GroupDef) -> tuple[str, ...]:
 
 
 def _own(group: GroupDef) -> list[str]:
-    return [say("explain-care", resource=name, listed=listed) for name, listed in care.own(group)]
+    return [say("explain-care", resource=name, listed=listed) for name, listed in monitoring.own(group)]
 
 
 def _resource(resource: Any) -> str:

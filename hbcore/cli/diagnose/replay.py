@@ -20,7 +20,7 @@ from hbcore.api.sanitize import clean
 from hbcore.cli.operate.status import moment, put_json, put_lines
 from hbcore.engine import checkpoint
 from hbcore.engine.engine import Engine
-from hbcore.history import recording_retention as recordings
+from hbcore.history import recording_retention
 from hbcore.history.quota import RECORDINGS
 from hbcore.history.recording_format import Beginning, NoRecording, Step, has_begun, read
 from hbcore.messages import say
@@ -91,7 +91,7 @@ def _own(since: float) -> list[Path]:
 
 def playable(folder: Path, since: float) -> list[Path]:
     """Those of this node's recordings that ended since then, and have something in them. Raises OSError."""
-    return [one.path for one in recordings.listed(folder) if one.ended >= since and has_begun(one.path)]
+    return [one.path for one in recording_retention.listed(folder) if one.ended >= since and has_begun(one.path)]
 
 
 def play(path: Path, since: float = 0.0) -> Played:

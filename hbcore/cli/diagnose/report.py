@@ -20,7 +20,7 @@ from hbcore.admin.report.timeline import Fault, Outage, Story, tell
 from hbcore.api.client.public import ControlError, Target, connect
 from hbcore.api.client.transport import Ask
 from hbcore.api.schema import Status
-from hbcore.cli import render as show
+from hbcore.cli import render
 from hbcore.cli.operate.status import moment, put_json, put_lines
 from hbcore.messages import say
 from hbcore.messages.i18n import first_sentence, foreign
@@ -52,10 +52,10 @@ async def report(args: argparse.Namespace, target: Target, ask: Ask | None) -> i
         return 0
     lines = [masked(shorten(line, names)) for line in page(story, told, status, since, until)]
     if args.output:
-        _write(Path(args.output), show.fit(lines, WIDTH))
+        _write(Path(args.output), render.fit(lines, WIDTH))
         sys.stderr.write(f"{args.tool}: {say('report-written', path=args.output)}\n")
     else:
-        put_lines(show.fit(lines, WIDTH))
+        put_lines(render.fit(lines, WIDTH))
     return 0
 
 
@@ -233,6 +233,6 @@ def _evidence(told: Told, since: float, until: float) -> list[str]:
         lines.append(say("report-left-out", count=len(events) - MOST_EVENTS))
     width = max((len(event.node) for event in events), default=0)
     return lines + [
-        f"{clock(event.at)}  {event.node:{width}}  {event.text}{show.actor_text(event.actor)}"
+        f"{clock(event.at)}  {event.node:{width}}  {event.text}{render.actor_text(event.actor)}"
         for event in events[-MOST_EVENTS:]
     ]

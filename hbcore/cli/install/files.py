@@ -17,7 +17,7 @@ from msgspec import Struct
 
 from hbcore.api.errors import ControlError
 from hbcore.cli.operate.status import put_json, put_lines
-from hbcore.host.storage import atomic_file as files
+from hbcore.host.storage import atomic_file
 from hbcore.messages import say
 
 MARK = "made by hbctl install"  # stands in every file we put somewhere
@@ -95,7 +95,7 @@ def _install(pieces: Sequence[Piece], prefix: Path) -> list[Path]:
             path.unlink(missing_ok=True)
             path.symlink_to(_target(piece, prefix))
         else:
-            files.put(path, piece.text.encode(), piece.mode)
+            atomic_file.put(path, piece.text.encode(), piece.mode)
         made.append(path)
     return made
 

@@ -9,7 +9,7 @@ import argparse
 from importlib import resources
 
 from hbcore import command
-from hbcore.cli.install import files as install
+from hbcore.cli.install import files
 from hbcore.cli.install.files import MARK, SHARE, Piece
 from hbcore.cli.operate.status import put_lines
 from hbcore.messages import say
@@ -21,7 +21,7 @@ READY = ("prometheus-rules.yml", "grafana-dashboard.json", "zabbix-template.yaml
 def monitoring(args: argparse.Namespace) -> int:
     pieces = [Piece(f"/etc/systemd/system/{name}", _file(name)) for name in UNITS]
     pieces += [Piece(f"{SHARE}/{name}", _file(name)) for name in READY]
-    done = install.carry_out(args, pieces)
+    done = files.carry_out(args, pieces)
     if not args.remove and not args.json:
         put_lines(say("monitoring-next").splitlines())
     return done

@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from hbcore.api.errors import ControlError
-from hbcore.cli import confirm as review
+from hbcore.cli import confirm
 from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.host.net import real_server as real
 from hbcore.host.net.interface_table import Tables
@@ -40,7 +40,7 @@ def real_server(args: argparse.Namespace) -> int:
     wanted = bool(todo) and not args.dry_run
     if wanted and os.geteuid() != 0:
         raise ControlError("not-permitted", say("lvs-root-only"))
-    agreed = wanted and review.consents(args, say("act-ask"))
+    agreed = wanted and confirm.consents(args, say("act-ask"))
     if agreed:
         said = real.carry_out(todo)
         if left := real.steps(old, new, asyncio.run(_host())):

@@ -14,8 +14,8 @@ from importlib import resources
 from pathlib import Path
 
 from hbcore import command
-from hbcore.cli import manpages as manual
-from hbcore.cli.install import files as install
+from hbcore.cli import manpages
+from hbcore.cli.install import files
 from hbcore.cli.install.files import MARK, UNIT, Piece
 from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.cli.parser import default_config
@@ -33,7 +33,7 @@ ROTATION = "/etc/logrotate.d/hbcored"
 
 
 def service(args: argparse.Namespace) -> int:
-    if install.packaged() and not (args.remove or args.print):  # what an earlier installation made can still go
+    if files.packaged() and not (args.remove or args.print):  # what an earlier installation made can still go
         return _there(args)
     if args.pacemaker:
         pieces = [Piece(PACEMAKER, _file("hbtui-pacemaker.service"))]
@@ -45,11 +45,11 @@ def service(args: argparse.Namespace) -> int:
         else:
             put_lines([line for piece in pieces for line in (f"# {piece.path}", *piece.text.splitlines(), "")])
         return 0
-    chinese = manual.pages("zh_CN")  # man looks there where the locale is zh_CN
+    chinese = manpages.pages("zh_CN")  # man looks there where the locale is zh_CN
     pieces += [Piece(f"{MANUAL}/zh_CN/man{name[-1]}/{name}", text) for name, text in chinese.items()]
-    pieces += [Piece(f"{MANUAL}/man{name[-1]}/{name}", text) for name, text in manual.pages().items()]
+    pieces += [Piece(f"{MANUAL}/man{name[-1]}/{name}", text) for name, text in manpages.pages().items()]
     pieces += [Piece(f"/usr/local/{place}", _file(name)) for name, place in _COMPLETIONS.items()]
-    done = install.carry_out(args, pieces)
+    done = files.carry_out(args, pieces)
     if not args.remove and not args.json:
         put_lines(_next(args))
     return done
@@ -80,12 +80,12 @@ def packaged(programs: str) -> dict[str, str]:
         "@PACEMAKER@": " ".join([python, *command("hbcore.pacemaker", "--listen")[1:]]),
     }
     places = {
-        "hbcored.service": install.PACKAGED_UNIT,
+        "hbcored.service": files.PACKAGED_UNIT,
         "hbtui-pacemaker.service": f"{_UNITS}/hbtui-pacemaker.service",
         "hbcored.logrotate": "/etc/logrotate.d/hbtui",  # beside one that install-service made before
         **{name: f"/usr/{place}" for name, place in _COMPLETIONS.items()},
     }
-    pages = {f"/usr/share/man/man{name[-1]}/{name}": text for name, text in manual.pages().items()}
+    pages = {f"/usr/share/man/man{name[-1]}/{name}": text for name, text in manpages.pages().items()}
     return {place: _filled(name, known) for name, place in places.items()} | pages
 
 

@@ -13,11 +13,11 @@ import sys
 
 import msgspec
 
-from hbcore.admin import name_matching as names
+from hbcore.admin import name_matching
 from hbcore.api.client.public import Client, Target, connect
 from hbcore.api.client.transport import Ask
 from hbcore.api.schema import Action, Outcome, Plan, Settled, Status
-from hbcore.cli import render as show
+from hbcore.cli import render
 from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.messages import say
 
@@ -31,14 +31,14 @@ def build(args: argparse.Namespace, status: Status) -> Action:
     verb = args.command
     if args.command == "group":
         verb = f"group-{args.act}"
-        group = names.group_of(args.group, status)
+        group = name_matching.group_of(args.group, status)
     if args.command == "maintenance":
         verb = f"maintenance-{args.act}"
     if args.command == "cleanup":
-        group, resource = names.resource(args.resource, args.group, status)
+        group, resource = name_matching.resource(args.resource, args.group, status)
     if node is not None:
         # for a deed of level 4 a beginning of a name is not enough
-        node = names.resolve("node", node, nodes, prefix=args.command != "fence")
+        node = name_matching.resolve("node", node, nodes, prefix=args.command != "fence")
     elif args.command not in ("group", "cleanup", "maintenance"):
         node = status.node
     return Action(
@@ -57,12 +57,12 @@ async def whatif(args: argparse.Namespace, target: Target, ask: Ask | None) -> i
     """What would follow if machines died, or could not be reached."""
     async with connect(target, tool=args.tool, ask=ask) as client:
         known = [one.name for one in (await client.status()).nodes]
-        node, *also = dict.fromkeys(names.resolve("node", one, known, prefix=True) for one in args.nodes)
+        node, *also = dict.fromkeys(name_matching.resolve("node", one, known, prefix=True) for one in args.nodes)
         plan = await client.plan(Action(verb="if-off", node=node, also=also, tool=args.tool))
     if args.json:
         put_json(plan)
     else:
-        put_lines(show.plan_lines(plan, show.Paint(sys.stdout)))
+        put_lines(render.plan_lines(plan, render.Paint(sys.stdout)))
     return 0 if plan.refused is None else 1
 
 
@@ -95,7 +95,7 @@ def interactive(args: argparse.Namespace) -> bool:
 
 def confirm(plan: Plan, action: Action) -> bool:
     """Show the plan and return whether the user confirms it."""
-    put_lines(show.plan_lines(plan, show.Paint(sys.stdout)))
+    put_lines(render.plan_lines(plan, render.Paint(sys.stdout)))
     if _agreed(plan, action):
         return True
     sys.stderr.write(say("act-nothing-done") + "\n")
@@ -107,7 +107,7 @@ def show_plan(args: argparse.Namespace, plan: Plan) -> int:
     if args.json:
         put_json(plan)
     else:
-        put_lines([*show.plan_lines(plan, show.Paint(sys.stdout)), *([] if plan.refused else [say("act-dry")])])
+        put_lines([*render.plan_lines(plan, render.Paint(sys.stdout)), *([] if plan.refused else [say("act-dry")])])
     return 0 if plan.refused is None else 1
 
 
@@ -130,7 +130,7 @@ def _report(args: argparse.Namespace, outcome: Outcome, settled: Settled | None)
         refused = outcome.plan.refused
         sys.stderr.write(say("show-refused", text=refused.text if refused else "-") + "\n")
         return 1
-    lines = show.plan_lines(outcome.plan, show.Paint(sys.stdout))
+    lines = render.plan_lines(outcome.plan, render.Paint(sys.stdout))
     if settled is None:
         lines.append(say("act-begun"))
     else:
@@ -142,4 +142,4 @@ def _report(args: argparse.Namespace, outcome: Outcome, settled: Settled | None)
 def told(settled: Settled) -> list[str]:
     """What came of an order, and after how long."""
     code = "act-settled" if settled.done and settled.ok else "act-failed" if settled.done else "act-waiting"
-    return [say(code, time=show.millis(settled.elapsed_ms)), *(f"  {said.text}" for said in settled.said)]
+    return [say(code, time=render.millis(settled.elapsed_ms)), *(f"  {said.text}" for said in settled.said)]

@@ -11,11 +11,11 @@ import argparse
 import sys
 from collections.abc import Iterator
 
-from hbcore.admin import name_matching as names
+from hbcore.admin import name_matching
 from hbcore.api.client.public import ControlError, Target, connect
 from hbcore.api.client.transport import Ask
 from hbcore.api.schema import Agent, Output, Parameter
-from hbcore.cli import render as show
+from hbcore.cli import render
 from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.messages import say
 from hbcore.messages.i18n import here
@@ -26,7 +26,7 @@ async def output(args: argparse.Namespace, target: Target, ask: Ask | None) -> i
     """Exit 1 where nothing is kept."""
     async with connect(target, tool=args.tool, ask=ask) as client:
         status = await client.status()
-        group, resource = names.resource(args.resource, args.group, status)
+        group, resource = name_matching.resource(args.resource, args.group, status)
         found = await client.output(group, resource, args.operation)
     if args.json:
         put_json(found)
@@ -41,7 +41,7 @@ def output_lines(one: Output, node: str) -> Iterator[str]:
     code = "output-head" if one.exit is None else "output-head-exit"
     yield say(
         code, at=day_clock(one.at), operation=one.operation, resource=one.resource, node=node,
-        outcome=here(one.outcome), exit=one.exit, took=show.millis(one.took_ms),
+        outcome=here(one.outcome), exit=one.exit, took=render.millis(one.took_ms),
     )  # fmt: skip
     yield from (f"  {line}" for line in one.lines or [one.said])
 
@@ -56,12 +56,12 @@ async def agents(args: argparse.Namespace, target: Target, ask: Ask | None) -> i
     except ControlError as error:
         if error.code != "no-daemon" or args.socket:
             raise
-    from hbcore.admin import offline_agents as unaided  # slow, and seldom needed
+    from hbcore.admin import offline_agents  # slow, and seldom needed
 
     sys.stderr.write(f"{args.tool}: {say('agents-here')}\n")
     if args.act is None:
-        return _listed(args, await unaided.names(args.kind))
-    return _described(args, await unaided.show(args.agent))
+        return _listed(args, await offline_agents.names(args.kind))
+    return _described(args, await offline_agents.show(args.agent))
 
 
 def _listed(args: argparse.Namespace, found: list[str]) -> int:

@@ -16,7 +16,7 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import TypeVar
 
-from hbcore.admin.metrics import prometheus as exposition
+from hbcore.admin.metrics import prometheus
 from hbcore.admin.metrics.prometheus import Metric
 from hbcore.api.client.public import Client, ControlError, Target, connect, parse, parse_host
 from hbcore.api.schema import LvsDirector
@@ -31,19 +31,19 @@ DIRECTORS_S = 4.0  # of it; hbcored waits 3 s for other nodes
 def metrics(args: argparse.Namespace) -> int:
     """Raises ControlError where not the daemon is at fault, but who asks."""
     if args.listen:
-        from hbcore.admin.metrics import http_server as scraped
+        from hbcore.admin.metrics import http_server
 
         host, port = args.listen
-        return scraped.serve(host, port, lambda: asked(args))
+        return http_server.serve(host, port, lambda: asked(args))
     found = asyncio.run(asked(args))
     if args.output:
-        put(Path(args.output), exposition.text(found))
+        put(Path(args.output), prometheus.text(found))
     elif args.json:
         from hbcore.cli.operate.status import put_json
 
         put_json(found)
     else:
-        sys.stdout.write(exposition.text(found))
+        sys.stdout.write(prometheus.text(found))
     return DONE
 
 
@@ -53,7 +53,7 @@ async def asked(args: argparse.Namespace) -> list[Metric]:
     except ControlError as error:
         if EXITS.get(error.code, NO_DAEMON) != NO_DAEMON:
             raise
-        return exposition.silence(time.time())
+        return prometheus.silence(time.time())
 
 
 async def _told(client: Client) -> list[Metric]:
@@ -64,7 +64,7 @@ async def _told(client: Client) -> list[Metric]:
         with contextlib.suppress(ControlError, TimeoutError):  # the other nodes are asked, too, and may be down
             async with asyncio.timeout(DIRECTORS_S):
                 found = await client.directors()
-    return exposition.metrics(status, [one for one in found if one.node == status.node])
+    return prometheus.metrics(status, [one for one in found if one.node == status.node])
 
 
 async def question(args: argparse.Namespace, ask: Callable[[Client], Awaitable[T]]) -> T:

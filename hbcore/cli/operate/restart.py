@@ -13,12 +13,12 @@ import subprocess
 import time
 from pathlib import Path
 
-from hbcore.admin import local_daemon as local
+from hbcore.admin import local_daemon
 from hbcore.admin.check.preflight import examine, failed, own_name, render
 from hbcore.api.client.public import ControlError
 from hbcore.api.schema import Event
 from hbcore.cli.operate.status import put_json, put_lines
-from hbcore.host.process import instance_lock as sole
+from hbcore.host.process import instance_lock
 from hbcore.messages import say
 
 WAIT_S = 120.0  # a start or stop that is under way comes to its end first
@@ -47,7 +47,7 @@ def restart(args: argparse.Namespace) -> int:
 def _told(since_s: float) -> list[Event]:
     """What hbcored says of the restart; nothing where it does not answer."""
     try:
-        events = local.ask(lambda client: client.events(since_s))
+        events = local_daemon.ask(lambda client: client.events(since_s))
     except ControlError:
         return []
     return [event for event in events if event.code.startswith(EVENT_PREFIX)]
@@ -57,11 +57,11 @@ def again(runtime: Path, *, managed: bool = False) -> tuple[int, int]:
     """Process numbers of the former hbcored and of the new one. `managed`: systemd asked. Raises as `restart`."""
     asked_s, until = time.time(), time.monotonic() + WAIT_S
     try:
-        old = sole.signal_holder(runtime, signal.SIGUSR1 if managed else signal.SIGUSR2)
+        old = instance_lock.signal_holder(runtime, signal.SIGUSR1 if managed else signal.SIGUSR2)
     except PermissionError:
         raise ControlError("not-permitted", say("root-only")) from None
     if not old:
-        raise ControlError("no-daemon", path=runtime / sole.NAME)
+        raise ControlError("no-daemon", path=runtime / instance_lock.NAME)
     if not (new := _successor(runtime, old, until)):
         raise ControlError("restart-refused", pid=old, why=_why(asked_s))
     return old, new
@@ -81,7 +81,7 @@ def _successor(runtime: Path, old: int, until: float) -> int:
     """Process number of the new hbcored, 0 where none came up."""
     seen = time.monotonic()
     while (at := time.monotonic()) < until:
-        now = sole.holder(runtime)
+        now = instance_lock.holder(runtime)
         if now not in (0, old):
             return now
         if _children(old):

@@ -20,7 +20,7 @@ import msgspec
 from hbcore.api.client.public import Connected, ControlError, EventSeen, Lost, Session, Snapshot, Target, connect
 from hbcore.api.client.transport import Ask
 from hbcore.api.schema import Status
-from hbcore.cli import render as show
+from hbcore.cli import render
 from hbcore.messages import say
 from hbcore.messages.time_format import day_clock, unix_of
 
@@ -35,7 +35,7 @@ def put_json(value: Any) -> None:
 def put_lines(lines: list[str]) -> None:
     """On a terminal no wider than it is; anywhere else a line stays a line."""
     width = shutil.get_terminal_size().columns if sys.stdout.isatty() else 0
-    sys.stdout.write("".join(f"{line}\n" for line in show.fit(lines, width)))
+    sys.stdout.write("".join(f"{line}\n" for line in render.fit(lines, width)))
     sys.stdout.flush()
 
 
@@ -48,7 +48,7 @@ async def status(args: argparse.Namespace, target: Target, ask: Ask | None) -> i
         age = time.time() - found.at if target.local and found.at else None
         if age is not None and age < -1:  # the clock was set back since
             age = None
-        put_lines(show.status_lines(found, show.Paint(sys.stdout), age))
+        put_lines(render.status_lines(found, render.Paint(sys.stdout), age))
     return 0
 
 
@@ -69,7 +69,7 @@ async def events(args: argparse.Namespace, target: Target, ask: Ask | None) -> i
         if args.json:
             put_json(event)
         else:
-            put_lines([show.event_line(event, width)])
+            put_lines([render.event_line(event, width)])
     for node in known.nodes:
         if node.unreachable is not None and node.state != "offline":
             sys.stderr.write(f"{args.tool}: {say('events-lack', node=node.name, why=node.unreachable.text)}\n")
@@ -98,13 +98,13 @@ async def watch(args: argparse.Namespace, target: Target, ask: Ask | None) -> in
                     raise ControlError(code, text)
                 _line(args, "lost", time.time(), f"{text} {say('watch-retry', seconds=f'{retry:.1f}')}")
             case EventSeen(event):
-                put_json({"event": event}) if args.json else put_lines([show.event_line(event)])
+                put_json({"event": event}) if args.json else put_lines([render.event_line(event)])
             case Snapshot(now, _):
                 for what, name, old, new in changes(before, now) if before is not None else ():
                     if args.json:
                         put_json({"change": {"at": now.at, "what": what, "name": name, "old": old, "new": new}})
                     else:
-                        text = say("watch-change", what=show.read(what), name=name, old=_shown(old), new=_shown(new))
+                        text = say("watch-change", what=render.read(what), name=name, old=_shown(old), new=_shown(new))
                         put_lines([f"{day_clock(now.at)}   {now.node}  {text}"])
                 before = now
     return 0
@@ -113,7 +113,7 @@ async def watch(args: argparse.Namespace, target: Target, ask: Ask | None) -> in
 def _shown(state: str) -> str:
     """A state, behind which the node may stand."""
     word, _, where = state.partition(" ")
-    return f"{show.read(word)} {where}".strip() or "-"
+    return f"{render.read(word)} {where}".strip() or "-"
 
 
 def _line(args: argparse.Namespace, kind: str, at: float, text: str) -> None:

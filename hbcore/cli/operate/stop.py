@@ -15,14 +15,14 @@ import sys
 import time
 from pathlib import Path
 
-from hbcore.admin import local_daemon as local
+from hbcore.admin import local_daemon
 from hbcore.api.client.public import Client, ControlError, Target, connect
 from hbcore.api.schema import Action, Group, Plan, Status
-from hbcore.cli import render as show
-from hbcore.cli.operate import actions as acts
+from hbcore.cli import render
+from hbcore.cli.operate import actions
 from hbcore.cli.operate.restart import UNIT
 from hbcore.cli.operate.status import put_json, put_lines
-from hbcore.host.process import instance_lock as sole
+from hbcore.host.process import instance_lock
 from hbcore.messages import say
 from hbcore.tunnel.protocol import path_to
 
@@ -41,20 +41,20 @@ def stop(args: argparse.Namespace) -> int:
     """
     runtime = Path(os.environ.get("HBCORE_RUNTIME", "/run/hbcore"))
     if args.dry_run:
-        return acts.show_plan(args, local.ask(lambda client: client.plan(SHUTDOWN)))
+        return actions.show_plan(args, local_daemon.ask(lambda client: client.plan(SHUTDOWN)))
     try:
-        pid = sole.holder(runtime)
+        pid = instance_lock.holder(runtime)
     except PermissionError:
         raise ControlError("not-permitted", say("root-only")) from None
     if not pid:
-        raise ControlError("no-daemon", path=runtime / sole.NAME)
+        raise ControlError("no-daemon", path=runtime / instance_lock.NAME)
     before, plan = _preview(args)
-    if plan is not None and not args.force and acts.interactive(args):
-        if not acts.confirm(plan, SHUTDOWN):
+    if plan is not None and not args.force and actions.interactive(args):
+        if not actions.confirm(plan, SHUTDOWN):
             return 1
         before, plan = _preview(args)  # the cluster may have changed while the prompt was open
     elif plan is not None and not args.json:
-        put_lines(show.plan_lines(plan, show.Paint(sys.stdout)))
+        put_lines(render.plan_lines(plan, render.Paint(sys.stdout)))
     took_ms, after = asyncio.run(_stop_and_observe(runtime, before, safe=plan is not None, timeout_s=args.timeout))
 
     found = {group.name: group for group in after.groups} if after else {}
@@ -79,8 +79,8 @@ def _preview(args: argparse.Namespace) -> tuple[Status | None, Plan | None]:
     """
     status = None
     try:
-        status = local.status()
-        plan = local.ask(lambda client: client.plan(SHUTDOWN))
+        status = local_daemon.status()
+        plan = local_daemon.ask(lambda client: client.plan(SHUTDOWN))
         if plan.refused is None:
             return status, plan
         reason = plan.refused.text
@@ -135,7 +135,7 @@ async def _terminate(runtime: Path, timeout_s: float) -> None:
     """Ask hbcored to stop and wait until it has exited."""
     pid = _signal(runtime)
     begun = reported = time.monotonic()
-    while sole.holder(runtime):
+    while instance_lock.holder(runtime):
         now = time.monotonic()
         if now - begun > timeout_s:
             raise ControlError("stop-late", pid=pid, seconds=round(timeout_s))
@@ -148,9 +148,9 @@ async def _terminate(runtime: Path, timeout_s: float) -> None:
 def _signal(runtime: Path) -> int:
     """Send the stop request and return hbcored's process ID."""
     try:
-        pid = sole.holder(runtime)
+        pid = instance_lock.holder(runtime)
         if not _is_service(pid):
-            return sole.signal_holder(runtime, signal.SIGTERM)
+            return instance_lock.signal_holder(runtime, signal.SIGTERM)
         if subprocess.run(["systemctl", "stop", "--no-block", UNIT], check=False, capture_output=True).returncode:
             raise PermissionError  # signalling it directly would only make systemd restart it
     except PermissionError:

@@ -21,7 +21,6 @@ from msgspec.structs import fields, replace
 
 from hbcore.config.lvs.model import Director, Forward, Place, Real, Virtual
 from hbcore.config.syntax import values
-from hbcore.config.syntax import values as ports
 from hbcore.config.syntax.lines import Findings, Line, lines, nearest
 from hbcore.config.syntax.values import Fault, fault
 from hbcore.model.config import Problem
@@ -72,7 +71,7 @@ def place_of(word: str) -> Place | Fault:
         host = _host(name)
     if isinstance(host, Fault) or not colon:
         return host if isinstance(host, Fault) else Place(host)
-    found = ports.port_number(port) or (
+    found = values.port_number(port) or (
         values.whole(port, 0, 65535) if port[:1].isdigit() else fault("lvs-port", word=port)
     )
     return found if isinstance(found, Fault) else Place(host, found)
@@ -115,7 +114,7 @@ WHOLE_FILE: dict[str, Callable[[str], object]] = {
     "maintenancedir": values.directory,
 }  # fmt: skip
 SERVICE: dict[str, Callable[[str], object]] = {
-    "checktype": _checktype, "service": _one_of(*ports.PORT_BY_SERVICE, "simpletcp", "none"), "checkcommand": _command,
+    "checktype": _checktype, "service": _one_of(*values.PORT_BY_SERVICE, "simpletcp", "none"), "checkcommand": _command,
     "checkport": _number(1, 65535), "request": _text, "receive": _pattern,
     "httpmethod": lambda word: _one_of("GET", "HEAD")(word.upper()),
     "virtualhost": _text, "login": _text, "passwd": _text, "database": _text, "scheduler": _text,
@@ -286,11 +285,11 @@ class _Reader:
         whole = {name: value for name, value in self.whole.said.items() if name not in (*WHOLE_FILE, *FALLBACKS)}
         fallback = self.whole.said.get("fallback6" if six else "fallback")
         said = {"fallback": fallback, **whole, **level.said}
-        service = said.setdefault("service", ports.SERVICE_BY_PORT.get(level.said.get("checkport", port), "none"))
+        service = said.setdefault("service", values.SERVICE_BY_PORT.get(level.said.get("checkport", port), "none"))
         said.setdefault("protocol", "fwm" if place is None else "udp" if port == 53 else "tcp")
         if isinstance(kind := said.get("checktype"), int):
             said |= {"checktype": "negotiate", "connects": kind}
-        known_port = bool(port or "checkport" in level.said or service in ports.PORT_BY_SERVICE)
+        known_port = bool(port or "checkport" in level.said or service in values.PORT_BY_SERVICE)
         known_port = known_port or (bool(level.reals) and all(real.place.port for real in level.reals))
         if service == "none" and "service" not in level.said and kind in (None, "negotiate"):
             # ldirectord takes such a server for healthy without a look

@@ -14,10 +14,7 @@ from collections.abc import Callable
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from hbcore.config.parsers import ha_cf_directives as directives
-from hbcore.config.parsers import ha_cf_directives as stonith
-from hbcore.config.parsers import ha_cf_links as media
-from hbcore.config.parsers import ha_cf_ping as pings
+from hbcore.config.parsers import ha_cf_directives, ha_cf_links, ha_cf_ping
 from hbcore.config.parsers.ha_cf_links import options
 from hbcore.config.syntax import values
 from hbcore.config.syntax.lines import Findings, Line, Placed, lines, nearest
@@ -27,8 +24,8 @@ from hbcore.model.config import Link, PingGroup, Problem, Respawn, Severity, Whe
 MAX_RESPAWN = 16
 DEFAULT_CLUSTER = "linux-ha"  # heartbeat's own
 EXAMPLES = {
-    **media.EXAMPLES,
-    **pings.EXAMPLES,
+    **ha_cf_links.EXAMPLES,
+    **ha_cf_ping.EXAMPLES,
     "node": "node node1 node2",
     "logfile": "logfile /var/log/ha-log",
     "watchdog": "watchdog /dev/watchdog",
@@ -90,14 +87,14 @@ class _Reader:
         self.found = found
         self.current = Line(0, "", "")
         self.nodes: list[Placed] = []
-        self.media = media.Reading(found, self._read)
-        self.pings = pings.Reading(found, self.nodes, self._read)
+        self.media = ha_cf_links.Reading(found, self._read)
+        self.pings = ha_cf_ping.Reading(found, self.nodes, self._read)
         self.programs: list[Respawn] = []
         self.times: dict[str, tuple[int, int]] = {}
         self.single: dict[str, object] = {}
         self.first: dict[str, int] = {}  # line in which a directive that counts once was first given
         self.handlers: dict[str, Callable[[int, str, list[str]], None]] = {
-            **dict.fromkeys(directives.TIMES, self.time),
+            **dict.fromkeys(ha_cf_directives.TIMES, self.time),
             **dict.fromkeys(("auto_failback", "cluster", "watchdog", "logfile", "debugfile", "logfacility"), self.one),
             **dict.fromkeys(("crm", "pacemaker"), self.crm),
             "node": self.node,
@@ -135,24 +132,24 @@ class _Reader:
         word = line.words[0]
         if written := re.match(r"([A-Za-z_]+)[ \t]*[=:][ \t]*(.*)", line.body):
             name, rest = written[1].lower(), written[2].strip()
-            if name in directives.KNOWN - directives.REFUSED.keys():
+            if name in ha_cf_directives.KNOWN - ha_cf_directives.REFUSED.keys():
                 self.found.error(line.number, "equals-sign", option=name, write=f"{name} {rest or 'VALUE'}")
                 return
-        if word not in directives.KNOWN:
+        if word not in ha_cf_directives.KNOWN:
             self._unknown(line.number, word)
         elif word in ("stonith", "stonith_host"):
-            code, args = stonith.stonith_replacement(line.words)
+            code, args = ha_cf_directives.stonith_replacement(line.words)
             self.found.error(line.number, code, option=word, **args)
-        elif word in directives.REFUSED:
-            self.found.error(line.number, directives.REFUSED[word], option=word)
+        elif word in ha_cf_directives.REFUSED:
+            self.found.error(line.number, ha_cf_directives.REFUSED[word], option=word)
         elif line.body.endswith("\\"):
             self.found.error(line.number, "ha-continuation")
         elif not options(line.words[1:]):
             self.found.error(line.number, "no-value", option=word, example=EXAMPLES.get(word, f"{word} VALUE"))
         elif quoted := next((w for w in line.words if w[0] in "\"'`" or w[-1] in "\"'`"), None):
             self.found.error(line.number, "quotes", word=quoted, write=quoted.strip("\"'`") or "the bare word")
-        elif word in directives.IDLE:
-            self._idle(line, word, directives.IDLE[word])
+        elif word in ha_cf_directives.IDLE:
+            self._idle(line, word, ha_cf_directives.IDLE[word])
         else:
             self.handlers[word](line.number, word, line.words[1:])
 
@@ -211,7 +208,7 @@ class _Reader:
 
     def crm(self, line: int, option: str, words: list[str]) -> None:
         choice = self._only(line, option, options(words), lambda w: w.lower())
-        if choice in values.ON or choice in directives.CRM_MODES:
+        if choice in values.ON or choice in ha_cf_directives.CRM_MODES:
             self.found.error(line, "refused-crm", option=option, word=choice)
         elif choice is not None and choice not in values.OFF:
             self.found.error(line, "not-one-of", option=option, word=choice, allowed="no")
@@ -221,11 +218,11 @@ class _Reader:
             self.found.error(line, "respawn-short")
             return
         program = words[1].rpartition("/")[2]
-        if program in directives.BUILT_IN:
+        if program in ha_cf_directives.BUILT_IN:
             self.found.note(line, "respawn-built-in", program=program)
         elif program == "dopd":
             self.found.warning(line, "respawn-dopd")
-        elif program in directives.UNNEEDED:
+        elif program in ha_cf_directives.UNNEEDED:
             self.found.note(line, "respawn-unneeded", program=program)
         elif len(self.programs) >= MAX_RESPAWN:
             self.found.error(line, "respawn-many", limit=MAX_RESPAWN)
@@ -235,7 +232,7 @@ class _Reader:
     # -- shared --------------------------------------------------------------------------------------------------
 
     def _unknown(self, line: int, word: str) -> None:
-        near = directives.MEANT.get(word.lower()) or nearest(word, directives.KNOWN)
+        near = ha_cf_directives.MEANT.get(word.lower()) or nearest(word, ha_cf_directives.KNOWN)
         if near is None and values.device(word) == word and re.fullmatch(r"(eth|en|wl|bond|br)[a-z]*[0-9].*", word):
             self.found.error(line, "unknown-device-first", word=word)
         elif near is None:
@@ -243,7 +240,7 @@ class _Reader:
         else:
             self.found.error(line, "unknown-directive-near", word=word, near=near)
 
-    def _idle(self, line: Line, option: str, idle: directives.Idle) -> None:
+    def _idle(self, line: Line, option: str, idle: ha_cf_directives.Idle) -> None:
         parts = options(line.words[1:]) if idle.read is not None else []
         if len(parts) > 1 and not idle.many:
             self.found.error(line.number, "too-many-values", option=option, first=parts[0], second=parts[1])
@@ -292,9 +289,9 @@ def _write_of(wrong: Fault) -> str:
 
 
 def _facility(word: str) -> str | Fault:
-    if word in directives.FACILITIES:
+    if word in ha_cf_directives.FACILITIES:
         return word
-    near = nearest(word, directives.FACILITIES, 0.4) or "local0"
+    near = nearest(word, ha_cf_directives.FACILITIES, 0.4) or "local0"
     return values.fault("facility-bad", word=word, near=near)
 
 

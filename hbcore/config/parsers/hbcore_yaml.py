@@ -35,8 +35,7 @@ import yaml
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from hbcore.config.parsers import alert_targets, fence_devices
-from hbcore.config.parsers import constraints as relations
+from hbcore.config.parsers import alert_targets, constraints, fence_devices
 from hbcore.config.parsers.ha_cf import EXAMPLES
 from hbcore.config.parsers.ha_cf_directives import TIMES
 from hbcore.config.syntax.lines import Findings, Placed
@@ -99,7 +98,7 @@ class Tag(Struct, frozen=True):
     prefer: tuple[Placed, ...] = ()
     takeover_ns: int = 0  # GroupDef.takeover_ns
     failback: bool | None = None
-    related: relations.Said = ()
+    related: constraints.Said = ()
 
 
 class HbcoreYaml(Struct, frozen=True):
@@ -185,7 +184,7 @@ def _group(name: str, node: yaml.Node, found: Findings) -> Tag | None:
     prefer = _names(entries, "prefer", found)
     takeover_ns, takeover_line = _takeover(entries, found)
     back, back_line = choice(entries, "failback", FAILBACKS, found)
-    related = relations.read(entries, found)
+    related = constraints.read(entries, found)
     lines = [
         *(one.line for _, one in related),
         title_line,

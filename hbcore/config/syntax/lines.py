@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator
 
 from msgspec import Struct, field
 
-from hbcore.config.syntax import paste_artifacts as pasted
+from hbcore.config.syntax import paste_artifacts
 from hbcore.config.syntax.paste_artifacts import BLANKS
 from hbcore.model.config import Problem, Severity, Where
 
@@ -113,9 +113,9 @@ def lines(
             yield Line(number, "", raw, faulty=True)
             continue
         body, mark, comment = _cut(raw, anywhere, quoted)
-        if any(pasted.is_bad_byte(c) for c in comment):
+        if any(paste_artifacts.is_bad_byte(c) for c in comment):
             found.warning(number, "not-utf8-comment")
-        if trace := pasted.trace(raw, comments=anywhere, quoted=quoted):
+        if trace := paste_artifacts.trace(raw, comments=anywhere, quoted=quoted):
             _tell(trace, number, found, secret=secret)
             yield Line(number, "", raw, faulty=True)
             continue
@@ -152,7 +152,7 @@ def _cut(raw: str, anywhere: bool, quoted: bool) -> tuple[str, str, str]:
     return raw, "", ""
 
 
-def _tell(trace: pasted.Trace, number: int, found: Findings, *, secret: bool) -> None:
+def _tell(trace: paste_artifacts.Trace, number: int, found: Findings, *, secret: bool) -> None:
     comment = trace.code in ("escaped-comment", "comment-mark")
     if secret and not comment:
         found.error(number, "odd-character-secret", column=trace.column)

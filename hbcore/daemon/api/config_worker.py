@@ -17,7 +17,7 @@ from hbcore import modest
 from hbcore.api.errors import ControlError, unrefused
 from hbcore.api.schema import Nothing, Struct
 from hbcore.daemon.state_writer import Told
-from hbcore.host.process import instance_lock as sole
+from hbcore.host.process import instance_lock
 from hbcore.host.process.run import told
 from hbcore.host.timer_alignment import next_turn
 
@@ -60,7 +60,7 @@ class ConfigFiles:
     async def ask(self, method: str, params: Struct) -> msgspec.Raw | Nothing:
         """One of methods.FILES. Raises ControlError, OSError, TimeoutError."""
         if method == "load":
-            sole.signal_holder(self._runtime, signal.SIGUSR2)
+            instance_lock.signal_holder(self._runtime, signal.SIGUSR2)
             return Nothing()
         async with self._slots:
             try:

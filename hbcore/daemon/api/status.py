@@ -29,9 +29,7 @@ from hbcore.engine.groups.log_buffer import listed
 from hbcore.engine.groups.resource_state import Res, ResourceState
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.operator.planner import whereabouts
-from hbcore.engine.policy import delayed_takeover as reserved
-from hbcore.engine.policy import majority as quorum
-from hbcore.engine.policy import two_node as classic
+from hbcore.engine.policy import delayed_takeover, majority, two_node
 from hbcore.engine.policy.placement import DOUBTED, place
 from hbcore.engine.policy.protection_gaps import holes, level
 from hbcore.engine.policy.two_node_table import Peer
@@ -79,7 +77,7 @@ def snapshot(engine: Engine, extra: Extra, now_ns: int) -> schema.Status:
     shields = {g.name: _protection(world, g, extra, now_ns) for g in world.groups.values()}
     worst = min((shield.level for shield in shields.values()), key=LEVELS.index, default="none")
     seen = {hole.code: hole for shield in shields.values() for hole in shield.holes}
-    votes = quorum.votes(world, now_ns)
+    votes = majority.votes(world, now_ns)
     fields = {
         "api": API,
         "cluster": world.config.cluster,
@@ -304,7 +302,7 @@ def _args(world: World, group: Group, extra: Extra, now_ns: int) -> dict[str, st
         "unprobed": listed(world.unprobed_nodes(group, now_ns)) or "-",
         "home": world.home(group),
         **related(group.definition),
-        "later": clock(reserved.open_from_s(world, group)),
+        "later": clock(delayed_takeover.open_from_s(world, group)),
         "control": group.facts.control or "-",
         "ip": listed(group.probing.ips) or "-",
         "mac": _macs(group.probing.foreign_macs) or "-",
@@ -338,9 +336,9 @@ def _why(world: World, group: Group, at: str, extra: Extra, now_ns: int) -> list
 
 
 def _why_not(world: World, group: Group, now_ns: int) -> str:
-    code = quorum.why_not(world, group, now_ns) if world.quorate else classic.why_not(world, group, now_ns)
+    code = majority.why_not(world, group, now_ns) if world.quorate else two_node.why_not(world, group, now_ns)
     if group.waits and code in (Obstacle.RESERVED, Obstacle.WITNESS):
-        return "takeover-later" if reserved.open_from_s(world, group) else Obstacle.RESERVED
+        return "takeover-later" if delayed_takeover.open_from_s(world, group) else Obstacle.RESERVED
     return code
 
 
@@ -417,7 +415,7 @@ def _alarms(world: World, extra: Extra, now_ns: int) -> list[dict[str, object]]:
 
     for peer in world.peers.values():
         _peer_alarms(world, peer, extra, now_ns, alarm)
-    if world.quorate and (votes := quorum.votes(world, now_ns)) < world.majority:
+    if world.quorate and (votes := majority.votes(world, now_ns)) < world.majority:
         alarm("alarm-no-majority", world.me, "critical", votes=str(votes), expected=str(len(world.config.nodes)))
     if world.files.differ:
         others = ", ".join(name for name, peer in world.peers.items() if peer.report.config != world.files.digest)
@@ -485,7 +483,7 @@ def _peer_alarms(world: World, peer: PeerView, extra: Extra, now_ns: int, alarm:
         code = "alarm-fence-on" if peer.shot.look else "alarm-fence-failed"
         alarm(code, peer.name, "critical", node=peer.name, error=peer.shot.error)
     if state is Peer.LOST and world.quorate and peer.heard_ns:
-        more = max(0, quorum.votes(world, now_ns) - world.majority)
+        more = max(0, majority.votes(world, now_ns) - world.majority)
         alarm("alarm-lost-of-many", peer.name, "critical", peer.heard_ns, node=peer.name, more=str(more))
     elif state is Peer.LOST and not world.presence.refused:
         alarm("alarm-lost" if peer.heard_ns else "alarm-not-met", peer.name, "critical", peer.heard_ns, node=peer.name)

@@ -16,7 +16,7 @@ from hbcore.daemon.state_writer import Told
 from hbcore.engine.groups.resource_state import Res
 from hbcore.engine.state import World
 from hbcore.host import clock
-from hbcore.host.net import tcp_tickle as tcp
+from hbcore.host.net import tcp_tickle
 from hbcore.host.process import threads
 from hbcore.host.timer_alignment import until_next
 from hbcore.ipc.protocol import Clients
@@ -111,9 +111,9 @@ class OldConnections:
 
     async def _connections(self, ips: set[str]) -> dict[str, list[Flow]]:
         """Looked at anew only where this machine accepted or ended one since: it takes the kernel milliseconds."""
-        at = ips, tcp.counts()
+        at = ips, tcp_tickle.counts()
         if at != self._seen_at:
-            self._seen = await asyncio.get_running_loop().run_in_executor(self._thread, tcp.established, ips)
+            self._seen = await asyncio.get_running_loop().run_in_executor(self._thread, tcp_tickle.established, ips)
             self._seen_at = at
         return self._seen
 
@@ -169,7 +169,7 @@ class OldConnections:
             sent = 0
             for at in range(0, len(old), AT_ONCE):
                 try:
-                    sent += tcp.tickle(ip, old[at : at + AT_ONCE], device)
+                    sent += tcp_tickle.tickle(ip, old[at : at + AT_ONCE], device)
                 except OSError:
                     return  # it is gone, or its device
                 await asyncio.sleep(GAP_S)

@@ -20,7 +20,7 @@ from hbcore.agents.respawn import Children, Told
 from hbcore.agents.runner import Finding
 from hbcore.api.errors import said
 from hbcore.api.schema import LvsDirector
-from hbcore.lvs import control_socket as door
+from hbcore.lvs import control_socket
 from hbcore.model.config import ClusterConfig, Respawn
 from hbcore.model.events import Outcome
 
@@ -66,12 +66,12 @@ class Directors:
         """A process that stands still is replaced before its node has to balance."""
         while True:
             await asyncio.sleep(TEND_S)
-            if await door.is_silent(path, SILENT_S):
+            if await control_socket.is_silent(path, SILENT_S):
                 self._told("director-hangs", {"path": str(path)}, "warning")
                 self._children.kill(place)
 
     async def _follow(self, path: Path) -> None:
-        async for news in door.news(path):
+        async for news in control_socket.news(path):
             self._told(news.code, news.args, news.severity)
 
     async def stop(self) -> None:
@@ -84,7 +84,7 @@ class Directors:
 
     async def _shown(self, file: Path) -> LvsDirector:
         try:
-            return await door.ask(self._doors[file], "status", SHOWN_S)
+            return await control_socket.ask(self._doors[file], "status", SHOWN_S)
         except TimeoutError:
             return LvsDirector(file=str(file), troubles=[said("director-silent", path=file, seconds=f"{SHOWN_S:g}")])
 
@@ -96,7 +96,7 @@ class Directors:
         if operation != "start" and not _balancing():  # so hbcored need not wait for a process that it has just started
             return Outcome.STOPPED if operation == "status" else Outcome.OK, "director-rests", {"path": str(file)}
         try:
-            found = await door.ask(self._doors[file], operation, timeout_s)
+            found = await control_socket.ask(self._doors[file], operation, timeout_s)
         except (TimeoutError, KeyError):
             unsure = Outcome.FAILED if operation == "start" else Outcome.UNKNOWN
             return unsure, "director-silent", {"path": str(file), "seconds": f"{timeout_s:g}"}

@@ -15,7 +15,7 @@ from hbcore.host.neighbor.arp_frames import UNMARKED
 from hbcore.host.neighbor.service import ArpBook
 from hbcore.host.net.vip import Addresses
 from hbcore.host.netlink.client import Netlink
-from hbcore.ipc import protocol as pipe
+from hbcore.ipc import protocol
 from hbcore.model.events import Seen
 
 
@@ -23,15 +23,15 @@ class Network:
     """`send`: to pulse; `seen`: what others say of our addresses; `tell`: a person."""
 
     def __init__(
-        self, engine: Engine, send: Callable[[pipe.Lifted | pipe.Clients], None],
+        self, engine: Engine, send: Callable[[protocol.Lifted | protocol.Clients], None],
         seen: Callable[[list[Seen]], None], tell: Told,
     ) -> None:  # fmt: skip
         config, groups = engine.world.config, engine.world.groups.values()
         self._netlink = Netlink()
         self._vips = [address for group in groups for d in group.definitions for address in d.addresses]
         self.gates = Gatekeeper(
-            config.timing, lambda: engine.definitions, lambda ips: send(pipe.Lifted(ips)),
-            lambda ips: send(pipe.Lifted(ips, back=True)),
+            config.timing, lambda: engine.definitions, lambda ips: send(protocol.Lifted(ips)),
+            lambda ips: send(protocol.Lifted(ips, back=True)),
         )  # fmt: skip
         self.addresses = Addresses(self._netlink, [address.ip for address in self._vips], gates=self.gates)
         mark = config.cluster_id[: len(UNMARKED)]

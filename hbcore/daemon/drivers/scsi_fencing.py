@@ -14,9 +14,8 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from hbcore.daemon.drivers.fencing import LOOK_S, run
-from hbcore.host import watchdog as machine
-from hbcore.host.storage import atomic_file as files
-from hbcore.host.storage import scsi_reservations as reservations
+from hbcore.host import watchdog
+from hbcore.host.storage import atomic_file, scsi_reservations
 from hbcore.host.storage.scsi_reservations import Registered
 from hbcore.messages import say
 from hbcore.model.config import Device
@@ -73,7 +72,7 @@ class DiskLock:
             for disk, registered in found.items():
                 if taken_away(self._seen.get(disk), registered, self._key):
                     self._locked_out(disk)
-                    machine.reboot()
+                    watchdog.reboot()
             error = ""
             if any(self._key not in registered.keys for registered in found.values()):
                 code, said = await run(self._device, "on")
@@ -87,12 +86,12 @@ class DiskLock:
 
     async def _read(self) -> dict[str, Registered]:
         """Raises OSError."""
-        return {disk: await asyncio.to_thread(reservations.read, disk) for disk in self._disks}
+        return {disk: await asyncio.to_thread(scsi_reservations.read, disk) for disk in self._disks}
 
     def _remember(self, seen: dict[str, int]) -> None:
         """Before anything can be mounted here. Raises OSError."""
         if seen != self._seen:
-            files.put(self._kept, json.dumps({f"{self._key:x}": seen}).encode())
+            atomic_file.put(self._kept, json.dumps({f"{self._key:x}": seen}).encode())
             self._seen = seen
 
 

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from hbcore.agents.lookup import Missing, Places, find
 from hbcore.engine.groups.blockers import DISK_LOCKED, SCRIPT_MISSING
-from hbcore.host.net import vip as host_address
+from hbcore.host.net import vip
 from hbcore.host.net.interface_table import Tables
 from hbcore.host.net.vip_placement import HostAddress, Resolved, network
 from hbcore.ipc.protocol import Place
@@ -45,7 +45,7 @@ def gather(
     """
     groups, places = [], []
     own: dict[str, tuple[str, ...]] = {}
-    gateway = functools.cache(host_address.gateway)  # asked once for a device, however many groups are there
+    gateway = functools.cache(vip.gateway)  # asked once for a device, however many groups are there
     for group in definitions:
         facts, found = _group(config, group, host, config_dir, own, gateway)
         if locked and group.weight is Weight.HEAVY and not facts.problem:

@@ -11,14 +11,14 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from hbcore.daemon.executor import Step
-from hbcore.daemon.monitors import host_facts as facts
+from hbcore.daemon.monitors import host_facts
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.log_buffer import listed
 from hbcore.host import clock
 from hbcore.host.neighbor.service import ArpBook
 from hbcore.host.net.vip import Addresses
 from hbcore.host.netlink.client import AddressEvent, LinkEvent
-from hbcore.ipc import protocol as pipe
+from hbcore.ipc import protocol
 from hbcore.model import events
 from hbcore.model.config import ClusterConfig, GroupDef
 from hbcore.model.effects import Note
@@ -33,7 +33,7 @@ class Lookout:
 
     def __init__(
         self, config: ClusterConfig, config_dir: Path, engine: Engine, addresses: Addresses, arp: ArpBook, *,
-        step: Step, send: Callable[[pipe.Places | pipe.Watch], None], note: Callable[[Note], object],
+        step: Step, send: Callable[[protocol.Places | protocol.Watch], None], note: Callable[[Note], object],
         locked: Callable[[], bool],
     ) -> None:  # fmt: skip
         self.own: dict[str, tuple[str, ...]] = {}
@@ -41,7 +41,7 @@ class Lookout:
         self._config, self._config_dir = config, config_dir
         self._engine, self._addresses, self._arp = engine, addresses, arp
         self._step, self._send, self._note, self._locked = step, send, note, locked
-        self._places: tuple[pipe.Place, ...] = ()
+        self._places: tuple[protocol.Place, ...] = ()
         self._looked: tuple[GroupDef, ...] = ()  # what the groups ran by then, () = not yet, or a look is on its way
         self._deaf: dict[str, str] = {}
         self._devices: frozenset[str] = frozenset()  # those of links and of groups' addresses
@@ -65,7 +65,7 @@ class Lookout:
             if by == self._engine.definitions:  # else pulse would be told the places of before
                 break
         self._arp.own = host.macs
-        look = facts.gather(self._config, by, host, self._config_dir, locked=self._locked())
+        look = host_facts.gather(self._config, by, host, self._config_dir, locked=self._locked())
         found, self.own, self._looked = look.facts, look.own, by
         self._devices = frozenset([link.device for link in self._config.links] + [g.device for g in found.groups])
         watched: dict[str, list[str]] = {}
@@ -76,11 +76,11 @@ class Lookout:
         self._hearing(self._arp.watch(watched))
         if look.places != self._places:
             self._places = look.places
-            self._send(pipe.Places(look.places))  # before the engine may hold anything there
+            self._send(protocol.Places(look.places))  # before the engine may hold anything there
         self._tell_awaited(look.awaited)
         self._step(events.Wall(clock.unix_ns()), *before, found)
         gateways = {g.control for g in found.groups if g.control} - set(self._config.pings)
-        self._send(pipe.Watch(tuple(sorted(gateways))))
+        self._send(protocol.Watch(tuple(sorted(gateways))))
 
     def _tell_awaited(self, awaited: dict[str, tuple[str, ...]]) -> None:
         """Tell once which network device is waited for, and once that it came."""

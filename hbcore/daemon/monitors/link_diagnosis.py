@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from hbcore.daemon.api.status import Extra
 from hbcore.engine.state import World
 from hbcore.host import clock
-from hbcore.host.firewall import inspect_nftables as firewall
+from hbcore.host.firewall import inspect_nftables
 from hbcore.host.firewall.inspect_nftables import Packet
 from hbcore.host.net.vip import Addresses
 from hbcore.host.net.vip_placement import Link as Interface
@@ -78,7 +78,7 @@ class LinkCauses(Struct):
         source, target = (link.target, "") if link.to_peer else ("", link.target)
         asked = Packet("in", link.device, link.port, link.media in SIX, source, target)
         if asked not in self._filter:
-            rules = await firewall.ruleset()
+            rules = await inspect_nftables.ruleset()
             self._filter[asked] = await asyncio.to_thread(_ruled, asked, rules)  # thousands of rules take a while
         return self._filter[asked]
 
@@ -101,6 +101,6 @@ def _ruled(asked: Packet, rules: list[dict[str, object]] | None) -> Cause:
         return "link-none-comes", args
     leaving = replace(asked, way="out", source="", target=asked.source or asked.target)
     for packet, code in ((asked, "link-rule-in"), (leaving, "link-rule-out")):
-        if ruled := firewall.dropped(rules, packet):
+        if ruled := inspect_nftables.dropped(rules, packet):
             return code if ruled.sure else f"{code}-perhaps", {**args, "chain": ruled.chain}
     return "link-none-comes-unfiltered", args

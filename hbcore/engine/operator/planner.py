@@ -17,7 +17,7 @@ from hbcore.engine.groups.lifecycle import Phase
 from hbcore.engine.groups.log_buffer import listed
 from hbcore.engine.operator.overrides import MAX_KEPT, PIN_S
 from hbcore.engine.operator.what_if import if_off
-from hbcore.engine.policy import constraints as relations
+from hbcore.engine.policy import constraints
 from hbcore.engine.policy.placement import DOUBTED
 from hbcore.engine.policy.two_node_table import Peer, Vip
 from hbcore.engine.state import HEARD, World, differs
@@ -198,7 +198,7 @@ def _with_related(world: World, made: Plan, now_ns: int) -> Plan:
     at = {name: whereabouts(world, group, now_ns) for name, group in world.groups.items()}
     whole = made.order.verb in (Verb.STANDBY, Verb.SHUTDOWN) and made.order.scope == "all"
     leaving = {made.order.node or world.me} if whole else set()
-    after = relations.settled(
+    after = constraints.settled(
         world.ranked, at | moves, moves, leaving,
         lambda name, node: not world.cannot(node, world.groups[name], now_ns, RELATIONS),
     )  # fmt: skip

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 
 from hbcore.engine.groups.blockers import Obstacle
 from hbcore.engine.groups.group import Group
-from hbcore.engine.policy import constraints as relations
+from hbcore.engine.policy import constraints
 from hbcore.engine.policy.two_node_table import Peer
 from hbcore.engine.state import World
 from hbcore.model.commands import Args, Line, Order, Plan
@@ -27,7 +27,7 @@ def if_off(world: World, order: Order, now_ns: int, at: Callable[[Group], str], 
     left = [node for node in there if node not in lost]
     decides = len(left) >= world.majority if world.quorate else bool(left)
     now = {name: at(group) for name, group in world.groups.items()}
-    after = relations.settled(
+    after = constraints.settled(
         world.ranked, now, (), lost,
         lambda name, node: node in left and not cannot(world.groups[name], node),
     )  # fmt: skip

@@ -12,7 +12,7 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import ACTIVE, Loss, Phase, Then
 from hbcore.engine.groups.vote import NOBODY
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.policy import ownership_transfer as ownership
+from hbcore.engine.policy import ownership_transfer
 from hbcore.engine.policy.delayed_takeover import lost_owner, may_be_reserved
 from hbcore.engine.policy.placement import BY_ITSELF, place
 from hbcore.engine.policy.two_node_table import Peer
@@ -41,7 +41,7 @@ def evaluate(world: World, group: Group, now_ns: int) -> None:
     for peer in world.peers.values():
         peer.rival(group.number).able(not world.cannot(peer.name, group, now_ns), now_ns)
     _finish(world, group, now_ns)
-    ownership.switch_definition(world, group, now_ns)
+    ownership_transfer.switch_definition(world, group, now_ns)
     if group.phase is Phase.PROBING:
         return
     _yield_to_newer(world, group, now_ns)
@@ -304,7 +304,7 @@ def _run(world: World, group: Group, now_ns: int) -> None:
     where = place(world, group, now_ns)
     if where.node == world.me:
         if group.phase in (Phase.IDLE, Phase.FOUND) and not world.cannot_here(group, now_ns):
-            ownership.start(world, group, now_ns)
+            ownership_transfer.start(world, group, now_ns)
         elif group.phase is Phase.IDLE:
             _let_go(world, group, now_ns)
         elif sequence.ailing:

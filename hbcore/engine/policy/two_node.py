@@ -13,7 +13,7 @@ from hbcore.engine.groups.blockers import STANDBY, Obstacle
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import ACTIVE, AT_REST, FINAL, Loss, Phase, Then
 from hbcore.engine.groups.log_buffer import listed
-from hbcore.engine.policy import ownership_transfer as ownership
+from hbcore.engine.policy import ownership_transfer
 from hbcore.engine.policy.placement import BY_ITSELF, place
 from hbcore.engine.policy.two_node_table import Act, Inputs, Peer, Row, Vip, control_lasts, decide
 from hbcore.engine.state import World
@@ -28,18 +28,18 @@ def evaluate(world: World, group: Group, now_ns: int) -> None:
     if group.phase is Phase.PROBING:
         if group.sequence.busy or not group.sequence.known:
             return
-        ownership.adopt(world, group, now_ns)
+        ownership_transfer.adopt(world, group, now_ns)
     inputs = world.inputs(group, now_ns)
     before = group.standing
     # what the peer says moves rights, and only then the table is asked, by what is so after that
     _watch_peer(world, group, inputs, now_ns)
     if not world.presence.leaving:
-        ownership.learn(world, group, inputs, now_ns)
+        ownership_transfer.learn(world, group, inputs, now_ns)
     _finish(world, group, inputs, now_ns)
     if world.presence.leaving:
         _leave(world, group, now_ns)
         return
-    chosen = ownership.switch_definition(world, group, now_ns)
+    chosen = ownership_transfer.switch_definition(world, group, now_ns)
     if group.phase is Phase.PROBING:
         return
     if chosen or group.standing != before:
@@ -97,7 +97,7 @@ def _finish(world: World, group: Group, i: Inputs, now_ns: int) -> None:
         group.sequence.enter(Phase.IDLE, now_ns)
         group.notes.add("group-stopped", kind="stop", why=group.sequence.why[0])
         if group.sequence.then is Then.RELEASE and group.owner and _release_now(world, group, i):
-            ownership.release(world, group, now_ns)
+            ownership_transfer.release(world, group, now_ns)
 
 
 def _release_now(world: World, group: Group, i: Inputs) -> bool:
@@ -112,7 +112,7 @@ def _leave(world: World, group: Group, now_ns: int) -> None:
     elif group.phase is Phase.CLAIMING:
         group.sequence.settle(now_ns)
     elif group.phase is Phase.IDLE and group.owner:
-        ownership.release(world, group, now_ns)
+        ownership_transfer.release(world, group, now_ns)
 
 
 # -- the owner's half --------------------------------------------------------------------------------------------------
@@ -133,7 +133,7 @@ def _keep(world: World, group: Group, i: Inputs, now_ns: int) -> None:
         if unseen:
             _pass_on_when_cut_off(world, group, i, now_ns)
         elif group.phase in (Phase.IDLE, Phase.FOUND) and may_start(world, group, now_ns):
-            ownership.start(world, group, now_ns)
+            ownership_transfer.start(world, group, now_ns)
         elif group.sequence.ailing:
             group.sequence.begin_mending(now_ns)
     elif where.node is None:
@@ -155,7 +155,7 @@ def _pass_on(world: World, group: Group, code: str, now_ns: int) -> None:
     """Give away the right to a group that does not run; not more than once in 2 D, should the nodes ever disagree."""
     if group.sequence.stopped and now_ns - group.right.passed_ns >= 2 * world.lease.deadtime_ns:
         group.right.pass_on(now_ns)
-        ownership.release(world, group, now_ns)
+        ownership_transfer.release(world, group, now_ns)
         group.notes.add("right-passed", kind="move", to=world.peer.name, why=code)
 
 
@@ -198,7 +198,7 @@ def _pass_on_when_cut_off(world: World, group: Group, i: Inputs, now_ns: int) ->
 
 
 def _yield(world: World, group: Group, i: Inputs, now_ns: int) -> None:
-    group.right.lose(ownership.peer_epoch(world, group))
+    group.right.lose(ownership_transfer.peer_epoch(world, group))
     if group.phase is not Phase.IDLE:
         group.notes.add("yielded", "error", "failure", peer=world.peer.name)
         group.sequence.begin_stop(now_ns, Then.YIELD, Loss.YIELDED)
@@ -291,7 +291,9 @@ def _claim(world: World, group: Group, i: Inputs, now_ns: int) -> None:
         return  # what was silent before the claim is silent because nobody has it, only if this network worked since
     if world.pin(group.name) == world.peer.name:
         world.book.put("pin", group.name, "", now_s=world.unix_s(now_ns), by=world.me)
-    ownership.take(world, group, max(group.right.epoch, ownership.peer_epoch(world, group)) + 1, now_ns, group.row)
+    ownership_transfer.take(
+        world, group, max(group.right.epoch, ownership_transfer.peer_epoch(world, group)) + 1, now_ns, group.row
+    )
     group.failback.taken_over(world.unix_s(now_ns), away=not world.preferred(group))
     group.notes.add("taken-over", "warning", "move", peer=world.peer.name)
     if group.probing.foreign_macs:

@@ -20,8 +20,7 @@ from ipaddress import ip_address
 from msgspec import Struct
 
 from hbcore.engine.pulse.leases import Answer, Swap
-from hbcore.host.firewall import guard_ruleset as ruleset
-from hbcore.host.firewall import guard_update as opening
+from hbcore.host.firewall import guard_ruleset, guard_update
 from hbcore.host.firewall.guard_ruleset import (
     ALIVE,
     ARP_ALIVE,
@@ -36,7 +35,7 @@ from hbcore.host.firewall.guard_ruleset import (
     Set,
 )
 from hbcore.host.firewall.guard_update import Change, Elements, key_of, spots, spots_of, version_of, without
-from hbcore.host.netlink import nftables as nft
+from hbcore.host.netlink import nftables
 from hbcore.host.netlink.nftables import ARP, Message
 from hbcore.host.netlink.nftables_socket import Asker, Refused, absent
 from hbcore.model.timing import timeout_ms
@@ -44,11 +43,11 @@ from hbcore.model.timing import timeout_ms
 MS = 1_000_000
 _TRIES = 8  # against others who change the same elements meanwhile, and against expiry in between
 _CHANGED = (errno.ENOENT, errno.EEXIST, errno.ERESTART)  # something is not as it was when it was looked at
-_gates_in = functools.lru_cache(maxsize=64)(nft.keys_in)  # they are looked at after every commit of anybody
+_gates_in = functools.lru_cache(maxsize=64)(nftables.keys_in)  # they are looked at after every commit of anybody
 
 _ALIVE = [one.element(key) for one, keys in ALIVE.items() for key in keys]
 
-LeasedAddresses = opening.LeasedAddresses
+LeasedAddresses = guard_update.LeasedAddresses
 Step = tuple[list[Message], int]  # of one transaction; the generation for which it is right, 0: for any
 
 
@@ -83,7 +82,7 @@ class Guard:
             return
         if self._has_frame():
             return
-        refused = self._commit(ruleset.anew(ruleset.REHEARSAL), rehearse=True)
+        refused = self._commit(guard_ruleset.anew(guard_ruleset.REHEARSAL), rehearse=True)
         if refused:
             self._note(refused[0].code)
 
@@ -140,7 +139,7 @@ class Guard:
     def gated_addresses(self) -> set[str]:
         """Return every address that has a gate in the kernel, whoever installed it. Unreadable sets are skipped."""
         keys: set[bytes] = set()
-        for one in ruleset.GATES:
+        for one in guard_ruleset.GATES:
             with contextlib.suppress(OSError):
                 keys |= {key for key in self._gated(one) if len(key) == one.key_bytes}
         return {str(ip_address(key)) for key in keys}
@@ -168,7 +167,7 @@ class Guard:
         ms = timeout_ms(timeout_ns)
         if ms < 1:
             return Answer.LAPSED
-        wanted, tickets = opening.tickets(tuple(leases), ms)
+        wanted, tickets = guard_update.tickets(tuple(leases), ms)
 
         def placed(again: int) -> Step:
             self.alone = not again and self._generation > 0
@@ -191,8 +190,8 @@ class Guard:
         def swapped(again: int) -> Step:
             nonlocal change, may_share
             may_share = again < _TRIES // 2  # where others commit without pause, each address goes for itself
-            guess = None if again or self._kept is None else opening.guessed(leases, self._kept)
-            change = guess or opening.swapped(
+            guess = None if again or self._kept is None else guard_update.guessed(leases, self._kept)
+            change = guess or guard_update.swapped(
                 leases, self._there(leases, again > 0), self._outlasts, may_share=may_share
             )
             return change.messages, self._kept_at if may_share and change.shares else 0
@@ -233,7 +232,7 @@ class Guard:
 
     def shut(self, leases: Iterable[LeasedAddresses]) -> Answer:
         """Close these leases, and refuse a claim or renewal of them that is under way. DONE also where they were."""
-        wanted = spots_of(leases, ruleset.SETS)
+        wanted = spots_of(leases, guard_ruleset.SETS)
         wanted |= {KEPT[one]: keys for one, keys in wanted.items() if one in KEPT}
         found: dict[Set, set[bytes]] = {}
 
@@ -318,15 +317,15 @@ class Guard:
 
     def _now(self) -> int:
         """The ruleset's generation: each commit of anybody adds one."""
-        return nft.generation_in(self._ask(nft.generation())[0])
+        return nftables.generation_in(self._ask(nftables.generation())[0])
 
     def _left_ms(self, elements: Iterable[Message]) -> int:
         """Of that which ends first. Raises OSError, also where one is not there."""
-        return min(nft.left_ms(body) for element in elements for body in self._ask(element))
+        return min(nftables.left_ms(body) for element in elements for body in self._ask(element))
 
     def _elements(self, one: Set) -> set[bytes]:
         """Of a set that changes all the time."""
-        return {key for body in self._ask(one.look()) for key in nft.keys_in(body)}
+        return {key for body in self._ask(one.look()) for key in nftables.keys_in(body)}
 
     def _gated(self, one: Set) -> set[bytes]:
         """Of one that hardly ever does."""
@@ -338,13 +337,13 @@ class Guard:
         Chains and rules that stand are left alone: a commit that touches them takes the kernel 15 ms, one of elements
         alone 0.2 ms, and the renewals of all other addresses wait for it.
         """
-        return ([] if self._has_frame() else ruleset.anew()) + self._misplaced()
+        return ([] if self._has_frame() else guard_ruleset.anew()) + self._misplaced()
 
     def _rebuilt(self) -> list[Message]:
         """The same from nothing: something foreign has our names."""
-        gone = [nft.no_table(family, TABLE) for family in ruleset.FAMILIES]
+        gone = [nftables.no_table(family, TABLE) for family in guard_ruleset.FAMILIES]
         gates = [message for one, keys in self._wanted().items() for message in one.lasting(keys)]
-        return ruleset.tables() + gone + ruleset.anew() + gates
+        return guard_ruleset.tables() + gone + guard_ruleset.anew() + gates
 
     def _wanted(self) -> dict[Set, set[bytes]]:
         wide = {key for key, gate in self._gates.items() if not gate.neighbours_only}
@@ -369,18 +368,18 @@ class Guard:
         generation = self._now()
         going: dict[Set, set[bytes]] = {}
         in_use = False
-        for one in ruleset.SETS:
+        for one in guard_ruleset.SETS:
             with absent():
-                found = self._gated(one) if one in ruleset.GATES else self._elements(one)
+                found = self._gated(one) if one in guard_ruleset.GATES else self._elements(one)
                 going[one] = found & keys
-                in_use = in_use or (one in ruleset.GATES and bool(found - keys))
+                in_use = in_use or (one in guard_ruleset.GATES and bool(found - keys))
         if in_use:
             return without(going), generation
         tables: list[Message] = []
-        for table in ruleset.tables():
+        for table in guard_ruleset.tables():
             with absent():
-                self._ask(nft.look(table))
-                tables.append(nft.no_table(table.family, TABLE))
+                self._ask(nftables.look(table))
+                tables.append(nftables.no_table(table.family, TABLE))
         return tables, generation
 
     def _all_stands(self) -> bool:
@@ -396,13 +395,13 @@ class Guard:
         return False
 
     def _frame_stands(self) -> bool:
-        for wanted in ruleset.tables() + ruleset.frame():
-            if not any(nft.covers(found, wanted.body) for found in self._ask(nft.look(wanted))):
+        for wanted in guard_ruleset.tables() + guard_ruleset.frame():
+            if not any(nftables.covers(found, wanted.body) for found in self._ask(nftables.look(wanted))):
                 return False
-        for chain in ruleset.CHAINS:
-            have = self._ask(nft.rules_of(chain.family, TABLE, chain.name))
-            want = ruleset.rules(chain)
-            if len(have) != len(want) or not all(nft.covers(h, w.body) for h, w in zip(have, want, strict=True)):
+        for chain in guard_ruleset.CHAINS:
+            have = self._ask(nftables.rules_of(chain.family, TABLE, chain.name))
+            want = guard_ruleset.rules(chain)
+            if len(have) != len(want) or not all(nftables.covers(h, w.body) for h, w in zip(have, want, strict=True)):
                 return False
         return True
 

@@ -18,7 +18,7 @@ from collections.abc import Iterable
 
 from msgspec import Struct
 
-from hbcore.host.netlink import nftables as nft
+from hbcore.host.netlink import nftables
 from hbcore.host.netlink.nftables import ARP, EQUAL, INET, IPV4, IPV6, LEAST, MOST, NETWORK, TRANSPORT, Message
 
 TABLE = "hbcore_guard"
@@ -48,21 +48,21 @@ class Set(Struct, frozen=True):
 
     def look(self) -> Message:
         """Ask for all elements."""
-        return nft.elements_of(self.family, TABLE, self.name)
+        return nftables.elements_of(self.family, TABLE, self.name)
 
     def element(self, key: bytes) -> Message:
         """Ask for this one."""
-        return nft.element_of(self.family, TABLE, self.name, key)
+        return nftables.element_of(self.family, TABLE, self.name, key)
 
     def timed(self, some: Iterable[tuple[Iterable[bytes], int]]) -> list[Message]:
         """Keys, and their time in ms."""
-        return nft.timed(self.family, TABLE, self.name, some)
+        return nftables.timed(self.family, TABLE, self.name, some)
 
     def lasting(self, keys: Iterable[bytes]) -> list[Message]:
-        return nft.lasting(self.family, TABLE, self.name, keys)
+        return nftables.lasting(self.family, TABLE, self.name, keys)
 
     def without(self, keys: Iterable[bytes]) -> list[Message]:
-        return nft.no_elements(self.family, TABLE, self.name, keys)
+        return nftables.no_elements(self.family, TABLE, self.name, keys)
 
 
 class Version(Struct, frozen=True):
@@ -109,20 +109,20 @@ class Chain(Struct, frozen=True):
 
     def made(self, table: str) -> Message:
         if self.hook < 0:
-            return nft.side_chain(self.family, table, self.name)
-        return nft.chain(self.family, table, self.name, self.hook, self.priority)
+            return nftables.side_chain(self.family, table, self.name)
+        return nftables.chain(self.family, table, self.name, self.hook, self.priority)
 
 
 def _field(base: int, at: int, want: bytes) -> tuple[bytes, ...]:
-    return nft.payload(base, at, len(want)), nft.compare(EQUAL, want)
+    return nftables.payload(base, at, len(want)), nftables.compare(EQUAL, want)
 
 
 _ETHER_IPV4 = _field(NETWORK, 2, _ARP_FOR_IPV4 + b"\x06\x04")  # ARP for IPv4 over 6-byte hardware addresses
-_V4 = (nft.meta(nft.NFPROTO), nft.compare(EQUAL, IPV4))
-_V6 = (nft.meta(nft.NFPROTO), nft.compare(EQUAL, IPV6))
-_ND = (*_V6, nft.meta(nft.L4PROTO), nft.compare(EQUAL, _ICMPV6))
-_ND_TARGET = nft.payload(TRANSPORT, 8, 16)  # the destination of a solicitation is a multicast group
-_FROM6, _TO6 = nft.payload(NETWORK, 8, 16), nft.payload(NETWORK, 24, 16)
+_V4 = (nftables.meta(nftables.NFPROTO), nftables.compare(EQUAL, IPV4))
+_V6 = (nftables.meta(nftables.NFPROTO), nftables.compare(EQUAL, IPV6))
+_ND = (*_V6, nftables.meta(nftables.L4PROTO), nftables.compare(EQUAL, _ICMPV6))
+_ND_TARGET = nftables.payload(TRANSPORT, 8, 16)  # the destination of a solicitation is a multicast group
+_FROM6, _TO6 = nftables.payload(NETWORK, 8, 16), nftables.payload(NETWORK, 24, 16)
 
 
 def _unless_shared(name: str, opened: Set, *address: bytes) -> Chain:
@@ -130,10 +130,10 @@ def _unless_shared(name: str, opened: Set, *address: bytes) -> Chain:
 
     A chain for itself, so that packets of all other addresses are not asked for more than before.
     """
-    ended = nft.meta(nft.NFPROTO), nft.lookup(INET_ALIVE.name, inverted=True), nft.drop()
+    ended = nftables.meta(nftables.NFPROTO), nftables.lookup(INET_ALIVE.name, inverted=True), nftables.drop()
     if opened == ARP_OPEN:
-        ended = nft.payload(NETWORK, 2, 2), nft.lookup(ARP_ALIVE.name, inverted=True), nft.drop()
-    alone = *address, nft.lookup(KEPT[opened].name, inverted=True), nft.drop()
+        ended = nftables.payload(NETWORK, 2, 2), nftables.lookup(ARP_ALIVE.name, inverted=True), nftables.drop()
+    alone = *address, nftables.lookup(KEPT[opened].name, inverted=True), nftables.drop()
     return Chain(opened.family, name, -1, 0, (alone, ended))
 
 
@@ -142,11 +142,11 @@ def _shut(gated: Set, opened: Set, shared: str) -> Rule:
 
     That is asked first: while a transaction takes an address from `open` to `kept`, a packet finds one of them.
     """
-    return nft.lookup(gated.name), nft.lookup(opened.name, inverted=True), nft.jump(shared)
+    return nftables.lookup(gated.name), nftables.lookup(opened.name, inverted=True), nftables.jump(shared)
 
 
-_ARP_TO, _ARP_FROM = (*_ETHER_IPV4, nft.payload(NETWORK, 24, 4)), (*_ETHER_IPV4, nft.payload(NETWORK, 14, 4))
-_TO4, _FROM4 = (*_V4, nft.payload(NETWORK, 16, 4)), (*_V4, nft.payload(NETWORK, 12, 4))
+_ARP_TO, _ARP_FROM = (*_ETHER_IPV4, nftables.payload(NETWORK, 24, 4)), (*_ETHER_IPV4, nftables.payload(NETWORK, 14, 4))
+_TO4, _FROM4 = (*_V4, nftables.payload(NETWORK, 16, 4)), (*_V4, nftables.payload(NETWORK, 12, 4))
 
 SHARED = (
     _unless_shared("shared-to", ARP_OPEN, *_ARP_TO),
@@ -162,8 +162,8 @@ SHARED = (
 _RAW_LOOKUPS = tuple(
     Chain(INET, name, -1, 0, (rule,))
     for name, rule in (
-        ("gated-to6", (_TO6, nft.lookup(_OPEN6.name, inverted=True), nft.jump("shared-to6"))),
-        ("gated-from6", (_FROM6, nft.lookup(_OPEN6.name, inverted=True), nft.jump("shared-from6"))),
+        ("gated-to6", (_TO6, nftables.lookup(_OPEN6.name, inverted=True), nftables.jump("shared-to6"))),
+        ("gated-from6", (_FROM6, nftables.lookup(_OPEN6.name, inverted=True), nftables.jump("shared-from6"))),
         ("nd-source", (_FROM6, *_shut(_NEAR6, _OPEN6, "shared-from6"))),
         ("nd-target", (_ND_TARGET, *_shut(_NEAR6, _OPEN6, "shared-target"))),
     )
@@ -176,36 +176,36 @@ CHAINS = (
     Chain(ARP, "output", _ARP_OUT, LAST, ((*_ARP_FROM, *_shut(_NEAR4, ARP_OPEN, "shared-from")),)),
     Chain(INET, "prerouting", _PREROUTING, FIRST, (
         (*_TO4, *_shut(_FULL4, OPEN4, "shared-to4")),
-        (*_V6, _TO6, nft.lookup(_FULL6.name), nft.jump("gated-to6")),
-        (*_ND, *_field(TRANSPORT, 0, _SOLICIT), nft.jump("nd-target")),
+        (*_V6, _TO6, nftables.lookup(_FULL6.name), nftables.jump("gated-to6")),
+        (*_ND, *_field(TRANSPORT, 0, _SOLICIT), nftables.jump("nd-target")),
     )),
     Chain(INET, "postrouting", _POSTROUTING, LAST, (
         (*_FROM4, *_shut(_FULL4, OPEN4, "shared-from4")),
-        (*_V6, _FROM6, nft.lookup(_FULL6.name), nft.jump("gated-from6")),
-        (*_ND, *_field(TRANSPORT, 0, _ADVERTISE), nft.jump("nd-target")),
+        (*_V6, _FROM6, nftables.lookup(_FULL6.name), nftables.jump("gated-from6")),
+        (*_ND, *_field(TRANSPORT, 0, _ADVERTISE), nftables.jump("nd-target")),
         # whatever else carries our MAC for it: a solicitation from it; one that looks for duplicates comes from ::
-        (*_ND, nft.payload(TRANSPORT, 0, 1), nft.compare(LEAST, _ND_FIRST), nft.compare(MOST, _ND_LAST),
-         nft.jump("nd-source")),
-        (*_ND, *_field(TRANSPORT, 0, _SOLICIT), *_field(NETWORK, 8, bytes(16)), nft.jump("nd-target")),
+        (*_ND, nftables.payload(TRANSPORT, 0, 1), nftables.compare(LEAST, _ND_FIRST), nftables.compare(MOST, _ND_LAST),
+         nftables.jump("nd-source")),
+        (*_ND, *_field(TRANSPORT, 0, _SOLICIT), *_field(NETWORK, 8, bytes(16)), nftables.jump("nd-target")),
     )),
 )  # fmt: skip
 
 
 def tables(name: str = TABLE) -> list[Message]:
-    return [nft.table(family, name) for family in FAMILIES]
+    return [nftables.table(family, name) for family in FAMILIES]
 
 
 def frame(name: str = TABLE) -> list[Message]:
     """Sets and chains."""
-    sets = [nft.named_set(s.family, name, s.name, s.key_bytes, s.timeout_ms, raw=s.raw) for s in SETS]
+    sets = [nftables.named_set(s.family, name, s.name, s.key_bytes, s.timeout_ms, raw=s.raw) for s in SETS]
     return sets + [c.made(name) for c in CHAINS]
 
 
 def rules(chain: Chain, name: str = TABLE) -> list[Message]:
-    return [nft.rule(chain.family, name, chain.name, *expressions) for expressions in chain.rules]
+    return [nftables.rule(chain.family, name, chain.name, *expressions) for expressions in chain.rules]
 
 
 def anew(name: str = TABLE) -> list[Message]:
     """All of it; what its chains held before goes in the same transaction, so it never stands there twice."""
-    filled = [message for c in CHAINS for message in (nft.no_rules(c.family, name, c.name), *rules(c, name))]
+    filled = [message for c in CHAINS for message in (nftables.no_rules(c.family, name, c.name), *rules(c, name))]
     return tables(name) + frame(name) + filled

@@ -15,7 +15,7 @@ from typing import Any, Literal
 import msgspec
 from msgspec import Struct
 
-from hbcore.host.firewall import inspect_iptables as xtables
+from hbcore.host.firewall import inspect_iptables
 from hbcore.host.process.run import asked
 
 DEPTH = 16  # chains that jump to chains; the kernel's own limit, NFT_JUMP_STACK_SIZE
@@ -59,7 +59,7 @@ async def ruleset() -> list[dict[str, Any]] | None:
         rules = msgspec.json.decode(text, type=dict[str, list[dict[str, Any]]]).get("nftables") if text else None
     except msgspec.DecodeError:
         return None
-    old = None if rules is None else await xtables.ruleset()
+    old = None if rules is None else await inspect_iptables.ruleset()
     return None if rules is None or old is None else rules + old
 
 
@@ -96,7 +96,7 @@ def _base(book: _Book, key: tuple[str, str, str], packet: Packet) -> Ruled | Non
     verdict, sure = _walk(book, key, packet, DEPTH)
     if not verdict:
         verdict = str(book.chains[key].get("policy", "accept"))
-    shown = key[1:] if xtables.OLD in key[1] else key
+    shown = key[1:] if inspect_iptables.OLD in key[1] else key
     return Ruled(" ".join(shown), sure) if verdict == "drop" else None
 
 

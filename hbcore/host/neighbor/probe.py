@@ -16,8 +16,7 @@ from collections.abc import Collection, Iterable
 from msgspec import Struct, field
 
 from hbcore.host import clock
-from hbcore.host.neighbor import ndp
-from hbcore.host.neighbor import protocol as spelling
+from hbcore.host.neighbor import ndp, protocol
 from hbcore.host.neighbor.arp_frames import REPLY, REQUEST, Spoken
 from hbcore.host.neighbor.protocol import Spelling
 
@@ -70,7 +69,7 @@ class Round:
         self.begun_s = asyncio.get_running_loop().time()
         self._begun_ns = clock.now_ns()
         own = list(dict.fromkeys(filter(None, sources)))
-        self._questions = {spelling.of(ip): _questions(spelling.of(ip), own) for ip in self.targets}
+        self._questions = {protocol.of(ip): _questions(protocol.of(ip), own) for ip in self.targets}
         self._confirm = frozenset(confirm)
         self._again = False
         self._first: dict[tuple[str, bytes], int] = {}
@@ -85,13 +84,13 @@ class Round:
 
     def ask(self, how: Spelling, mac: bytes, mark: bytes) -> list[bytes]:
         first = self._questions[how].first
-        return [how.ask(mac, first, ip, mark=mark) for ip in sorted(self.targets) if spelling.of(ip) is how]
+        return [how.ask(mac, first, ip, mark=mark) for ip in sorted(self.targets) if protocol.of(ip) is how]
 
     def ask_again(self, how: Spelling, mac: bytes) -> list[bytes]:
         """The unicast questions to all that are still in doubt; answers from now on are answers to them."""
         self._again = True
         second = self._questions[how].second
-        return [how.ask(mac, second, ip, to) for ip, to in self.doubtful() if spelling.of(ip) is how]
+        return [how.ask(mac, second, ip, to) for ip, to in self.doubtful() if protocol.of(ip) is how]
 
     def take(self, spoken: Spoken, at_ns: int, mac: bytes) -> bytes | None:
         """Note what was heard; gives the unicast question to send where its sender is to be confirmed."""
@@ -108,7 +107,7 @@ class Round:
             return None
         if known and spoken.op == REQUEST:  # it names itself in each question, and may ask for hundreds of addresses
             return None
-        how = spelling.of(spoken.sender)
+        how = protocol.of(spoken.sender)
         asked = self._questions[how]
         if spoken.op == REPLY and spoken.target == asked.answered_at and (self._again or not asked.alike):
             self._confirmed.add(key)
@@ -136,5 +135,5 @@ class Round:
 
 
 def _questions(how: Spelling, own: list[str]) -> Questions:
-    mine = [ip for ip in own if spelling.of(ip) is how] or [how.ANY]
+    mine = [ip for ip in own if protocol.of(ip) is how] or [how.ANY]
     return Questions(how, mine[0], mine[-1] if how is ndp else how.ANY)

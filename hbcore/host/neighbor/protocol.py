@@ -8,8 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Protocol
 
-from hbcore.host.neighbor import arp_frames as frames
-from hbcore.host.neighbor import ndp
+from hbcore.host.neighbor import arp_frames, ndp
 from hbcore.host.neighbor.arp_frames import Spoken
 from hbcore.host.net.vip_placement import is_ipv6
 
@@ -22,7 +21,7 @@ class Spelling(Protocol):
     ANYONE: str
 
     def ask(
-        self, mac: bytes, source: str, ip: str, to: bytes | None = None, mark: bytes = frames.UNMARKED
+        self, mac: bytes, source: str, ip: str, to: bytes | None = None, mark: bytes = arp_frames.UNMARKED
     ) -> bytes: ...
 
     def tell(self, mac: bytes, ip: str, *, router: bool = False) -> list[bytes]: ...
@@ -34,8 +33,8 @@ class Spelling(Protocol):
     def groups(self, ips: Collection[str]) -> frozenset[str]: ...
 
 
-BOTH: tuple[Spelling, ...] = (frames, ndp)
+BOTH: tuple[Spelling, ...] = (arp_frames, ndp)
 
 
 def of(ip: str) -> Spelling:
-    return ndp if is_ipv6(ip) else frames
+    return ndp if is_ipv6(ip) else arp_frames

@@ -16,8 +16,7 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 
 from hbcore.host import sysctl
-from hbcore.host.neighbor import ndp
-from hbcore.host.neighbor import protocol as spelling
+from hbcore.host.neighbor import ndp, protocol
 from hbcore.host.neighbor.announcer import Announcing, Has, Pace, Silenced
 from hbcore.host.neighbor.arp_frames import REQUEST, Spoken
 from hbcore.host.neighbor.packet_socket import Port
@@ -118,7 +117,7 @@ class ArpBook:
             return Round.impossible(one.targets, error)
         for ip in one.targets:
             self._rounds[device][ip].add(one)
-        if not all(port.hears([ip for ip in one.targets if spelling.of(ip) is how]) for how, port in ports.items()):
+        if not all(port.hears([ip for ip in one.targets if protocol.of(ip) is how]) for how, port in ports.items()):
             self._settle(device)
         try:
             loop = asyncio.get_running_loop()
@@ -163,11 +162,11 @@ class ArpBook:
         return fresh
 
     def _interesting(self, device: str, how: Spelling) -> set[str]:
-        return {ip for ip in self._rounds[device].keys() | self._watched.get(device, ()) if spelling.of(ip) is how}
+        return {ip for ip in self._rounds[device].keys() | self._watched.get(device, ()) if protocol.of(ip) is how}
 
     def _settle(self, device: str) -> None:
         """Have the kernel pass what we want to hear on `device`, and close what we need not hear."""
-        for how in spelling.BOTH:
+        for how in protocol.BOTH:
             ips = self._interesting(device, how)
             if ips:
                 self._port(device, how).listen(ips)
@@ -189,7 +188,7 @@ class ArpBook:
             one.note_sent(port.send(frame))
 
     def _tell(self, device: str, ip: str) -> bool:
-        how = spelling.of(ip)
+        how = protocol.of(ip)
         try:
             port = self._port(device, how)
         except OSError:  # no such card now: it is told when it is back

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
-from hbcore.host.net import vip_placement as placing
+from hbcore.host.net import vip_placement
 from hbcore.host.net.vip_placement import HostAddress, Labels, Link, Refused, Resolved
 from hbcore.model.config import Address
 from hbcore.model.heartbeat import MAX_MACS, Service
@@ -38,7 +38,7 @@ class Tables:
     def resolve(self, wanted: Address) -> Resolved | Refused:
         """Where `wanted` belongs now; see placing.resolve for the rules and codes."""
         if wanted not in self._places:
-            self._places[wanted] = placing.resolve(wanted, self.by_index, self._by_name, self._own, self._labels)
+            self._places[wanted] = vip_placement.resolve(wanted, self.by_index, self._by_name, self._own, self._labels)
         return self._places[wanted]
 
     def instances(self, ip: str, device: str = "") -> list[HostAddress]:
@@ -46,7 +46,7 @@ class Tables:
         Nor does another interface than `device` for a link-local address: there it is another address.
         """
         found = self._by_ip.get(ip, [])
-        alone = bool(found) and placing.is_link_local(ip)
+        alone = bool(found) and vip_placement.is_link_local(ip)
         links = ((a, self.by_index.get(a.ifindex)) for a in found)
         return [a for a, link in links if link is None or not (link.loopback or (alone and link.name != device))]
 
@@ -60,7 +60,7 @@ class Tables:
         if not own or self._by_name[device].port_of:
             return None
         first = own[0]
-        broadcast = placing.broadcast(first.ip, first.prefix)
+        broadcast = vip_placement.broadcast(first.ip, first.prefix)
         return Resolved(first.ifindex, device, first.ip, first.prefix, broadcast, "", first.ip)
 
     def own(self, device: str) -> list[HostAddress]:
@@ -69,7 +69,7 @@ class Tables:
         """
         link = self._by_name.get(device)
         own = self._own[link.index] if link else []
-        return sorted(own, key=lambda a: (placing.is_ipv6(a.ip), placing.is_link_local(a.ip), a.secondary))
+        return sorted(own, key=lambda a: (vip_placement.is_ipv6(a.ip), vip_placement.is_link_local(a.ip), a.secondary))
 
     @property
     def devices(self) -> frozenset[str]:
@@ -86,7 +86,7 @@ class Tables:
         bases = {device: self.base(device) for device in self._by_name}
         found: dict[Service, None] = {}
         for place in map(self.resolve, wanted):
-            if isinstance(place, Resolved) and placing.is_ipv6(place.ip):
+            if isinstance(place, Resolved) and vip_placement.is_ipv6(place.ip):
                 place = bases[place.device] or place
             if isinstance(place, Resolved) and self.by_index[place.ifindex].mac:
                 found[Service(self.by_index[place.ifindex].mac, place.base)] = None

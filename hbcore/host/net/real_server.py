@@ -26,8 +26,8 @@ from msgspec import Struct
 from hbcore.host import sysctl
 from hbcore.host.net.interface_table import Tables
 from hbcore.host.net.vip_placement import HostAddress, is_ipv6
-from hbcore.host.netlink import rtnetlink as rtnl
-from hbcore.host.storage import atomic_file as files
+from hbcore.host.netlink import rtnetlink
+from hbcore.host.storage import atomic_file
 
 SCRIPT = "/etc/lvs-real-server.sh"
 UNIT = "/etc/systemd/system/lvs-real-server.service"
@@ -153,8 +153,8 @@ def carry_out(todo: Steps) -> str:
     """
     if todo.off:
         index = socket.if_nametoindex("lo")
-        with closing(rtnl.open_socket()) as sock:
-            codes = rtnl.delete_addresses(sock, [rtnl.Where(index, ip, _bits(ip)) for ip in todo.off])
+        with closing(rtnetlink.open_socket()) as sock:
+            codes = rtnetlink.delete_addresses(sock, [rtnetlink.Where(index, ip, _bits(ip)) for ip in todo.off])
         if code := next(filter(None, codes), 0):
             raise OSError(code, os.strerror(code), "lo")
     for key, value in todo.back.items():
@@ -188,7 +188,7 @@ def _present(path: Path) -> str:
 def _put(path: Path, text: str) -> None:
     path.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
     if str(path) != ENABLED and text:
-        files.put(path, text.encode(), 0o644)
+        atomic_file.put(path, text.encode(), 0o644)
         return
     path.unlink(missing_ok=True)
     if text:

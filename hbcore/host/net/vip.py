@@ -16,7 +16,7 @@ from typing import Protocol
 from msgspec import Struct
 
 from hbcore.host import clock, sysctl
-from hbcore.host.net import vip_placement as placing
+from hbcore.host.net import vip_placement
 from hbcore.host.net.interface_table import Tables
 from hbcore.host.net.vip_placement import HostAddress, Refused, Resolved
 from hbcore.host.netlink.client import Netlink, NetlinkRefused, Put, Report
@@ -73,7 +73,7 @@ class Coming(Struct, frozen=True):
         put: list[Put | HostAddress] = []
         if self.right is None or self.valid_s is not None or self.right.ends:
             put = [Put(self.place, self.valid_s, renew=self.right is not None)]
-        first = [a for a in self.strays if placing.is_ipv6(a.ip) and a.ifindex == self.place.ifindex]
+        first = [a for a in self.strays if vip_placement.is_ipv6(a.ip) and a.ifindex == self.place.ifindex]
         return [*first, *put, *(a for a in self.strays if a not in first)]
 
 
@@ -152,7 +152,9 @@ class Addresses:
                 n: (Outcome.FAILED, "address-ungated", {"ip": one.place.ip, "device": one.place.device, "why": why})
                 for n, one in coming.items()
             }
-        ending = {c.place.device for c in coming.values() if c.valid_s is not None and not placing.is_ipv6(c.place.ip)}
+        ending = {
+            c.place.device for c in coming.values() if c.valid_s is not None and not vip_placement.is_ipv6(c.place.ip)
+        }
         for device in ending:
             sysctl.keep_others(device)  # nobody of ours may be there when the kernel takes one off
         found: dict[int, Finding] = {}
@@ -245,7 +247,7 @@ class Addresses:
         if not every:
             return codes
         leaving = [one for _, one in every if isinstance(one, HostAddress)]
-        others = placing.dependents(leaving, host.have)  # the kernel may take them along
+        others = vip_placement.dependents(leaving, host.have)  # the kernel may take them along
         lost = {i for i in {a.ifindex for a in others} if not sysctl.keep_others(host.device(i))}
         try:
             answers = self._netlink.change([one for _, one in every])
@@ -296,18 +298,18 @@ def _came(one: Coming, code: int) -> Finding:
 
 def _again(lost: HostAddress, device: str) -> Put:
     label = lost.label if lost.label != device else ""
-    broadcast = placing.broadcast(lost.ip, lost.prefix)
+    broadcast = vip_placement.broadcast(lost.ip, lost.prefix)
     return Put(Resolved(lost.ifindex, device, lost.ip, lost.prefix, broadcast, label, ""))
 
 
 def _is_right(have: HostAddress, place: Resolved, valid_s: int | None) -> bool:
     """An IPv6 address without an end is not given one later: the kernel (6.18) then ends its route at once."""
-    may_end = have.ends or valid_s is None or not placing.is_ipv6(have.ip)
+    may_end = have.ends or valid_s is None or not vip_placement.is_ipv6(have.ip)
     return have.settled and may_end and (have.ifindex, have.prefix) == (place.ifindex, place.prefix)
 
 
 def _refusal(code: int, ip: str, device: str) -> Finding:
-    if code == errno.EACCES and placing.is_ipv6(ip):
+    if code == errno.EACCES and vip_placement.is_ipv6(ip):
         return Outcome.FAILED, "address-ipv6-off", {"ip": ip, "device": device}
     outcome = Outcome.UNKNOWN if code == errno.ETIMEDOUT else Outcome.FAILED  # no answer: it may yet be done
     return outcome, "address-refused", _refused(code, ip, device)

@@ -21,8 +21,7 @@ from msgspec import Struct
 from hbcore.host import clock
 from hbcore.host.net import bpf
 from hbcore.host.net.vip_placement import HostAddress, Link, Resolved, is_ipv6
-from hbcore.host.netlink import dump
-from hbcore.host.netlink import rtnetlink as rtnl
+from hbcore.host.netlink import dump, rtnetlink
 from hbcore.host.netlink.dump import Dumps, Neighbour
 
 T = TypeVar("T")
@@ -95,10 +94,10 @@ class Put(Struct, frozen=True):
     valid_s: int | None = None
     renew: bool = False
 
-    def change(self) -> rtnl.Change:
+    def change(self) -> rtnetlink.Change:
         place, six = self.place, is_ipv6(self.place.ip)
         life = _FOR_EVER if self.valid_s is None else self.valid_s
-        return rtnl.putting(
+        return rtnetlink.putting(
             place.ifindex, place.ip, place.prefix, place.broadcast, place.label,
             flags=_NODAD | (_NOPREFIXROUTE if place.based else 0) if six else 0,
             valid_s=life, preferred_s=0 if six else life, renew=self.renew,
@@ -150,11 +149,11 @@ class Netlink:
         """
         leaving = {(c.ifindex, c.ip) for c in changes if isinstance(c, HostAddress) and is_ipv6(c.ip)}
         asked = [
-            c.change() if isinstance(c, Put) else rtnl.taking_off(c.ifindex, c.ip, c.prefix) for c in changes
+            c.change() if isinstance(c, Put) else rtnetlink.taking_off(c.ifindex, c.ip, c.prefix) for c in changes
         ]  # fmt: skip
         self._taken_off |= leaving
         try:
-            codes = rtnl.change(self._socket(), asked)
+            codes = rtnetlink.change(self._socket(), asked)
         except OSError as error:  # no answer, or a broken socket: start afresh
             self._taken_off -= leaving
             if self._changing is not None:
@@ -170,7 +169,7 @@ class Netlink:
 
     def _socket(self) -> socket.socket:
         if self._changing is None:
-            self._changing = rtnl.open_socket(ANSWER_S)
+            self._changing = rtnetlink.open_socket(ANSWER_S)
             self._port = self._changing.getsockname()[0]
         return self._changing
 

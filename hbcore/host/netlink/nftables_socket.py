@@ -17,7 +17,7 @@ from collections.abc import Iterator, Sequence
 from msgspec import Struct
 
 from hbcore.host import clock
-from hbcore.host.netlink import nftables as nft
+from hbcore.host.netlink import nftables
 from hbcore.host.netlink.nftables import Answer, Message
 
 ANSWER_NS = 1_000_000_000  # the kernel answers before send() returns; this bounds one that does not
@@ -56,11 +56,11 @@ class Asker:
         """One transaction; [] where it is done, else why nothing of it is. `rehearse`: checked, then undone."""
         first = self._numbers(len(messages) + 2)
         last = len(messages) - 1
-        self._send(nft.transaction(messages, first, generation, rehearse))
+        self._send(nftables.transaction(messages, first, generation, rehearse))
         refused: list[Refused] = []
         for answer in self._answers():
             index = answer.sequence - first - 1
-            if answer.kind != nft.ERROR or not -1 <= index <= last:
+            if answer.kind != nftables.ERROR or not -1 <= index <= last:
                 continue
             if answer.code:
                 refused.append(Refused(index, answer.code))
@@ -72,14 +72,14 @@ class Asker:
         """The attributes of each object that the kernel tells of."""
         for _ in range(_DUMPS):
             number = self._numbers(1)
-            self._send(nft.packed(question, number))
+            self._send(nftables.packed(question, number))
             found: list[bytes] = []
             whole = True
             for answer in self._answers():
                 if answer.sequence != number:
                     continue
-                whole = whole and not answer.flags & nft.INTERRUPTED
-                if answer.kind in (nft.ERROR, nft.DONE):
+                whole = whole and not answer.flags & nftables.INTERRUPTED
+                if answer.kind in (nftables.ERROR, nftables.DONE):
                     if answer.code:
                         raise _error(answer.code)
                     break
@@ -102,7 +102,7 @@ class Asker:
                 raise _error(errno.ETIMEDOUT) from None
             heard += max(len(packet), _SMALL)
             if sender[0] == 0 and not flags & socket.MSG_TRUNC:  # of the kernel, and whole
-                yield from nft.answers(packet)
+                yield from nftables.answers(packet)
         self._afresh()
         raise _error(errno.EMSGSIZE)
 

@@ -20,7 +20,7 @@ from typing import Any
 
 import msgspec
 
-from hbcore.host.storage import atomic_file as files
+from hbcore.host.storage import atomic_file
 
 LDIRECTORD_CF = "ldirectord.cf"
 SHARED = ("haresources", "hbcore.yaml", LDIRECTORD_CF)  # equal on all nodes
@@ -125,8 +125,8 @@ class Versions:
         """The newest first; what cannot be read is left out."""
         found = []
         for number in sorted(self._numbers(), reverse=True):
-            with contextlib.suppress(files.FileTrouble):
-                if version := files.read(self._path(number), FORMAT, Version):
+            with contextlib.suppress(atomic_file.FileTrouble):
+                if version := atomic_file.read(self._path(number), FORMAT, Version):
                     found.append(version)
         return found
 
@@ -175,12 +175,12 @@ class Versions:
             return newest
         number = max(self._numbers(), default=0) + 1
         found = Version(number=number, id=digest(now), at=at, files=now)  # two nodes that find the same agree on it
-        files.write(self._path(number), FORMAT, found)
+        atomic_file.write(self._path(number), FORMAT, found)
         return found
 
     def _replace(self, now: Version, id: str, after: dict[str, bytes | None], made: dict[str, Any]) -> Version:
         version = Version(number=now.number + 1, id=id, files=after, **made)
-        files.write(self._folder / _NEXT, FORMAT, version)
+        atomic_file.write(self._folder / _NEXT, FORMAT, version)
         try:
             self._finish()
         except OSError:
@@ -206,10 +206,10 @@ class Versions:
 
     def _finish(self) -> None:
         waiting = self._folder / _NEXT
-        version = files.read(waiting, FORMAT, Version)
+        version = atomic_file.read(waiting, FORMAT, Version)
         if version is None:
             return
-        former = files.read(self._path(version.number - 1), FORMAT, Version)
+        former = atomic_file.read(self._path(version.number - 1), FORMAT, Version)
         now = self.present()
         for name, data in version.files.items():
             if former is not None and now[name] == former.files[name] != data:  # else done, or edited by hand since
@@ -254,7 +254,7 @@ def _put(path: Path, data: bytes | None) -> None:
         real.unlink(missing_ok=True)
         return
     old = real.stat() if real.exists() else None
-    files.put(real, data, stat.S_IMODE(old.st_mode) if old else 0o644)
+    atomic_file.put(real, data, stat.S_IMODE(old.st_mode) if old else 0o644)
     if old is not None:
         with contextlib.suppress(PermissionError):
             os.chown(real, old.st_uid, old.st_gid)

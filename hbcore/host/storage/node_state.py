@@ -15,7 +15,7 @@ from pathlib import Path
 
 import msgspec
 
-from hbcore.host.storage import atomic_file as files
+from hbcore.host.storage import atomic_file
 from hbcore.host.storage.atomic_file import Kept
 from hbcore.model.effects import Stored
 
@@ -27,20 +27,20 @@ LOST = "HBCORE_LOST"  # from hbcored, which reads the files first, to the daemon
 
 def load(folder: Path, unix_s: int) -> tuple[Stored, Kept | None]:
     """What the engine stored last. Raises FileTrouble where the file is newer or unreadable, OSError."""
-    stored, kept = files.recover(folder / STATE, STATE_FORMAT, Stored, unix_s)
+    stored, kept = atomic_file.recover(folder / STATE, STATE_FORMAT, Stored, unix_s)
     return stored or Stored(), kept
 
 
 def save(folder: Path, stored: Stored) -> None:
     """Blocks until the disk has it. Raises OSError."""
-    files.write(folder / STATE, STATE_FORMAT, stored)
+    atomic_file.write(folder / STATE, STATE_FORMAT, stored)
 
 
 def next_incarnation(folder: Path, unix_s: int) -> tuple[int, Kept | None]:
     """max(stored + 1, unix time), durable before the first beat (safety.md 3), unless the disk refuses or stands still:
     then the daemon says so, and writes it as soon as that is possible (`keep`).
     """
-    stored, kept = files.recover(folder / INCARNATION, INCARNATION_FORMAT, int, unix_s)
+    stored, kept = atomic_file.recover(folder / INCARNATION, INCARNATION_FORMAT, int, unix_s)
     incarnation = max((stored or 0) + 1, unix_s)
 
     def write() -> None:
@@ -57,10 +57,10 @@ def keep(folder: Path, incarnation: int) -> None:
     """Blocks until the disk has it. Raises OSError."""
     folder.mkdir(mode=0o750, parents=True, exist_ok=True)
     path = folder / INCARNATION
-    with contextlib.suppress(files.FileTrouble):
-        if files.read(path, INCARNATION_FORMAT, int) == incarnation:
+    with contextlib.suppress(atomic_file.FileTrouble):
+        if atomic_file.read(path, INCARNATION_FORMAT, int) == incarnation:
             return
-    files.write(path, INCARNATION_FORMAT, incarnation)
+    atomic_file.write(path, INCARNATION_FORMAT, incarnation)
 
 
 def tell(lost: list[Kept], environment: MutableMapping[str, str] = os.environ) -> None:

@@ -21,10 +21,10 @@ from typing import NoReturn
 from msgspec import Struct
 
 from hbcore.lab.errors import LabError
-from hbcore.lab.machines import syscalls as kernel
+from hbcore.lab.machines import syscalls
 
-HOST_KINDS = kernel.NEWNET | kernel.NEWUTS
-NODE_KINDS = HOST_KINDS | kernel.NEWNS | kernel.NEWIPC | kernel.NEWPID
+HOST_KINDS = syscalls.NEWNET | syscalls.NEWUTS
+NODE_KINDS = HOST_KINDS | syscalls.NEWNS | syscalls.NEWIPC | syscalls.NEWPID
 CODE = Path(__file__).resolve().parents[3]  # the folder that holds the packages
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
@@ -64,11 +64,11 @@ class Cell(Struct, frozen=True):
         return f"/proc/{self.pid}/ns/net"
 
     def enter(self, kinds: int = 0) -> None:
-        kernel.setns(self.first.pidfd, kinds or self.kinds)
+        syscalls.setns(self.first.pidfd, kinds or self.kinds)
 
     def run(self, argv: Sequence[str], text: str = "") -> str:
         """Runs a short program of the room in this cell's network only. Raises LabError with what it said."""
-        return run(argv, text, before=lambda: self.enter(kernel.NEWNET))
+        return run(argv, text, before=lambda: self.enter(syscalls.NEWNET))
 
     def start(self, argv: Sequence[str], env: Mapping[str, str], out: str | int) -> Process:
         """Starts a program for good in the cell. `out`: a descriptor, or a file there to append to. Raises LabError."""
@@ -118,7 +118,7 @@ def make(kinds: int, prepare: Callable[[], None]) -> Cell:
         _standard(null, null, null)
         os.execv("/usr/bin/sleep", ["sleep", "infinity"])
 
-    process = _launch("a new cell", lambda: kernel.unshare(kinds), first)
+    process = _launch("a new cell", lambda: syscalls.unshare(kinds), first)
     lines = Path(f"/proc/self/fdinfo/{process.pidfd}").read_text().splitlines()
     return Cell(int(dict(line.split(":", 1) for line in lines)["Pid"]), process, kinds)
 

@@ -18,8 +18,7 @@ from pathlib import Path
 from msgspec import Struct
 
 from hbcore.lab.errors import LabError
-from hbcore.lab.machines import namespace as cells
-from hbcore.lab.machines import power_loss as storage
+from hbcore.lab.machines import namespace, power_loss
 from hbcore.lab.machines.namespace import CODE, PATH, Cell
 from hbcore.lab.machines.rootfs import Disk, become_root
 from hbcore.lab.machines.switch import Switch
@@ -98,7 +97,7 @@ class Node:
         if self._cell is not None:
             raise LabError("lab-node-on", node=self.machine.name)
         self.disk.forget_runtime()
-        cell = cells.make(cells.NODE_KINDS, self._boot)
+        cell = namespace.make(namespace.NODE_KINDS, self._boot)
         try:
             self.machine.wire(cell, self._switch, self._gateway)
             self._cell = cell
@@ -147,7 +146,7 @@ class Node:
 
     def _silence(self, cell: Cell) -> None:
         self._switch.silence(self.machine.port)
-        storage.cut(cell.pid)
+        power_loss.cut(cell.pid)
 
     def find(self, kind: str) -> list[int]:
         """Processes of this kind (`KINDS`), by their number outside."""

@@ -13,7 +13,7 @@ from collections.abc import Callable
 
 from hbcore.lab.errors import LabError
 from hbcore.lab.fence_agent import PORT
-from hbcore.lab.machines import syscalls as kernel
+from hbcore.lab.machines import syscalls
 from hbcore.lab.machines.namespace import Cell
 
 LINE_S = 5.0
@@ -41,8 +41,8 @@ def _socket(cell: Cell) -> socket.socket:
     """It stays in the network in which it is made."""
     own = os.open("/proc/self/ns/net", os.O_RDONLY)
     try:
-        cell.enter(kernel.NEWNET)
+        cell.enter(syscalls.NEWNET)
         return socket.create_server(("0.0.0.0", PORT))
     finally:
-        kernel.setns(own, kernel.NEWNET)
+        syscalls.setns(own, syscalls.NEWNET)
         os.close(own)

@@ -16,7 +16,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from hbcore.lab.machines import syscalls as kernel
+from hbcore.lab.machines import syscalls
 from hbcore.lab.machines.namespace import CODE
 from hbcore.lab.machines.sandbox import PLACE
 
@@ -76,7 +76,7 @@ def become_root(disk: Disk, hosts: Iterable[tuple[str, str]]) -> None:
     """Makes a new root and enters it. For the first process of a node, in its own mount and PID namespace."""
     new = PLACE / "root"
     new.mkdir(exist_ok=True)
-    kernel.mount("node", str(new), "tmpfs", data="mode=755")
+    syscalls.mount("node", str(new), "tmpfs", data="mode=755")
     _host_folders(new)
     _etc(new, hosts, disk.host_services)
     for folder in ("var/lib", "var/cache", "var/spool", "var/tmp", "run/lock", "tmp", "srv", "mnt", "proc", "sys"):
@@ -90,20 +90,20 @@ def become_root(disk: Disk, hosts: Iterable[tuple[str, str]]) -> None:
     for path in programs():
         if not (new / path.relative_to("/")).exists():
             _bind(path, new / path.relative_to("/"))
-    kernel.mount("proc", str(new / "proc"), "proc")
+    syscalls.mount("proc", str(new / "proc"), "proc")
     try:
-        kernel.mount("sysfs", str(new / "sys"), "sysfs")  # of this node's network
+        syscalls.mount("sysfs", str(new / "sys"), "sysfs")  # of this node's network
     except PermissionError:
-        kernel.mount("/sys", str(new / "sys"), flags=kernel.MS_BIND | kernel.MS_REC)
+        syscalls.mount("/sys", str(new / "sys"), flags=syscalls.MS_BIND | syscalls.MS_REC)
     os.chdir(new)
-    kernel.mount(str(new), "/", flags=kernel.MS_MOVE)
+    syscalls.mount(str(new), "/", flags=syscalls.MS_MOVE)
     os.chroot(".")
     os.chdir("/")
 
 
 def _bind(source: Path, target: Path) -> None:
     target.mkdir(parents=True, exist_ok=True)
-    kernel.mount(str(source), str(target), flags=kernel.MS_BIND | kernel.MS_REC)
+    syscalls.mount(str(source), str(target), flags=syscalls.MS_BIND | syscalls.MS_REC)
 
 
 def _host_folders(new: Path) -> None:

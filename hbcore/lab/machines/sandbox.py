@@ -16,7 +16,7 @@ from pathlib import Path
 from msgspec import Struct
 
 from hbcore.lab.errors import LabError
-from hbcore.lab.machines import syscalls as kernel
+from hbcore.lab.machines import syscalls
 
 PLACE = Path("/run")  # the room's own tmpfs; every Linux has this directory
 SIZE = "512m"  # disks, logs and captures of all nodes; memory is used only as it fills
@@ -48,9 +48,9 @@ def enter() -> Room:
     Raises LabError where the kernel refuses.
     """
     uid, gid = os.geteuid(), os.getegid()
-    wanted = kernel.NEWNET | kernel.NEWNS | kernel.NEWUTS | kernel.NEWIPC | kernel.NEWPID
+    wanted = syscalls.NEWNET | syscalls.NEWNS | syscalls.NEWUTS | syscalls.NEWIPC | syscalls.NEWPID
     try:
-        kernel.unshare(wanted if uid == 0 else wanted | kernel.NEWUSER)
+        syscalls.unshare(wanted if uid == 0 else wanted | syscalls.NEWUSER)
         if uid != 0:
             Path("/proc/self/setgroups").write_text("deny")
             Path("/proc/self/uid_map").write_text(f"0 {uid} 1")
@@ -58,8 +58,8 @@ def enter() -> Room:
     except OSError as error:
         raise LabError("lab-no-namespaces", why=error) from error
     warden = _start_warden()
-    kernel.mount("", "/", flags=kernel.MS_REC | kernel.MS_PRIVATE)
-    kernel.mount("lab", str(PLACE), "tmpfs", data=f"mode=755,size={SIZE}")
+    syscalls.mount("", "/", flags=syscalls.MS_REC | syscalls.MS_PRIVATE)
+    syscalls.mount("lab", str(PLACE), "tmpfs", data=f"mode=755,size={SIZE}")
     return Room(os.getpid(), warden)
 
 
@@ -74,7 +74,7 @@ def _start_warden() -> int:
     try:
         os.close(_held_until_we_die)
         os.setsid()
-        kernel.die_with_parent()
+        syscalls.die_with_parent()
         signal.signal(signal.SIGCHLD, signal.SIG_IGN)
         null = os.open("/dev/null", os.O_RDWR)
         for standard in (0, 1, 2):

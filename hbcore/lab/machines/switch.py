@@ -12,7 +12,7 @@ from typing import Literal
 
 from msgspec import Struct
 
-from hbcore.lab.machines import syscalls as kernel
+from hbcore.lab.machines import syscalls
 from hbcore.lab.machines.namespace import Cell, run
 
 BRIDGE = "switch"
@@ -59,20 +59,20 @@ class Switch:
         """The cable is gone, with the interface at its other end and all that one's addresses."""
         self._plugged.discard(port)
         try:
-            kernel.delete_link(port)
+            syscalls.delete_link(port)
         except OSError as error:
             if error.errno != errno.ENODEV:  # the kernel may have been quicker, when its namespace ended
                 raise
 
     def silence(self, port: str) -> None:
         """No frame leaves or enters by this port from now on; the step before `unplug`, in microseconds."""
-        kernel.set_link(port, up=False)
+        syscalls.set_link(port, up=False)
 
     def set_down(self, ports: Iterable[str]) -> None:
         """These ports have no carrier, all others have."""
         wanted = frozenset(ports)
         for port in (wanted ^ self.down) & self._plugged:
-            kernel.set_link(port, up=port not in wanted)
+            syscalls.set_link(port, up=port not in wanted)
         self.down = wanted
 
     def set_cuts(self, cuts: Iterable[Cut]) -> None:

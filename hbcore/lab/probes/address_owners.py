@@ -14,7 +14,7 @@ from typing import Any
 
 from msgspec import Struct
 
-from hbcore.host.neighbor import protocol as spelling
+from hbcore.host.neighbor import protocol
 from hbcore.host.neighbor.arp_frames import REPLY, REQUEST
 
 AROUND_S = 0.5
@@ -96,7 +96,7 @@ def capture(path: Path, address: str, offset_s: float) -> list[Sighting]:
 
     Raises ValueError for a file of another kind; a truncated last packet is left out.
     """
-    how = spelling.of(address)
+    how = protocol.of(address)
     source = IPV6 + inet_pton(AF_INET6, address) if ":" in address else IPV4 + inet_pton(AF_INET, address)
     asked: dict[bytes, int] = {}  # MAC of who asks -> number of its last question
     found = []

@@ -14,7 +14,7 @@ import sys
 import time
 from contextlib import suppress
 
-from hbcore.host.neighbor import protocol as spelling
+from hbcore.host.neighbor import protocol
 from hbcore.host.neighbor.arp_frames import REPLY
 from hbcore.lab.machines.syscalls import hurry
 from hbcore.lab.probes.outages import SLICE_S
@@ -24,7 +24,7 @@ EVERY_S = 0.02
 
 def main(address: str) -> None:
     hurry()
-    how = spelling.of(address)
+    how = protocol.of(address)
     wire = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(how.ETHERTYPE))
     wire.bind(("eth0", how.ETHERTYPE))
     wire.setblocking(False)

@@ -16,7 +16,7 @@ from hbcore.lab.errors import LabError
 from hbcore.lab.machines.namespace import CODE, PATH, start
 from hbcore.lab.machines.sandbox import PLACE
 from hbcore.lab.machines.switch import BRIDGE
-from hbcore.lab.probes import address_owners as owners
+from hbcore.lab.probes import address_owners
 
 READY_S = 10.0
 
@@ -42,8 +42,8 @@ class Capture:
         """The verdict; `name` tells whose a MAC is."""
         self._process.signal(signal.SIGTERM)
         self._process.wait_dead()
-        seen = owners.capture(self.file, self._address, time.monotonic() - time.time())
+        seen = address_owners.capture(self.file, self._address, time.monotonic() - time.time())
         return {
             **json.loads(self._said().splitlines()[-1]),
-            **owners.verdict(seen, name),
+            **address_owners.verdict(seen, name),
         }

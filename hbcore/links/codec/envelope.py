@@ -23,7 +23,7 @@ import zlib
 from enum import StrEnum
 from functools import lru_cache
 
-from hbcore.links.codec import udp_payload as version2
+from hbcore.links.codec import udp_payload
 from hbcore.model.heartbeat import MAX_BYTES, VERSION, Beat
 from hbcore.model.keys import Key, Keyring, Method
 
@@ -54,7 +54,7 @@ def encode(beat: Beat, key: Key) -> bytes:
     Ages are capped and a person's free text is cleaned here. Where the rules do not fit, as many as do go now, the
     others with later beats; a rule that would not fit even alone goes without its reason.
     """
-    payload = next(p for p in version2.write(beat) if size(p, key) <= MAX_BYTES)
+    payload = next(p for p in udp_payload.write(beat) if size(p, key) <= MAX_BYTES)
     return seal(payload, beat.frame.cluster, key, VERSION)
 
 
@@ -71,7 +71,7 @@ def decode(data: bytes, keyring: Keyring, cluster: bytes, nodes: int) -> Beat | 
     if isinstance(payload, Reject):
         return payload
     try:
-        beat = version2.read(payload, cluster)
+        beat = udp_payload.read(payload, cluster)
     except ValueError:  # msgspec's errors and UnicodeDecodeError are ValueErrors, and so are ours
         return Reject.MALFORMED
     return beat if beat.frame.node < nodes else Reject.UNKNOWN_NODE

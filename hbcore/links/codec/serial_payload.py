@@ -21,7 +21,7 @@ import zlib
 import msgspec
 from msgspec import Struct
 
-from hbcore.links.codec import fields as services
+from hbcore.links.codec import fields
 from hbcore.links.codec.envelope import Reject, digest_of
 from hbcore.links.codec.fields import (
     MAX_RELEASE,
@@ -74,7 +74,7 @@ def encode(beat: Beat, key: Key, *, rich: bool) -> bytes:
 
 def _enriched(body: bytes, beat: Beat) -> bytes:
     """With the services, and a rule that changes with seq; or as much of that as fits."""
-    macs = services.pack_interfaces(beat.report.services[:MAX_MACS])
+    macs = fields.pack_interfaces(beat.report.services[:MAX_MACS])
     with_macs = body + bytes([len(macs)]) + macs
     if not beat.report.rules:
         return with_macs
@@ -165,7 +165,7 @@ def _beat(reader: _Reader, cluster: bytes) -> Beat:
         group, digest, what = _GROUP.unpack(reader.piece(_GROUP.size))
         ages_ms.append(reader.number(U16))
         groups.append(group_in(group, digest, what, reader.number(U48)))
-    macs = reader.piece(reader.number(MAX_MACS * services.INTERFACE_SIZE)) if reader.more else b""
+    macs = reader.piece(reader.number(MAX_MACS * fields.INTERFACE_SIZE)) if reader.more else b""
     rules = (rule_in(_rule(reader.data[reader.at :])),) if reader.more else ()
     node = who >> 3
     echoes = (Echo(0 if node else 1, your_nonce, echo_seq, echo_age_us),) if your_nonce else ()
@@ -175,7 +175,7 @@ def _beat(reader: _Reader, cluster: bytes) -> Beat:
             mode=Mode(who & 7),
             config=config,
             groups=tuple(groups),
-            services=services.unpack_interfaces(macs),
+            services=fields.unpack_interfaces(macs),
             rules_digest=rules_digest,
             rules=rules,
             release=release,

@@ -18,7 +18,7 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta
 
-from hbcore.links.codec import fields as services
+from hbcore.links.codec import fields
 from hbcore.links.codec.fields import (
     MAX_RELEASE,
     U32,
@@ -79,7 +79,7 @@ class _Report(msgspec.Struct, array_like=True, forbid_unknown_fields=True, froze
     release: Release
     deadtime_ms: Number
     groups: Annotated[bytes, Meta(max_length=MAX_GROUPS * _GROUP.size)]
-    services: Annotated[bytes, Meta(max_length=MAX_MACS * services.INTERFACE_SIZE)]
+    services: Annotated[bytes, Meta(max_length=MAX_MACS * fields.INTERFACE_SIZE)]
     rules: Annotated[tuple[WireRule, ...], Meta(max_length=MAX_RULES)]
 
 
@@ -137,7 +137,7 @@ def _report_out(report: NodeReport, rules: tuple[WireRule, ...]) -> bytes:
             release=clean(report.release, MAX_RELEASE),
             deadtime_ms=cap(report.deadtime_ms, U32),
             groups=b"".join(map(_group_out, report.groups)),
-            services=services.pack_interfaces(report.services[:MAX_MACS]),
+            services=fields.pack_interfaces(report.services[:MAX_MACS]),
             rules=rules,
         )
     )
@@ -161,6 +161,6 @@ def _report_in(data: bytes) -> NodeReport:
         release=r.release,
         deadtime_ms=r.deadtime_ms,
         groups=tuple(group_in(name, digest, what, high << 32 | low) for name, digest, what, high, low in groups),
-        services=services.unpack_interfaces(r.services),
+        services=fields.unpack_interfaces(r.services),
         rules=tuple(map(rule_in, r.rules)),
     )

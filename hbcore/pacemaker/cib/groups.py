@@ -15,8 +15,7 @@ from msgspec import Struct, field
 
 from hbcore.api.errors import ControlError
 from hbcore.messages import say
-from hbcore.pacemaker.cib import constraint_edit as relations
-from hbcore.pacemaker.cib import primitives
+from hbcore.pacemaker.cib import constraint_edit, primitives
 from hbcore.pacemaker.cib.constraints import ITEMS
 from hbcore.pacemaker.cib.primitives import ADDRESS, Wanted
 
@@ -109,7 +108,7 @@ def edit(cib: Element, name: str, wanted: Edit, about: About, advice: Advice) ->
             raise ControlError("pcmk-one-name", group=name)
         new_name = _named(cib, about.name)
         item.set("id", new_name)
-        relations.rename(cib, name, new_name)
+        constraint_edit.rename(cib, name, new_name)
         name = new_name
     _describe(cib, name, about)
     _tell_apart(cib, former)
@@ -121,7 +120,7 @@ def delete(cib: Element, name: str) -> None:
     assert place is not None, "the group stands in it"
     for one in item.iter():
         if one.tag in ITEMS:
-            relations.forget(cib, one.get("id", ""))
+            constraint_edit.forget(cib, one.get("id", ""))
     place.remove(item)
 
 
@@ -155,7 +154,7 @@ def place_for(cib: Element, name: str, word: str) -> str:
 
 def described(cib: Element) -> dict[str, list[str]]:
     """Each group for people to read: its resources, times that are not Pacemaker's own, and its rules."""
-    rules = relations.sentences(cib)
+    rules = constraint_edit.sentences(cib)
     return {name: [*_lines(found(cib, name), rules)] for name in names(cib)}
 
 
@@ -225,7 +224,7 @@ def _member(cib: Element, group: str, wanted: Wanted, advice: Advice) -> Element
 
 
 def _drop(cib: Element, group: Element, member: Element) -> None:
-    relations.forget(cib, member.get("id", ""))
+    constraint_edit.forget(cib, member.get("id", ""))
     group.remove(member)
 
 
@@ -238,7 +237,7 @@ def _grouped(cib: Element, alone: Element) -> tuple[str, Element]:
     place.insert(list(place).index(alone), group)
     place.remove(alone)
     group.append(alone)
-    relations.rename(cib, old, group.get("id", ""))
+    constraint_edit.rename(cib, old, group.get("id", ""))
     return group.get("id", ""), group
 
 
@@ -249,7 +248,7 @@ def _describe(cib: Element, name: str, about: About) -> None:
     elif about.note == "":
         item.attrib.pop("description", None)
     for kind, others in about.relations.items():
-        relations.write(cib, name, kind, others)
+        constraint_edit.write(cib, name, kind, others)
 
 
 def _named(cib: Element, name: str) -> str:
@@ -273,11 +272,11 @@ def _tell_apart(cib: Element, former: set[Element]) -> None:
     """Another id for each new parameter, operation and rule whose id something else has."""
     used = _ids(one for one in cib.iter() if one in former or one.tag in ITEMS)
     for one in cib.iter():
-        if one not in former and one.tag not in (*ITEMS, *relations.NAMING) and (wanted := one.get("id")):
+        if one not in former and one.tag not in (*ITEMS, *constraint_edit.NAMING) and (wanted := one.get("id")):
             one.set("id", _unused(wanted, used))
             used.add(one.get("id", ""))
 
 
 def _ids(elements: Iterator[Element]) -> set[str]:
     """`resource_ref` and the like have the id of what they refer to."""
-    return {one.get("id", "") for one in elements if one.tag not in relations.NAMING}
+    return {one.get("id", "") for one in elements if one.tag not in constraint_edit.NAMING}
