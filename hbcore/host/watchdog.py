@@ -1,13 +1,11 @@
-"""Reset this machine: through the watchdog device (kernel, watchdog-api.rst), or immediately (reboot(2)).
+"""The hardware watchdog, which resets the machine unless it is fed in time (kernel, watchdog-api.rst).
 
-The watchdog is opened when it is first fed. Only `Watchdog.stop` disarms it, so it keeps running if the process dies.
-`reboot` acts like the reset button and does not flush anything to disk.
+The device is opened when it is first fed. Only `Watchdog.stop` disarms it, so it keeps running if the process dies.
 """
 
 from __future__ import annotations
 
 import contextlib
-import ctypes
 import errno
 import fcntl
 import os
@@ -22,8 +20,6 @@ MISC = 10  # major number of /dev/watchdog, which is the first of them
 FEED_NS = SECOND
 AGAIN_NS = 10 * SECOND  # after the device could not be opened
 FOOD, STOP = b"\0", b"V"
-
-RESTART = 0x01234567  # LINUX_REBOOT_CMD_RESTART
 
 
 class Watchdog:
@@ -82,11 +78,3 @@ def _for_ever(path: str) -> bool:
     with contextlib.suppress(OSError):
         return Path("/sys", name, "nowayout").read_text().strip() == "1"
     return False
-
-
-def reboot() -> None:
-    """Does not return. Raises OSError where the system refuses."""
-    libc = ctypes.CDLL(None, use_errno=True)
-    if libc.reboot(RESTART) != 0:
-        code = ctypes.get_errno()
-        raise OSError(code, os.strerror(code), "reboot(2)")

@@ -22,7 +22,7 @@ def test_links_load_nothing_heavy() -> None:
 
 
 def test_hbcored_becomes_pulse_without_what_only_its_daemon_needs() -> None:
-    assert loaded("import hbcore.cli.hbcored") & {"asyncio", "ssl", "html", "logging"} == set()
+    assert loaded("import hbcore.cli.hbcored") & {"asyncio", "ctypes", "ssl", "html", "logging"} == set()
 
 
 def test_the_daemon_has_no_tls_but_can_have_it() -> None:

@@ -14,7 +14,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from hbcore.daemon.drivers.fencing import LOOK_S, run
-from hbcore.host import watchdog
+from hbcore.host.reboot import reboot
 from hbcore.host.storage import atomic_file, scsi_reservations
 from hbcore.host.storage.scsi_reservations import Registered
 from hbcore.messages import say
@@ -72,7 +72,7 @@ class DiskLock:
             for disk, registered in found.items():
                 if taken_away(self._seen.get(disk), registered, self._key):
                     self._locked_out(disk)
-                    watchdog.reboot()
+                    reboot()
             error = ""
             if any(self._key not in registered.keys for registered in found.values()):
                 code, said = await run(self._device, "on")
