@@ -116,7 +116,7 @@ class Engine:
             group.ballot.forget_unlisted(config.nodes)
         self._peers_were = {name: peer.state(now_ns) for name, peer in peers.items()}
         if config.quorate:
-            self._adopt(votes or {}, now_ns)
+            self._adopt(votes or {}, now_ns, resumed=resumed)
         self._deadline_ns = now_ns
         self._look_anew()
 
@@ -152,7 +152,7 @@ class Engine:
         engine._look_anew()
         return engine
 
-    def _adopt(self, votes: Mapping[int, int], now_ns: int) -> None:
+    def _adopt(self, votes: Mapping[int, int], now_ns: int, *, resumed: bool) -> None:
         """Go on with the votes that pulse says all the time. An earlier life of pulse may have given others."""
         world = self.world
         world.presence.mute_until_ns = min(peer.born_ns for peer in world.peers.values()) + world.lease.deadtime_ns
@@ -162,6 +162,8 @@ class Engine:
             # A server that was reconfigured as a witness may still run the groups that it held.
             if world.is_witness and not group.right.mine and group.ballot.vote != world.me:
                 group.sequence.skip_probe()
+            if not resumed and not group.light:  # ownership ends with hbcored: the node may have been fenced since
+                group.right.lose(group.right.epoch)
 
     # -- the funnel ----------------------------------------------------------------------------------------------------
 

@@ -195,8 +195,8 @@ class World:
     def unprobed_nodes(self, group: Group, now_ns: int) -> list[str]:
         """Return the other servers that have not established whether the group runs there, and that are not down.
 
-        A server whose probe is pending, has failed or hangs counts. So does one that has not reported yet, until
-        initdead has passed.
+        A server whose probe is pending, has failed or hangs counts. So does a live one that has not loaded the group
+        yet, and, until initdead has passed, one that has not been heard.
         """
         nodes = []
         for name, peer in self.peers.items():
@@ -204,11 +204,14 @@ class World:
             if theirs is not None:
                 unknown = theirs.state is State.UNKNOWN
             else:
-                awaited = not peer.report.config and peer.state(now_ns) not in UNHEARD
-                unknown = awaited and name not in self.config.witness
+                unknown = peer.state(now_ns) not in UNHEARD and name not in self.config.witness
             if unknown and not self.is_down(peer, group, now_ns):
                 nodes.append(name)
         return nodes
+
+    def nodes_not_stopped(self, group: Group, now_ns: int) -> list[str]:
+        """Return the other nodes on which an exclusive group is not known to be stopped; none for other groups."""
+        return [] if group.light else [*self.active_nodes(group, now_ns), *self.unprobed_nodes(group, now_ns)]
 
     def present_life(self, peer: PeerView, now_ns: int) -> int:
         """What a proof that this machine is off now has to name. A node that started since it was lost knows of its
@@ -414,10 +417,12 @@ class World:
             yield Obstacle.DIFFERS
         if self.quorate and self._cut_off(group, now_ns):
             yield Obstacle.CUT_OFF
-        acquires = self.quorate and not group.light and not group.owner
-        # The node that has our vote is excluded: the vote already blocks a start, and leads to fencing if it is lost.
-        if acquires and any(node != group.ballot.vote for node in self.unprobed_nodes(group, now_ns)):
-            yield Obstacle.UNPROBED
+        if self.quorate and not group.light and not group.owner:
+            vote = group.ballot.vote  # that node is the expected owner, which stops the group before a move
+            if any(node != vote for node in self.unprobed_nodes(group, now_ns)):
+                yield Obstacle.UNPROBED
+            if vote and any(node != vote for node in self.active_nodes(group, now_ns)):
+                yield Obstacle.ACTIVE_ELSEWHERE
 
     def _cut_off(self, group: Group, now_ns: int) -> bool:
         """Another node that could run the group reaches its ping node or gateway, and this one does not."""

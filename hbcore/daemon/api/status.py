@@ -298,7 +298,7 @@ def _args(world: World, group: Group, extra: Extra, now_ns: int) -> dict[str, st
         "peer": peer,
         "node": world.me,
         "vote": group.ballot.vote or group.ballot.unlisted,
-        "active": listed(world.active_nodes(group, now_ns)) or "-",
+        "active": listed([node for node in world.active_nodes(group, now_ns) if node != group.ballot.vote]) or "-",
         "unprobed": listed(world.unprobed_nodes(group, now_ns)) or "-",
         "home": world.home(group),
         **related(group.definition),

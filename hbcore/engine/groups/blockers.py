@@ -23,6 +23,7 @@ class Obstacle(StrEnum):
     APART = "keeps-apart"
     UNLISTED = "unlisted"  # a node that is not in the list any more may still run it
     UNPROBED = "unprobed"  # another server has not established that the exclusive group is stopped there
+    ACTIVE_ELSEWHERE = "active-elsewhere"  # a node other than the owner has not stopped the exclusive group
     UNSEEN = "host-unseen"  # this host was not looked at yet for the definition in use
     DIFFERS = "config-differs"
     PEER_LEFT = "peer-left"
@@ -37,6 +38,8 @@ class Obstacle(StrEnum):
 # These come with GroupFacts.problem.
 DISK_LOCKED = "disk-locked"  # a disk that did not answer once is no reason to stop
 SCRIPT_MISSING = "script-missing-here"  # somebody may just be replacing it, and a stop needs it, too
+# An exclusive group may run on another node.
+NOT_STOPPED = frozenset({Obstacle.UNPROBED, Obstacle.ACTIVE_ELSEWHERE})
 # What runs already goes on.
 ONLY_STARTS = frozenset(
     {
@@ -44,7 +47,7 @@ ONLY_STARTS = frozenset(
         Obstacle.NAMESAKE,
         Obstacle.AFTER,
         Obstacle.UNLISTED,
-        Obstacle.UNPROBED,
+        *NOT_STOPPED,
         DISK_LOCKED,
         SCRIPT_MISSING,
     }

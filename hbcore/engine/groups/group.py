@@ -20,7 +20,7 @@ from hbcore.engine.groups.lifecycle import Phase, Sequence
 from hbcore.engine.groups.log_buffer import Notes, listed
 from hbcore.engine.groups.ownership import Claim, Right
 from hbcore.engine.groups.vote import Ballot
-from hbcore.model.config import SECOND, GroupDef, Weight
+from hbcore.model.config import RELATIONS, SECOND, GroupDef, Weight
 from hbcore.model.effects import StoredGroup
 from hbcore.model.events import Done, GroupFacts, Outcome
 from hbcore.model.heartbeat import Stand
@@ -151,19 +151,23 @@ class Group:
         """Go on from there. `resumed`: this daemon follows one that died just now, so what runs was started by that."""
         self.right = Right(old.epoch, old.mine)
         self.failback = Failback(old.failbacks, old.manual)
-        self.agreed = old.agreed and self._with_current_nodes(old.agreed)
+        self.agreed = old.agreed and self._without_removed_names(old.agreed)
         if not self.light:
             self.ballot.vote, self.ballot.life = old.vote, old.vote_life
         self.sequence.doubted = old.doubted or (old.failed and not resumed)
         if resumed:
             self.sequence.resume(failed=old.failed)
             if old.used is not None:  # what runs is asked, kept and stopped by what it was started by
-                self.use(self._with_current_nodes(old.used))
+                self.use(self._without_removed_names(old.used))
 
-    def _with_current_nodes(self, stored: GroupDef) -> GroupDef:
-        """Adapt a stored definition to servers that were added or removed since it was written."""
-        prefer = self.written.prefer
-        return stored if set(stored.prefer) == set(prefer) else replace(stored, prefer=prefer)
+    def _without_removed_names(self, stored: GroupDef) -> GroupDef:
+        """Adapt a stored definition to the current servers, and drop constraints that have been removed since."""
+        written = self.written
+        prefer = stored.prefer if set(stored.prefer) == set(written.prefer) else written.prefer
+        constraints = {
+            kind: tuple(name for name in getattr(stored, kind) if name in getattr(written, kind)) for kind in RELATIONS
+        }
+        return replace(stored, prefer=prefer, **constraints)
 
     # -- what happened -------------------------------------------------------------------------------------------------
 

@@ -152,6 +152,8 @@ class Sequence:
     @property
     def state(self) -> State:
         """How far it is, in the words of heartbeats and of the control API."""
+        if self.phase is Phase.FOUND and len(self.running) < len(self.resources):
+            return State.STARTING
         return State.FAILED if self.phase is Phase.IDLE and self.failed else STATES[self.phase]
 
     # -- what is to happen ---------------------------------------------------------------------------------------------

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from hbcore.engine.groups.blockers import NOT_STOPPED
 from hbcore.engine.groups.group import Group
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy.two_node_table import Peer
@@ -98,9 +99,19 @@ def _waiting(world: World, peer: PeerView, now_ns: int) -> Iterator[Group]:
         return
     missed = world.quorate and world.missed(peer, now_ns)
     for group in world.groups.values():
-        waits = missed and group.ballot.vote == peer.name if world.quorate else group.row == "F2"
-        if waits and not group.light and not world.cannot_here(group, now_ns):
+        waits = missed and _blocks_takeover(world, peer, group, now_ns) if world.quorate else group.row == "F2"
+        if waits and not group.light and not world.cannot_here(group, now_ns, but=NOT_STOPPED):
             yield group
+
+
+def _blocks_takeover(world: World, peer: PeerView, group: Group, now_ns: int) -> bool:
+    """True if the group may run on this peer, and all other nodes on which it may run can be fenced as well."""
+    suspects = {group.ballot.vote, *world.nodes_not_stopped(group, now_ns)} & world.peers.keys()
+    return (
+        not group.owner
+        and peer.name in suspects
+        and all(node in world.config.fenceable and world.missed(world.peers[node], now_ns) for node in suspects)
+    )
 
 
 def _behind_ns(world: World, peer: PeerView, groups: list[Group], now_ns: int) -> int:

@@ -33,9 +33,7 @@ def evaluate(world: World, group: Group, now_ns: int) -> None:
         if group.sequence.busy or not group.sequence.known:
             return
         group.sequence.settle(now_ns)
-        # A vote for a non-exclusive group comes from the running pulse, which enforces its lease. A vote for an
-        # exclusive group may come from the disk and predate a fencing, so only a new majority confirms it.
-        if group.light and group.sequence.running and group.ballot.vote == world.me:
+        if group.sequence.running and group.ballot.vote == world.me and _may_resume(group):
             group.right.prove(group.right.epoch, "found")
     _compare_networks(world, group, now_ns)
     for peer in world.peers.values():
@@ -49,12 +47,32 @@ def evaluate(world: World, group: Group, now_ns: int) -> None:
     if ballot.vote == world.me:
         (_run if group.owner else _claim)(world, group, now_ns)
     elif ballot.vote and _wants(world, group, ballot.vote, now_ns):
-        ballot.life = max(ballot.life, world.peers[ballot.vote].incarnation)
+        _follow(world.peers[ballot.vote], group)
     elif ballot.vote and _may_forget(world, group, now_ns):
         ballot.take_back()
     if not ballot.vote:
         _vote(world, group, now_ns)
     _stop_unowned(world, group, now_ns)
+
+
+def _may_resume(group: Group) -> bool:
+    """True if a restarted daemon may keep a group for which it votes itself, without a new majority.
+
+    The vote for a non-exclusive group comes from the running pulse, which enforces its lease. The vote for an exclusive
+    group may come from the disk and predate a fencing: it counts only if this node has owned the group since hbcored
+    started, and there is nothing to start.
+    """
+    return group.light or (group.right.mine and group.sequence.fully_running)
+
+
+def _follow(peer: PeerView, group: Group) -> None:
+    """Record the incarnation and epoch of the node that has this node's vote."""
+    group.ballot.life = max(group.ballot.life, peer.incarnation)
+    theirs = peer.says_of(group.number)
+    if (
+        theirs is not None and not group.light and not group.owner
+    ):  # a successor needs a higher epoch, also after a reboot
+        group.right.lose(max(group.right.epoch, theirs.epoch))
 
 
 def _stop_unowned(world: World, group: Group, now_ns: int) -> None:
@@ -92,7 +110,7 @@ def _stronger_holder(world: World, group: Group, now_ns: int) -> str:
             continue
         elected = sum(report.vote == vote for report in reports.values()) >= world.majority
         outranks = (theirs.epoch, world.is_before(group, node)) > (group.right.epoch, False)
-        if elected or (outranks and not group.ballot.elected_ns):
+        if elected or outranks:
             return node
     return ""
 
@@ -213,9 +231,7 @@ def _vote(world: World, group: Group, now_ns: int) -> None:
         group.row = "claims"
         return
     if candidates := _heard_active(world, group, now_ns) or _wanting(world, group, now_ns):
-        reports = _heard_reports(world, group, now_ns)
-        unknown = any(theirs.state is State.UNKNOWN for theirs in reports.values())
-        if group.light or not unknown or reports[candidates[0]].state in ACTIVE_STATES:
+        if _heard_active(world, group, now_ns) or not world.nodes_not_stopped(group, now_ns):
             _give(world, group, candidates[0], now_ns)
         group.row = "votes"
         return
@@ -227,7 +243,7 @@ def _vote(world: World, group: Group, now_ns: int) -> None:
     ballot.free_ns = ballot.free_ns or now_ns
     if (
         world.cannot_here(group, now_ns)
-        or _may_run_elsewhere(world, group, now_ns)
+        or world.nodes_not_stopped(group, now_ns)
         or now_ns < ballot.rest_until_ns
         or may_be_reserved(world, group, now_ns)
         or group.phase not in (Phase.IDLE, Phase.FOUND)
@@ -242,11 +258,6 @@ def _vote(world: World, group: Group, now_ns: int) -> None:
         group.sequence.enter(Phase.CLAIMING, now_ns)
 
 
-def _may_run_elsewhere(world: World, group: Group, now_ns: int) -> list[str]:
-    """Return the other nodes on which an exclusive group is not known to be stopped."""
-    return [] if group.light else [*world.active_nodes(group, now_ns), *world.unprobed_nodes(group, now_ns)]
-
-
 def _give(world: World, group: Group, node: str, now_ns: int) -> None:
     """The vote for a heavy group is on the disk before anybody hears of it (rule 11)."""
     group.ballot.give(node, now_ns, 0 if group.light else world.next_persist)
@@ -257,7 +268,7 @@ def _claim(world: World, group: Group, now_ns: int) -> None:
     """I vote for myself and have no majority yet: rules 7 and 8."""
     ballot = group.ballot
     # Adopting a group that runs completely starts nothing, so it need not wait for the other nodes.
-    exclusive = group.sequence.fully_running or not _may_run_elsewhere(world, group, now_ns)
+    exclusive = group.sequence.fully_running or not world.nodes_not_stopped(group, now_ns)
     if ballot.elected_ns and exclusive and (group.light or not group.waits):
         if lost_owner(world, group, now_ns):
             group.failback.taken_over(world.unix_s(now_ns), away=not world.preferred(group))
@@ -294,7 +305,8 @@ def _run(world: World, group: Group, now_ns: int) -> None:
             _let_go(world, group, now_ns)
         return
     if group.phase is Phase.SHUT:
-        contested = _heard_active(world, group, now_ns)
+        adopts = group.right.licence == "found"  # the lease expired before a majority confirmed this node
+        contested = world.nodes_not_stopped(group, now_ns) if adopts else _heard_active(world, group, now_ns)
         if ballot.elected_ns > sequence.lapsed_ns and not sequence.busy and not contested:
             group.notes.add("lapse-reopened", "warning", "start")
             sequence.begin_start(now_ns)
@@ -355,5 +367,5 @@ def why_not(world: World, group: Group, now_ns: int) -> str:
     if now_ns < world.presence.mute_until_ns:
         return "votes-soon"
     if not group.light and world.active_nodes(group, now_ns):
-        return "active-elsewhere"
+        return Obstacle.ACTIVE_ELSEWHERE
     return world.cannot_here(group, now_ns)

@@ -116,6 +116,7 @@ SENTENCES: dict[str, str] = {
     "cause-script-missing-here": "a script is missing here",
     "cause-unlisted": "a node that is not in the list any more may still run it",
     "cause-unprobed": "its state on another node is unknown",
+    "cause-active-elsewhere": "it has not stopped on another node",
     "cause-disk-locked": "this node may not write to the shared disk",
     "cause-waits-for-group": "it waits for another group",
     "cause-follows-group": "it runs where another group runs",
