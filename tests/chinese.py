@@ -97,7 +97,7 @@ def take(given: dict[str, str]) -> None:
         pairs = {code: (text, given[code]) if code in given else known.get(code) for code, text in sentences.items()}
         kept = {code: pair for code, pair in pairs.items() if pair and pair[0] == sentences[code]}
         text = json.dumps(kept, ensure_ascii=False, indent=1) + "\n"
-        (ROOT / f"hbcore/words/zh/{part}.json").write_text(text, "utf-8")
+        (ROOT / f"hbcore/messages/zh/{part}.json").write_text(text, "utf-8")
     for code in given.keys() - {code for sentences in parts().values() for code in sentences}:
         print(f"there is no such code: {code}", file=sys.stderr)
 

@@ -11,14 +11,14 @@ from hbcore.engine.pulse.core import PulseCore
 from hbcore.engine.pulse.elections import Elections
 from hbcore.engine.pulse.peer_session import Correspondent
 from hbcore.model.commands import Order, Verb
-from hbcore.model.config import MS, SECOND, ClusterConfig, Guard, Resource
+from hbcore.model.config import MS, RELATIONS, SECOND, ClusterConfig, Guard, Resource
 from hbcore.model.effects import Say, Stored
-from hbcore.model.heartbeat import GroupReport, NodeReport, Stand
+from hbcore.model.heartbeat import GroupReport, NodeReport, Stand, State
 from hbcore.sim.cluster.daemon import Agent
 from hbcore.sim.cluster.machine import Machine
 from hbcore.sim.cluster.world import World
 from hbcore.sim.invariants.majority import Majority
-from hbcore.sim.majority_scenario import DEVICE, cluster, controlled, waiting, watched
+from hbcore.sim.majority_scenario import DEVICE, cluster, controlled, fenceable, related, waiting, watched
 
 
 class Play:
@@ -289,6 +289,12 @@ def running(play: Play, service: tuple[str, str] = DB) -> list[str]:
     return [machine.name for machine in play.world.machines if service in machine.kernel.services]
 
 
+def state(play: Play, node: int) -> State:
+    engine = play.node(node).engine
+    assert engine is not None
+    return engine.world.groups["mysqld0"].sequence.state
+
+
 def run_exclusively(play: Play, seconds: float) -> None:
     """Advance the simulation and check that the database never runs twice; other resources of the group may."""
     for _ in range(round(seconds * 100)):
@@ -429,7 +435,7 @@ def test_restarted_owner_obeys_a_stop_command(kill: Callable[[Machine], None], p
     play.run(2)
     engine = play.node(1).engine
     assert engine is not None
-    assert (running(play), engine.world.groups["mysqld0"].owner) == (["node1"], not partitioned)
+    assert (running(play), engine.world.groups["mysqld0"].owner) == (["node1"], True)
     assert play.node(1).order("group-stop", "", "mysqld0") == ""
     play.run(0.5)
     assert running(play) == []
@@ -462,13 +468,96 @@ def test_inconclusive_probe_blocks_an_exclusive_group(agent: Agent) -> None:
     assert running(play) == ["node1"]
 
 
-def test_planned_move_is_refused_while_a_probe_is_inconclusive() -> None:
-    play = Play(database())
-    play.node(3).agents[DB] = Agent(fails=STATUS)
-    play.node(3).kill_daemon()
-    play.run(2)
-    assert play.node(1).order("group-move", "node2", "mysqld0") != ""
+@pytest.mark.parametrize("watchdog", [False, True])
+def test_found_resource_does_not_override_an_inconclusive_probe(watchdog: bool) -> None:
+    play = Play(watched(database()) if watchdog else database())
+    for machine in play.world.machines:
+        machine.power_off()
+    play.node(1).kernel.services.add(PROXY)
+    play.node(2).kernel.services.add(DB)
+    play.node(2).agents[DB] = Agent(fails=STATUS)
+    boot(play, 2, 3)
+    run_exclusively(play, 1)
+    boot(play, 1)
+    run_exclusively(play, 3)
+    assert state(play, 1) is not State.STARTED
+
+
+def test_hot_restart_does_not_override_an_inconclusive_probe() -> None:
+    play = cold_start(database())
+    play.node(2).kernel.services.add(DB)
+    play.node(2).agents[DB] = Agent(fails=STATUS)
+    boot(play, 1, 2, 3)
+    run_exclusively(play, 2)
+    play.part(2)
+    run_exclusively(play, 1)
+    assert play.node(1).succeed(play.node(1).config) == ""
+    run_exclusively(play, 2)
+
+
+def test_added_group_waits_until_every_live_server_has_probed_it() -> None:
+    config = database()
+    play = cold_start(config)
+    for machine in play.world.machines:
+        machine.config = replace(config, groups=())
+        machine.boot()
+    play.node(3).kernel.services.add(DB)
+    for machine in play.world.machines:
+        run_exclusively(play, 2)
+        assert machine.succeed(config) == ""
+    run_exclusively(play, 2)
+    assert (running(play), running(play, PROXY)) == (["node3"], ["node3"])
+
+
+def test_node_lost_while_probing_is_fenced_with_the_owner() -> None:
+    play = Play(fenceable(database(5)))
+    play.node(5).agents[DB] = Agent(hangs=STATUS)
+    play.node(5).kill_daemon()
     play.run(1)
+    play.node(5).power_off()
+    play.run(1)
+    play.node(5).agents.clear()
+    play.node(1).power_off()
+    run_exclusively(play, 4)
+    assert running(play) == ["node2"]
+
+
+def test_returning_owner_with_an_old_epoch_does_not_evict_its_successor() -> None:
+    play = Play(database())
+    for verb in ("group-stop", "group-start"):  # raises node1's epoch
+        assert play.node(1).order(verb, "", "mysqld0") == ""
+        play.run(1.5)
+    for machine in play.world.machines:
+        machine.power_off()
+    boot(play, 2, 3)
+    play.run(13)
+    assert play.node(2).order("fence", "node1") == ""
+    play.run(2)
+    play.node(1).kernel.services.add(PROXY)
+    boot(play, 1)
+    for _ in range(20):
+        play.world.run(0.1)
+        assert running(play) == ["node2"]
+
+
+@pytest.mark.parametrize("kind", RELATIONS)
+def test_constraint_on_a_deleted_group_is_dropped_at_reload(kind: str) -> None:
+    play = Play(related(cluster(3, 2), kind))
+    remaining = cluster(3, 2).groups[1]
+    assert play.node(3).succeed(replace(play.world.config, groups=(remaining,))) == ""
+    play.run(1)
+    assert len(play.owners(remaining.name)) == 1
+
+
+@pytest.mark.parametrize("operation", ["status", "stop"])
+def test_planned_move_is_refused_unless_a_third_node_is_known_to_be_stopped(operation: str) -> None:
+    play = Play(database())
+    play.node(3).kernel.services.add(PROXY)
+    play.node(3).agents[PROXY] = Agent(fails=frozenset({operation}))
+    play.node(3).kill_daemon()
+    run_exclusively(play, 2)
+    assert play.node(1).order("group-move", "node2", "mysqld0") != ""
+    run_exclusively(play, 1)
     assert (running(play), play.judge.gaps) == (["node1"], [])
 
 
