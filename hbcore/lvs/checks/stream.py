@@ -68,7 +68,9 @@ async def opened(
     try:
         yield reader, writer
     finally:
-        writer.close()
+        if not writer.is_closing():
+            writer.close()
+            writer.transport.abort()  # with TLS, close() keeps the socket for up to 30 s to await the server's reply
 
 
 async def connect(check: Check) -> Answer:
