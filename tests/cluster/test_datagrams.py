@@ -130,7 +130,8 @@ def standing(c: Cluster, node: str) -> tuple[Any, ...]:
     return (
         g["node"], g["state"], g["epoch"], g["wanted"], status["rules"], shown,
         [(n["name"], n["state"], n["heard"], n["incarnation"]) for n in status["nodes"]], heard(c, node),
-        c.pids(node, "pulse"), c.pids(node, "daemon"), sorted(c.pids(node, "web")),
+        c.pids(node, "pulse"), sorted(c.pids(node, "web")),
+        min(c.pids(node, "daemon")),  # a child looks like the daemon between fork and exec
     )  # fmt: skip
 
 
