@@ -3,15 +3,16 @@ SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help venv lint quick test test-system test-all unit sim cluster tui stories soak bench kernel61 \
+.PHONY: help venv lint quick test test-system test-all unit integration sim tui cluster repo stories soak bench kernel61 \
 	debian13 golden demo lock deb rpm installed clean
 
 unexport PYTHONDONTWRITEBYTECODE # otherwise every daemon that a test starts compiles its modules again
 
 BIN := .venv/bin
 PYTEST := $(BIN)/python -m pytest -q
-LONG := %_monitors.py %_orders.py %_properties.py %_stories.py # too slow for `make quick`
-QUICK := $(filter-out $(LONG), $(wildcard tests/unit/test_engine_*.py tests/unit/test_formats*.py)) \
+LONG := %_commands.py %_corpus.py %_monitoring.py %_properties.py %_replay_protection.py %_scenarios.py \
+	tests/unit/engine/test_spec_% # too slow for `make quick`
+QUICK := $(filter-out $(LONG), $(sort $(shell find tests/unit/model tests/unit/engine tests/unit/config -name 'test_*.py'))) \
 	tests/sim/test_stories.py
 PARALLEL := -n 3 --dist loadfile # more workers than cores: tests with real daemons mostly wait
 REPORT = --durations=10 --durations-min=8 --junitxml=build/$@.xml
@@ -38,37 +39,37 @@ test-system: ## tier 2: databases, Pacemaker, sshd, guest kernels and more fault
 
 test-all: ## every test; resumes an unfinished run (ARGS=--fresh or --across-commits); see docs/measurements/test-all.md
 	@scripts/setup test-all
-	@$(PYTEST) $(PARALLEL) $(REPORT) -p tests.resume $(ARGS)
+	@$(PYTEST) $(PARALLEL) $(REPORT) -p tests.tools.resume $(ARGS)
 
-unit sim cluster tui: ## one kind of tests, slow ones too (ARGS="-k word" picks some)
+unit integration sim tui cluster repo: ## one kind of tests, slow ones too (ARGS="-k word" picks some)
 	@scripts/setup test-all
 	@$(PYTEST) tests/$@ $(ARGS)
 
-stories: ## regenerate the expected output in tests/stories; review it with `git diff`
+stories: ## regenerate the expected output in tests/sim/stories; review it with `git diff`
 	@scripts/setup test
-	@$(BIN)/python -m tests.stories $(ARGS)
+	@$(BIN)/python -m tests.sim.stories $(ARGS)
 
 golden: ## regenerate tests/data/golden after a deliberate change of a format; then read `git diff`
 	@scripts/setup test
-	@$(BIN)/python -m tests.golden
+	@$(BIN)/python -m tests.tools.golden
 
 soak: ## what takes hours, and docs/measurements.md made of it (stops and resumes; ARGS="--only KIND", ARGS=--fresh)
 	@scripts/setup test-system
 	@$(if $(ARGS),,$(PYTEST) -m "hypothesis or soak" --hypothesis-profile=random --soak)
-	@$(BIN)/python -m tests.soak $(ARGS)
-	@$(if $(ARGS),,$(BIN)/python -m tests.soak.majority)
+	@$(BIN)/python -m tests.tools.soak $(ARGS)
+	@$(if $(ARGS),,$(BIN)/python -m tests.tools.soak.majority)
 
 bench: ## what a member costs at rest, and how fast many addresses move (root; 20 min; ARGS="--keep now", --only WORD)
 	@scripts/setup test
-	@$(BIN)/python -m tests.bench $(ARGS)
+	@$(BIN)/python -m tests.tools.bench $(ARGS)
 
 kernel61: ## the guard's tests on Debian 12's own kernel in an emulated machine, and build/measurements/kernel61.txt of it
 	@scripts/setup test-all
-	@$(BIN)/python -m tests.kernel61
+	@$(BIN)/python -m tests.tools.kernel61
 
 debian13: ## the tests of Pacemaker with Debian 13's, in a folder, and build/measurements/debian13.txt of it (6 min; root)
 	@scripts/setup test
-	@$(BIN)/python -m tests.debian13
+	@$(BIN)/python -m tests.tools.debian13
 
 deb rpm: ## build the Debian/Ubuntu or Red Hat package in dist/
 	@scripts/setup venv
@@ -76,7 +77,7 @@ deb rpm: ## build the Debian/Ubuntu or Red Hat package in dist/
 
 installed: ## install, run, upgrade and remove the packages on clean systems (ARGS=deb or rpm; root)
 	@scripts/setup test
-	@$(BIN)/python -m tests.installed $(ARGS)
+	@$(BIN)/python -m tests.tools.installed $(ARGS)
 
 lint: ## ruff, mypy --strict and the import contracts
 	@scripts/setup test

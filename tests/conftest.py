@@ -16,7 +16,7 @@ import hypothesis
 import pytest
 from _pytest.unraisableexception import collect_unraisable
 
-from tests import programs, rules, tiers
+from tests.support import programs, safety_rules, tiers
 
 ROOT = os.geteuid() == 0
 
@@ -75,8 +75,8 @@ def pytest_itemcollected(item: pytest.Item) -> None:
 
 def pytest_collection_finish(session: pytest.Session) -> None:
     if session.config.getoption("--rules"):
-        print(*rules.table(session.items), sep="\n")
-        if uncovered := rules.missing_from_first_tier(session.items):
+        print(*safety_rules.table(session.items), sep="\n")
+        if uncovered := safety_rules.missing_from_first_tier(session.items):
             pytest.exit(f"`make test` has no test for these rules: {', '.join(uncovered)}", 1)
         pytest.exit("no test was run", 0)
 

@@ -1,8 +1,8 @@
 """When a group is at rest: nothing but news can change what is decided of it, so nobody has to look at it.
 
 Owns what "at rest" means, and which facts are news for all groups (`scene`). Invariant: a look at a group at rest would
-decide nothing; tests/sim/test_rest.py holds this against engines that look at everything. Whatever is not listed here
-as calm is looked at with every event. Must not decide.
+decide nothing; tests/sim/test_idle_groups.py holds this against engines that look at everything. Whatever is not listed
+here as calm is looked at with every event. Must not decide.
 """
 
 from __future__ import annotations

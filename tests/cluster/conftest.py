@@ -12,9 +12,9 @@ from typing import Any
 
 import pytest
 
-from tests.cluster.asking import at_home
-from tests.cluster.auditing import Auditor
-from tests.cluster.harness import Cluster
+from tests.support.cluster.audit import Auditor
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import at_home
 
 
 @pytest.hookimpl(wrapper=True)

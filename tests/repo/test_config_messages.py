@@ -5,14 +5,13 @@ from __future__ import annotations
 import ast
 import string
 from collections.abc import Iterator
-from pathlib import Path
 
 import hbcore.messages
 from hbcore.config.lvs import ldirectord
 from hbcore.config.parsers import ha_cf_directives
 from hbcore.messages.en.config import SENTENCES
+from tests.support.paths import ROOT
 
-ROOT = Path(__file__).resolve().parents[2]
 SOURCES = [path for package in ("config", "admin/check") for path in sorted((ROOT / "hbcore" / package).rglob("*.py"))]
 # Codes that are put together or looked up at run time, with what they are given.
 BUILT: dict[str, set[str]] = {

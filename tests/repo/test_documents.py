@@ -8,7 +8,8 @@ from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).resolve().parents[2]
+from tests.support.paths import ROOT
+
 TESTS = "\n".join(path.read_text() for path in (ROOT / "tests").rglob("test_*.py"))
 SECTIONS = set(re.findall(r"^## (\d+)\. ", (ROOT / "docs/safety.md").read_text(), re.MULTILINE))
 RULES = [ROOT / "docs/safety.md", *sorted((ROOT / "docs/decisions").glob("*.md"))]
@@ -38,7 +39,7 @@ def test_the_tests_that_guard_a_rule_exist(path: Path) -> None:
     files = {found.stem for found in (ROOT / "tests").rglob("test_*.py")}
     assert sorted(name for name in named if f"def {name}(" not in TESTS and name not in files) == []
     stories = set(re.findall(r"\bstory (\w+)", text))
-    assert sorted(name for name in stories if not list((ROOT / "tests/stories").glob(f"{name}.*"))) == []
+    assert sorted(name for name in stories if not list((ROOT / "tests/sim/stories").glob(f"{name}.*"))) == []
 
 
 def _names(path: Path) -> set[str]:

@@ -21,7 +21,7 @@ from hbcore.model.config import ClusterConfig
 from hbcore.model.effects import Effect, Stored
 from hbcore.model.events import Event
 from hbcore.model.keys import Keyring
-from tests.golden import FILES, FOLDER, HEARTBEAT, KEY, by_tag, example
+from tests.tools.golden import FILES, FOLDER, HEARTBEAT, KEY, by_tag, example
 
 # Fields that the configuration digest leaves out. A new field must go into the digest or into this set.
 NOT_IN_DIGEST = {

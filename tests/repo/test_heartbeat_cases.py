@@ -7,7 +7,8 @@ import sys
 
 import pytest
 
-from tests.unit.cases import PAGE, ROOT, TEXT, page, read
+from tests.support.paths import ROOT
+from tests.tools.heartbeat_cases import PAGE, TEXT, page, read
 
 PARTS = read(TEXT.read_text())
 CASES = [case for cases in PARTS.values() for case in cases]
@@ -33,7 +34,7 @@ def test_every_named_test_is_collected() -> None:
 
 
 def test_the_page_is_in_step() -> None:
-    assert PAGE.read_text() == page(PARTS), "python -m tests.unit.cases"
+    assert PAGE.read_text() == page(PARTS), "python -m tests.tools.heartbeat_cases"
 
 
 def test_every_test_written_for_a_case_is_named() -> None:
@@ -41,7 +42,7 @@ def test_every_test_written_for_a_case_is_named() -> None:
     named = {(case.part, test.partition("::")[2].partition("[")[0]) for case in CASES for test in case.tests}
     written = {
         (f"E{name.split('_')[1][1:]}", name)
-        for path in sorted((ROOT / "tests").glob("*/test_*spec*.py"))
+        for path in sorted((ROOT / "tests").rglob("test_*spec*.py"))
         for line in path.read_text().splitlines()
         if line.startswith("def test_e") and (name := line[4:].partition("(")[0]).split("_")[1][1:].isdigit()
     }

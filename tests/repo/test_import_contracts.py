@@ -15,7 +15,8 @@ from pathlib import Path
 import pytest
 from msgspec import Struct
 
-ROOT = Path(__file__).resolve().parents[2]
+from tests.support.paths import ROOT
+
 WINDOW_MAY_KNOW = ("hbcore", "hbcore.api", "hbcore.api.schema", "hbcore.api.client.public", "hbcore.messages")
 
 IMPURE = {"asyncio", "concurrent", "ctypes", "datetime", "fcntl", "logging", "mmap", "multiprocessing", "os", "pathlib"}

@@ -5,16 +5,16 @@ from __future__ import annotations
 import ast
 import re
 import string
-from pathlib import Path
 
 from hbcore.engine.engine import PEER_NOTES
 from hbcore.engine.groups.lifecycle import Loss
 from hbcore.engine.operator import planner
 from hbcore.messages import _PARTS, CATALOGUE, say
 from hbcore.model.commands import PREVIEW_ONLY
+from tests.support.paths import ROOT
 
-ROOT = Path(__file__).resolve().parents[2] / "hbcore"
-ENGINE_FILES = [*(ROOT / "engine").rglob("*.py"), *(ROOT / "model").rglob("*.py")]
+PACKAGE = ROOT / "hbcore"
+ENGINE_FILES = [*(PACKAGE / "engine").rglob("*.py"), *(PACKAGE / "model").rglob("*.py")]
 ENGINE = "".join(path.read_text(encoding="utf-8") for path in ENGINE_FILES)
 CALLS = {"note", "Note", "Refused", "said", "say", "alarm", "ControlError", "LabError", "LinkError", "Told"}
 
@@ -29,7 +29,7 @@ class Anything:
 def codes() -> set[str]:
     """First literal argument of every call that makes something to be said."""
     found = set()
-    for path in ROOT.rglob("*.py"):
+    for path in PACKAGE.rglob("*.py"):
         for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
             if not isinstance(node, ast.Call) or not node.args:
                 continue
@@ -63,10 +63,10 @@ def test_templates_can_be_filled() -> None:
 def test_what_the_engine_gives_as_reasons_has_words() -> None:
     reasons = set()
     for name in ("state.py", "policy/placement.py"):
-        text = (ROOT / "engine" / name).read_text(encoding="utf-8")
+        text = (PACKAGE / "engine" / name).read_text(encoding="utf-8")
         reasons |= set(re.findall(r'return "([a-z][a-z-]+)"', text))
         reasons |= set(re.findall(r'Placement\([^)]*"([a-z-]+)"\)', text))
-    text = (ROOT / "engine/policy/two_node.py").read_text(encoding="utf-8")
+    text = (PACKAGE / "engine/policy/two_node.py").read_text(encoding="utf-8")
     reasons |= set(re.findall(r'"([a-z][a-z-]+)"', text[text.index("def why_not") :]))
     reasons |= set(re.findall(r'begin_stop\(now_ns, [\w.]+, "([a-z-]+)"', text))
     reasons -= {"why-not"}

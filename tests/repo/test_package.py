@@ -5,21 +5,20 @@ from __future__ import annotations
 import re
 import subprocess
 import sys
-from pathlib import Path
 
 import pytest
 
 from hbcore.cli import parser
 from hbcore.cli.install import files, service
+from tests.support.paths import ROOT
 
-TREE = Path(__file__).parents[2]
-SCRIPTS = TREE / "scripts/package"
+SCRIPTS = ROOT / "scripts/package"
 
 
 def test_the_units_of_a_package_name_its_own_programs() -> None:
     texts = service.packaged(f"{files.PACKAGE}/bin")
     assert "ExecStart=/usr/sbin/hbcored\n" in texts[files.PACKAGED_UNIT]
-    assert not [path for path, text in texts.items() if re.search("@[A-Z]+@", text) or str(TREE) in text]
+    assert not [path for path, text in texts.items() if re.search("@[A-Z]+@", text) or str(ROOT) in text]
     assert all(path.startswith(("/usr/", "/etc/logrotate.d/")) for path in texts), "/etc/ha.d is the administrator's"
 
 
@@ -31,7 +30,7 @@ def test_its_scripts_are_sound_and_give_orders_that_hbctl_knows() -> None:
 
 
 def test_one_folder_can_have_the_libraries_for_every_python() -> None:
-    pins = re.findall(r"^\S+==.*$", (TREE / "requirements.lock").read_text(), re.MULTILINE)
+    pins = re.findall(r"^\S+==.*$", (ROOT / "requirements.lock").read_text(), re.MULTILINE)
     assert pins and not [pin for pin in pins if "python_version" in pin or "python_full_version" in pin]
 
 

@@ -6,28 +6,28 @@ from pathlib import Path
 
 import pytest
 
-from tests.bench import book as bench
-from tests.model import page as model
-from tests.soak import __main__ as soak
-from tests.soak import book
+from tests.sim.model import report as model
+from tests.tools.bench import result_store as bench
+from tests.tools.soak import __main__ as soak
+from tests.tools.soak import result_store
 
 
 def test_soak_summary_keeps_sections_without_new_results(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    tracked = book.TABLE.read_text()
-    monkeypatch.setattr(book, "LINES", tmp_path / "build/soak.jsonl")
-    monkeypatch.setattr(book, "TABLE", tmp_path / "measurements.md")
+    tracked = result_store.TABLE.read_text()
+    monkeypatch.setattr(result_store, "LINES", tmp_path / "build/soak.jsonl")
+    monkeypatch.setattr(result_store, "TABLE", tmp_path / "measurements.md")
     monkeypatch.setattr("sys.argv", ["soak", "--table"])
-    book.TABLE.write_text(tracked)
-    before = book.read_sections(book.TABLE)
+    result_store.TABLE.write_text(tracked)
+    before = result_store.read_sections(result_store.TABLE)
     assert soak.main() == 1, "nothing was measured with this source"
-    assert book.TABLE.read_text() == tracked
+    assert result_store.TABLE.read_text() == tracked
 
-    book.add("kill", {"ok": True, "gone": 1234})
-    book.add("move", {"ok": True, "code": "of an older source"})
+    result_store.add("kill", {"ok": True, "gone": 1234})
+    result_store.add("move", {"ok": True, "code": "of an older source"})
     assert soak.main() == 1
-    after = book.read_sections(book.TABLE)
+    after = result_store.read_sections(result_store.TABLE)
     assert "| 1234 |" in after["kill"] and after == {**before, "kill": after["kill"]}
-    assert set(after) == set(soak.PLAYS) and len(book.LINES.read_text().splitlines()) == 2
+    assert set(after) == set(soak.PLAYS) and len(result_store.LINES.read_text().splitlines()) == 2
 
 
 def test_benchmark_replaces_only_its_own_row(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from tests import resume
-from tests.digest import ROOT
+from tests.support.paths import ROOT
+from tests.tools import resume
 
 SUITE = """
 import os, pathlib, signal, pytest

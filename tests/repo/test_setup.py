@@ -19,7 +19,8 @@ from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).resolve().parents[2]
+from tests.support.paths import ROOT
+
 OURS = Path(sysconfig.get_path("purelib"))
 DEBIANS = "/usr/share/python-wheels/pip-23.0.1-py3-none-any.whl"
 BUILDS = ("setuptools*", "_distutils_hack")  # what makes the editable install: nothing else may have to be fetched

@@ -18,7 +18,7 @@ from hbcore.alerts.compose import Message
 from hbcore.api import schema
 from hbcore.api.client.translate import retold
 from hbcore.messages import CATALOGUE, i18n, say, text_width
-from tests import chinese
+from tests.tools import chinese
 
 PAIRS = i18n.read()
 ZH = {"LANG": "zh_CN.UTF-8"}
@@ -35,7 +35,7 @@ def test_no_english_text_was_changed_after_its_translation() -> None:
     """Whoever changes a sentence may leave the Chinese to others: then it is shown in English."""
     now = {code: text for part in chinese.parts().values() for code, text in part.items()}
     changed = {code: (en, now.get(code, "is gone")) for code, (en, _) in PAIRS.items() if now.get(code) != en}
-    assert not changed, "`python -m tests.chinese` lists them, and with /dev/null it drops them"
+    assert not changed, "`python -m tests.tools.chinese` lists them, and with /dev/null it drops them"
 
 
 def test_both_take_the_same_arguments() -> None:

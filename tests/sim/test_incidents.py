@@ -1,14 +1,14 @@
 """Recorded incidents, played again: the engine decides the same, every time.
 
 Each folder of tests/data/incidents is one; all recordings in it are played. Where a decision was changed on purpose:
-`python -m tests.cluster.incidents --accept FILE`, or without `--accept` to record the ten of the lab anew.
+`python -m tests.tools.record_incidents --accept FILE`, or without `--accept` to record the ten of the lab anew.
 """
 
 from __future__ import annotations
 
 import pytest
 
-from tests.cluster.incidents import FOLDER, INCIDENTS, played
+from tests.tools.record_incidents import FOLDER, INCIDENTS, played
 
 NAMES = sorted(path.name for path in FOLDER.iterdir())
 

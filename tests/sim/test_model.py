@@ -1,5 +1,5 @@
 """The model check: what fits into a minute of it, proof that it can fail, and that it speaks of the same engine as the
-simulator. The whole of it is `python -m tests.model`.
+simulator. The whole of it is `python -m tests.sim.model`.
 """
 
 from __future__ import annotations
@@ -20,13 +20,13 @@ from hbcore.model.heartbeat import Beat, Echo, Stand
 from hbcore.model.timing import Evidence, lease_of
 from hbcore.sim import scenario_file
 from hbcore.sim.cluster.kernel import Kernel
-from tests.model import pair as pairs
-from tests.model.fields import NOW, OLD, unknown_fields
-from tests.model.node import TICK, TIMING, Node, Running
-from tests.model.pair import Event, Known, Pair, play
-from tests.model.replay import replay
-from tests.model.runs import QUICK, Run, each
-from tests.model.search import Finding, Result
+from tests.sim.model import pair as pairs
+from tests.sim.model.fields import NOW, OLD, unknown_fields
+from tests.sim.model.node import TICK, TIMING, Node, Running
+from tests.sim.model.pair import Event, Known, Pair, play
+from tests.sim.model.replay import replay
+from tests.sim.model.runs import QUICK, Run, each
+from tests.sim.model.search import Finding, Result
 
 
 def found(result: Result) -> list[str]:
@@ -153,7 +153,7 @@ def test_a_rule_taken_away_is_missed(monkeypatch: pytest.MonkeyPatch, name: str)
 
 
 def test_no_field_of_the_engine_is_forgotten() -> None:
-    assert not unknown_fields(), "say in tests/model/fields.py how it is written down"
+    assert not unknown_fields(), "say in tests/sim/model/fields.py how it is written down"
 
 
 def test_the_timing_is_one_that_the_lease_accepts_and_a_tick_is_a_beat() -> None:

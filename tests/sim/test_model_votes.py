@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.model.votes import HEAVY_RULES, LEASE, LIGHT_RULES, heavy, light
+from tests.sim.model.votes import HEAVY_RULES, LEASE, LIGHT_RULES, heavy, light
 
 
 def test_no_voter_votes_for_another_node_while_the_first_one_counts_its_vote() -> None:

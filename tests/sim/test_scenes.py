@@ -13,7 +13,7 @@ from _pytest.mark import ParameterSet
 
 from hbcore.sim.run import run
 from hbcore.sim.scenario_file import parse
-from tests.rules import GUARDS, case
+from tests.support.safety_rules import GUARDS, case
 
 # a name, then a scenario as hbcore.sim.scenario_file reads it
 SCENE = re.compile(r"^\[([\w-]+)\]\n((?:.+\n)+)", re.MULTILINE)

@@ -18,7 +18,7 @@ from hbcore.sim.invariants.checker import Judge
 from hbcore.sim.invariants.majority import Majority
 from hbcore.sim.rng import Stream
 from hbcore.sim.run import boot, build
-from tests.sim.window import LATE_NS, Window
+from tests.support.sim.status_observer import LATE_NS, Window
 
 EACH = 25  # takeovers of a run, and a little more
 

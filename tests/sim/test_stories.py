@@ -6,15 +6,15 @@ import re
 
 import pytest
 
-from tests.rules import case
-from tests.stories.__main__ import FOLDER, told
+from tests.sim.stories.__main__ import FOLDER, told
+from tests.support.safety_rules import case
 
 STORIES = {path.stem: path.read_text() for path in sorted(FOLDER.glob("*.story"))}
 
 
 @pytest.mark.parametrize("text", [case(*story) for story in STORIES.items()])
 def test_a_story_is_told_as_it_was_read(text: str) -> None:
-    assert told(text) == text, "the tale changed: `make stories`, then read `git diff tests/stories`"
+    assert told(text) == text, "the tale changed: `make stories`, then read `git diff tests/sim/stories`"
 
 
 @pytest.mark.parametrize("name", STORIES)

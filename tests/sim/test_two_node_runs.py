@@ -10,7 +10,7 @@ from hbcore.sim.cluster.world import World
 from hbcore.sim.fault_spec import Fault
 from hbcore.sim.run import run
 from hbcore.sim.scenario import NAMES, PING, Plan, group, plan
-from tests.sim.batch import play
+from tests.support.sim.batch import play
 
 
 @pytest.mark.timeout(900)

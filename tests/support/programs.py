@@ -1,7 +1,7 @@
 """Where the tests look for programs: in PATH, and where Debian keeps root's, which no user's PATH names; other files
 by their whole path.
 
-Must not know pytest, nor any package: Debian's own Python loads this in the machine of tests/kernel61.
+Must not know pytest, nor any package: Debian's own Python loads this in the machine of tests/tools/kernel61.
 """
 
 from __future__ import annotations

@@ -14,7 +14,7 @@ from collections.abc import Iterable, Iterator
 import pytest
 from _pytest.mark import ParameterSet
 
-from tests.tiers import in_first_tier
+from tests.support.tiers import in_first_tier
 
 GUARDS = re.compile(r"^# Guards: (.+)$", re.MULTILINE)
 

@@ -1,8 +1,10 @@
-"""The Chinese texts: `python -m tests.chinese` says which sentences have none, and takes new ones.
+"""The Chinese texts: `python -m tests.tools.chinese` says which sentences have none, and takes new ones.
 
-    python -m tests.chinese          each sentence without a valid Chinese text: code, TAB, English, TAB, the old one
-    python -m tests.chinese FILE     takes lines of code, TAB, Chinese (\\n is a line break), and drops what is old:
-                                     with /dev/null it only does that, and the changed sentences are shown in English
+    python -m tests.tools.chinese
+        List each message without a valid translation: code, TAB, English, TAB, the outdated translation.
+    python -m tests.tools.chinese FILE
+        Import lines of code, TAB, Chinese (\\n is a line break) and drop outdated translations, whose messages are
+        then shown in English. With /dev/null, only drop.
 
 Owns hbcore/messages/zh. The labels of the window stand in its own tables, so that a new key or column is one line
 there; they are found by the place that a label has in a call, and the code of one is = and itself. docs/zh/terms.md has
@@ -20,8 +22,8 @@ from pathlib import Path
 from string import Formatter
 
 from hbcore.messages import _PARTS, CATALOGUE, i18n
+from tests.support.paths import ROOT
 
-ROOT = Path(__file__).parents[1]
 LABELS = {  # function -> which of its arguments a person reads
     "here": (0,), "Column": (0,), "Look": (2,), "Key": (2, 4), "Kind": (1,), "Field": (1, 2), "Template": (1, 2),
     "entry": (0,), "said_lines": (0,), "Button": (0,), "Now": (2,), "_section": (0,), "Binding": (2,),

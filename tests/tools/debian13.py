@@ -10,19 +10,19 @@ import re
 import shutil
 import subprocess
 import sys
-from pathlib import Path
 
-TREE = Path(__file__).parents[1]
-ROOT = TREE / "build/debian13"
-PAGE = TREE / "build/measurements/debian13.txt"
+from tests.support.paths import ROOT
+
+CHROOT = ROOT / "build/debian13"
+PAGE = ROOT / "build/measurements/debian13.txt"
 MIRROR = "deb http://deb.debian.org/debian trixie main"
 PACKAGES = (
     "apache2", "ca-certificates", "corosync", "e2fsprogs", "iproute2", "kmod", "libapache2-mod-php", "lighttpd",
     "mariadb-server", "mount", "nftables", "pacemaker", "pacemaker-cli-utils", "php-mysql", "procps", "python3-venv",
     "resource-agents", "tmux",
 )  # fmt: skip
-TESTS = ("tests/cluster/test_pacemaker.py", "tests/cluster/test_pacemaker_groups.py")
-SITE = "tests/tui/test_pacemaker_window.py"  # the tutorial's site, by keys
+TESTS = ("tests/cluster/pacemaker/test_backend.py", "tests/cluster/pacemaker/test_groups.py")
+SITE = "tests/cluster/terminal/test_pacemaker.py"  # the tutorial's site, by keys
 ENTER = """
 mount --make-rprivate /
 mount --bind "$0" "$0"
@@ -52,16 +52,16 @@ exit "${failed:-0}"
 
 
 def main() -> int:
-    if not (ROOT / "usr/sbin/pacemakerd").exists():
+    if not (CHROOT / "usr/sbin/pacemakerd").exists():
         if shutil.which("mmdebstrap") is None:
             print("This takes Debian's package mmdebstrap: apt-get install mmdebstrap", file=sys.stderr)
             return 2
-        ROOT.parent.mkdir(exist_ok=True)
+        CHROOT.parent.mkdir(exist_ok=True)
         packages = f"--include={','.join(PACKAGES)}"
-        subprocess.run(["mmdebstrap", "--variant=minbase", packages, "trixie", str(ROOT), MIRROR], check=True)
-    subprocess.run(["rm", "-rf", str(ROOT / "hbtui")], check=True)
-    subprocess.run(["git", "clone", "-q", str(TREE), str(ROOT / "hbtui")], check=True)
-    argv = ["unshare", "--mount", "sh", "-ec", ENTER, str(ROOT), "sh", "-ec", RUN, SITE, *TESTS]
+        subprocess.run(["mmdebstrap", "--variant=minbase", packages, "trixie", str(CHROOT), MIRROR], check=True)
+    subprocess.run(["rm", "-rf", str(CHROOT / "hbtui")], check=True)
+    subprocess.run(["git", "clone", "-q", str(ROOT), str(CHROOT / "hbtui")], check=True)
+    argv = ["unshare", "--mount", "sh", "-ec", ENTER, str(CHROOT), "sh", "-ec", RUN, SITE, *TESTS]
     done = subprocess.run(argv, stdout=subprocess.PIPE, text=True, check=False)
     told = re.findall(r"^(?:Pacemaker \S+|tests/.*|\d+ (?:passed|failed).*|FAILED.*)$", done.stdout, re.M)
     text = "\n".join(told) + "\n"

@@ -8,9 +8,9 @@ from __future__ import annotations
 import hashlib
 import subprocess
 from collections.abc import Iterable
-from pathlib import Path
 
-ROOT = Path(__file__).parents[1]
+from tests.support.paths import ROOT
+
 RAW_RESULTS = ROOT / "build/measurements"  # not tracked; the summaries are in docs/
 
 

@@ -1,6 +1,6 @@
 """Sixty faults made on purpose in a running cluster, and what an administrator reads first of each.
 
-    python -m tests.cluster.sixty [WORD]     writes docs/faults.md (WORD: only prints those that contain it)
+    python -m tests.tools.fault_catalog [WORD]     writes docs/faults.md (WORD: only prints those that contain it)
 
 Owns the table of faults and the page made of it. Invariant: each fault is made for real, and mended before the next;
 a sentence counts as naming the cause where it has the fault's own word. Must not know how hbcored finds anything out.
@@ -19,9 +19,9 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from hbcore.lab.lab import TEMPLATE
-from tests.cluster.asking import HBCORED, HOST, at_home, repair
-from tests.cluster.harness import Cluster
-from tests.cluster.stalls import ROOT
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import HBCORED, HOST, at_home, repair
+from tests.support.paths import ROOT
 
 PAGE = ROOT / "docs/faults.md"
 KEY = "auth 1\n1 sha256 6b1f0c9a7e2d4f58b3a1c0d9e8f70615\n"
@@ -64,7 +64,8 @@ def start(*options: str) -> str:
     return "pkill hbcored; sleep 1; setsid " + " ".join((*HBCORED, *options)) + " </dev/null >/dev/null 2>&1 &"
 
 
-INTRODUCTION = """Each was made on purpose in a cluster of two nodes with a web server (python -m tests.cluster.sixty).
+INTRODUCTION = """Each was made on purpose in a cluster of two nodes with a web server
+(python -m tests.tools.fault_catalog).
 The second column is what `hbctl status` and the red line of the window say first. Where it begins with another command,
 it is what that command says.
 The third is the first finding of `hbctl doctor`.

@@ -1,6 +1,6 @@
 """Golden files that pin the formats which other nodes, other processes and later releases read.
 
-`make golden` rewrites tests/data/golden; tests/unit/test_golden.py compares. No Python name appears in those files
+`make golden` rewrites tests/data/golden; tests/repo/test_golden.py compares. No Python name appears in those files
 unless it is serialised, so a rename changes them only if it changes a format.
 """
 
@@ -42,8 +42,9 @@ from hbcore.model.heartbeat import (
 from hbcore.model.keys import Key, Method
 from hbcore.model.tcp_flows import Flow
 from hbcore.tunnel.protocol import Addresses, Setup, Trouble
+from tests.support.paths import ROOT
 
-FOLDER = Path(__file__).parent / "data/golden"
+FOLDER = ROOT / "tests/data/golden"
 
 RULES = (
     Rule("mode", "node1", "standby", 1, 1_753_000_000, 1_753_003_600, "anna", "kernel update"),

@@ -1,6 +1,6 @@
 """Sections 10.3 and 10.4 of our notes on heartbeat, case by case: what it did, what is done here, which tests show it.
 
-    python -m tests.unit.cases      writes docs/heartbeat-cases.md of tests/data/heartbeat-cases.txt
+    python -m tests.tools.heartbeat_cases      writes docs/heartbeat-cases.md of tests/data/heartbeat-cases.txt
 
 Owns the shape of that text and of the page. In the text a case is `- CASE`, `heartbeat: ...`, `here: ...`, and lines
 `FOLDER/FILE TEST ...` or `story NAME`. Must not know what a test does.
@@ -9,18 +9,18 @@ Owns the shape of that text and of the page. In the text a case is `- CASE`, `he
 from __future__ import annotations
 
 import re
-from pathlib import Path
 
 from msgspec import Struct
 
-ROOT = Path(__file__).parents[2]
+from tests.support.paths import ROOT
+
 TEXT, PAGE = ROOT / "tests/data/heartbeat-cases.txt", ROOT / "docs/heartbeat-cases.md"
 STORY = "tests/sim/test_stories.py::test_a_story_is_told_as_it_was_read[{}]"
 HEAD = """# What heartbeat did in each case, and what is done here
 
 The rows of heartbeat's own BasicSanityCheck (B) and the cases that our notes on it derive from its source (E1 to E16),
 each with the tests that show what happens here. *later* is not built yet, *differs* is another behaviour on purpose.
-Made of `tests/data/heartbeat-cases.txt` by `python -m tests.unit.cases`.
+Made of `tests/data/heartbeat-cases.txt` by `python -m tests.tools.heartbeat_cases`.
 """
 
 
@@ -84,7 +84,7 @@ def _shown(tests: tuple[str, ...]) -> str:
         if name.startswith("test_a_story_is_told"):
             files.setdefault("story", []).append(name.partition("[")[2].rstrip("]"))
         else:
-            files.setdefault(f"{file.split('/')[1]}/{Path(file).stem}", []).append(name.removeprefix("test_"))
+            files.setdefault(file.removeprefix("tests/").removesuffix(".py"), []).append(name.removeprefix("test_"))
     return "; ".join(f"{file}: {', '.join(f'`{name}`' for name in names)}" for file, names in files.items())
 
 

@@ -20,9 +20,10 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
-TREE = Path(__file__).parents[1]
-PLACE = TREE / "build/clean"
-PAGE = TREE / "build/measurements"
+from tests.support.paths import ROOT
+
+PLACE = ROOT / "build/clean"
+PAGE = ROOT / "build/measurements"
 MIRROR = "http://deb.debian.org/debian"
 ALREADY = "systemd-sysv,dbus,iproute2,procps,ca-certificates,apache2,openssh-server,openssh-client"
 CGROUP = next(path for path in (Path("/sys/fs/cgroup/unified"), Path("/sys/fs/cgroup")) if path.exists())
@@ -282,8 +283,8 @@ def main(kind: str) -> None:
 def built(kind: str, *version: str) -> Path:
     """The package of this tree."""
     argv = [sys.executable, "scripts/package.py", kind, *version]
-    done = subprocess.run(argv, cwd=TREE, check=True, stdout=subprocess.PIPE, text=True)
-    return TREE / done.stdout.split()[0]
+    done = subprocess.run(argv, cwd=ROOT, check=True, stdout=subprocess.PIPE, text=True)
+    return ROOT / done.stdout.split()[0]
 
 
 def by_the_readme(pair: Sequence[System], wire: int, way: Way, package: Path, told: Told) -> None:

@@ -1,7 +1,7 @@
 """Incidents of real daemons, recorded by them: what `tests/data/incidents` has, and how it is made.
 
-    python -m tests.cluster.incidents [NAME ...]        record them anew (root; 15 s each)
-    python -m tests.cluster.incidents --accept FILE ... keep the events, and what the engine decides by them now
+    python -m tests.tools.record_incidents [NAME ...]        record them anew (root; 15 s each)
+    python -m tests.tools.record_incidents --accept FILE ... keep the events, and what the engine decides by them now
 
 Owns what is done to the cluster in each of the ten, and the decision by which one knows it. Must not know how a
 recording is played.
@@ -23,9 +23,9 @@ from hbcore.engine import checkpoint
 from hbcore.engine.engine import Engine
 from hbcore.history.quota import RECORDINGS
 from hbcore.history.recording_format import Beginning, Step, Writer, read
-from tests.cluster.asking import GROUP, HOST, both_hear, heard, told, until
-from tests.cluster.harness import VIP, Cluster
-from tests.cluster.stalls import ROOT
+from tests.support.cluster.harness import VIP, Cluster
+from tests.support.cluster.queries import GROUP, HOST, both_hear, heard, told, until
+from tests.support.paths import ROOT
 
 FOLDER = ROOT / "tests/data/incidents"
 
@@ -159,7 +159,7 @@ def accept(path: Path) -> None:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="python -m tests.cluster.incidents")
+    parser = argparse.ArgumentParser(prog="python -m tests.tools.record_incidents")
     parser.add_argument("names", nargs="*", metavar="NAME", help=", ".join(INCIDENTS))
     parser.add_argument("--accept", action="store_true", help="NAME is a recording's path")
     options = parser.parse_args()

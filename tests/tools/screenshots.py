@@ -1,4 +1,4 @@
-"""The README's pictures, from a real run: `python -m tests.tui.pictures [FOLDER]` rewrites docs/pictures.
+"""The README's pictures, from a real run: `python -m tests.tools.screenshots [FOLDER]` rewrites docs/pictures.
 
 Owns which moments are shown. Invariant: each picture is what tmux had on its screen while real daemons ran in the lab;
 nothing is drawn or retouched. Must not know hbtui's insides.
@@ -16,9 +16,9 @@ from rich.terminal_theme import TerminalTheme
 from rich.text import Text
 
 from hbtui.theme import DARK
-from tests.cluster.harness import Cluster
-from tests.cluster.stalls import ROOT
-from tests.tui.tmux import NARROW, WIDE, Tmux
+from tests.support.cluster.harness import Cluster
+from tests.support.paths import ROOT
+from tests.support.tui.tmux import NARROW, WIDE, Tmux
 
 CURVE_S = 40.0  # so that the curves of latency have something to show
 

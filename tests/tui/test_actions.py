@@ -12,8 +12,8 @@ from hbcore.api.schema import Abilities, Action, Plan, Said, Status
 from hbtui.keymap import KEYS
 from screens.dialogs.palette import commands
 from screens.dialogs.plan import ARM_S, PlanScreen
-from tests.tui.driving import NARROW, WIDE, Window, window
-from tests.tui.fixtures import ONE, TWO, two_nodes
+from tests.support.tui.memory_cluster import ONE, TWO, two_nodes
+from tests.support.tui.pilot import NARROW, WIDE, Window, window
 
 PAGES = ("b", "D", "r", "at")  # the keys of those that have keys of their own
 

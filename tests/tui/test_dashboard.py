@@ -15,8 +15,8 @@ import pytest
 
 from hbtui.app import FRAME_S, HbApp
 from hbtui.views.glyphs import ASCII
-from tests.tui.driving import NARROW, WIDE, Window, window
-from tests.tui.fixtures import TWO, Cluster, many, serving, troubled, two_nodes
+from tests.support.tui.memory_cluster import TWO, Cluster, many, serving, troubled, two_nodes
+from tests.support.tui.pilot import NARROW, WIDE, Window, window
 
 
 async def test_wide_shows_all_of_it() -> None:

@@ -12,8 +12,8 @@ from hbcore.api.analysis.status_delta import changes, steady
 from hbcore.api.client.public import ControlError
 from hbcore.api.schema import Action, Event, Past, Record
 from hbtui.state.history_cursor import Travel
-from tests.tui.driving import NARROW, WIDE, Window, window
-from tests.tui.fixtures import ONE, TWO, troubled, two_nodes
+from tests.support.tui.memory_cluster import ONE, TWO, troubled, two_nodes
+from tests.support.tui.pilot import NARROW, WIDE, Window, window
 
 
 def written(it: Window) -> float:

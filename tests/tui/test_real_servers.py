@@ -7,8 +7,8 @@ import time
 from msgspec.structs import replace
 
 from hbcore.api.schema import LvsDirector, LvsServer, LvsService, Said
-from tests.tui.driving import NARROW, WIDE, window
-from tests.tui.fixtures import ONE, TWO
+from tests.support.tui.memory_cluster import ONE, TWO
+from tests.support.tui.pilot import NARROW, WIDE, window
 
 WEB = "192.168.100.100:80"
 SILENT = "It gave no answer within 2 s."

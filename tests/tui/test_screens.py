@@ -6,8 +6,8 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.api.schema import Standing, Status
-from tests.tui.driving import NARROW, WIDE, Window, window
-from tests.tui.fixtures import ONE, TWO, group, troubled, two_nodes
+from tests.support.tui.memory_cluster import ONE, TWO, group, troubled, two_nodes
+from tests.support.tui.pilot import NARROW, WIDE, Window, window
 
 GROUP = "192.168.100.100"
 SIZES = (WIDE, NARROW)

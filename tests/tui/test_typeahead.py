@@ -17,7 +17,7 @@ from screens.dashboard import Dashboard
 from screens.dialogs.host_key import HostKey
 from screens.dialogs.picker import Choose
 from screens.dialogs.plan import PlanScreen
-from tests.tui.driving import WIDE, Window, window
+from tests.support.tui.pilot import WIDE, Window, window
 
 STEPS = (0, 5)  # turns of the event loop, while something opens
 

@@ -8,8 +8,8 @@ import msgspec
 import pytest
 
 from hbcore.api.schema import Action, Plan, Status
-from tests.tui.driving import NARROW, WIDE, window
-from tests.tui.fixtures import troubled
+from tests.support.tui.memory_cluster import troubled
+from tests.support.tui.pilot import NARROW, WIDE, window
 
 HOSTILE = {
     "closing-tag": "[/x]",

@@ -3,7 +3,7 @@
 Owns SCRIPT, which sets that at each boot without anything of ours, and is the one record of what was there before.
 Invariant: an IPv4 address of ours is on lo only while the kernel keeps silent about it. Must not know who balances.
 
-Facts (Linux 6.18, tried in namespaces; tests/cluster/test_lvs_real_server.py):
+Facts (Linux 6.18, tried in namespaces; tests/cluster/lvs/test_real_server.py):
 - With arp_ignore=0 each interface answers for an address on lo, and with arp_announce=0 it asks in that name, so that
   neighbours send there. The kernel takes the greater of the values for `all` and for the interface.
 - Neighbour Discovery answers only for addresses of the interface that is asked, so IPv6 needs no setting.

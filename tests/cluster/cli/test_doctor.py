@@ -18,10 +18,10 @@ from typing import Any
 import pytest
 
 from hbcore.lab.lab import TEMPLATE
-from tests import programs
-from tests.cluster.asking import HBCORED, HOST, alarms, at_home, codes, heard, until
-from tests.cluster.harness import Cluster
-from tests.cluster.stalls import ROOT
+from tests.support import programs
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import HBCORED, HOST, alarms, at_home, codes, heard, until
+from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.system
 

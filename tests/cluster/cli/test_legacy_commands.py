@@ -9,8 +9,8 @@ import sys
 
 import pytest
 
-from tests.cluster.asking import HOST, at_home, own_ms, until
-from tests.cluster.harness import Cluster, Ran
+from tests.support.cluster.harness import Cluster, Ran
+from tests.support.cluster.queries import HOST, at_home, own_ms, until
 
 pytestmark = pytest.mark.system
 

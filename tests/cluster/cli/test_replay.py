@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.asking import until
-from tests.cluster.harness import Cluster
-from tests.cluster.incidents import INCIDENTS, played, record
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import until
+from tests.tools.record_incidents import INCIDENTS, played, record
 
 pytestmark = pytest.mark.system
 

@@ -12,10 +12,10 @@ from pathlib import Path
 import pytest
 
 from hbcore.lab.lab import TEMPLATE
-from tests.cluster.asking import HOST, acquainted, told, until, write
-from tests.cluster.harness import Cluster
-from tests.cluster.setups import strong
-from tests.cluster.test_late_devices import WIRE, cable
+from tests.cluster.network.test_interface_hotplug import WIRE, cable
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import HOST, acquainted, told, until, write
+from tests.support.cluster.tutorial_setups import strong
 
 DATABASE = """#!/bin/sh
 pid=/run/database.pid

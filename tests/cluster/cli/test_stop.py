@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from tests.cluster.asking import until, write
-from tests.cluster.harness import Cluster
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import until, write
 
 VIP = "192.168.100.100"
 THREE = ("node1", "node2", "node3")

@@ -12,9 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.asking import HOST, at_home, both_hear, group, start_again, told, until, write
-from tests.cluster.harness import VIP, Cluster
-from tests.cluster.moving import TEMPLATE
+from tests.support.cluster.harness import VIP, Cluster
+from tests.support.cluster.queries import HOST, at_home, both_hear, group, start_again, told, until, write
+from tests.support.cluster.switchover_scenario import TEMPLATE
 
 SECOND_VIP, ANOTHER = "192.168.100.101", "192.168.100.102"
 LIVES_S = 5.0  # an address that nobody refreshes (lease.valid_s)

@@ -2,7 +2,7 @@
 
 Invariant: what hbctl called done is in the files afterwards. Each round
 draws its moment from a random generator whose seed is the number of the round. Every single
-step of writing is tried in tests/unit/test_versions.py.
+step of writing is tried in tests/integration/host/storage/test_config_versions.py.
 """
 
 from __future__ import annotations
@@ -15,9 +15,9 @@ from pathlib import Path
 import pytest
 
 from hbcore.lab.lab import TEMPLATE
-from tests.cluster.asking import HOST, acquainted, start_again, until
-from tests.cluster.harness import Cluster, Ran, Refused
-from tests.cluster.setups import strong
+from tests.support.cluster.harness import Cluster, Ran, Refused
+from tests.support.cluster.queries import HOST, acquainted, start_again, until
+from tests.support.cluster.tutorial_setups import strong
 
 LONGEST_S = 5.0  # of a change on this machine
 GROUP = "192.168.100.101"

@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 import sys
-from pathlib import Path
 
 import pytest
 
-from tests.cluster.asking import HOST, assert_no_event, codes, logged
-from tests.cluster.harness import Cluster
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import HOST, assert_no_event, codes, logged
+from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.needs("sshd", "ssh", "ssh-keygen")
-ROOT = Path(__file__).parents[2]
 DIR = "/etc/ha.d"
 PREPARE = f"""
 set -e

@@ -17,11 +17,12 @@ from typing import Any
 import pytest
 
 from hbcore.lab.lab import TEMPLATE
-from tests.cluster.asking import HOST, acquainted, until
-from tests.cluster.harness import Cluster
-from tests.cluster.setups import strong
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import HOST, acquainted, until
+from tests.support.cluster.tutorial_setups import strong
+from tests.support.paths import ROOT
 
-ASKERS = Path(__file__).with_name("askers.py")
+ASKERS = ROOT / "tests/support/processes/echo_client.py"
 ADDED = "192.168.100.110"
 SECOND, THIRD = "192.168.100.101", "192.168.100.102"
 

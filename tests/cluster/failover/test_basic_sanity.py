@@ -26,10 +26,10 @@ from hbcore.links.link_set import read
 from hbcore.model.heartbeat import Beat
 from hbcore.model.keys import Keyring
 from hbcore.model.tcp_flows import Page
-from tests.cluster.asking import logged, until, write
-from tests.cluster.copied import copied
-from tests.cluster.harness import Cluster, Ran
-from tests.cluster.stalls import ROOT
+from tests.support.cluster.harness import Cluster, Ran
+from tests.support.cluster.queries import logged, until, write
+from tests.support.cluster.source_copy import copied
+from tests.support.paths import ROOT
 
 ME, DUMMY = "vm.xiaofei.com", "dummy"
 IP, BASE, GROUP = "10.253.252.250", "10.253.252.249", "225.224.223.222"

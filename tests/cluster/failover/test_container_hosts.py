@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.cluster.asking import HOST
-from tests.cluster.harness import Cluster
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import HOST
 
 MANY = (
     "for i in $(seq 150); do echo link add v$i type veth peer name w$i; echo addr add 10.9.$i.1/24 dev v$i; "

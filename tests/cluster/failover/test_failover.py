@@ -9,8 +9,10 @@ import time
 
 import pytest
 
-from tests.cluster import failing
-from tests.cluster.asking import (
+from tests.support.cluster import failover_scenario
+from tests.support.cluster.failover_scenario import NEW, ROTATION, no_beat_lost, rotate
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import (
     GROUP,
     HOST,
     alarms,
@@ -28,8 +30,6 @@ from tests.cluster.asking import (
     why,
     write,
 )
-from tests.cluster.failing import NEW, ROTATION, no_beat_lost, rotate
-from tests.cluster.harness import Cluster
 
 OFF_MS, BACK_MS = 2000.0, 1000.0
 
@@ -37,7 +37,7 @@ OFF_MS, BACK_MS = 2000.0, 1000.0
 def away_and_home(c: Cluster) -> None:
     """There and back within loose limits; what the machine itself stood still counts twice, as in `own_ms`."""
     begun = time.monotonic()
-    took = failing.away_and_home(c)
+    took = failover_scenario.away_and_home(c)
     stalled = 2 * c.stalls.longest_ms(begun)
     print(took, stalled)
     assert max(took.off, took.off_page) <= OFF_MS + stalled and took.back <= BACK_MS + stalled, (took, stalled)

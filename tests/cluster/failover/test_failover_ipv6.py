@@ -13,7 +13,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.asking import (
+from tests.cluster.failover.test_failover import OFF_MS, away_and_home
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import (
     HOST,
     MOVES,
     alarms,
@@ -28,9 +30,7 @@ from tests.cluster.asking import (
     until,
     why,
 )
-from tests.cluster.harness import Cluster
-from tests.cluster.moving import TEMPLATE
-from tests.cluster.test_failover import OFF_MS, away_and_home
+from tests.support.cluster.switchover_scenario import TEMPLATE
 
 VIP = "fd00:100::100"
 FOREIGN_MAC = "02:68:62:00:00:42"

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from hbcore.lab.lab import TEMPLATE
-from tests.cluster.asking import HOST, has_address, until
-from tests.cluster.harness import VIP, Cluster
-from tests.cluster.test_late_devices import WIRE, cable
+from tests.cluster.network.test_interface_hotplug import WIRE, cable
+from tests.support.cluster.harness import VIP, Cluster
+from tests.support.cluster.queries import HOST, has_address, until
 
 
 @pytest.mark.needs("ip", "nft")

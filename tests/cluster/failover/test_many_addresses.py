@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.asking import HOST, codes, until
-from tests.cluster.harness import TUTORIAL, Cluster
-from tests.cluster.setups import strong
+from tests.support.cluster.harness import TUTORIAL, Cluster
+from tests.support.cluster.queries import HOST, codes, until
+from tests.support.cluster.tutorial_setups import strong
 
 ADDRESSES = [f"192.168.100.{number}" for number in range(110, 150)]
 BUSY = "while True: pass"

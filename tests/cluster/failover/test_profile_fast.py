@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 
 from hbcore.lab.lab import TEMPLATE
-from tests.cluster.asking import assert_one_owner, codes, until
-from tests.cluster.harness import Cluster
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import assert_one_owner, codes, until
 
 MAY = "import os; os.sched_setscheduler(0, os.SCHED_RR, os.sched_param(10))"
 OUTAGE_MS = 1500.0

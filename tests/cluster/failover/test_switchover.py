@@ -13,7 +13,8 @@ from typing import Any
 
 import pytest
 
-from tests.cluster.asking import (
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import (
     GROUP,
     HOST,
     MOVES,
@@ -27,8 +28,7 @@ from tests.cluster.asking import (
     until,
     why,
 )
-from tests.cluster.harness import Cluster
-from tests.cluster.moving import clocked, move, orders
+from tests.support.cluster.switchover_scenario import clocked, move, orders
 
 pytestmark = pytest.mark.system
 

@@ -19,15 +19,15 @@ from typing import Any
 
 import pytest
 
-from tests.cluster.asking import HOST, both_hear, events, group, newest, told, until
-from tests.cluster.harness import VIP, Cluster, Ran
-from tests.cluster.stalls import ROOT
-from tests.cluster.test_setups import HURRY, NEEDS, at, site
+from tests.cluster.resources.test_tutorial_setups import HURRY, NEEDS, at, site
+from tests.support.cluster.harness import VIP, Cluster, Ran
+from tests.support.cluster.queries import HOST, both_hear, events, group, newest, told, until
+from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.system
 
 SIX, PORT = "fd00:100::100", 5432
-PROGRAM = str(ROOT / "tests/cluster/waiting.py")
+PROGRAM = str(ROOT / "tests/support/processes/idle_connection.py")
 SOON_S = 1.0  # after the new owner said that it told them
 HANGS_S = 2.0  # after that; the last time that they are told comes 5 s after the first
 

@@ -1,20 +1,31 @@
-"""Chaos: what else can happen to two nodes, and an audit (auditing.py) after each of it. Two owners never, by the
+"""Chaos: what else can happen to two nodes, and an audit (audit.py) after each of it. Two owners never, by the
 capture and by ARP; one at the end; nothing left behind.
 
 What is asked of chaos, and where it is played with the same audit (* elsewhere, without):
 
-    power off                       here, test_failover *        flapping link            here
-    freeze of ours                  test_guard, test_kills       full disk                here, test_kills
-    freeze of the node              test_kills                   clock jump               test_clock_jumps *
-    freeze of both nodes            here                         daemon kill              test_kills, here
-    pulse alone stands still        test_kills, here (both)      pulse kill               test_kills, here (both)
-    one-way and full cuts           test_cuts                    all of ours killed       test_kills, here (both)
-    a cable out, frames vanish      test_cuts                    nft flush ruleset        test_guard, here (storm)
-    the ping node gone              test_cuts, here (flapping)   VIP removed by hand      test_kills, here (storm)
-    a foreign host with the VIP     test_cuts                    hanging scripts          here
-    both booted at once             here                         failing scripts          here
-    boot alone                      here, test_failover *        restart storms           here, test_kills
-    no nf_tables, guard off         test_unguarded *             CPU and memory hogs      here, make soak
+    power off                    here, test_failover *
+    flapping link                here
+    freeze of ours               test_guard, test_process_failures
+    freeze of the node           test_process_failures
+    freeze of both nodes         here
+    pulse alone stands still     test_process_failures, here (both)
+    daemon kill                  test_process_failures, here
+    pulse kill                   test_process_failures, here (both)
+    all of ours killed           test_process_failures, here (both)
+    full disk                    here, test_process_failures
+    clock jump                   test_clock_jumps *
+    one-way and full cuts        test_partitions
+    a cable out, frames vanish   test_partitions
+    the ping node gone           test_partitions, here (flapping)
+    a foreign host with the VIP  test_partitions
+    nft flush ruleset            test_guard, here (storm)
+    VIP removed by hand          test_process_failures, here (storm)
+    hanging or failing scripts   here
+    both booted at once          here
+    boot alone                   here, test_failover *
+    restart storms               here, test_process_failures
+    no nf_tables, guard off      test_without_guard *
+    CPU and memory hogs          here, make soak
 
 Must not know the engine.
 """
@@ -30,7 +41,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.asking import (
+from tests.support.cluster.audit import Auditor, command
+from tests.support.cluster.harness import VIP, Cluster
+from tests.support.cluster.queries import (
     GROUP,
     HOST,
     alarms,
@@ -47,9 +60,7 @@ from tests.cluster.asking import (
     web,
     why,
 )
-from tests.cluster.auditing import Auditor, command
-from tests.cluster.harness import VIP, Cluster
-from tests.cluster.moving import TEMPLATE
+from tests.support.cluster.switchover_scenario import TEMPLATE
 
 INITDEAD_S = 4
 Scenario = Callable[[Cluster], None]

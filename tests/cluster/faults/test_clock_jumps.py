@@ -14,9 +14,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.asking import MOVES, until
-from tests.cluster.harness import TUTORIAL
-from tests.cluster.machines import HA_CF, HBCORED, OWN, Machines
+from tests.support.cluster.harness import TUTORIAL
+from tests.support.cluster.queries import MOVES, until
+from tests.support.cluster.uml import HA_CF, HBCORED, OWN, Machines
 
 VIP = "192.168.100.100"
 START = f"{OWN}\nsetsid {HBCORED} >>/run/host/hbcored.err 2>&1 &\necho $! >/run/host/pid\n"

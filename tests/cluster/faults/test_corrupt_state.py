@@ -9,7 +9,8 @@ import json
 
 import pytest
 
-from tests.cluster.asking import (
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import (
     GROUP,
     HOST,
     MOVES,
@@ -25,7 +26,6 @@ from tests.cluster.asking import (
     told,
     until,
 )
-from tests.cluster.harness import Cluster
 
 pytestmark = pytest.mark.system
 

@@ -12,7 +12,8 @@ from functools import partial
 
 import pytest
 
-from tests.cluster.asking import (
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import (
     GROUP,
     HBCORED,
     HOST,
@@ -28,8 +29,7 @@ from tests.cluster.asking import (
     until,
     web,
 )
-from tests.cluster.harness import Cluster
-from tests.cluster.moving import TEMPLATE
+from tests.support.cluster.switchover_scenario import TEMPLATE
 
 CLONE, NAME = "node3", HOST["node1"]
 ONE_WIRE = {"node1": "192.168.100.2", "node2": "192.168.100.1", CLONE: "192.168.100.2"}  # nobody beats to two

@@ -11,9 +11,9 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from tests.cluster.asking import GROUP, assert_one_owner, at_home, own_ms, start_again, until
-from tests.cluster.auditing import Auditor
-from tests.cluster.harness import VIP, Cluster
+from tests.support.cluster.audit import Auditor
+from tests.support.cluster.harness import VIP, Cluster
+from tests.support.cluster.queries import GROUP, assert_one_owner, at_home, own_ms, start_again, until
 
 pytestmark = pytest.mark.system
 

@@ -1,7 +1,7 @@
 """Our own processes killed, frozen, stopped and told to leave; the address taken away; the disk full.
 
 Judged by the client's ARP and by a capture on the switch. Limits in time are loose, but for those the design gives.
-Without the guard it is another story: test_unguarded.py.
+Without the guard it is another story: test_without_guard.py.
 """
 
 from __future__ import annotations
@@ -15,7 +15,9 @@ from typing import Any
 
 import pytest
 
-from tests.cluster.asking import (
+from tests.support.cluster.audit import Auditor
+from tests.support.cluster.harness import VIP, Cluster
+from tests.support.cluster.queries import (
     GROUP,
     HOST,
     MOVES,
@@ -38,8 +40,6 @@ from tests.cluster.asking import (
     until,
     web,
 )
-from tests.cluster.auditing import Auditor
-from tests.cluster.harness import VIP, Cluster
 
 SILENT_MS = 1000  # the kernel's gate shuts, the other node takes over
 
@@ -177,7 +177,9 @@ def test_a_daemon_that_dies_again_and_again_loses_the_service(c: Cluster) -> Non
 
 @pytest.mark.slow
 def test_all_of_ours_frozen_for_eight_seconds(c: Cluster) -> None:
-    """The other node has it within a second; after five the kernel takes the silent address off. See test_guard.py."""
+    """The other node has it within a second; after five the kernel takes the silent address off. See
+    tests/cluster/fencing/test_guard.py.
+    """
     with judged(c):
         frozen = c.freeze("node1")["at"]
         c.wait_served(by="node2")

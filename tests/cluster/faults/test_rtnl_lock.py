@@ -8,8 +8,8 @@ import time
 
 import pytest
 
-from tests.cluster.asking import codes
-from tests.cluster.harness import Cluster
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import codes
 
 LEAST_S = 1.5  # three deadtimes
 DELETES = """

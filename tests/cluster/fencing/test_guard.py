@@ -12,7 +12,10 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.cluster.asking import (
+from tests.support.cluster.audit import Auditor
+from tests.support.cluster.guard_scenarios import freeze_and_thaw, remove_guard, spoke
+from tests.support.cluster.harness import VIP, Cluster
+from tests.support.cluster.queries import (
     assert_no_event,
     assert_one_owner,
     at_home,
@@ -22,9 +25,6 @@ from tests.cluster.asking import (
     newest,
     told,
 )
-from tests.cluster.auditing import Auditor
-from tests.cluster.harness import VIP, Cluster
-from tests.cluster.silence import freeze_and_thaw, remove_guard, spoke
 
 SILENT_MS = 400.0  # L + W + 50 ms, profile standard
 ANSWER_MS = 1000.0

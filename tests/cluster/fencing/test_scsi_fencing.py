@@ -11,9 +11,9 @@ from typing import NamedTuple
 
 import pytest
 
-from tests.cluster.asking import until
-from tests.cluster.harness import TUTORIAL
-from tests.cluster.machines import FREEZE, HA_CF, HBCORED, MODULES, NET, SOFTDOG, Machines
+from tests.support.cluster.harness import TUTORIAL
+from tests.support.cluster.queries import until
+from tests.support.cluster.uml import FREEZE, HA_CF, HBCORED, MODULES, NET, SOFTDOG, Machines
 
 VIP = f"{NET}.100"
 NAMES = ("one", "two", "disk")

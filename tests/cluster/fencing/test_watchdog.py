@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.asking import until
-from tests.cluster.harness import TUTORIAL
-from tests.cluster.machines import FREEZE, HA_CF, HBCORED, NET, OWN, SOFTDOG, Machines
+from tests.support.cluster.harness import TUTORIAL
+from tests.support.cluster.queries import until
+from tests.support.cluster.uml import FREEZE, HA_CF, HBCORED, NET, OWN, SOFTDOG, Machines
 
 VIP = f"{NET}.100"
 NAMES = ("one", "two", "three")

@@ -1,7 +1,7 @@
 """Without the kernel's guard what is killed or frozen leaves the address answering: the other node is held back and
 says so, and the status shows hole H6. With `guard: off`, and on a kernel that has no nf_tables.
 
-Judged by the client's ARP and by a capture on the switch. With the guard: test_kills.py, test_guard.py.
+Judged by the client's ARP and by a capture on the switch. With the guard: test_process_failures.py, test_guard.py.
 """
 
 from __future__ import annotations
@@ -14,7 +14,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.asking import (
+from tests.support.cluster.harness import VIP, Cluster
+from tests.support.cluster.queries import (
     HBCORED,
     MOVES,
     alarms,
@@ -33,10 +34,9 @@ from tests.cluster.asking import (
     web,
     why,
 )
-from tests.cluster.harness import VIP, Cluster
-from tests.cluster.moving import TEMPLATE
+from tests.support.cluster.switchover_scenario import TEMPLATE
 
-NO_NFTABLES = (sys.executable, "-m", "tests.cluster.walled", "--without-nftables", *HBCORED[2:])
+NO_NFTABLES = (sys.executable, "-m", "tests.support.processes.seccomp_exec", "--without-nftables", *HBCORED[2:])
 
 
 def config(folder: Path, guard: str) -> Path:

@@ -17,11 +17,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.asking import until
-from tests.cluster.copied import copied
-from tests.cluster.harness import Cluster
-from tests.cluster.stalls import ROOT
-from tests.cluster.test_lab import assert_silent
+from tests.cluster.lab.test_lab import assert_silent
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import until
+from tests.support.cluster.source_copy import copied
+from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.system
 

@@ -14,8 +14,8 @@ from typing import Any
 
 import pytest
 
-from tests.cluster.stalls import ROOT
-from tests.cluster.test_lab import PYTHON, TAKE
+from tests.cluster.lab.test_lab import PYTHON, TAKE
+from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.system
 

@@ -15,9 +15,9 @@ from typing import Any
 
 import pytest
 
-from tests.cluster.asking import own_ms, until
-from tests.cluster.harness import VIP, Cluster, Refused
-from tests.cluster.stalls import ROOT
+from tests.support.cluster.harness import VIP, Cluster, Refused
+from tests.support.cluster.queries import own_ms, until
+from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.system
 

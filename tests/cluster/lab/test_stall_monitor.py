@@ -6,9 +6,9 @@ import time
 
 import pytest
 
-from tests.cluster.asking import assert_no_event, assert_nothing_lost, told
-from tests.cluster.harness import Cluster
-from tests.cluster.stalls import Stalls
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import assert_no_event, assert_nothing_lost, told
+from tests.support.cluster.stall_monitor import Stalls
 
 
 def test_only_disruptive_stalls_and_their_recovery_are_excluded() -> None:

@@ -11,10 +11,10 @@ from collections.abc import Iterator
 import pytest
 
 from hbcore.lab.lab import TEMPLATE
-from tests.cluster.asking import HOST, acquainted, until
-from tests.cluster.harness import Cluster
-from tests.cluster.setups import strong
-from tests.tui.tmux import NARROW, Tmux
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import HOST, acquainted, until
+from tests.support.cluster.tutorial_setups import strong
+from tests.support.tui.tmux import NARROW, Tmux
 
 pytestmark = pytest.mark.system
 

@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.asking import until
-from tests.cluster.machines import HA_CF, HBCORED, MODULES, NET, OWN, Machines
+from tests.support.cluster.queries import until
+from tests.support.cluster.uml import HA_CF, HBCORED, MODULES, NET, OWN, Machines
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("linux.uml", "cc", "lighttpd"), pytest.mark.timeout(600)]
 VIP = f"{NET}.100"

@@ -1,6 +1,6 @@
 """A director alone, in a machine whose kernel has IPVS: the kernel's table follows its file and its servers.
 
-The packets are followed in test_director.py. Must not know the engine.
+The packets are followed in test_director_failover.py. Must not know the engine.
 """
 
 from __future__ import annotations
@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.asking import until
-from tests.cluster.machines import MODULES, Machines
+from tests.support.cluster.queries import until
+from tests.support.cluster.uml import MODULES, Machines
 
 pytestmark = [pytest.mark.needs("linux.uml", "cc", "lighttpd"), pytest.mark.timeout(300)]
 OURS, THEIRS = "0A090064:0050", "0A0900C8:0050"  # 10.9.0.100:80 and 10.9.0.200:80, as /proc/net/ip_vs has them

@@ -16,10 +16,10 @@ import pytest
 
 from hbcore.host.net.real_server import SCRIPT
 from hbcore.lab.machines.node import ECHO_PORT
-from tests.cluster.asking import HOST, alarms, both_hear, codes, judged, newest, start_again, told, until
-from tests.cluster.harness import VIP, Cluster
-from tests.cluster.machines import Machines
-from tests.cluster.moving import TEMPLATE
+from tests.support.cluster.harness import VIP, Cluster
+from tests.support.cluster.queries import HOST, alarms, both_hear, codes, judged, newest, start_again, told, until
+from tests.support.cluster.switchover_scenario import TEMPLATE
+from tests.support.cluster.uml import Machines
 
 pytestmark = pytest.mark.system
 

@@ -17,11 +17,11 @@ from pathlib import Path
 import pytest
 
 from hbcore.lab.lab import TEMPLATE
-from tests.cluster.asking import HOST, alarms, events, heard, until
-from tests.cluster.harness import VIP, Cluster
-from tests.cluster.letterbox import letters
-from tests.cluster.setups import strong
-from tests.cluster.stalls import ROOT
+from tests.support.cluster.harness import VIP, Cluster
+from tests.support.cluster.queries import HOST, alarms, events, heard, until
+from tests.support.cluster.tutorial_setups import strong
+from tests.support.paths import ROOT
+from tests.support.processes.alert_receiver import letters
 
 pytestmark = pytest.mark.system
 
@@ -43,7 +43,7 @@ def told_by_letter(folder: Path) -> Iterator[tuple[Cluster, Path]]:
     (config / "hbcore.yaml").write_text(YAML)
     (config / "alerts.secret").write_text(HOOK)
     (config / "alerts.secret").chmod(0o600)
-    program, stop = str(ROOT / "tests/cluster/letterbox.py"), folder / "stop"
+    program, stop = str(ROOT / "tests/support/processes/alert_receiver.py"), folder / "stop"
     with Cluster(config=config) as cluster, ThreadPoolExecutor(1) as pool:
         words = (str(box), "2525", "8080", str(stop))
         serving = pool.submit(cluster.run, "client", sys.executable, program, *words, timeout=100)

@@ -13,9 +13,9 @@ from pathlib import Path
 import pytest
 
 from hbcore.lab.lab import TEMPLATE
-from tests.cluster.asking import HOST, acquainted, until
-from tests.cluster.harness import Cluster
-from tests.cluster.stalls import ROOT
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import HOST, acquainted, until
+from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.system
 

@@ -2,7 +2,7 @@
 is not proven changes nothing.
 
 What is due is worked out by the attacker (attacker.py); what was counted is what the nodes' own status says; what the
-kernel had no room for is counted too. The same fuzzer, without a network: tests/unit/test_wire_fuzz.py.
+kernel had no room for is counted too. The same fuzzer, without a network: tests/unit/links/codec/test_fuzz.py.
 """
 
 from __future__ import annotations
@@ -19,7 +19,8 @@ from typing import Any
 import pytest
 from msgspec import Struct, field
 
-from tests.cluster.asking import (
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import (
     HOST,
     alarms,
     assert_nothing_lost,
@@ -32,8 +33,7 @@ from tests.cluster.asking import (
     newest,
     until,
 )
-from tests.cluster.harness import Cluster
-from tests.cluster.moving import TEMPLATE
+from tests.support.cluster.switchover_scenario import TEMPLATE
 
 DATAGRAMS, RATE = 20_000, 400  # a second; of a flood (hbcore.links.flood_filter) most would not be read
 NODES = (*HOST.values(), "node3.xiaofei.com")
@@ -60,7 +60,7 @@ def c(shared: Cluster) -> Cluster:
 
 
 def attack(c: Cluster, *words: object, timeout: float = 110) -> dict[str, Any]:
-    done = c.run("node3", sys.executable, "-m", "tests.cluster.attacker", *map(str, words), timeout=timeout)
+    done = c.run("node3", sys.executable, "-m", "tests.support.processes.attacker", *map(str, words), timeout=timeout)
     assert done.code == 0, done
     return dict(json.loads(done.out))
 
@@ -192,7 +192,7 @@ def test_what_was_recorded_is_replayed(c: Cluster, restart: bool) -> None:
 def test_a_dead_owner_cannot_be_replayed_alive(c: Cluster) -> None:
     """Beats of the owner from before its power was lost: it is taken over all the same, and comes back all the same."""
     attack(c, "record", 3, "/tmp/kept")
-    line = f"{sys.executable} -m tests.cluster.attacker replay /tmp/kept 60 300"
+    line = f"{sys.executable} -m tests.support.processes.attacker replay /tmp/kept 60 300"
     assert c.run("node3", "sh", "-c", f"setsid {line} >/tmp/replayed 2>&1 &").code == 0
     with judged(c):
         off = c.power_off("node1")["at"]

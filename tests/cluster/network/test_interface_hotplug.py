@@ -14,8 +14,8 @@ from typing import Any
 import pytest
 
 from hbcore.lab.lab import TEMPLATE
-from tests.cluster.asking import HOST, codes, until
-from tests.cluster.harness import Cluster
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import HOST, codes, until
 
 pytestmark = pytest.mark.system
 

@@ -12,8 +12,8 @@ from collections.abc import Iterator
 import pytest
 
 from hbcore.lab.lab import TEMPLATE
-from tests.cluster.asking import HOST, alarms, at_home, both_hear, group, heard, until, write
-from tests.cluster.harness import Cluster
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import HOST, alarms, at_home, both_hear, group, heard, until, write
 
 pytestmark = pytest.mark.system
 

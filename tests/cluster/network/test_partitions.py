@@ -10,7 +10,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.cluster.asking import (
+from tests.support.cluster.audit import Auditor
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import (
     HOST,
     MOVES,
     alarms,
@@ -28,8 +30,6 @@ from tests.cluster.asking import (
     until,
     why,
 )
-from tests.cluster.auditing import Auditor
-from tests.cluster.harness import Cluster
 
 CUT_S = 15.0
 PING_OFF_S = 60.0

@@ -13,7 +13,8 @@ from pathlib import Path
 import pytest
 
 from hbcore.lab.lab import TEMPLATE
-from tests.cluster.asking import (
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import (
     HOST,
     MOVES,
     acquainted,
@@ -27,8 +28,7 @@ from tests.cluster.asking import (
     newest,
     until,
 )
-from tests.cluster.harness import Cluster
-from tests.nullmodem import Cable
+from tests.support.net.null_modem import Cable
 
 pytestmark = pytest.mark.system
 

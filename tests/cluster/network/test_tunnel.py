@@ -12,8 +12,8 @@ from typing import Any
 
 import pytest
 
-from tests.cluster.asking import HOST, until
-from tests.cluster.harness import VIP, Cluster
+from tests.support.cluster.harness import VIP, Cluster
+from tests.support.cluster.queries import HOST, until
 
 pytestmark = pytest.mark.system
 

@@ -15,8 +15,8 @@ from typing import Any
 
 import pytest
 
-from tests.cluster.asking import until
-from tests.cluster.harness import Cluster, Ran
+from tests.support.cluster.harness import Cluster, Ran
+from tests.support.cluster.queries import until
 
 pytestmark = [
     pytest.mark.needs("pacemakerd", "crm_mon", "corosync"),

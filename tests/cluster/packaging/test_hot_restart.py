@@ -11,7 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.asking import (
+from tests.support.cluster.audit import Auditor
+from tests.support.cluster.harness import VIP, Cluster
+from tests.support.cluster.queries import (
     GROUP,
     HOST,
     assert_nothing_lost,
@@ -31,8 +33,6 @@ from tests.cluster.asking import (
     web,
     write,
 )
-from tests.cluster.auditing import Auditor
-from tests.cluster.harness import VIP, Cluster
 
 pytestmark = pytest.mark.needs("nft")
 TURNS = 20

@@ -13,7 +13,8 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from tests.cluster.asking import (
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import (
     HOST,
     assert_no_event,
     assert_nothing_lost,
@@ -25,8 +26,7 @@ from tests.cluster.asking import (
     until,
     write,
 )
-from tests.cluster.harness import Cluster
-from tests.cluster.stalls import ROOT
+from tests.support.paths import ROOT
 
 pytestmark = [pytest.mark.needs("nft"), pytest.mark.slow]
 THREE = ("node1", "node2", "node3")

@@ -11,8 +11,8 @@ import time
 
 import pytest
 
-from tests.cluster.asking import HBCORED, at_home, until
-from tests.cluster.harness import Cluster
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import HBCORED, at_home, until
 
 pytestmark = pytest.mark.system
 

@@ -14,9 +14,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.asking import until
-from tests.cluster.harness import TUTORIAL
-from tests.cluster.machines import HA_CF, Machines
+from tests.support.cluster.harness import TUTORIAL
+from tests.support.cluster.queries import until
+from tests.support.cluster.uml import HA_CF, Machines
 
 pytestmark = [pytest.mark.needs("linux.uml", "/lib/systemd/systemd", "dbus-daemon"), pytest.mark.timeout(300)]
 VIP = "192.168.100.100"

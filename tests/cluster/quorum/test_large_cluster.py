@@ -9,8 +9,8 @@ import time
 
 import pytest
 
-from tests.cluster.asking import until, write
-from tests.cluster.harness import Cluster
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import until, write
 
 NODES = tuple(f"node{number}" for number in range(1, 33))
 HA_CF = f"""logfile /var/log/ha-log

@@ -9,8 +9,8 @@ from functools import partial
 
 import pytest
 
-from tests.cluster.asking import assert_nothing_lost, judged, until, write
-from tests.cluster.harness import Cluster
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import assert_nothing_lost, judged, until, write
 
 pytestmark = pytest.mark.system
 

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.asking import GROUP, HBCORED, alarms, group, until, write
-from tests.cluster.harness import Cluster
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import GROUP, HBCORED, alarms, group, until, write
 
 NODES = ("node1", "node2", "node3")
 HA_CF = "logfile /var/log/ha-log\nmcast eth0 225.100.0.1 694 1 0\nnode node1 node2 node3\nping 192.168.100.254\n"

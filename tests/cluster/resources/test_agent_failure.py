@@ -7,8 +7,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.cluster.asking import GROUP, HOST, at_home, group, until
-from tests.cluster.harness import Cluster
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import GROUP, HOST, at_home, group, until
 
 pytestmark = pytest.mark.system
 

@@ -15,10 +15,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.asking import until
-from tests.cluster.harness import TUTORIAL
-from tests.cluster.machines import HA_CF, MODULES, NET, Machines
-from tests.cluster.setups import FILES, tables
+from tests.support.cluster.harness import TUTORIAL
+from tests.support.cluster.queries import until
+from tests.support.cluster.tutorial_setups import FILES, tables
+from tests.support.cluster.uml import HA_CF, MODULES, NET, Machines
 
 pytestmark = [
     pytest.mark.needs("linux.uml", "cc", "rpc.nfsd", "mount.nfs", "lighttpd", "mariadbd"),

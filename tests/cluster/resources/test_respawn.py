@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from hbcore.lab.lab import TEMPLATE
-from tests.cluster.asking import at_home, codes, until, write
-from tests.cluster.harness import Cluster
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import at_home, codes, until, write
 
 pytestmark = pytest.mark.system
 

@@ -18,11 +18,11 @@ from typing import Any
 
 import pytest
 
-from tests.cluster.asking import HOST, alarms, assert_one_owner, both_hear, codes, group, newest, told, until
-from tests.cluster.harness import VIP, Cluster
-from tests.cluster.setups import SECOND, SETUPS, configuration, fill
-from tests.cluster.shared_disk import SharedDisk
-from tests.cluster.stalls import ROOT
+from tests.support.cluster.harness import VIP, Cluster
+from tests.support.cluster.queries import HOST, alarms, assert_one_owner, both_hear, codes, group, newest, told, until
+from tests.support.cluster.shared_disk import SharedDisk
+from tests.support.cluster.tutorial_setups import SECOND, SETUPS, configuration, fill
+from tests.support.paths import ROOT
 
 NEEDS = ("apache2", "mariadbd", "mkfs.ext4", "losetup", "/usr/lib/ocf/resource.d/heartbeat/Filesystem")
 pytestmark = [
@@ -184,7 +184,13 @@ class Writer:
 
     def __init__(self, c: Cluster, kind: str, folder: Path) -> None:
         self._c, self._stop = c, folder / "stop"
-        self._argv = [sys.executable, str(ROOT / "tests/cluster/rows.py"), kind, VIP, str(self._stop)]
+        self._argv = [
+            sys.executable,
+            str(ROOT / "tests/support/processes/database_writer.py"),
+            kind,
+            VIP,
+            str(self._stop),
+        ]
         self._pool = ThreadPoolExecutor(1)
         self._done: Future[Any] | None = None
 

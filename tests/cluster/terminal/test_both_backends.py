@@ -15,12 +15,12 @@ import pytest
 from msgspec import Struct
 
 from hbcore.lab.lab import TEMPLATE
-from tests.cluster.asking import acquainted, until
-from tests.cluster.harness import Cluster
-from tests.cluster.setups import strong
-from tests.tui.test_group_form import ADD, SECOND, open_last
-from tests.tui.test_tmux import page_moves
-from tests.tui.tmux import INSIST_S, WIDE, Tmux
+from tests.cluster.terminal.test_failover import page_moves
+from tests.cluster.terminal.test_group_form import ADD, SECOND, open_last
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import acquainted, until
+from tests.support.cluster.tutorial_setups import strong
+from tests.support.tui.tmux import INSIST_S, WIDE, Tmux
 
 pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout", "ip", "nsenter")]
 PACEMAKER = pytest.param("pacemaker", marks=[

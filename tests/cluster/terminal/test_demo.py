@@ -12,9 +12,9 @@ import pytest
 
 from hbcore.api.client.public import Question
 from hbtui.demo import Demo, LabState, NodeState, Seen
-from tests.tui.driving import window
-from tests.tui.test_terminal import Terminal
-from tests.unit.patience import until
+from tests.support.tui.pilot import window
+from tests.support.wait import until
+from tests.tui.terminal.test_terminal import Terminal
 
 
 def children_of(pid: int) -> set[int]:

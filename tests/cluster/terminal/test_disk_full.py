@@ -10,11 +10,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.asking import HOST, until
-from tests.cluster.harness import VIP
-from tests.cluster.setups import MOUNT
-from tests.cluster.test_setups import HURRY, at, site
-from tests.tui.tmux import WIDE, Tmux
+from tests.cluster.resources.test_tutorial_setups import HURRY, at, site
+from tests.support.cluster.harness import VIP
+from tests.support.cluster.queries import HOST, until
+from tests.support.cluster.tutorial_setups import MOUNT
+from tests.support.tui.tmux import WIDE, Tmux
 
 
 @pytest.mark.slow

@@ -9,9 +9,9 @@ import time
 
 import pytest
 
-from tests.cluster.asking import own_ms
-from tests.cluster.harness import Cluster
-from tests.tui.tmux import NARROW, WIDE, Header, Tmux, header_of
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import own_ms
+from tests.support.tui.tmux import NARROW, WIDE, Header, Tmux, header_of
 
 pytestmark = pytest.mark.needs("tmux", "timeout", "ip", "nsenter")
 

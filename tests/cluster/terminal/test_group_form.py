@@ -15,11 +15,11 @@ from pathlib import Path
 import pytest
 
 from hbcore.lab.lab import TEMPLATE
-from tests.cluster.asking import HOST, acquainted, until
-from tests.cluster.harness import TUTORIAL, VIP, Cluster
-from tests.cluster.setups import FILES, strong, tables
-from tests.cluster.shared_disk import SharedDisk
-from tests.tui.tmux import INSIST_S, NARROW, WIDE, Tmux
+from tests.support.cluster.harness import TUTORIAL, VIP, Cluster
+from tests.support.cluster.queries import HOST, acquainted, until
+from tests.support.cluster.shared_disk import SharedDisk
+from tests.support.cluster.tutorial_setups import FILES, strong, tables
+from tests.support.tui.tmux import INSIST_S, NARROW, WIDE, Tmux
 
 pytestmark = pytest.mark.needs("tmux", "timeout", "ip", "nsenter")
 SECOND, THIRD = "192.168.100.101", "192.168.100.102"

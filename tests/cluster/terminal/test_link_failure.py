@@ -6,8 +6,8 @@ import re
 
 import pytest
 
-from tests.cluster.harness import Cluster
-from tests.tui.tmux import NARROW, Tmux
+from tests.support.cluster.harness import Cluster
+from tests.support.tui.tmux import NARROW, Tmux
 
 pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout", "ip", "nsenter")]
 

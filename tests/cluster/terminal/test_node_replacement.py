@@ -10,9 +10,9 @@ import time
 
 import pytest
 
-from tests.cluster.harness import Cluster
-from tests.cluster.test_node_list import NODES, changed, copy, files, together
-from tests.tui.tmux import INSIST_S, WIDE, Tmux
+from tests.cluster.quorum.test_membership_change import NODES, changed, copy, files, together
+from tests.support.cluster.harness import Cluster
+from tests.support.tui.tmux import INSIST_S, WIDE, Tmux
 
 pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout", "ip", "nsenter")]
 

@@ -8,9 +8,9 @@ import time
 
 import pytest
 
-from tests.cluster.asking import own_ms
-from tests.cluster.harness import Cluster
-from tests.tui.tmux import NARROW, Tmux
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import own_ms
+from tests.support.tui.tmux import NARROW, Tmux
 
 pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout", "ip", "nsenter")]
 

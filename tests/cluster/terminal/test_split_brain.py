@@ -7,12 +7,13 @@ import time
 
 import pytest
 
-from tests.cluster.asking import GROUP, HOST, alarms, at_home, until
-from tests.cluster.harness import Cluster
-from tests.tui.tmux import NARROW, Tmux
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import GROUP, HOST, alarms, at_home, until
+from tests.support.tui.tmux import NARROW, Tmux
 
 pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout", "ip", "nsenter", "nft")]
-BOUND_S = 0.5 + 2.0  # deadtime, and what the specification leaves; tests/sim/test_split.py holds it to that exactly
+# deadtime, and what the specification leaves; tests/sim/test_split_brain.py holds it to that exactly
+BOUND_S = 0.5 + 2.0
 BUSY = 2  # a busy machine may take so many times as long
 REASON = "the switch is dead"
 

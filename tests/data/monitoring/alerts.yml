@@ -1,4 +1,4 @@
-# What the alerting rules do, played by `promtool test rules`: tests/unit/test_monitoring_files.py.
+# What the alerting rules do, played by `promtool test rules`: tests/integration/cli/install/test_monitoring.py.
 rule_files: [prometheus-rules.yml]
 evaluation_interval: 15s
 tests:

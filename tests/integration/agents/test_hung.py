@@ -1,4 +1,4 @@
-"""What SIGKILL did not end is asked by its pidfd (in uninterruptible sleep: tests/cluster/test_hung.py)."""
+"""Killed processes are watched through their pidfd. See also test_uninterruptible_sleep.py."""
 
 from __future__ import annotations
 

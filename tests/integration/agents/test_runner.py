@@ -1,4 +1,4 @@
-"""The runner with real scripts, and with the real address agent where it only looks (changes: tests/cluster)."""
+"""The runner with real scripts, and with the real address agent where it only looks (changes: test_vip.py)."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from hbcore.messages import say
 from hbcore.model.config import SECOND, Address, Resource
 from hbcore.model.effects import Run
 from hbcore.model.events import Done, Outcome
-from tests.unit.patience import until
+from tests.support.wait import until
 
 LIMIT = 60 * SECOND
 

@@ -16,7 +16,7 @@ from hbcore.agents.exit_status import Kind
 from hbcore.agents.script import Result, Run, environment
 from hbcore.model.config import SECOND
 from hbcore.model.events import Outcome
-from tests.unit.patience import later, until
+from tests.support.wait import later, until
 
 ENV = environment("node1.xiaofei.com", Path("/etc/ha.d"), {"logfile": "/var/log/ha-log", "debugfile": None})
 

@@ -20,12 +20,12 @@ from hbcore.agents.systemd import Systemd
 from hbcore.host.netlink.client import Netlink
 from hbcore.model.config import SECOND
 from hbcore.model.events import Outcome
-from tests.cluster.asking import GROUP, HOST, at_home, codes, group, own_ms, until
-from tests.cluster.harness import Cluster
-from tests.cluster.moving import TEMPLATE
-from tests.cluster.shared_disk import run
-from tests.unit.test_agents_runner import Place
-from tests.unit.test_agents_systemd import UNIT, StandIn, address, there, units
+from tests.integration.agents.test_runner import Place
+from tests.integration.agents.test_systemd import UNIT, StandIn, address, there, units
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import GROUP, HOST, at_home, codes, group, own_ms, until
+from tests.support.cluster.shared_disk import run
+from tests.support.cluster.switchover_scenario import TEMPLATE
 
 __all__ = ["address", "there", "units"]  # fixtures
 

@@ -20,9 +20,9 @@ from hbcore.api.schema import Acknowledged, Alarm, Event, Status
 from hbcore.config.parsers import hbcore_yaml
 from hbcore.model.config import AlertTarget, Severity, Where
 from hbcore.model.effects import Note
-from tests.cluster.letterbox import Letterbox, letters
-from tests.unit.listeners import reserved
-from tests.unit.patience import until
+from tests.support.lvs.servers import reserved
+from tests.support.processes.alert_receiver import Letterbox, letters
+from tests.support.wait import until
 
 PAIR = {"node1": "two-way", "node2": "self"}
 GONE = {"node1": "lost", "node2": "self"}

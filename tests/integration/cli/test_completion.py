@@ -12,11 +12,12 @@ import pytest
 
 from hbcore.cli import completion
 from hbcore.cli.parser import build
-from tests.tui.tmux import Tmux
-from tests.unit.test_hbctl import NODE1, TREE, Served, runtime, served
+from tests.integration.cli.test_hbctl import NODE1, Served, runtime, served
+from tests.support.paths import ROOT
+from tests.support.tui.tmux import Tmux
 
 __all__ = ["runtime", "served"]  # fixtures
-FILES = TREE / "hbcore/cli/files"
+FILES = ROOT / "hbcore/cli/files"
 SHELLS = {
     "bash": (["bash", "--norc", "--noprofile", "-i"], f"source {FILES}/hbctl.bash"),
     "zsh": (["zsh", "-f", "-i"], "fpath=($HOME $fpath); autoload -U compinit; compinit -u -D"),

@@ -15,9 +15,9 @@ import pytest
 from hbcore.admin.doctor import rules
 from hbcore.admin.doctor.facts import Checked, Facts
 from hbcore.messages import say
-from tests.unit.mistakes import BASE, write
+from tests.support.config.invalid_configs import BASE, write
+from tests.support.paths import ROOT
 
-TREE = Path(__file__).parents[2]
 NOBODY = 65534
 
 
@@ -29,7 +29,7 @@ def hbctl(*words: str, nobody: bool = False, **env: str) -> subprocess.Completed
     environment = {**os.environ, "PYTHONDONTWRITEBYTECODE": "1", **env}
     return subprocess.run(
         argv,
-        cwd=TREE,
+        cwd=ROOT,
         env=environment,
         capture_output=True,
         text=True,

@@ -24,11 +24,11 @@ from msgspec.structs import replace
 
 from hbcore.api.server.server import Server
 from hbcore.messages import command_aliases
-from tests.forking import run_module
-from tests.unit.backend import Cluster, status
+from tests.support.api.memory_backend import Cluster, status
+from tests.support.forking import run_module
+from tests.support.paths import ROOT
 
 HBCTL = [sys.executable, "-m", "hbcore.cli.hbctl"]
-TREE = Path(__file__).parents[2]
 NODE1, NODE2 = "node1.xiaofei.com", "node2.xiaofei.com"
 
 
@@ -59,7 +59,7 @@ class Served:
 
     @property
     def env(self) -> dict[str, str]:
-        return {**os.environ, "HBCORE_RUNTIME": str(self.runtime), "PYTHONPATH": str(TREE), "TERM": "xterm"}
+        return {**os.environ, "HBCORE_RUNTIME": str(self.runtime), "PYTHONPATH": str(ROOT), "TERM": "xterm"}
 
     def hbctl(self, *words: str, stdin: str = "") -> subprocess.CompletedProcess[str]:
         return run_module("hbcore.cli.hbctl", words, env=self.env, stdin=stdin)
@@ -232,7 +232,7 @@ def test_a_refusal_is_exit_1(served: Served) -> None:
 
 
 def test_no_daemon_is_exit_3_and_forbidden_is_4(runtime: Path) -> None:
-    env = {**os.environ, "HBCORE_RUNTIME": str(runtime), "PYTHONPATH": str(TREE)}
+    env = {**os.environ, "HBCORE_RUNTIME": str(runtime), "PYTHONPATH": str(ROOT)}
     for words in (["status"], ["watch"], ["standby"], ["stdio"]):
         done = subprocess.run([*HBCTL, *words], env=env, capture_output=True, text=True, timeout=60, check=False)
         assert done.returncode == 3 and "hbcored does not run" in done.stderr
@@ -356,7 +356,7 @@ def test_the_bridge_speaks_first_and_only_lowers(served: Served) -> None:
 
 
 def test_a_bridge_without_a_daemon_says_so_to_both_sides(runtime: Path) -> None:
-    env = {**os.environ, "HBCORE_RUNTIME": str(runtime), "PYTHONPATH": str(TREE)}
+    env = {**os.environ, "HBCORE_RUNTIME": str(runtime), "PYTHONPATH": str(ROOT)}
     done = subprocess.run([*HBCTL, "stdio"], env=env, capture_output=True, text=True, check=False)
     assert done.returncode == 3
     assert json.loads(done.stdout)["error"]["data"] == "no-daemon" and "hbcored does not run" in done.stderr
@@ -425,7 +425,7 @@ def test_a_word_of_other_software_leads_to_ours() -> None:
     done = subprocess.run([*HBCTL, "crm_mon"], capture_output=True, text=True, timeout=60, check=False)
     assert (done.returncode, done.stdout) == (2, "") and done.stderr.count("\n") == 1
     assert done.stderr.startswith("hbctl: crm_mon is a word of Pacemaker. Here it is: hbctl status ")
-    assert command_aliases.table() in (TREE / "docs/commands.md").read_text(), "the guide has the same table"
+    assert command_aliases.table() in (ROOT / "docs/commands.md").read_text(), "the guide has the same table"
 
 
 def test_the_report_is_a_page_a_file_or_json(served: Served, tmp_path: Path) -> None:

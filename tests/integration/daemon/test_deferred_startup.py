@@ -18,8 +18,8 @@ from hbcore.host.storage import node_state
 from hbcore.links.sockets import LinkError
 from hbcore.model.config import Address, GroupDef, Link, Media, Resource
 from hbcore.model.effects import Stored
-from tests.unit.duo import config
-from tests.unit.links_net import in_namespace
+from tests.support.engine.two_nodes import config
+from tests.support.net.netns import in_namespace
 
 LINKS = (
     Link("eth0", Media.MCAST, "eth0", "225.0.0.1", 694),

@@ -13,9 +13,9 @@ from hbcore.ipc import protocol
 from hbcore.model.config import SECOND, Address, Resource
 from hbcore.model.effects import Announce, Effect, Note, Probe, Run
 from hbcore.model.events import Done, Event, Outcome
-from tests.unit.duo import config
-from tests.unit.links_net import in_namespace, ip
-from tests.unit.test_daemon_start import hello
+from tests.integration.daemon.test_startup import hello
+from tests.support.engine.two_nodes import config
+from tests.support.net.netns import in_namespace, ip
 
 
 def run(op: int, operation: str = "start", agent: str = "address") -> Run:

@@ -16,7 +16,7 @@ from hbcore.ipc.protocol import Retire
 from hbcore.model.config import SECOND
 from hbcore.model.effects import Note, Stored
 from hbcore.model.heartbeat import NodeReport
-from tests.unit.duo import NAMES, config
+from tests.support.engine.two_nodes import NAMES, config
 
 ALL = Retire(config().groups, 7, config().voters, config().digest())
 NONE = replace(ALL, groups=(), successor=8)

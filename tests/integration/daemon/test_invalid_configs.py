@@ -1,7 +1,7 @@
 """Every mistake of the table is refused by the real hbcored, which has opened no socket to any network by then.
 
-Each runs behind a wall (walled.py): the kernel kills it at its first socket. Invariant: that the wall stands is shown
-by the base, which is right and therefore dies at it. Must not know how anything is read.
+Each runs behind a wall (seccomp_exec.py): the kernel kills it at its first socket. Invariant: that the wall stands is
+shown by the base, which is right and therefore dies at it. Must not know how anything is read.
 """
 
 from __future__ import annotations
@@ -19,8 +19,8 @@ from msgspec import Struct
 
 from hbcore.host.process import instance_lock
 from hbcore.host.storage import atomic_file
-from tests.cluster.stalls import ROOT
-from tests.unit.mistakes import BASE, MISTAKES, Mistake, write
+from tests.support.config.invalid_configs import BASE, MISTAKES, Mistake, write
+from tests.support.paths import ROOT
 
 TOGETHER = 2
 TUTORIAL = ROOT / "tests/data/tutorial"
@@ -38,7 +38,7 @@ HERE = {name: text.replace("eth0", "lo") for name, text in BASE.items()}  # a de
 def hbcored(place: Path, config: Path) -> Refusal:
     """Starts it behind the wall on this configuration; what it said and left."""
     state, runtime = place / "state", place / "run"
-    argv = ["-m", "tests.cluster.walled", "hbcore.cli.hbcored"]
+    argv = ["-m", "tests.support.processes.seccomp_exec", "hbcore.cli.hbcored"]
     argv += ["--config", str(config), "--state", str(state), "--runtime", str(runtime), "--node", "node1"]
     done = subprocess.run(
         [sys.executable, *argv],

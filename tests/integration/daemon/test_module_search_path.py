@@ -6,8 +6,8 @@ import os
 import signal
 from pathlib import Path
 
-from tests.unit.links_net import in_namespace, until
-from tests.unit.real_node import UP_S, running
+from tests.support.daemon.real_node import UP_S, running
+from tests.support.net.netns import in_namespace, until
 
 TRAP = "open({mark!r}, 'a').write(__name__ + '\\n')\n"
 MODULES = ("signal.py", "socket.py", "msgspec.py", "asyncio/__init__.py", "hbcore/__init__.py")

@@ -24,8 +24,8 @@ from hbcore.model.effects import Say
 from hbcore.model.events import Heard
 from hbcore.model.heartbeat import MAX_GROUPS, Beat, Frame, NodeReport
 from hbcore.model.keys import Key, Keyring, Method
-from tests.unit.duo import NAMES, config
-from tests.unit.links_net import in_namespace, ip
+from tests.support.engine.two_nodes import NAMES, config
+from tests.support.net.netns import in_namespace, ip
 
 KEYS = Keyring(1, (Key(1, Method.SHA256, b"k" * 32),))
 

@@ -17,9 +17,9 @@ from hbcore.daemon.event_log import Journal
 from hbcore.history import quota, store
 from hbcore.history.store import Chronicle, read
 from hbcore.model.effects import Note
-from tests.unit.links_net import in_namespace, until
-from tests.unit.lone import Lone, owner
-from tests.unit.real_node import UP_S, running
+from tests.support.daemon.real_node import UP_S, running
+from tests.support.engine.single_node import Lone, owner
+from tests.support.net.netns import in_namespace, until
 
 
 def status_of(lone: Lone) -> Status:

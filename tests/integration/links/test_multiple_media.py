@@ -7,8 +7,8 @@ from collections.abc import Iterable
 
 from hbcore.links.sockets import broadcast_of
 from hbcore.model.config import Link, Media
-from tests.unit.links_net import Net, in_namespace, ip, two_nodes, until
-from tests.unit.test_links_udp import BOTH, LOOK_S, PORT, Node, arrived, mcast, opened, shout, silent, ucast
+from tests.integration.links.test_udp import BOTH, LOOK_S, PORT, Node, arrived, mcast, opened, shout, silent, ucast
+from tests.support.net.netns import Net, in_namespace, ip, two_nodes, until
 
 GROUP6 = "ff05::694"
 BCAST = Link("all", Media.BCAST, "eth0", "", PORT)

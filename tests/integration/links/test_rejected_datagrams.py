@@ -10,8 +10,8 @@ from hbcore.links.link_set import Carriers
 from hbcore.model.config import ClusterConfig, Link, Media
 from hbcore.model.heartbeat import Beat, Frame, NodeReport
 from hbcore.model.keys import Key, Keyring, Method
-from tests.unit.links_net import Net, in_namespace, two_nodes, until
-from tests.unit.test_links_udp import shout
+from tests.integration.links.test_udp import shout
+from tests.support.net.netns import Net, in_namespace, two_nodes, until
 
 LINK = Link("eth0", Media.BCAST, "eth0", "", 694)
 OURS = ClusterConfig("web", ("node1", "node2"), (LINK,), (), ())

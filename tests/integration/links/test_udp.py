@@ -17,7 +17,7 @@ from hbcore.messages.en.links import SENTENCES
 from hbcore.model.config import MS, SECOND, Link, Media, Timing
 from hbcore.model.heartbeat import MAX_BYTES, Beat, Frame, NodeReport
 from hbcore.model.keys import Key, Keyring, Method
-from tests.unit.links_net import Net, drop_capabilities, in_namespace, ip, two_nodes, until
+from tests.support.net.netns import Net, drop_capabilities, in_namespace, ip, two_nodes, until
 
 PORT = 694
 GROUP = "225.100.0.1"

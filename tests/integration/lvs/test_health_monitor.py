@@ -19,7 +19,7 @@ from hbcore.lvs.checks.runner import Asker, Unasked
 from hbcore.lvs.config_watcher import Source
 from hbcore.lvs.health_monitor import SLACK_S, Health, Watch
 from hbcore.lvs.ipvs_sync import Ours
-from tests.unit.listeners import listening
+from tests.support.lvs.servers import listening
 
 GOOD = b"HTTP/1.1 200 OK\r\nConnection: close\r\n\r\nTest Page"
 GOOD_FILE = "virtual=10.0.0.100:80\n\treal=10.0.0.1:80 gate\n"

@@ -1,6 +1,6 @@
 """What a Pacemaker cluster's status is made of, by Pacemaker's own crm_mon on configurations that are files (CIB_file).
 
-No cluster runs: tests/cluster/test_pacemaker.py has one. Must not know how the parts of a status are made.
+No cluster runs: tests/cluster/pacemaker/test_backend.py has one. Must not know how the parts of a status are made.
 """
 
 from __future__ import annotations

@@ -18,8 +18,8 @@ from hbcore.model.config import Guard as Wanted
 from hbcore.model.effects import Held
 from hbcore.model.timing import lease_of
 from hbcore.pulse.guard_renewal import Gates
-from tests.unit.guard_net import OTHER4, V4, nft, owned_by_another, ruleset
-from tests.unit.links_net import in_namespace
+from tests.support.net.guard_testbed import OTHER4, V4, nft, owned_by_another, ruleset
+from tests.support.net.netns import in_namespace
 
 W = 60_000 * MS  # where a busy machine may not spoil a renewal
 PATIENT = Timing(deadtime_ns=W)

@@ -15,7 +15,7 @@ from hbcore.ipc import protocol
 from hbcore.model.keys import Key, Keyring, Method
 from hbcore.pulse.hot_restart import SUCCESSOR, Succession
 from hbcore.pulse.loop import Start, successors_arguments
-from tests.unit.duo import config
+from tests.support.engine.two_nodes import config
 
 KEYS = Keyring(1, (Key(1, Method.SHA256, b"k" * 32),))
 CONFIG, NODE = config(), "node1"

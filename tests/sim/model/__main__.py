@@ -1,6 +1,6 @@
 """The model check: searches all that can happen to two nodes, and writes down what was found.
 
-    python -m tests.model [--only TEXT] [--fresh] [--table] [--jobs N]
+    python -m tests.sim.model [--only TEXT] [--fresh] [--table] [--jobs N]
 
 Results go to build/measurements/model.jsonl. A search that was completed with the current code is not repeated, so the
 check can be interrupted. docs/model.md is replaced only when every search is complete; a partial report goes to
@@ -14,14 +14,14 @@ import multiprocessing
 import sys
 from concurrent.futures import ProcessPoolExecutor, as_completed
 
-from tests.digest import commit
-from tests.model import book, page
-from tests.model.family import families, search
-from tests.model.runs import FULL, code
+from tests.sim.model import report, result_store
+from tests.sim.model.runs import FULL, code
+from tests.sim.model.search_batch import families, search
+from tests.tools.digest import commit
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="python -m tests.model", description=__doc__)
+    parser = argparse.ArgumentParser(prog="python -m tests.sim.model", description=__doc__)
     parser.add_argument("--only", default="", help="those whose name has this in it")
     parser.add_argument("--fresh", action="store_true", help="again, also where the code is the same")
     parser.add_argument("--table", action="store_true", help="search nothing, only write the page anew")
@@ -30,17 +30,17 @@ def main() -> int:
     runs = [run for run in FULL if options.only in run.name]
     digest = code()
     if not options.table:
-        missing = [run for run in runs if options.fresh or not book.has(run.name, digest)]
+        missing = [run for run in runs if options.fresh or not result_store.has(run.name, digest)]
         print(f"{len(missing)} of {len(runs)} searches to make", flush=True)
         fresh = multiprocessing.get_context("spawn")
         with ProcessPoolExecutor(options.jobs, mp_context=fresh, max_tasks_per_child=1) as pool:
             for done in as_completed([pool.submit(search, family, digest, commit()) for family in families(missing)]):
                 done.result()
     order = {run.name: number for number, run in enumerate(FULL)}
-    lines = [line for line in book.lines() if line["code"] == digest and line["run"] in order]
+    lines = [line for line in result_store.lines() if line["code"] == digest and line["run"] in order]
     lines.sort(key=lambda line: order[line["run"]])
-    print(f"wrote {page.write(lines, len(FULL))}")
-    return 1 if any(book.bad(line) for line in lines) else 0
+    print(f"wrote {report.write(lines, len(FULL))}")
+    return 1 if any(result_store.bad(line) for line in lines) else 0
 
 
 if __name__ == "__main__":

@@ -22,10 +22,10 @@ from hbcore.engine.pulse.ping_schedule import Pings
 from hbcore.engine.pulse.stall_detector import Standstill
 from hbcore.model.effects import Held, Hold, Probe, Run, Stored
 from hbcore.model.events import Done, Event, Probed, Seen, Sighting
-from tests.model.beats import Beats, tick_of
-from tests.model.daemon_codec import DaemonCodec
-from tests.model.fields import COUNT, DEAD, EPOCH, LEASE, NOW, OLD, Code, age, get, put, time, until
-from tests.model.node import INBOX, LIFE, SEQS, TICK, VIP, Node, Running, Settings
+from tests.sim.model.daemon_codec import DaemonCodec
+from tests.sim.model.fields import COUNT, DEAD, EPOCH, LEASE, NOW, OLD, Code, age, get, put, time, until
+from tests.sim.model.heartbeats import Beats, tick_of
+from tests.sim.model.node import INBOX, LIFE, SEQS, TICK, VIP, Node, Running, Settings
 
 LIVES = 2  # so many earlier lives of the peer are remembered
 

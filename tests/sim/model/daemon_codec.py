@@ -17,9 +17,9 @@ from hbcore.engine.membership.connectivity import Control
 from hbcore.engine.membership.peer import PeerView, Rival
 from hbcore.engine.state import OwnFiles, Presence, PulseTold, World
 from hbcore.model.heartbeat import NodeReport
-from tests.model.beats import Beats
-from tests.model.fields import BORN, COUNT, DEAD, EPOCH, LEASE, NOW, OLD, Code, age, get, put, time, until
-from tests.model.node import LIFE, TICK, Restless, Settings
+from tests.sim.model.fields import BORN, COUNT, DEAD, EPOCH, LEASE, NOW, OLD, Code, age, get, put, time, until
+from tests.sim.model.heartbeats import Beats
+from tests.sim.model.node import LIFE, TICK, Restless, Settings
 
 GRACE = 51  # ticks: longer than an isolated heavy group is left running (O7)
 ENDS = (Phase.STOPPING, Phase.SHUT, Phase.BLOCKED)

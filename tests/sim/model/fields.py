@@ -30,7 +30,7 @@ from hbcore.engine.pulse.ping_schedule import Pings
 from hbcore.engine.pulse.stall_detector import Standstill
 from hbcore.engine.state import OwnFiles, Presence, PulseTold, World
 from hbcore.model.config import NEVER
-from tests.model.node import TICK, Node, Restless, Settings
+from tests.sim.model.node import TICK, Node, Restless, Settings
 
 NOW = 100_000 * TICK  # when a node is that is made from what was written down
 EPOCH = 100  # ... and the least epoch it then knows

@@ -11,8 +11,8 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from hbcore.model.heartbeat import AGE_MAX_MS, Beat, Echo, Frame, Mode, NodeReport, Stand, State, Verdict
-from tests.model.fields import DEAD, EPOCH, OLD
-from tests.model.node import LIFE, SEQS, TICK, Settings
+from tests.sim.model.fields import DEAD, EPOCH, OLD
+from tests.sim.model.node import LIFE, SEQS, TICK, Settings
 
 
 class Word(NamedTuple):

@@ -156,7 +156,7 @@ class Given(Struct):
 
 class Restless(Engine):
     """It looks at the group with every event, and shows life each time, so that the search has fewer states. That one
-    that rests decides the same is shown by test_rest.py.
+    that rests decides the same is shown by test_idle_groups.py.
     """
 
     def step(self, now_ns: int, *events: Event) -> list[Effect]:

@@ -14,11 +14,11 @@ from typing import NamedTuple
 from msgspec import Struct, field
 
 from hbcore.model.heartbeat import Beat
-from tests.model.beats import Said
-from tests.model.codec import Codec
-from tests.model.fields import EPOCH, NOW, Code
-from tests.model.node import TICK, Given, Node, Running, Settings
-from tests.model.topology import Reach, Topology
+from tests.sim.model.codec import Codec
+from tests.sim.model.fields import EPOCH, NOW, Code
+from tests.sim.model.heartbeats import Said
+from tests.sim.model.node import TICK, Given, Node, Running, Settings
+from tests.sim.model.topology import Reach, Topology
 
 SETTLE = 60  # ticks from boot until both agree
 LEAD = 16  # added to a difference of epochs, so that it is not negative

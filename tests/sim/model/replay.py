@@ -12,9 +12,9 @@ from typing import Any
 from hbcore.model.config import SECOND
 from hbcore.sim.cluster.world import World
 from hbcore.sim.invariants.checker import Judge
-from tests.model.node import TICK
-from tests.model.runs import Run
-from tests.model.topology import SERVICE, TOPOLOGIES
+from tests.sim.model.node import TICK
+from tests.sim.model.runs import Run
+from tests.sim.model.topology import SERVICE, TOPOLOGIES
 
 SETTLED_NS = 20 * SECOND
 

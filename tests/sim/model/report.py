@@ -9,9 +9,10 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Any
 
-from tests.digest import RAW_RESULTS, ROOT
-from tests.model import book
-from tests.model.book import Line
+from tests.sim.model import result_store
+from tests.sim.model.result_store import Line
+from tests.support.paths import ROOT
+from tests.tools.digest import RAW_RESULTS
 
 PAGE = ROOT / "docs" / "model.md"
 TICK_S = 0.1
@@ -69,10 +70,10 @@ def _event(event: str) -> str:
 def write(lines: list[Line], planned: int) -> Path:
     """Write the report and return its path. With fewer than `planned` searches, the tracked page is left as it is."""
     found = [(line, f) for line in lines for f in line["findings"]]
-    bad = [(line, f) for line in lines for f in book.bad(line)]
+    bad = [(line, f) for line in lines for f in result_store.bad(line)]
     total = sum(line["states"] for line in lines)
     ticks = sum(line["engine_ticks"] for line in lines)
-    text = (ROOT / "tests" / "model" / "model.md").read_text()
+    text = (ROOT / "tests/sim/model/model.md").read_text()
     text = text.replace("@DATE@", max((line["date"] for line in lines), default="-"))
     text = text.replace("@COMMITS@", ", ".join(sorted({line["commit"] for line in lines})))
     sums = f"{len(lines)} of {planned} searches: {total:,} states of the pair, {ticks:,} ticks of the"

@@ -12,9 +12,9 @@ from datetime import date
 from pathlib import Path
 from typing import Any
 
-from tests.digest import RAW_RESULTS
-from tests.model.runs import Run, excused
-from tests.model.search import Result
+from tests.sim.model.runs import Run, excused
+from tests.sim.model.search import Result
+from tests.tools.digest import RAW_RESULTS
 
 BOOK = RAW_RESULTS / "model.jsonl"
 Line = dict[str, Any]

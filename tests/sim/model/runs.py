@@ -10,11 +10,11 @@ from collections.abc import Callable
 from msgspec import Struct
 from msgspec.structs import replace
 
-from tests.digest import digest
-from tests.model.node import Settings
-from tests.model.pair import Known, Pair
-from tests.model.search import Finding, Result, Search
-from tests.model.topology import T1, T2, T3B, TOPOLOGIES, WIRE, Topology
+from tests.sim.model.node import Settings
+from tests.sim.model.pair import Known, Pair
+from tests.sim.model.search import Finding, Result, Search
+from tests.sim.model.topology import T1, T2, T3B, TOPOLOGIES, WIRE, Topology
+from tests.tools.digest import digest
 
 PARTS = ("topology", "node", "fields", "beats", "codec", "daemon_codec", "pair", "search")
 CODE = (
@@ -22,7 +22,7 @@ CODE = (
     "hbcore/model/*.py",
     "hbcore/sim/cluster/kernel.py",
     "hbcore/sim/cluster/network.py",
-    *(f"tests/model/{p}.py" for p in PARTS),
+    *(f"tests/sim/model/{p}.py" for p in PARTS),
 )
 
 

@@ -13,8 +13,8 @@ from collections.abc import Callable, Iterator
 
 from msgspec import Struct, field
 
-from tests.model.pair import LEAD, Event, Face, Pair, State
-from tests.model.topology import Reach
+from tests.sim.model.pair import LEAD, Event, Face, Pair, State
+from tests.sim.model.topology import Reach
 
 AFTERMATH = 30  # ticks for which a hole may show after the world stopped being as it says (as sim/judge.py: 3 s)
 REST = 400  # ticks within which a pair that is left alone must repeat itself

@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from functools import partial
 
-from tests.model import book, page
-from tests.model.pair import Known
-from tests.model.runs import Run
+from tests.sim.model import report, result_store
+from tests.sim.model.pair import Known
+from tests.sim.model.runs import Run
 
 
 def families(runs: Iterable[Run]) -> list[list[Run]]:
@@ -27,8 +27,8 @@ def search(family: list[Run], digest: str, at: str) -> None:
     known = Known()
     for run in family:
         result = run.search(known, tell=partial(print, "   ", f"{run.name}:", flush=True))
-        book.add(run, result, digest, at)
-        print(f"{run.name}: {book.short(result)}", flush=True)
+        result_store.add(run, result, digest, at)
+        print(f"{run.name}: {result_store.short(result)}", flush=True)
         for finding in result.findings:
             excuse = finding.hole if finding.hole in run.excused else f"NOT EXCUSED {finding.hole}"
-            print("   ", excuse, finding.what, page.path(finding.path), flush=True)
+            print("   ", excuse, finding.what, report.path(finding.path), flush=True)

@@ -1,6 +1,6 @@
 """`make stories`: tells every story anew and writes it below its scenario, for a person to read the difference.
 
-    python -m tests.stories [NAME ...]
+    python -m tests.sim.stories [NAME ...]
 
 Owns the files' shape: the scenario, a line `---`, the tale. Invariant: the scenario is never touched.
 """

@@ -18,8 +18,8 @@ from hbcore.history import quota
 from hbcore.history.quota import RECORDINGS
 from hbcore.host.storage import atomic_file, node_state
 from hbcore.model.effects import Stored
-from tests.cluster.asking import HOST, alarms, group, has_address, until, web
-from tests.cluster.harness import Cluster
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import HOST, alarms, group, has_address, until, web
 
 EXPECTED = (b"\0-I\0-S\0-c\0", b"sh\0/var/log/boot\0")  # the lab's responder; who waits for hbcored (start_again)
 LINE = re.compile(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d (\S+) hbcored\[\d+\]: (info|warning|error): [a-z0-9-]+: \S.*")

@@ -13,8 +13,8 @@ from contextlib import contextmanager
 
 from msgspec import Struct
 
-from tests.cluster.asking import HOST, judged, newest, told, write
-from tests.cluster.harness import Cluster
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import HOST, judged, newest, told, write
 
 OLD = "0576e27920f46d92"  # the tutorial's
 NEW = "b6f1c9d07a3e4582910fd3a6c47be825"

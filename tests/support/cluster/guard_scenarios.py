@@ -16,8 +16,8 @@ from pathlib import Path
 from msgspec import Struct
 
 from hbcore.lab.probes import address_owners
-from tests.cluster.asking import assert_one_owner, at_home
-from tests.cluster.harness import Cluster
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import assert_one_owner, at_home
 
 
 class Silence(Struct, frozen=True):
@@ -66,7 +66,9 @@ class Hurt(Struct, frozen=True):
 def remove_guard(c: Cluster, command: str) -> Hurt:
     """Runs a shell's command on node1 that does something to the guard; returns AFTER_S after it is whole again."""
     begun = time.monotonic()
-    ran = c.run("node1", sys.executable, "-m", "tests.cluster.guarded", c.ready["address"], "sh", "-c", command)
+    ran = c.run(
+        "node1", sys.executable, "-m", "tests.support.processes.guard_observer", c.ready["address"], "sh", "-c", command
+    )
     assert ran.code == 0, ran
     found = json.loads(ran.out)
     assert found["code"] == 0 and found["stands"], (found, ran.err)

@@ -32,7 +32,8 @@ from typing import Any, Self
 
 from msgspec import Struct
 
-from tests.cluster.stalls import ROOT, Stalls
+from tests.support.cluster.stall_monitor import Stalls
+from tests.support.paths import ROOT
 
 TUTORIAL = ROOT / "tests/data/tutorial/1-httpd/ha.d"
 VIP = "192.168.100.100"

@@ -15,7 +15,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, TypeVar
 
-from tests.cluster.harness import VIP, Cluster
+from tests.support.cluster.harness import VIP, Cluster
 
 T = TypeVar("T")
 GROUP = "192.168.100.100"  # the tutorial's one group is called by its address

@@ -17,7 +17,7 @@ from tempfile import TemporaryDirectory
 from types import TracebackType
 from typing import Self
 
-from tests.cluster.harness import Cluster
+from tests.support.cluster.harness import Cluster
 
 SIZE = 384 << 20
 EVERY_S = 0.02

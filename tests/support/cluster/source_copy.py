@@ -11,7 +11,7 @@ import dbus_fast
 import msgspec
 import yaml
 
-from tests.cluster.stalls import ROOT
+from tests.support.paths import ROOT
 
 
 def copied(folder: Path) -> Path:

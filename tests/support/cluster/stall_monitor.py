@@ -14,11 +14,11 @@ import sys
 import threading
 import time
 from contextlib import suppress
-from pathlib import Path
 from types import TracebackType
 from typing import Self
 
-ROOT = Path(__file__).resolve().parents[2]
+from tests.support.paths import ROOT
+
 EVERY_S = 0.005
 SHORTEST_S = 0.02
 PRIORITY = 20  # above pulse's
@@ -35,7 +35,7 @@ class Stalls:
         self._seen: list[tuple[float, float]] = []  # from, to
 
     def __enter__(self) -> Self:
-        argv = [sys.executable, "-m", "tests.cluster.stalls"]
+        argv = [sys.executable, "-m", "tests.support.cluster.stall_monitor"]
         self._process = subprocess.Popen(argv, cwd=ROOT, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         assert self._process.stdout is not None
         for _ in os.sched_getaffinity(0):

@@ -12,9 +12,9 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from tests.cluster.asking import HOST, until
-from tests.cluster.harness import Cluster
-from tests.cluster.stalls import ROOT
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import HOST, until
+from tests.support.paths import ROOT
 
 TEMPLATE = ROOT / "hbcore/lab/ha.d"
 

@@ -14,9 +14,9 @@ from pathlib import Path
 
 from msgspec import Struct, field
 
-from tests.cluster.harness import TUTORIAL, VIP
-from tests.cluster.shared_disk import LINK, SharedDisk
-from tests.cluster.stalls import ROOT
+from tests.support.cluster.harness import TUTORIAL, VIP
+from tests.support.cluster.shared_disk import LINK, SharedDisk
+from tests.support.paths import ROOT
 
 FILES = ROOT / "tests/data/setups"
 SECOND = "192.168.100.101"

@@ -30,8 +30,8 @@ from typing import Self
 from hbcore.host.neighbor import arp_frames
 from hbcore.lab.machines.rootfs import programs
 from hbcore.lab.probes.address_owners import Sighting, verdict
-from tests.cluster.asking import until
-from tests.cluster.stalls import ROOT
+from tests.support.cluster.queries import until
+from tests.support.paths import ROOT
 
 NET = "192.168.100"
 PING, PING_MAC = f"{NET}.254", b"\x02\x68\x62\0\0\xfe"

@@ -1,8 +1,8 @@
 """Configurations that people posted, and what is to be found in each.
 
 Owns tests/data/trees: NAME/{ha.cf,authkeys,haresources}, its SOURCE, and FINDINGS: one line a problem,
-`file[:line] severity code`. `python -m tests.unit.trees` writes FINDINGS anew: read the difference before a commit.
-Must not know how anything is read.
+`file[:line] severity code`. `python -m tests.support.config.corpus` writes FINDINGS anew: read the difference before a
+commit. Must not know how anything is read.
 """
 
 from __future__ import annotations
@@ -13,8 +13,9 @@ from pathlib import Path
 
 from hbcore.admin.check.preflight import examine
 from hbcore.model.config import Problem
+from tests.support.paths import ROOT
 
-TREES = Path(__file__).resolve().parents[1] / "data" / "trees"
+TREES = ROOT / "tests/data/trees"
 NAMES = tuple(sorted(path.name for path in TREES.iterdir()))
 PARTS = ("ha.cf", "authkeys", "haresources")
 

@@ -22,7 +22,7 @@ from typing import Any
 from msgspec import Struct
 
 from hbcore.host.process import instance_lock
-from tests.unit.links_net import ip, until
+from tests.support.net.netns import ip, until
 
 HBCORED = str(Path(sys.executable).with_name("hbcored"))
 HA_CF = "initdead 1\nmcast eth0 225.0.0.1 694 1 0\nnode node1\nnode node2\n"

@@ -9,7 +9,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from hbcore.model.config import CARE, Address, Care, ClusterConfig, GroupDef, Resource, Weight
-from tests.unit.duo import NAMES, Duo, config
+from tests.support.engine.two_nodes import NAMES, Duo, config
 
 A, B = NAMES
 SECOND_VIP = "192.168.100.101"

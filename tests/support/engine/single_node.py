@@ -40,8 +40,8 @@ from hbcore.model.events import (
     Wall,
 )  # fmt: skip
 from hbcore.model.heartbeat import Beat, Frame, GroupReport, Mode, NodeReport, Service, Stand, State, Verdict
-from tests.unit.duo import NAMES, PING, VIP, config
-from tests.unit.notes import assert_fit
+from tests.support.engine.log_events import assert_fit
+from tests.support.engine.two_nodes import NAMES, PING, VIP, config
 
 START = 1000 * SECOND
 MINE, PEERS, BASE = b"\x02\0\0\0\0\1", b"\x02\0\0\0\0\2", "192.168.100.2"

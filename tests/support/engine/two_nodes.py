@@ -18,7 +18,7 @@ from hbcore.sim.cluster.daemon import Agent
 from hbcore.sim.cluster.machine import Machine
 from hbcore.sim.cluster.world import World
 from hbcore.sim.invariants.checker import Judge
-from tests.unit.notes import assert_fit
+from tests.support.engine.log_events import assert_fit
 
 NAMES = ("node1", "node2")
 VIP = "192.168.100.100"

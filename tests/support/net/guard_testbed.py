@@ -22,8 +22,8 @@ from typing import TypeVar
 from hbcore.engine.pulse.leases import Answer, Swap
 from hbcore.host.firewall.guard import Guard
 from hbcore.host.neighbor import arp_frames
-from tests import programs
-from tests.unit.links_net import Net, ip, until
+from tests.support import programs
+from tests.support.net.netns import Net, ip, until
 
 NFT = programs.found("nft") or "nft"
 V4, V6 = "10.9.0.100", "fd09::100"

@@ -16,7 +16,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from tests.forking import run_forked
+from tests.support.forking import run_forked
 
 CLONE_NEWUSER = 0x10000000
 CLONE_NEWNET = 0x40000000

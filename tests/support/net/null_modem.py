@@ -19,7 +19,8 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
-from tests.cluster.stalls import PRIORITY, ROOT
+from tests.support.cluster.stall_monitor import PRIORITY
+from tests.support.paths import ROOT
 
 QUEUE = 4096  # bytes a sender's driver holds
 STEP_S = 0.002
@@ -30,7 +31,7 @@ class Cable:
     """`a`, `b`: the two ends, at any path. Leaving the `with` ends the process."""
 
     def __init__(self, a: Path, b: Path, baud: int) -> None:
-        self._argv = [sys.executable, "-m", "tests.nullmodem", str(a), str(b), str(baud)]
+        self._argv = [sys.executable, "-m", "tests.support.net.null_modem", str(a), str(b), str(baud)]
 
     def __enter__(self) -> Self:
         self._process = subprocess.Popen(

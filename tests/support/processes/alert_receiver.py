@@ -1,5 +1,5 @@
-"""`letterbox.py FILE MAIL_PORT HOOK_PORT STOP`: a mail server and a webhook. What arrives is written to FILE, a JSON
-line each: {"by", "at", "title", "text"}. Ends when there is a file STOP.
+"""`alert_receiver.py FILE MAIL_PORT HOOK_PORT STOP`: a mail server and a webhook. What arrives is written to FILE, a
+JSON line each: {"by", "at", "title", "text"}. Ends when there is a file STOP.
 
 Owns the two dialogues (RFC 5321, HTTP/1.1), as far as a client needs them. `at`: CLOCK_MONOTONIC seconds, as the lab's.
 """

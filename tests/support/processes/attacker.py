@@ -1,8 +1,9 @@
 """A machine on the heartbeats' network that means harm: floods, records, replays and forges.
 
-Run on a third node of the lab as `python -m tests.cluster.attacker WORD ...`; it reads the cluster's own files there,
-so it has the right keys; one JSON object on stdout says what it sent, and as what each node must have counted it.
-Invariant: what is due is worked out here from `read` alone; the daemons are asked nothing. Must not know the lab.
+Run on a third node of the lab as `python -m tests.support.processes.attacker WORD ...`; it reads the cluster's own
+files there, so it has the right keys; one JSON object on stdout says what it sent, and as what each node must have
+counted it. Invariant: what is due is worked out here from `read` alone; the daemons are asked nothing. Must not know
+the lab.
 
   fuzz COUNT SEED RATE      damaged datagrams, half of them damaged before they were signed with the right key
   record SECONDS FILE       what was heard, one hex line each
@@ -32,8 +33,8 @@ from hbcore.model.config import ClusterConfig
 from hbcore.model.heartbeat import Beat, Echo, GroupReport, Mode, Stand, State, Verdict
 from hbcore.model.keys import Keyring
 from hbcore.model.tcp_flows import Page
-from tests.unit.test_pages import some
-from tests.unit.test_wire_fuzz import damaged, misused, some_beat, unsigned
+from tests.unit.links.codec.test_fuzz import damaged, misused, some_beat, unsigned
+from tests.unit.links.codec.test_tcp_flows import some
 
 FILES = Path("/etc/ha.d")
 BURST_S = 0.004

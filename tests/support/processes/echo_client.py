@@ -1,7 +1,7 @@
 """Run in the client's network: asks the echo of each address every EVERY_S until a file appears; prints by address how
 many questions stayed without an answer, and how many there were.
 
-    python askers.py STOP ADDRESS...
+    python echo_client.py STOP ADDRESS...
 """
 
 from __future__ import annotations

@@ -1,4 +1,5 @@
-"""Does something to the kernel's guard in a node, and looks on: `python -m tests.cluster.guarded IP COMMAND...`, there.
+"""Does something to the kernel's guard in a node, and looks on: `python -m tests.support.processes.guard_observer IP
+COMMAND...`, there.
 
 Owns the looking, in a tight loop of the kernel's own answers. Prints one JSON line: `away_ms` from the last look that
 found all of it in its place to the first that did so again (or the longest time between two looks, where none found
@@ -16,7 +17,7 @@ import time
 from contextlib import suppress
 
 from hbcore.host.firewall.guard import Gate, Guard
-from tests.cluster.stalls import SHORTEST_S
+from tests.support.cluster.stall_monitor import SHORTEST_S
 
 PATIENCE_S = 5.0
 AFTER_S = 0.4  # so long it goes on looking

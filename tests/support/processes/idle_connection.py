@@ -3,8 +3,8 @@
 Runs in the lab's machines. The client prints one JSON line: how its connection ended, and when (time.monotonic, which
 all machines of the lab share). Must not know the cluster.
 
-    python waiting.py serve PORT
-    python waiting.py wait ADDRESS PORT SOURCE_PORT SECONDS
+    python idle_connection.py serve PORT
+    python idle_connection.py wait ADDRESS PORT SOURCE_PORT SECONDS
 """
 
 from __future__ import annotations

@@ -1,4 +1,5 @@
-"""Runs a module behind a filter of system calls: `python -m tests.cluster.walled [--without-nftables] MODULE ...`.
+"""Runs a module behind a filter of system calls: `python -m tests.support.processes.seccomp_exec [--without-nftables]
+MODULE ...`.
 
 Owns the seccomp filters. Invariant: the filter is for the whole process and all it becomes, whoever calls, Python or C;
 every other call is untouched. Either the kernel kills it (SIGSYS) the moment it opens a socket to any network, or it

@@ -1,4 +1,4 @@
-"""A node as a process of its own: `python -m tests.tui.node SOCKET [healthy|troubled|hostile|big]`."""
+"""A node as a process of its own: `python -m tests.support.tui.node_process SOCKET [healthy|troubled|hostile|big]`."""
 
 from __future__ import annotations
 
@@ -12,8 +12,8 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from hbcore.api.schema import Status
-from tests.tui.fixtures import Cluster, many, serving, troubled, two_nodes
-from tests.tui.test_hostile import hostile_status
+from tests.support.tui.memory_cluster import Cluster, many, serving, troubled, two_nodes
+from tests.tui.test_untrusted_text import hostile_status
 
 
 class Lively(Cluster):

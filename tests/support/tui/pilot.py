@@ -17,7 +17,7 @@ from textual.pilot import Pilot
 from hbcore.api.schema import Role, Status
 from hbtui.app import HbApp
 from hbtui.views.glyphs import Glyphs
-from tests.tui.fixtures import Cluster, serving, two_nodes
+from tests.support.tui.memory_cluster import Cluster, serving, two_nodes
 
 WIDE, NARROW = (120, 36), (80, 24)
 PATIENCE_S = 60.0  # with what fails only; a busy machine takes long

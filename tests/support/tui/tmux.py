@@ -17,7 +17,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
-from tests.tui.driving import NARROW, WIDE
+from tests.support.tui.pilot import NARROW, WIDE
 
 __all__ = ["NARROW", "WIDE", "Header", "Tmux", "header_of"]
 

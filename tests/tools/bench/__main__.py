@@ -1,6 +1,6 @@
 """`make bench`: what a member of a cluster costs at rest, and how fast many addresses move.
 
-    python -m tests.bench [--only WORD] [--seconds N] [--runs N] [--keep NAME] [--json]
+    python -m tests.tools.bench [--only WORD] [--seconds N] [--runs N] [--keep NAME] [--json]
 
 Owns the list of what is measured. Invariant: what cannot be measured is a result too, with its reason, and the next one
 is measured all the same. Must not know the engine.
@@ -19,8 +19,8 @@ from functools import partial
 
 from msgspec.structs import asdict
 
-from tests.bench import book, idle, moves
-from tests.bench.pair import NotMeasured, Shape, progress
+from tests.tools.bench import address_failover, idle, result_store
+from tests.tools.bench.pair import NotMeasured, Shape, progress
 
 RESTING = (Shape(1, 1), Shape(10, 10), Shape(50, 50), Shape(1, 500), Shape(8, 500), Shape(50, 500))
 MOVING = (
@@ -30,25 +30,25 @@ MOVING = (
     ("keepalived", Shape(1, 500)),
     ("keepalived", Shape(50, 500)),
 )
-Measure = Callable[[], book.Line]
+Measure = Callable[[], result_store.Line]
 
 
 def plan(seconds: float, runs: int) -> dict[str, tuple[str, Measure]]:
     """What is measured, its kind, and how."""
 
-    def rest(shape: Shape) -> book.Line:
+    def rest(shape: Shape) -> result_store.Line:
         return {"seconds": seconds, **{role: asdict(one) for role, one in idle.measure(shape, seconds).items()}}
 
     resting: dict[str, tuple[str, Measure]] = {f"at rest: {s}": ("idle", partial(rest, s)) for s in RESTING}
-    return resting | {f"move, {p}: {s}": ("move", partial(moves.measure, p, s, runs)) for p, s in MOVING}
+    return resting | {f"move, {p}: {s}": ("move", partial(address_failover.measure, p, s, runs)) for p, s in MOVING}
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="python -m tests.bench", description=__doc__)
+    parser = argparse.ArgumentParser(prog="python -m tests.tools.bench", description=__doc__)
     parser.add_argument("--only", default="", metavar="WORD", help="what has this in its name, e.g. rest or keepalived")
     parser.add_argument("--seconds", type=float, default=20, help="how long members at rest are looked at")
     parser.add_argument("--runs", type=int, default=3, help="how often the power is lost")
-    parser.add_argument("--keep", metavar="NAME", help=f"append to {book.LINES.name} as NAME (before, now)")
+    parser.add_argument("--keep", metavar="NAME", help=f"append to {result_store.LINES.name} as NAME (before, now)")
     parser.add_argument("--json", action="store_true", help="a JSON line for each measurement, not a table")
     options = parser.parse_args()
     if os.geteuid() != 0:
@@ -61,19 +61,21 @@ def main() -> int:
         progress(what)
         try:
             with redirect_stdout(sys.stderr):  # where a lab that ends early prints its logs
-                found: book.Line = {"figures": measure()}
+                found: result_store.Line = {"figures": measure()}
         except (NotMeasured, AssertionError, OSError, TimeoutError) as error:
             found = {"error": str(error)[:300] or type(error).__name__}
             progress(f"  {found['error']}")
-        line = {**book.about(options.keep or "now"), "kind": kind, "what": what, **found}
+        line = {**result_store.about(options.keep or "now"), "kind": kind, "what": what, **found}
         lines.append(line)
         if options.keep:
-            book.keep(line)
+            result_store.keep(line)
         if options.json:
             print(json.dumps(line), flush=True)
     if not options.json:
         for kind in dict.fromkeys(line["kind"] for line in lines):
-            print(book.table(kind, (book.row(line) for line in lines if line["kind"] == kind)), end="\n\n")
+            print(
+                result_store.table(kind, (result_store.row(line) for line in lines if line["kind"] == kind)), end="\n\n"
+            )
     return 0
 
 

@@ -10,7 +10,7 @@ import statistics
 import time
 from typing import Any
 
-from tests.bench.pair import Asker, NotMeasured, Pair, Shape, busy, missing, progress, running
+from tests.tools.bench.pair import Asker, NotMeasured, Pair, Shape, busy, missing, progress, running
 
 HOGS = 2
 DECIDED = ("claiming", "taken-over", "peer-two-way")  # two that boot together start once they hear each other

@@ -1,9 +1,9 @@
 """Asks many addresses at one machine, until each has answered: when did it, and when was it announced?
 
-Run in a network of the lab as `python -m tests.bench.asker MAC OWN ADDRESS...`; OWN is an address that the machine has
-anyway. One JSON line each 100 ms: {"there": whether OWN answers, "answered": {address: time}, "announced": {...}}, what
-is new since the last line, by CLOCK_MONOTONIC. Invariant: questions are pings to that card alone, which no daemon gets
-to read, unlike ARP; and who has answered is asked no more. Must not know who is asked.
+Run in a network of the lab as `python -m tests.tools.bench.address_prober MAC OWN ADDRESS...`; OWN is an address that
+the machine has anyway. One JSON line each 100 ms: {"there": whether OWN answers, "answered": {address: time},
+"announced": {...}}, what is new since the last line, by CLOCK_MONOTONIC. Invariant: questions are pings to that card
+alone, which no daemon gets to read, unlike ARP; and who has answered is asked no more. Must not know who is asked.
 """
 
 from __future__ import annotations

@@ -15,8 +15,8 @@ from msgspec import Struct
 
 from hbcore.daemon.monitors import installation
 from hbcore.lab.machines.node import ECHO_PORT, KINDS
-from tests.bench.pair import Asker, Shape, progress, running
-from tests.cluster.harness import Cluster
+from tests.support.cluster.harness import Cluster
+from tests.tools.bench.pair import Asker, Shape, progress, running
 
 HERTZ = os.sysconf("SC_CLK_TCK")
 # A minute after its start, and then each ten minutes, a daemon tries whether another one could start. That is 0.3 s of

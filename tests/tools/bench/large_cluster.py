@@ -1,6 +1,6 @@
 """Thirty-one nodes in one process: what the daemon of the thirty-second costs at rest.
 
-    python -m tests.bench.neighbours [NODES] [GROUPS] [SECONDS]
+    python -m tests.tools.bench.large_cluster [NODES] [GROUPS] [SECONDS]
 
 Owns the play of the others: their real pulse cores, which all vote for the second node, on one socket in a machine of
 the lab. Must not know what is measured for two nodes.
@@ -29,10 +29,10 @@ from hbcore.links.codec.envelope import Reject, decode, encode
 from hbcore.model.config import SECOND, ClusterConfig
 from hbcore.model.effects import Say
 from hbcore.model.heartbeat import GroupReport, Mode, NodeReport, Service, Stand, State, Verdict
-from tests.bench import idle
-from tests.bench.pair import eyes
-from tests.cluster.asking import until, write
-from tests.cluster.harness import Cluster
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import until, write
+from tests.tools.bench import idle
+from tests.tools.bench.pair import eyes
 
 GROUP, PORT, OWNER = "225.100.0.1", 694, 1
 
@@ -105,7 +105,7 @@ def main() -> None:
         c.start()
         for eye in eyes(c.ready["pid"]):
             os.kill(eye, signal.SIGSTOP)
-        player = 'from tests.bench.neighbours import play; play("/etc/ha.d")'
+        player = 'from tests.tools.bench.large_cluster import play; play("/etc/ha.d")'
         c.run("node2", "sh", "-c", f"{sys.executable} -c '{player}' >/var/log/player.log 2>&1 &")
         c.run("node1", "sh", "-c", f"{sys.executable} -m hbcore.cli.hbcored >/var/log/hbcored.err 2>&1 &")
         until(lambda: c.status("node1")["quorum"]["votes"] == nodes)

@@ -1,4 +1,5 @@
-"""How often a director asks its real servers: `python -m tests.bench.servers [COUNT [HUNG [SECONDS]]]`, as root.
+"""How often a director asks its real servers: `python -m tests.tools.bench.lvs_checks [COUNT [HUNG [SECONDS]]]`, as
+root.
 
 Both programs run by the same ldirectord.cf, one after the other: ours, and ldirectord where it is installed. Who was
 asked, and when, is counted at the servers. They are addresses of the loopback device behind one process; HUNG of them

@@ -26,10 +26,10 @@ from typing import Any
 
 from msgspec import Struct, field
 
-from tests.cluster.asking import HBCORED, HOST
-from tests.cluster.harness import TUTORIAL, Cluster
-from tests.cluster.setups import strong
-from tests.cluster.stalls import ROOT
+from tests.support.cluster.harness import TUTORIAL, Cluster
+from tests.support.cluster.queries import HBCORED, HOST
+from tests.support.cluster.tutorial_setups import strong
+from tests.support.paths import ROOT
 
 NET, PING = "10.0.100", "10.0.100.200"
 EYES = ("hbcore.lab.probes.udp", "hbcore.lab.probes.http", "hbcore.lab.probes.arp")
@@ -98,7 +98,7 @@ class Seen(Struct):
 
 
 class Asker:
-    """Asks one node for all addresses while inside; see asker.py."""
+    """Asks one node for all addresses while inside; see address_prober.py."""
 
     def __init__(self, pair: Pair, node: str) -> None:
         self._pair = pair
@@ -109,7 +109,15 @@ class Asker:
         net = f"--net=/proc/{self._pair.eyes[-1]}/ns/net"  # the observer's: its questions are not the client's
         machine = self._pair.cluster.ready["nodes"][self._node]
         addresses = [ip for line in self._pair.shape.lines() for ip in line]
-        argv = ["nsenter", net, sys.executable, "-m", "tests.bench.asker", machine["mac"], machine["address"]]
+        argv = [
+            "nsenter",
+            net,
+            sys.executable,
+            "-m",
+            "tests.tools.bench.address_prober",
+            machine["mac"],
+            machine["address"],
+        ]
         self._process = subprocess.Popen([*argv, *addresses], stdout=subprocess.PIPE, cwd=ROOT, text=True)
         end = time.monotonic() + THERE_S
         while not self.read()["there"]:

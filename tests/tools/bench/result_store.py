@@ -11,8 +11,9 @@ import time
 from collections.abc import Iterable
 from typing import Any
 
-from tests.digest import RAW_RESULTS, ROOT, commit
-from tests.soak.book import machine, read_sections, write_sections
+from tests.support.paths import ROOT
+from tests.tools.digest import RAW_RESULTS, commit
+from tests.tools.soak.result_store import machine, read_sections, write_sections
 
 LINES = RAW_RESULTS / "bench.jsonl"
 PAGE = ROOT / "docs/measurements/bench.md"

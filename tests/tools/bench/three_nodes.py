@@ -1,6 +1,6 @@
 """Three nodes: how long the address is silent when its owner loses its power, and when a person moves it.
 
-    python -m tests.bench.three [RUNS]
+    python -m tests.tools.bench.three_nodes [RUNS]
 
 Owns the order of both. Must not know how an outage is seen: the lab's client asks for the page all the time.
 """
@@ -13,9 +13,9 @@ import sys
 import time
 from statistics import median
 
-from tests.cluster.asking import until
-from tests.cluster.harness import Cluster
-from tests.cluster.test_quorum import NODES, files
+from tests.cluster.quorum.test_majority import NODES, files
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import until
 
 GROUP = "192.168.100.100"
 

@@ -1,4 +1,4 @@
-"""`python -m tests.bench.window`: how quick the window is on a big cluster, beside the targets.
+"""`python -m tests.tools.bench.tui`: how quick the window is on a big cluster, beside the targets.
 
 64 nodes and 2,000 resources, all news once a second: a process plays the node, hbtui runs on a terminal of its own.
 
@@ -20,8 +20,8 @@ from statistics import median, quantiles
 from msgspec import Struct
 from msgspec.structs import asdict
 
-from tests.tui.driving import WIDE
-from tests.tui.test_terminal import Terminal, node
+from tests.support.tui.pilot import WIDE
+from tests.tui.terminal.test_terminal import Terminal, node
 
 HERTZ = os.sysconf("SC_CLK_TCK")
 PAUSE_S = (0.05, 0.4)  # between two keys
@@ -99,7 +99,7 @@ def measure(seconds: float, count: int) -> Figures:
 
 def main() -> int:
     """Exit status 1 where a target was missed."""
-    parser = argparse.ArgumentParser(prog="python -m tests.bench.window", description=__doc__)
+    parser = argparse.ArgumentParser(prog="python -m tests.tools.bench.tui", description=__doc__)
     parser.add_argument("--seconds", type=float, default=20, help="how long it is looked at while nobody types")
     parser.add_argument("--keys", type=int, default=200, help="how many are pressed")
     parser.add_argument("--json", action="store_true")

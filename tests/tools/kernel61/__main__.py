@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 import sys
-from pathlib import Path
 
-from tests import programs
-from tests.kernel61 import boot
+from tests.support import programs
+from tests.support.paths import ROOT
+from tests.tools.kernel61 import boot
 
-PAGE = Path(__file__).parents[2] / "build/measurements/kernel61.txt"
+PAGE = ROOT / "build/measurements/kernel61.txt"
 
 
 def main() -> int:
     needed = [path for name in ("ip", "nft") if (path := programs.found(name))]
-    told = boot.boot(["-m", "tests.kernel61.suite"], needed)
+    told = boot.boot(["-m", "tests.tools.kernel61.suite"], needed)
     PAGE.parent.mkdir(parents=True, exist_ok=True)
     PAGE.write_text(told)
     print(told)

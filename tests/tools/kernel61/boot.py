@@ -16,7 +16,8 @@ import tempfile
 from collections.abc import Collection, Iterable, Iterator
 from pathlib import Path
 
-ROOT = Path(__file__).parents[2]
+from tests.support.paths import ROOT
+
 CACHE = ROOT / "build/kernel61"
 PACKAGE = "linux-image-cloud-amd64"
 PYTHON = "/usr/bin/python3"
@@ -79,8 +80,8 @@ def libraries(programs: Collection[str]) -> set[str]:
 def initramfs(tree: Path, arguments: Iterable[str], programs: Collection[str]) -> bytes:
     """A cpio archive ("newc"), gzipped."""
     order = modules(tree, MODULES)
-    files = {"init": (ROOT / "tests/kernel61/init.py", 0o755)}
-    host = python("tests.kernel61.suite") | set(programs) | libraries(programs)
+    files = {"init": (ROOT / "tests/tools/kernel61/init.py", 0o755)}
+    host = python("tests.tools.kernel61.suite") | set(programs) | libraries(programs)
     for name in host:
         files[name.lstrip("/")] = (Path(name), 0o755)
     for path in (*ROOT.glob("hbcore/**/*.py"), *ROOT.glob("tests/**/*.py")):

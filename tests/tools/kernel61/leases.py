@@ -1,4 +1,4 @@
-"""Ten leases of renewals through the Guard, on whatever kernel this runs: `python -m tests.kernel61.leases`.
+"""Ten leases of renewals through the Guard, on whatever kernel this runs: `python -m tests.tools.kernel61.leases`.
 
 Owns the lines "OK ..." and "NOT ..."; ends with status 0 where all are OK. Invariant: what is open is told by packets
 as well as by the guard. Must not know that its machine is an emulated one, only that it may be slow: a pause is

@@ -1,4 +1,5 @@
-"""The leases, then all of the guard's tests that ask a kernel, on this one: `python -m tests.kernel61.suite [WORD]`.
+"""The leases, then all of the guard's tests that ask a kernel, on this one: `python -m tests.tools.kernel61.suite
+[WORD]`.
 
 Owns the lines "OK ..." and "NOT ...". Invariant: each test has a process and a network namespace of its own, as
 `in_namespace` gives it. Must not know what is tested.
@@ -13,9 +14,9 @@ import traceback
 from collections.abc import Callable
 from types import ModuleType
 
-from tests.kernel61 import leases
-from tests.unit import test_host_guard, test_opening
-from tests.unit.links_net import Net
+from tests.integration.host.firewall import test_guard, test_guard_update
+from tests.support.net.netns import Net
+from tests.tools.kernel61 import leases
 
 
 def bodies(module: ModuleType) -> dict[str, Callable[[], None]]:
@@ -39,7 +40,7 @@ def passes(body: Callable[[], None]) -> bool:
 def main() -> int:
     word = sys.argv[1] if len(sys.argv) > 1 else ""
     bad = leases.main()
-    for name, body in (bodies(test_host_guard) | bodies(test_opening)).items():
+    for name, body in (bodies(test_guard) | bodies(test_guard_update)).items():
         if word in name:
             begun = time.monotonic()
             good = passes(body)

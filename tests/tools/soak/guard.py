@@ -1,4 +1,4 @@
-"""What the guard costs on this machine's kernel: `python -m tests.soak.guard` writes docs/measurements/guard.md.
+"""What the guard costs on this machine's kernel: `python -m tests.tools.soak.guard` writes docs/measurements/guard.md.
 
 Owns that page. Invariant: all of it comes from one run, in a network namespace of its own. Must not know who renews.
 """
@@ -12,14 +12,14 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
-from pathlib import Path
 
 from hbcore.engine.pulse.leases import Answer, Swap
 from hbcore.host.firewall.guard import MS, Gate, Guard
 from hbcore.host.process import realtime
-from tests.unit.guard_net import shut, swap, ticket
+from tests.support.net.guard_testbed import shut, swap, ticket
+from tests.support.paths import ROOT
 
-PAGE = Path(__file__).parents[2] / "docs/measurements/guard.md"
+PAGE = ROOT / "docs/measurements/guard.md"
 RENEWALS, LOADS, ELEMENTS = 2_000, 5, 200_000
 MANY, TURNS = ((1, 1), (10, 10), (50, 50), (1, 500), (50, 500), (50, 2_000)), 100
 V4, V6, EIGHT = ["10.0.0.100"], ["fd00::100"], [f"10.0.1.{n}" for n in range(8)]
@@ -162,14 +162,14 @@ def table(rows: list[Row]) -> str:
 
 def main() -> int:
     if "--inside" not in sys.argv:
-        return subprocess.call(["unshare", "--net", sys.executable, "-m", "tests.soak.guard", "--inside"])
+        return subprocess.call(["unshare", "--net", sys.executable, "-m", "tests.tools.soak.guard", "--inside"])
     guard = Guard()
     assert guard.install([Gate(ip) for ip in (*V4, *V6, *EIGHT)]) == "", guard.trouble
     lines = list(many(guard))
     rows = [*costs(guard), *loads(guard)]
     system = os.uname()
     PAGE.write_text(
-        "# What the guard costs\n\nMade by `python -m tests.soak.guard` (as root); not edited by hand. See\n"
+        "# What the guard costs\n\nMade by `python -m tests.tools.soak.guard` (as root); not edited by hand. See\n"
         "[decisions/0004](../decisions/0004-guard-in-the-kernel.md) for what it means.\n\n"
         f"Linux {system.release}, {os.cpu_count()} cores, Python {sys.version.split()[0]};"
         f" load average at the end: {os.getloadavg()[0]:.1f}.\n\n{table(rows)}\n\n"

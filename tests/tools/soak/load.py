@@ -1,6 +1,6 @@
 """A running cluster on a machine that is kept busy: no lapse, nobody called lost. In slices, each a line.
 
-    python -m tests.soak.load cpu|disk SECONDS     one slice, printed and not written down
+    python -m tests.tools.soak.load cpu|disk SECONDS     one slice, printed and not written down
 
 Owns the hogs. Invariant: they end with their slice; what happened is read from both nodes' events and from the client.
 Must not know limits or files of results.
@@ -17,9 +17,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.cluster.asking import HOST, at_home, events, newest
-from tests.cluster.harness import Cluster, Refused
-from tests.soak.book import Line
+from tests.support.cluster.harness import Cluster, Refused
+from tests.support.cluster.queries import HOST, at_home, events, newest
+from tests.tools.soak.result_store import Line
 
 SLICE_S = 300.0
 DISK = "/var/tmp"  # of the machine's own disk, not of memory

@@ -19,7 +19,8 @@ from typing import Any
 
 from msgspec import Struct
 
-from tests.digest import RAW_RESULTS, ROOT, commit, digest
+from tests.support.paths import ROOT
+from tests.tools.digest import RAW_RESULTS, commit, digest
 
 LINES = RAW_RESULTS / "soak.jsonl"
 TABLE = ROOT / "docs/measurements.md"

@@ -21,15 +21,15 @@ from pathlib import Path
 
 from msgspec.structs import asdict
 
-from tests.cluster.asking import at_home
-from tests.cluster.failing import away_and_home, no_beat_lost, rotate
-from tests.cluster.guarded import AFTER_S
-from tests.cluster.harness import Cluster, Refused
-from tests.cluster.moving import clocked, move, orders
-from tests.cluster.silence import freeze_and_thaw, remove_guard
-from tests.cluster.stalls import ROOT
-from tests.cluster.test_lab_leaves import assert_gone, family, outside
-from tests.soak.book import Line
+from tests.cluster.lab.test_cleanup import assert_gone, family, outside
+from tests.support.cluster.failover_scenario import away_and_home, no_beat_lost, rotate
+from tests.support.cluster.guard_scenarios import freeze_and_thaw, remove_guard
+from tests.support.cluster.harness import Cluster, Refused
+from tests.support.cluster.queries import at_home
+from tests.support.cluster.switchover_scenario import clocked, move, orders
+from tests.support.paths import ROOT
+from tests.support.processes.guard_observer import AFTER_S
+from tests.tools.soak.result_store import Line
 
 WENT_WRONG = (AssertionError, Refused, OSError, TimeoutError)
 SCREEN = {"TERM": "xterm-256color", "COLUMNS": "120", "LINES": "36"}

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
-from tests.sim.batch import FLOORS, Batch, play
-from tests.soak.book import Line, lines
+from tests.support.sim.batch import FLOORS, Batch, play
+from tests.tools.soak.result_store import Line, lines
 
 SLICE = 100
 SPEED = 200  # x real time, on all processors

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from hbtui.app import HbApp
-from tests.cluster.test_ssh import Place, place
-from tests.tui.driving import NARROW, Window
-from tests.tui.fixtures import TWO, Cluster, two_nodes
+from tests.integration.api.client.test_ssh import Place, place
+from tests.support.tui.memory_cluster import TWO, Cluster, two_nodes
+from tests.support.tui.pilot import NARROW, Window
 
 __all__ = ["place"]
 pytestmark = pytest.mark.needs("sshd", "ssh", "ssh-keygen", "ssh-agent", "ps", "setpriv")

@@ -32,7 +32,7 @@ HBTUI = [sys.executable, "-m", "hbtui"]
 def node(scene: str = "healthy") -> Iterator[tuple[Path, subprocess.Popen[str]]]:
     with tempfile.TemporaryDirectory() as folder:
         socket = Path(folder) / "hbcore.sock"
-        command = [sys.executable, "-m", "tests.tui.node", str(socket), scene]
+        command = [sys.executable, "-m", "tests.support.tui.node_process", str(socket), scene]
         with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
             try:
                 assert process.stdout is not None and process.stdout.readline() == "ready\n"

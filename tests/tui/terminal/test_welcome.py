@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from hbcore.api.client.public import hosts
-from tests.tui.driving import window
-from tests.tui.test_terminal import node
-from tests.tui.tmux import NARROW, Tmux
+from tests.support.tui.pilot import window
+from tests.support.tui.tmux import NARROW, Tmux
+from tests.tui.terminal.test_terminal import node
 
 pytestmark = pytest.mark.needs("tmux", "timeout")
 

@@ -11,8 +11,9 @@ from typing import Any
 import pytest
 
 from hbcore.api.json_schema import breaks, exported, main
+from tests.support.paths import ROOT
 
-API = Path(__file__).parents[2] / "docs" / "api.json"
+API = ROOT / "docs" / "api.json"
 Schema = dict[str, Any]
 
 

@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 from hbcore.admin.change.receive import File, Offer
 from hbcore.api.sanitize import MAX_TEXT, MalformedError, clean, decode
 from hbcore.api.schema import Event, Said, Status
-from tests.unit.backend import status
+from tests.support.api.memory_backend import status
 
 HARMFUL = "\x00\x07\x1b\n\r\t\x7f\x80\x9b\x9d\u061c\u200e\u200f\u2028\u2029\u202e\u2066\u2069\ufeff"
 

@@ -15,7 +15,7 @@ from hbcore.api.client.public import ControlError
 from hbcore.api.schema import Actor, Alarm, Effect, Event, Ping, Plan, Rule, Said, Value
 from hbcore.cli import render
 from hbcore.cli.operate.status import changes, moment
-from tests.unit.backend import status
+from tests.support.api.memory_backend import status
 
 NOW = time.mktime((2026, 11, 22, 12, 0, 0, 0, 0, -1))
 PLAIN = render.Paint(io.StringIO())

@@ -19,7 +19,7 @@ from hbcore.admin.check.preflight import as_json, examine, render
 from hbcore.config.parsers import authkeys, ha_cf, haresources
 from hbcore.config.parsers.haresources import written
 from hbcore.model.config import MS, SECOND, Media, Severity
-from tests.unit.trees import NAMES, PARTS, TREES, findings, found, plant
+from tests.support.config.corpus import NAMES, PARTS, TREES, findings, found, plant
 
 
 def test_there_are_enough_and_each_names_its_source() -> None:

@@ -14,7 +14,7 @@ from hbcore.admin.check.preflight import examine, render
 from hbcore.config.parsers import ha_cf, haresources
 from hbcore.config.parsers.ha_cf_directives import HONOURED, IDLE, KNOWN, REFUSED
 from hbcore.model.config import MS, Severity
-from tests.unit.mistakes import BASE, write
+from tests.support.config.invalid_configs import BASE, write
 
 # all that heartbeat 3.0.6 knows, and what it is answered with here
 HONOURS = """

@@ -12,7 +12,7 @@ import pytest
 
 from hbcore.admin.check.preflight import examine, render
 from hbcore.model.config import Severity
-from tests.unit.mistakes import BASE, MISTAKES, Mistake, write
+from tests.support.config.invalid_configs import BASE, MISTAKES, Mistake, write
 
 
 def test_there_are_enough_and_each_has_its_own_name() -> None:

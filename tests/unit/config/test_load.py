@@ -13,7 +13,7 @@ from hbcore.config.parsers import authkeys
 from hbcore.config.syntax.lines import MAX_PROBLEMS
 from hbcore.model.config import Severity
 from hbcore.model.keys import Key, Keyring, Method
-from tests.unit.mistakes import BASE, write
+from tests.support.config.invalid_configs import BASE, write
 
 HEX = "0576e27920f46d92"
 

@@ -17,9 +17,9 @@ from hbcore.config import members
 from hbcore.config.load import Loaded, load
 from hbcore.model.config import ClusterConfig, Severity
 from hbcore.model.heartbeat import MAX_NODES
-from tests.unit.mistakes import BASE, write
+from tests.support.config.invalid_configs import BASE, write
+from tests.support.paths import ROOT
 
-ROOT = Path(__file__).resolve().parents[2]
 MCAST = "mcast eth0 225.0.0.1 694 1 0\n"
 WEB = "node1 10.0.0.100/24 httpd\n"
 

@@ -20,7 +20,7 @@ from hbcore.config.syntax.lines import MAX_PROBLEMS
 from hbcore.config.syntax.values import Fault, spell, time_ns
 from hbcore.model.config import MS, Media, Problem, Severity
 from hbcore.model.keys import Key, Keyring, Method
-from tests.unit.mistakes import BASE, MISTAKES
+from tests.support.config.invalid_configs import BASE, MISTAKES
 
 WORDS = [
     *sorted(KNOWN), "auth", "sha1", "crc", "node1", "node2", "eth0", "225.0.0.1", "694", "1", "0", "\\", "\\\n", "::",

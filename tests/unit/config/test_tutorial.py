@@ -15,8 +15,9 @@ from hbcore.admin.check.preflight import as_json, examine, render
 from hbcore.config.load import load
 from hbcore.model.config import MS, SECOND, Address, Chosen, Media, Timing, Weight
 from hbcore.model.keys import Method
+from tests.support.paths import ROOT
 
-TUTORIAL = Path(__file__).resolve().parents[1] / "data" / "tutorial"
+TUTORIAL = ROOT / "tests/data/tutorial"
 SUMS = {
     "0-annotated/ha.cf": "797b66b4d7c37fb15269fd83523a0dd29eadc0dcc0167c0cbd4ecb7581d67d9c",
     "1-httpd/ha.d/authkeys": "04e653563dff1f15eb2172dc7cc4a42d7b664bfe9797f068b1f2d8c8c69ac147",

@@ -9,7 +9,7 @@ from hbcore.daemon.hot_restart import orphaned
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.resource_state import Res
 from hbcore.model.config import SECOND, Address, Care, GroupDef, Resource
-from tests.unit.duo import NAMES
+from tests.support.engine.two_nodes import NAMES
 
 VIP = Resource("10.0.0.1", "address", "IPaddr", (), Address("10.0.0.1", 24, "eth0"))
 DISK = Resource("Filesystem", "script", "Filesystem", ("/dev/sdb1", "/srv", "ext4"))

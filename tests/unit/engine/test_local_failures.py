@@ -38,8 +38,8 @@ from hbcore.model.events import (
     Tick,
 )  # fmt: skip
 from hbcore.model.heartbeat import Mode, Service, Stand, State, Verdict
-from tests.unit.duo import PING, VIP
-from tests.unit.lone import BASE, MINE, PEERS, START, Lone, found, owner, resting, standby
+from tests.support.engine.single_node import BASE, MINE, PEERS, START, Lone, found, owner, resting, standby
+from tests.support.engine.two_nodes import PING, VIP
 
 # -- own trouble -------------------------------------------------------------------------------------------------------
 

@@ -1,5 +1,5 @@
-"""Cases of heartbeat's specification (tests/unit/cases.py): E10 partitions and their heal, E12 what only one node can
-ping, E15 clocks that are set, packets that are lost or repeated.
+"""Cases of heartbeat's specification (tests/tools/heartbeat_cases.py): E10 partitions and their heal, E12 what only one
+node can ping, E15 clocks that are set, packets that are lost or repeated.
 
 Two simulated nodes, both active, without the kernel's guard. What heartbeat did is in docs/heartbeat-cases.md.
 """
@@ -17,8 +17,8 @@ from hbcore.sim.cluster.daemon import UNIX
 from hbcore.sim.cluster.world import Noise
 from hbcore.sim.fault_spec import Fault
 from hbcore.sim.faults import strike
-from tests.unit.active import HOME, active, comes, held, once, stays, up
-from tests.unit.duo import Duo
+from tests.support.engine.active_active import HOME, active, comes, held, once, stays, up
+from tests.support.engine.two_nodes import Duo
 
 NONE: set[str] = set()
 ALL = {"web", "ftp"}

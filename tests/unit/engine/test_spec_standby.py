@@ -1,5 +1,5 @@
-"""Cases of heartbeat's specification (tests/unit/cases.py): E9 standby and takeover by their sets, alone, in the middle
-of something, and with a death meanwhile; E11 where groups are after reboots, with failback and without.
+"""Cases of heartbeat's specification (tests/tools/heartbeat_cases.py): E9 standby and takeover by their sets, alone, in
+the middle of something, and with a death meanwhile; E11 where groups are after reboots, with failback and without.
 
 Two simulated nodes, both active. Sets are named from the viewpoint of the node that goes into standby (of the one that
 takes over): local is what is at home there. What heartbeat did is in docs/heartbeat-cases.md.
@@ -11,8 +11,8 @@ import pytest
 
 from hbcore.engine.policy.two_node import why_not
 from hbcore.model.config import SECOND
-from tests.unit.active import HOME, A, B, active, comes, held, once, stays, up
-from tests.unit.duo import Duo
+from tests.support.engine.active_active import HOME, A, B, active, comes, held, once, stays, up
+from tests.support.engine.two_nodes import Duo
 
 NONE: set[str] = set()
 ALL = {"web", "ftp"}

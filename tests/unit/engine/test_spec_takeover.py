@@ -1,5 +1,5 @@
-"""Cases of heartbeat's specification (tests/unit/cases.py): E5 scripts that fail or hang, E6 and E7 the death of a
-peer, E8 starts at the same time and one after the other, E14 an end in the middle of something.
+"""Cases of heartbeat's specification (tests/tools/heartbeat_cases.py): E5 scripts that fail or hang, E6 and E7 the
+death of a peer, E8 starts at the same time and one after the other, E14 an end in the middle of something.
 
 Told with two simulated nodes; what heartbeat did is in docs/heartbeat-cases.md.
 """
@@ -14,9 +14,9 @@ from hbcore.engine.policy.protection_gaps import holes
 from hbcore.engine.policy.two_node import why_not
 from hbcore.model.config import SECOND, Care, ClusterConfig, Resource, Weight
 from hbcore.model.events import Outcome
-from tests.unit.active import A, active, comes, held, once, stays, up
-from tests.unit.duo import VIP, Box, Duo, config
-from tests.unit.lone import owner
+from tests.support.engine.active_active import A, active, comes, held, once, stays, up
+from tests.support.engine.single_node import owner
+from tests.support.engine.two_nodes import VIP, Box, Duo, config
 
 WHOLE = {VIP, "httpd", "late"}
 SHORT = Care(start_ns=3 * SECOND, stop_ns=SECOND)  # timeouts (60 s each, where nothing is said)

@@ -12,8 +12,8 @@ from hbcore.model.config import MS, SECOND
 from hbcore.model.effects import Note, Stored, StoredGroup
 from hbcore.model.events import Outcome, Probed, Sighting
 from hbcore.model.heartbeat import Mode, Stand, State
-from tests.unit.duo import PING, VIP
-from tests.unit.lone import KNOWN, PEERS, Lone, owner, standby
+from tests.support.engine.single_node import KNOWN, PEERS, Lone, owner, standby
+from tests.support.engine.two_nodes import PING, VIP
 
 # -- the peer ----------------------------------------------------------------------------------------------------------
 

@@ -32,8 +32,8 @@ from hbcore.model.events import (
     Wall,
 )  # fmt: skip
 from hbcore.model.heartbeat import GroupReport, Mode, Service, Stand, State, Verdict
-from tests.unit.duo import PING, VIP
-from tests.unit.lone import BASE, MINE, PEERS, START, Lone, owner, resting, standby
+from tests.support.engine.single_node import BASE, MINE, PEERS, START, Lone, owner, resting, standby
+from tests.support.engine.two_nodes import PING, VIP
 
 # -- how often ---------------------------------------------------------------------------------------------------------
 

@@ -12,7 +12,7 @@ from hbcore.model.config import SECOND, Address, GroupDef, Resource, Weight
 from hbcore.model.effects import Stored
 from hbcore.model.events import Guarded, Wall
 from hbcore.model.heartbeat import Verdict
-from tests.unit.duo import NAMES, VIP, Duo, config
+from tests.support.engine.two_nodes import NAMES, VIP, Duo, config
 
 
 def up(duo: Duo | None = None) -> Duo:

@@ -13,8 +13,8 @@ from hbcore.model.config import MS, SECOND
 from hbcore.model.effects import Probe
 from hbcore.model.events import Answered, Done, Listened, Outcome, Probed, Seen, Tick
 from hbcore.model.heartbeat import Stand, State
-from tests.unit.duo import PING, VIP
-from tests.unit.lone import PEERS, Lone, owner, standby
+from tests.support.engine.single_node import PEERS, Lone, owner, standby
+from tests.support.engine.two_nodes import PING, VIP
 
 # -- when it wakes -----------------------------------------------------------------------------------------------------
 

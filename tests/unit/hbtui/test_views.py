@@ -20,7 +20,7 @@ from hbtui.views.rows import Row, View, event_rows, group_rows, node_rows
 from hbtui.views.sparkline import CELL_S, CELLS, LOST, History, spark, step
 from hbtui.views.wrap import wrap
 from screens.dialogs.plan import effect_done
-from tests.tui.fixtures import ONE, TWO, Cluster, many, troubled, two_nodes
+from tests.support.tui.memory_cluster import ONE, TWO, Cluster, many, troubled, two_nodes
 
 
 def text_of(rows: list[Row]) -> list[str]:

@@ -19,8 +19,8 @@ from hbcore.model.config import SECOND, AlertTarget, Device, Resource, Respawn
 from hbcore.model.effects import Stored
 from hbcore.model.events import Done, Facts, GroupFacts, Heard, Leave, Outcome, Tick, Wall
 from hbcore.model.heartbeat import Beat, Frame, NodeReport
-from tests.unit.duo import NAMES, PING, config
-from tests.unit.lone import START
+from tests.support.engine.single_node import START
+from tests.support.engine.two_nodes import NAMES, PING, config
 
 SECRET = "hunter2"
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from hbcore.model.config import MS, GroupDef, Guard, Link, Media, Resource, Timing
-from tests.unit.duo import config
+from tests.support.engine.two_nodes import config
 
 
 def test_group_digests_are_distinct_and_fit_32_bits() -> None:

@@ -15,9 +15,9 @@ import pytest
 from hbcore.admin.check import mounts
 from hbcore.agents import metadata, ocf
 from hbcore.config.load import load
-from tests.unit.mistakes import BASE, write
+from tests.support.config.invalid_configs import BASE, write
+from tests.support.paths import ROOT
 
-ROOT = Path(__file__).resolve().parents[2]
 CHECK = [sys.executable, "-m", "hbcore.cli.hbctl", "check", "--node", "node1"]
 OWN = "ip addr add 192.168.100.100/24 dev eth0\n"
 REAL_SERVER = "ip addr add 192.168.100.11/24 dev eth0\nip addr add 192.168.100.100/32 dev lo\n"

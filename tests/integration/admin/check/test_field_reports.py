@@ -16,8 +16,8 @@ import pytest
 from msgspec import Struct
 
 from hbcore.lab.lab import TEMPLATE
+from tests.support.paths import ROOT
 
-ROOT = Path(__file__).resolve().parents[2]
 HBCTL = "hbcore.cli.hbctl"
 CARD = "ip link add eth0 type veth peer name p0; ip link set eth0 up; ip link set p0 up; "
 MACHINE = CARD + "ip addr add 192.168.100.1/24 dev eth0; "

@@ -14,9 +14,9 @@ import pytest
 
 from hbcore.admin.check.preflight import examine, guard_trouble, render
 from hbcore.host.process import realtime
-from tests.unit.mistakes import BASE, write
+from tests.support.config.invalid_configs import BASE, write
+from tests.support.paths import ROOT
 
-ROOT = Path(__file__).resolve().parents[2]
 PLAIN = {
     **BASE,
     "ha.cf": BASE["ha.cf"].replace("eth0", "lo").replace("keepalive 100ms\ndeadtime 500ms\n", ""),

@@ -17,7 +17,7 @@ from hbcore.host.net.vip_placement import some
 from hbcore.model import serial_timing
 from hbcore.model.config import Severity
 from hbcore.model.timing import STANDARD
-from tests.unit.mistakes import BASE, SCRIPT, write
+from tests.support.config.invalid_configs import BASE, SCRIPT, write
 
 
 def put(path: Path, mode: int = 0o755) -> Path:

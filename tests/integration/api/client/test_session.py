@@ -18,8 +18,8 @@ from hbcore.api.client.public import Connected, ControlError, EventSeen, Lost, N
 from hbcore.api.client.session import BACKOFF_LOCAL_S
 from hbcore.api.schema import Action, Event
 from hbcore.api.server.server import Server
-from tests.unit.backend import Cluster, status
-from tests.unit.listeners import serving, silent
+from tests.support.api.memory_backend import Cluster, status
+from tests.support.lvs.servers import serving, silent
 
 
 @pytest.fixture

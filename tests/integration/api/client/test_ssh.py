@@ -33,16 +33,16 @@ from hbcore.api.client.target import parse_host
 from hbcore.api.client.transport import SSH_CONNECT_S
 from hbcore.api.schema import Action
 from hbcore.api.server.server import Server
-from tests import programs
-from tests.cluster.asking import until
-from tests.unit.backend import Cluster, status
-from tests.unit.listeners import listening
+from tests.support import programs
+from tests.support.api.memory_backend import Cluster, status
+from tests.support.cluster.queries import until
+from tests.support.lvs.servers import listening
+from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.needs("sshd", "ssh", "ssh-keygen", "ssh-agent", "ps", "setpriv")
-TREE = Path(__file__).parents[2]
 USER = getpass.getuser()
 LONG_S = 60.0  # for what comes sooner or later
-HBCTL = f"env PYTHONPATH={TREE} {sys.executable} -m hbcore.cli.hbctl"
+HBCTL = f"env PYTHONPATH={ROOT} {sys.executable} -m hbcore.cli.hbctl"
 
 
 def _own_port() -> socket.socket:
@@ -430,7 +430,7 @@ def test_the_process_ends_at_once_while_ssh_still_hangs(tmp_path: Path) -> None:
             " t = asyncio.create_task(anext(n, None))\n await asyncio.sleep(0.7)\n"
             " print(time.monotonic(), flush=True)\n await s.close()\nasyncio.run(main())"
         )
-        env = {**os.environ, "PYTHONPATH": str(TREE)}
+        env = {**os.environ, "PYTHONPATH": str(ROOT)}
         done = subprocess.run(
             [sys.executable, "-c", code], env=env, capture_output=True, text=True, timeout=LONG_S, check=True
         )
@@ -442,7 +442,7 @@ def test_the_process_ends_at_once_while_ssh_still_hangs(tmp_path: Path) -> None:
 
 
 def test_hbctl_from_afar(place: Place, way: str) -> None:
-    env = {**os.environ, "PYTHONPATH": str(TREE)}
+    env = {**os.environ, "PYTHONPATH": str(ROOT)}
 
     def hbctl(*words: str) -> subprocess.CompletedProcess[str]:
         argv = [sys.executable, "-m", "hbcore.cli.hbctl", "--host", "node1", *words]
@@ -491,5 +491,5 @@ asyncio.run(asyncio.wait_for(main(), 40))
 @pytest.mark.parametrize("program", [HBCTL_MAIN, HBTUI_MAIN], ids=["hbctl", "hbtui"])
 def test_clients_connect_without_linux_only_names(place: Place, way: str, program: str) -> None:
     argv = [sys.executable, "-c", WITHOUT_LINUX + program, "--host", "node1", "status"]
-    done = subprocess.run(argv, check=False, capture_output=True, text=True, cwd=TREE, timeout=LONG_S)
+    done = subprocess.run(argv, check=False, capture_output=True, text=True, cwd=ROOT, timeout=LONG_S)
     assert done.returncode == 0, done.stderr

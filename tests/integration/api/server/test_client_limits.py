@@ -38,9 +38,9 @@ from hbcore.daemon.event_log import Journal
 from hbcore.engine.operator.planner import Ticket
 from hbcore.history.store import Chronicle
 from hbcore.model.keys import Key, Keyring, Method
-from tests.unit.backend import Cluster, Raw, raw, status
-from tests.unit.duo import NAMES
-from tests.unit.lone import Lone
+from tests.support.api.memory_backend import Cluster, Raw, raw, status
+from tests.support.engine.single_node import Lone
+from tests.support.engine.two_nodes import NAMES
 
 VIEWER = '{"id":1,"method":"hello","params":{"role":"viewer"}}'
 CLIENTS, EACH = 20, 10

@@ -29,8 +29,8 @@ from hbcore.api.server.auth import Caller, role_of
 from hbcore.api.server.connection import Peer
 from hbcore.api.server.listener import listen
 from hbcore.api.server.server import KEPT_FOR_ADMIN, MAX_CLIENTS, Server
-from tests.unit.backend import Cluster, raw, status
-from tests.unit.patience import until
+from tests.support.api.memory_backend import Cluster, raw, status
+from tests.support.wait import until
 
 ROOT = os.geteuid() == 0
 

@@ -17,9 +17,9 @@ import pytest
 from hbcore.api import schema
 from hbcore.cli.compat import cl_status
 from hbcore.cli.compat.cl_status import Asked, answer, holding
-from tests.forking import run_module
-from tests.unit.backend import status
-from tests.unit.test_hbctl import NODE1, NODE2, Served
+from tests.integration.cli.test_hbctl import NODE1, NODE2, Served
+from tests.support.api.memory_backend import status
+from tests.support.forking import run_module
 
 PING = "192.168.100.254"
 

@@ -15,9 +15,10 @@ from pathlib import Path
 import pytest
 
 from hbcore.host.neighbor import arp_frames
-from tests.forking import run_module
-from tests.unit.links_net import in_namespace, two_nodes, until
-from tests.unit.test_hbctl import NODE1, TREE, Served
+from tests.integration.cli.test_hbctl import NODE1, Served
+from tests.support.forking import run_module
+from tests.support.net.netns import in_namespace, two_nodes, until
+from tests.support.paths import ROOT
 
 COMPAT = [sys.executable, "-m", "hbcore.cli.compat.main"]
 
@@ -74,7 +75,7 @@ def test_a_name_nobody_had(served: Served) -> None:
 
 
 def send_arp(*words: str) -> subprocess.CompletedProcess[str]:
-    env = {**os.environ, "PYTHONPATH": str(TREE)}
+    env = {**os.environ, "PYTHONPATH": str(ROOT)}
     return subprocess.run(
         [*COMPAT, "send_arp", *words], env=env, capture_output=True, text=True, timeout=60, check=False
     )

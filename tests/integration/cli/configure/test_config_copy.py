@@ -18,7 +18,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.test_ssh import HBCTL, LONG_S, TREE, Place
+from tests.integration.api.client.test_ssh import HBCTL, LONG_S, Place
+from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.needs("sshd", "ssh", "ssh-keygen", "ps", "setpriv")
 KEY, OTHER = "SECRET-0f4c9f0f4c9f0f4c9f0f4c9f0f4c9f", "OLDKEY-1a1b1c1d1e1f1a1b1c1d1e1f1a1b1c"
@@ -49,7 +50,7 @@ class Pair:
         remote = HBCTL.replace("env ", f"env HBCORE_NODE=node1 HBCORE_CONFIG={self.there} ", 1)
         return {
             **os.environ,
-            "PYTHONPATH": str(TREE),
+            "PYTHONPATH": str(ROOT),
             "HBCORE_NODE": "here.example",
             "HBCORE_CONFIG": str(self.here),
             "HBCORE_SSH_CONFIG": str(self.place.config),

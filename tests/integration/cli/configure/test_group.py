@@ -14,10 +14,10 @@ import pytest
 
 from hbcore.admin.check.preflight import examine, failed
 from hbcore.host.storage.config_versions import NAMES, Versions
-from tests.forking import run_module
-from tests.unit.mistakes import BASE, write
+from tests.support.config.invalid_configs import BASE, write
+from tests.support.forking import run_module
+from tests.support.paths import ROOT
 
-ROOT = Path(__file__).resolve().parents[2]
 SHOP = ("192.168.100.110/24/eth0", "Filesystem::/dev/sdb1::/srv::ext4", "ocf:heartbeat:mysql::datadir=/srv/mysql")
 
 

@@ -15,9 +15,9 @@ from pathlib import Path
 import pytest
 
 from hbcore.config.load import load
-from tests.unit.mistakes import SCRIPT
+from tests.support.config.invalid_configs import SCRIPT
+from tests.support.paths import ROOT
 
-ROOT = Path(__file__).resolve().parents[2]
 # As the machine Node1 with eth0 (and a second wire), and a router.
 MACHINE = """
 hostname Node1

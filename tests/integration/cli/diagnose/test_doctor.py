@@ -40,10 +40,10 @@ from hbcore.host import procfs
 from hbcore.host.firewall.inspect_nftables import Packet
 from hbcore.messages import CATALOGUE, say
 from hbcore.model.config import SECOND, Severity
-from tests.forking import run_module
-from tests.unit.mistakes import BASE, write
+from tests.support.config.invalid_configs import BASE, write
+from tests.support.forking import run_module
+from tests.support.paths import ROOT
 
-TREE = Path(__file__).parents[2]
 RESOURCES = "node1 192.168.100.100/24/eth0 Filesystem::/dev/sdb1::/srv/www::ext4 apache2\nnode2 systemd:nginx.service\n"
 
 
@@ -299,7 +299,7 @@ def test_the_worst_comes_first_and_what_is_only_a_note_is_nothing_wrong() -> Non
 
 
 def test_every_finding_has_both_sentences_and_fills_them() -> None:
-    source = (TREE / "hbcore/admin/doctor/rules.py").read_text() + (TREE / "hbcore/cli/diagnose/doctor.py").read_text()
+    source = (ROOT / "hbcore/admin/doctor/rules.py").read_text() + (ROOT / "hbcore/cli/diagnose/doctor.py").read_text()
     known = [code for code in CATALOGUE if code.startswith(("dr-", "fix-"))]
     assert len(known) > 40
     for code in known:

@@ -24,10 +24,10 @@ from hbcore.sim.invariants.checker import Judge
 from hbcore.sim.run import bound_ns, build, run
 from hbcore.sim.scenario import HEAL_NS, Plan, plan
 from hbcore.sim.shrink import shrink
-from tests.forking import run_module
-from tests.unit.mistakes import BASE, write
+from tests.support.config.invalid_configs import BASE, write
+from tests.support.forking import run_module
+from tests.support.paths import ROOT
 
-TREE = Path(__file__).parents[2]
 HBCTL = [sys.executable, "-m", "hbcore.cli.hbctl"]
 
 
@@ -140,7 +140,7 @@ def test_on_a_node_its_own_kernel_is_asked_for_the_guard(tmp_path: Path) -> None
     assert assumed(directory) == {"drill-guard-none" if trouble else "drill-guard-here"}
     without = ["capsh", "--drop=cap_net_admin", "--", "-c", 'exec "$0" "$@"']  # a root that may set up no guard
     line = [*without, *HBCTL, "drill", "--config", str(directory), "--seeds", "1"]
-    done = subprocess.run(line, cwd=TREE, capture_output=True, text=True, timeout=120, check=False)
+    done = subprocess.run(line, cwd=ROOT, capture_output=True, text=True, timeout=120, check=False)
     assert "Simulated without the kernel's guard" in done.stdout and "EPERM" in done.stdout
 
 
@@ -209,7 +209,7 @@ def test_where_nobody_took_over_that_is_said(tmp_path: Path) -> None:
 
 def test_a_killed_worker_is_told(tmp_path: Path) -> None:
     line = [*HBCTL, "drill", "--config", str(write(tmp_path / "ha.d", BASE)), "--seeds", "1000"]
-    with subprocess.Popen(line, cwd=TREE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as playing:
+    with subprocess.Popen(line, cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as playing:
         children = Path(f"/proc/{playing.pid}/task/{playing.pid}/children")
         deadline = time.monotonic() + 60
         while not (workers := children.read_text().split()):
@@ -224,12 +224,12 @@ def test_a_killed_worker_is_told(tmp_path: Path) -> None:
 def test_what_cannot_be_written_is_one_sentence(tmp_path: Path) -> None:
     line = [*HBCTL, "drill", "--config", str(write(tmp_path / "ha.d", BASE)), "--seeds", "1"]
     with open("/dev/full", "w") as full:
-        done = subprocess.run(line, cwd=TREE, stdout=full, stderr=subprocess.PIPE, text=True, timeout=120, check=False)
+        done = subprocess.run(line, cwd=ROOT, stdout=full, stderr=subprocess.PIPE, text=True, timeout=120, check=False)
     assert done.returncode == 1 and done.stderr.startswith("hbctl: The output could not be written")
     assert done.stderr.count("\n") == 1
     ascii_only = {**os.environ, "PYTHONIOENCODING": "ascii"}
     done = subprocess.run(
-        [*line[:-1], "6"], cwd=TREE, env=ascii_only, capture_output=True, text=True, timeout=120, check=False
+        [*line[:-1], "6"], cwd=ROOT, env=ascii_only, capture_output=True, text=True, timeout=120, check=False
     )
     assert (done.returncode, done.stderr) == (0, "")
 
@@ -265,7 +265,7 @@ def begun(directory: Path) -> tuple[subprocess.Popen[str], list[int], int]:
     """A drill that would go on for hours, after some runs; its workers; the terminal it tells its progress."""
     line = [*HBCTL, "drill", "--config", str(directory), "--seeds", "100000"]
     screen, terminal = pty.openpty()
-    main = subprocess.Popen(line, cwd=TREE, stdout=subprocess.PIPE, stderr=terminal, text=True, start_new_session=True)
+    main = subprocess.Popen(line, cwd=ROOT, stdout=subprocess.PIPE, stderr=terminal, text=True, start_new_session=True)
     os.close(terminal)
     shown = b""
     while b"\r2 of 100000 runs" not in shown:
@@ -308,7 +308,7 @@ def test_no_worker_outlives_the_command(tmp_path: Path) -> None:
 def test_a_reader_that_goes_is_no_error(tmp_path: Path) -> None:
     directory = write(tmp_path / "ha.d", BASE)
     command = f"set -o pipefail; {' '.join(HBCTL)} drill --config {directory} --seeds 1 | true"
-    done = subprocess.run(["bash", "-c", command], cwd=TREE, capture_output=True, timeout=120, check=False)
+    done = subprocess.run(["bash", "-c", command], cwd=ROOT, capture_output=True, timeout=120, check=False)
     assert (done.returncode, done.stderr) == (0, b"")
 
 
@@ -329,7 +329,7 @@ sys.exit(main(sys.argv[1:]))
 
 def test_what_broke_is_told_in_a_few_lines(tmp_path: Path) -> None:
     line = [sys.executable, "-c", BROKEN, "drill", "--config", str(write(tmp_path / "ha.d", BASE)), "--seeds", "1"]
-    done = subprocess.run(line, cwd=TREE, capture_output=True, text=True, timeout=300, check=False)
+    done = subprocess.run(line, cwd=ROOT, capture_output=True, text=True, timeout=300, check=False)
     assert (done.returncode, done.stderr) == (1, "")
     text, _, tale_of_it = done.stdout.partition("\nSeed 0, faults: 0. ")
     assert "BROKE: 1 of 1 runs" in text and "Held: " not in text

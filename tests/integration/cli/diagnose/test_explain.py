@@ -13,8 +13,8 @@ from typing import Any
 
 import pytest
 
-from tests.forking import run_module
-from tests.unit.mistakes import BASE, write
+from tests.support.config.invalid_configs import BASE, write
+from tests.support.forking import run_module
 
 FAULTS = {
     "when-power", "when-frozen", "when-process", "when-paused", "when-one-link", "when-all-links", "when-idle",

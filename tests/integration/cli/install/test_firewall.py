@@ -22,11 +22,11 @@ from hbcore.host import clock
 from hbcore.host.firewall.inspect_nftables import Packet
 from hbcore.links.ping import Pinger
 from hbcore.model.config import ClusterConfig, Link, Media
-from tests.forking import run_module
-from tests.unit.links_net import Net, in_namespace, two_nodes, until
-from tests.unit.test_hbctl import TREE
-from tests.unit.test_links_many import BCAST, GROUP6, mcast6, six, ucast6
-from tests.unit.test_links_udp import GROUP, Node, arrived, mcast, opened, shout, silent, ucast
+from tests.integration.links.test_multiple_media import BCAST, GROUP6, mcast6, six, ucast6
+from tests.integration.links.test_udp import GROUP, Node, arrived, mcast, opened, shout, silent, ucast
+from tests.support.forking import run_module
+from tests.support.net.netns import Net, in_namespace, two_nodes, until
+from tests.support.paths import ROOT
 
 LINE = Link("ttyS0", Media.SERIAL, "/dev/ttyS0", "", 0, baud=19200)
 PAIRS = {  # of each medium the line of node1 and of node2
@@ -315,7 +315,7 @@ def hbctl(*words: str) -> subprocess.CompletedProcess[str]:
 
 def test_it_reads_the_files_and_says_where_they_are_wrong(tmp_path: Path) -> None:
     place = tmp_path / "ha.d"
-    shutil.copytree(TREE / "hbcore/lab/ha.d", place)
+    shutil.copytree(ROOT / "hbcore/lab/ha.d", place)
     (place / "authkeys").chmod(0o600)
     done = hbctl("firewall", "--config", str(place), "--json")
     assert done.returncode == 0, done.stderr

@@ -13,9 +13,9 @@ import yaml
 
 from hbcore.cli.install import monitoring
 from hbcore.messages import CATALOGUE
-from tests.unit.test_service_files import hbctl
+from tests.integration.cli.install.test_service import hbctl
+from tests.support.paths import ROOT
 
-TREE = Path(__file__).parents[2]
 SHARE, UNITS = Path("usr/local/share/hbtui"), Path("etc/systemd/system")
 METRICS = {code.removeprefix("metric-") for code in CATALOGUE if code.startswith("metric-")}
 
@@ -79,7 +79,7 @@ def test_what_the_units_call_can_be_called(installed: Path) -> None:
 @pytest.mark.slow
 @pytest.mark.needs("promtool")
 def test_the_alerts_come_when_they_should_and_only_then(installed: Path, tmp_path: Path) -> None:
-    for file in (installed / SHARE / "prometheus-rules.yml", TREE / "tests/data/monitoring/alerts.yml"):
+    for file in (installed / SHARE / "prometheus-rules.yml", ROOT / "tests/data/monitoring/alerts.yml"):
         shutil.copy(file, tmp_path)
     argv = ["promtool", "test", "rules", str(tmp_path / "alerts.yml")]
     done = subprocess.run(argv, capture_output=True, text=True, timeout=60, check=False)

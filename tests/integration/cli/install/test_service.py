@@ -15,7 +15,8 @@ from hbcore.config.parsers import ha_cf_directives
 from hbcore.daemon.event_log import Journal
 from hbcore.host.process import async_writer
 from hbcore.model.effects import Note
-from tests.unit.test_hbctl import HBCTL, TREE
+from tests.integration.cli.test_hbctl import HBCTL
+from tests.support.paths import ROOT
 
 UNIT = "etc/systemd/system/hbcored.service"
 PACEMAKER = "etc/systemd/system/hbtui-pacemaker.service"
@@ -23,7 +24,7 @@ PAGES = ("man8/hbctl.8", "man8/hbcored.8", "man5/hbcore-ha.cf.5")
 
 
 def hbctl(*words: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run([*HBCTL, *words], cwd=TREE, capture_output=True, text=True, timeout=60, check=False)
+    return subprocess.run([*HBCTL, *words], cwd=ROOT, capture_output=True, text=True, timeout=60, check=False)
 
 
 @pytest.fixture(scope="module")
@@ -57,7 +58,7 @@ def test_the_unit_says_what_keeps_services_alive(installed: Path) -> None:
     assert {name: found.get(name) for name in want} == want
     assert "network-online.target" in text and "@" not in text.replace("man:", "")
     argv = found["ExecStart"].split()
-    done = subprocess.run([*argv, "--version"], cwd=TREE, capture_output=True, text=True, timeout=60, check=False)
+    done = subprocess.run([*argv, "--version"], cwd=ROOT, capture_output=True, text=True, timeout=60, check=False)
     assert done.returncode == 0 and done.stdout.startswith("hbcored "), done.stderr
 
 

@@ -13,12 +13,8 @@ import sys
 import time
 from collections.abc import AsyncIterator, Callable, Coroutine, Mapping
 from contextlib import asynccontextmanager
-from pathlib import Path
 
 import pytest
-
-if __name__ == "__main__":
-    sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
 
 from hbcore.daemon.drivers import connection_reset
 from hbcore.daemon.drivers.connection_reset import OldConnections
@@ -29,9 +25,10 @@ from hbcore.ipc.protocol import Clients
 from hbcore.messages import say
 from hbcore.model.config import MS, Address, GroupDef, Resource, Timing, Weight
 from hbcore.model.tcp_flows import Flow, Flows
-from tests.unit.guard_net import swap, ticket
-from tests.unit.patience import later, until
-from tests.unit.test_host_tcp import CLIENT, FOUR, ROOT, SIX, TCP_REPAIR, Server, ip, put
+from tests.integration.host.net.test_tcp_tickle import CLIENT, FOUR, SIX, TCP_REPAIR, Server, ip, put
+from tests.support.net.guard_testbed import swap, ticket
+from tests.support.paths import ROOT, module_name
+from tests.support.wait import later, until
 
 
 class Host:
@@ -207,7 +204,8 @@ CASES: list[Callable[[], Coroutine[None, None, None]]] = [
 @pytest.mark.needs("ip", "unshare", "nft")
 @pytest.mark.parametrize("name", [case.__name__ for case in CASES])
 def test_old_connections(name: str) -> None:
-    world = ["unshare", *([] if os.geteuid() == 0 else ["-Ur"]), "-n", sys.executable, __file__, name]
+    world = ["unshare", *([] if os.geteuid() == 0 else ["-Ur"]), "-n"]
+    world += [sys.executable, "-m", module_name(__file__), name]
     run = subprocess.run(world, cwd=ROOT, capture_output=True, text=True, timeout=60, check=False)
     print(run.stdout)
     assert run.returncode == 0, run.stderr

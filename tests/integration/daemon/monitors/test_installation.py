@@ -10,12 +10,13 @@ import pytest
 
 from hbcore.admin.doctor import collect
 from hbcore.daemon.monitors.installation import fault
+from tests.support.paths import ROOT
 
 REAL = os.path.realpath(sys.executable)
 
 
 async def test_what_could_start_again_has_no_fault(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("PYTHONPATH", str(Path(__file__).parents[2]))
+    monkeypatch.setenv("PYTHONPATH", str(ROOT))
     assert await fault() == ""
 
 

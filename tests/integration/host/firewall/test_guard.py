@@ -14,7 +14,7 @@ from hbcore.engine.pulse.leases import Answer, Swap
 from hbcore.host.firewall.guard import MS, Gate, Guard
 from hbcore.host.netlink.nftables import Message
 from hbcore.host.netlink.nftables_socket import Refused
-from tests.unit.guard_net import (
+from tests.support.net.guard_testbed import (
     CLIENT4,
     NFT,
     NODE4,
@@ -33,7 +33,7 @@ from tests.unit.guard_net import (
     swap,
     ticket,
 )
-from tests.unit.links_net import Net, drop_capabilities, in_namespace, ip, until
+from tests.support.net.netns import Net, drop_capabilities, in_namespace, ip, until
 
 BOTH = (V4, V6)
 W, L = 50 * MS, 300 * MS
@@ -601,7 +601,7 @@ _OTHER = """
 import os, signal, sys
 from hbcore.engine.pulse.leases import Answer
 from hbcore.host.firewall.guard import MS, Gate, Guard
-from tests.unit.guard_net import swap, ticket
+from tests.support.net.guard_testbed import swap, ticket
 guard = Guard()
 assert guard.install([Gate(ip) for ip in sys.argv[1:]]) == ""
 assert ticket(guard, sys.argv[1:], 60_000 * MS) is Answer.DONE

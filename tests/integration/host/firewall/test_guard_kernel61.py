@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from tests.kernel61 import boot
+from tests.tools.kernel61 import boot
 
 
 @pytest.mark.slow
@@ -17,7 +17,7 @@ def test_ten_leases_are_renewed_and_end_on_debian_12s_own_kernel() -> None:
         boot.kernel()
     except (LookupError, subprocess.CalledProcessError) as error:
         pytest.skip(f"Debian's Linux 6.1 cannot be had: {error}")
-    told = boot.boot(["-m", "tests.kernel61.leases"])
+    told = boot.boot(["-m", "tests.tools.kernel61.leases"])
     lines = told.split("\n")
     assert "status 0" in lines, told
     assert any(line.startswith("kernel 6.1.") and line.endswith("PASSED") for line in lines), told

@@ -16,8 +16,8 @@ from typing import Literal
 import pytest
 
 from hbcore.host.firewall.inspect_nftables import Packet, Ruled, dropped, ruleset
-from tests.unit.links_net import in_namespace, ip, two_nodes
-from tests.unit.test_links_udp import arrived, mcast, opened, silent, ucast
+from tests.integration.links.test_udp import arrived, mcast, opened, silent, ucast
+from tests.support.net.netns import in_namespace, ip, two_nodes
 
 ENVIRONMENT = {**os.environ, "XTABLES_LOCKFILE": os.devnull}
 INPUT = "type filter hook input priority 0; policy {policy};"

@@ -12,10 +12,10 @@ from hbcore.engine.pulse.leases import Answer
 from hbcore.host.firewall.guard import MS, Gate, Guard
 from hbcore.model.config import Guard as GuardMode
 from hbcore.model.config import Timing
-from tests.unit import test_gates as pulse_side
-from tests.unit.guard_net import NFT, OTHER4, V4, V6, World, every, exactly, nft, ruleset, shut
-from tests.unit.links_net import in_namespace, until
-from tests.unit.test_host_guard import guarded, opened, renewed
+from tests.integration.host.firewall.test_guard import guarded, opened, renewed
+from tests.integration.pulse import test_guard_renewal as pulse_side
+from tests.support.net.guard_testbed import NFT, OTHER4, V4, V6, World, every, exactly, nft, ruleset, shut
+from tests.support.net.netns import in_namespace, until
 
 FIREWALL = "add table inet filter; add chain inet filter input; add rule inet filter input tcp dport 23 drop"
 FLUSH = "flush ruleset\n"

@@ -9,18 +9,14 @@ import subprocess
 import sys
 import time
 from contextlib import ExitStack
-from pathlib import Path
 
 import pytest
 
-if __name__ == "__main__":
-    sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
-
 from hbcore.host.net import tcp_tickle
 from hbcore.model.tcp_flows import Flow
-from tests.unit.links_net import until
+from tests.support.net.netns import until
+from tests.support.paths import ROOT, module_name
 
-ROOT = Path(__file__).resolve().parents[2]
 FOUR, OTHER, CLIENT = "10.1.1.1", "10.1.1.3", "10.1.1.2"
 TCP_REPAIR = 19  # linux/tcp.h: a socket in it is closed in silence
 SIX, CLIENT6 = "fd00::1", "fd00::2"
@@ -225,7 +221,8 @@ KERNEL = tuple(int(number) for number in os.uname().release.split("-")[0].split(
 def test_tcp(name: str) -> None:
     if name.startswith("firewalls") and KERNEL < SEEN:
         pytest.skip("an older connection tracking may call invalid what is behind the window, too")
-    world = ["unshare", *([] if os.geteuid() == 0 else ["-Ur"]), "-n", sys.executable, __file__, name]
+    world = ["unshare", *([] if os.geteuid() == 0 else ["-Ur"]), "-n"]
+    world += [sys.executable, "-m", module_name(__file__), name]
     paths = {**os.environ, "PATH": f"{os.environ['PATH']}:/usr/sbin:/sbin"}  # a user's own path has no ip and no nft
     run = subprocess.run(world, cwd=ROOT, env=paths, capture_output=True, text=True, timeout=60, check=False)
     assert run.returncode == 0, run.stderr

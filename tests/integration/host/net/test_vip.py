@@ -25,9 +25,6 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-if __name__ == "__main__":
-    sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
-
 import pytest
 from msgspec.structs import replace
 
@@ -49,10 +46,10 @@ from hbcore.messages import say
 from hbcore.model.config import MS, SECOND, Address, GroupDef, Resource, Timing, Weight
 from hbcore.model.effects import Run
 from hbcore.model.events import Done, Outcome, Seen
-from tests.unit.guard_net import owned_by_another, swap, ticket
-from tests.unit.patience import until
+from tests.support.net.guard_testbed import owned_by_another, swap, ticket
+from tests.support.paths import ROOT, module_name
+from tests.support.wait import until
 
-ROOT = Path(__file__).resolve().parents[2]
 VIP, OTHER = "192.168.100.100", "192.168.100.101"
 BASE, PEER = "192.168.100.1", "192.168.100.2"
 GHOST = "02:00:00:00:de:ad"
@@ -135,7 +132,7 @@ class Peer:
     @asynccontextmanager
     async def program(self, *words: str) -> AsyncIterator[asyncio.subprocess.Process]:
         """The file in another role on the peer; it says a line when it is ready."""
-        command = [*self.inside, sys.executable, self._plays, *words]
+        command = [*self.inside, sys.executable, "-m", module_name(self._plays), *words]
         running = await asyncio.create_subprocess_exec(*command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         assert running.stdout is not None
         await running.stdout.readline()
@@ -982,7 +979,12 @@ def run_case(file: str, name: str) -> None:
     """A case of a file, in a world of its own. It has time: all networks of a machine share a lock of the kernel."""
     world = ["unshare", *([] if os.geteuid() == 0 else ["-Ur"]), "-n", "-m", "--fork", "--kill-child"]
     run = subprocess.run(
-        [*world, sys.executable, file, name], cwd=ROOT, capture_output=True, text=True, timeout=110, check=False
+        [*world, sys.executable, "-m", module_name(file), name],
+        cwd=ROOT,
+        capture_output=True,
+        text=True,
+        timeout=110,
+        check=False,
     )
     print(run.stdout)
     assert run.returncode == 0, run.stderr

@@ -1,4 +1,4 @@
-"""Five hundred addresses together, against the real kernel: as test_addresses.py does it."""
+"""Five hundred addresses together, against the real kernel: as test_vip.py does it."""
 
 from __future__ import annotations
 
@@ -6,10 +6,6 @@ import asyncio
 import sys
 from collections import Counter
 from contextlib import suppress
-from pathlib import Path
-
-if __name__ == "__main__":
-    sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
 
 import pytest
 
@@ -20,9 +16,9 @@ from hbcore.host.netlink.client import AddressEvent, Report
 from hbcore.model.config import SECOND, Address, Resource
 from hbcore.model.effects import Run
 from hbcore.model.events import Outcome
-from tests.cluster import test_addresses as four
-from tests.cluster.test_addresses import BASE, Case, captured, ip, ip_batch, put
-from tests.unit.patience import until
+from tests.integration.host.net import test_vip as four
+from tests.integration.host.net.test_vip import BASE, Case, captured, ip, ip_batch, put
+from tests.support.wait import until
 
 MANY = [f"10.20.{n // 250}.{n % 250 + 1}" for n in range(500)]
 CASES: dict[str, Case] = {}

@@ -1,4 +1,4 @@
-"""IPv6 addresses, Neighbour Discovery and addresses with an end against the real kernel: as test_addresses.py does it.
+"""IPv6 addresses, Neighbour Discovery and addresses with an end against the real kernel: as test_vip.py does it.
 
 Our host has eth0, the peer has p0 at the other end. No link-local address is asked for first (accept_dad 0), so that
 all is there at once; ours are added as the agent adds them.
@@ -18,12 +18,8 @@ from contextlib import asynccontextmanager, suppress
 from functools import partial
 from pathlib import Path
 
-from msgspec.structs import replace
-
-if __name__ == "__main__":
-    sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
-
 import pytest
+from msgspec.structs import replace
 
 from hbcore.daemon.drivers.guard import Gatekeeper
 from hbcore.daemon.monitors import host_facts
@@ -39,10 +35,10 @@ from hbcore.model.config import SECOND, Address, ClusterConfig, GroupDef, Guard,
 from hbcore.model.effects import Run
 from hbcore.model.events import Outcome
 from hbcore.model.heartbeat import Service
-from tests.cluster import test_addresses as four
-from tests.cluster.test_addresses import GHOST, Case, Host, ip, put, quick
-from tests.unit.guard_net import ruleset
-from tests.unit.patience import until
+from tests.integration.host.net import test_vip as four
+from tests.integration.host.net.test_vip import GHOST, Case, Host, ip, put, quick
+from tests.support.net.guard_testbed import ruleset
+from tests.support.wait import until
 
 pytestmark = pytest.mark.system
 

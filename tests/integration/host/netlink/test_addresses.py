@@ -12,7 +12,7 @@ from contextlib import closing
 import pytest
 
 from hbcore.host.netlink import rtnetlink
-from tests.unit.links_net import in_namespace, ip
+from tests.support.net.netns import in_namespace, ip
 
 
 @pytest.mark.parametrize("protocol", [socket.NETLINK_ROUTE, 4])  # 4: NETLINK_SOCK_DIAG, for host.tcp

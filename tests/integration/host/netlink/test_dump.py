@@ -9,7 +9,7 @@ from pyroute2 import IPRoute
 
 from hbcore.host.net.vip_placement import HostAddress, Link
 from hbcore.host.netlink.dump import Dumps
-from tests.unit.links_net import in_namespace, ip
+from tests.support.net.netns import in_namespace, ip
 
 
 async def _ours() -> tuple[list[Link], list[HostAddress]]:

@@ -19,8 +19,8 @@ from hbcore.host.firewall.guard import Gate, Guard
 from hbcore.host.firewall.guard_ruleset import TABLE
 from hbcore.host.netlink import nftables
 from hbcore.host.netlink.nftables_socket import ANSWER_NS, Asker, Refused
-from tests.unit.guard_net import NFT
-from tests.unit.links_net import in_namespace
+from tests.support.net.guard_testbed import NFT
+from tests.support.net.netns import in_namespace
 
 NETFILTER = 12
 

@@ -18,9 +18,9 @@ from pathlib import Path
 import pytest
 
 from hbcore.lvs.checks.pgsql import Proofs
-from tests.programs import found
-from tests.unit.listeners import listening, reserved
-from tests.unit.test_director_checks import ask, check
+from tests.integration.lvs.checks.test_runner import ask, check
+from tests.support.lvs.servers import listening, reserved
+from tests.support.programs import found
 
 
 @contextmanager

@@ -16,9 +16,9 @@ import pytest
 
 from hbcore.lvs.checks.base import Check
 from hbcore.lvs.checks.runner import Asker
-from tests.unit.links_net import in_namespace, ip, two_nodes
-from tests.unit.listeners import listening
-from tests.unit.test_director_checks import ask, check
+from tests.integration.lvs.checks.test_runner import ask, check
+from tests.support.lvs.servers import listening
+from tests.support.net.netns import in_namespace, ip, two_nodes
 
 Reply = Callable[[bytes], list[bytes]]
 

@@ -6,8 +6,8 @@ import asyncio
 
 import pytest
 
-from tests.unit.listeners import Manner, listening
-from tests.unit.test_director_checks import ask, check
+from tests.integration.lvs.checks.test_runner import ask, check
+from tests.support.lvs.servers import Manner, listening
 
 
 def pages(replies: dict[str, str], heard: list[str]) -> Manner:

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from hbcore.messages import say
-from tests.unit.listeners import Manner, leaving, listening, reciting
-from tests.unit.test_director_checks import ask, check
+from tests.integration.lvs.checks.test_runner import ask, check
+from tests.support.lvs.servers import Manner, leaving, listening, reciting
 
 LOGIN = "\n login=me\n passwd=hun ter\\2"
 IMAP = {"a LOGIN": "* CAPABILITY IMAP4\r\na OK in\r\n"}

@@ -16,7 +16,7 @@ from hbcore.lvs.checks.base import Answer, Check
 from hbcore.lvs.checks.runner import Asker
 from hbcore.lvs.desired_table import check_of
 from hbcore.messages import CATALOGUE, say
-from tests.unit.listeners import Manner, flooding, leaving, listening, saying, silent
+from tests.support.lvs.servers import Manner, flooding, leaving, listening, saying, silent
 
 ASKED = sorted({*SERVICE_BY_PORT.values(), "simpletcp"} - {*STRANGE})
 WORDS = 'login="me"\n passwd="hunter2"\n request="http://x/"\n receive="never said"\n checkcommand=false\n'

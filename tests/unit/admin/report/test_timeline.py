@@ -12,7 +12,7 @@ from hbcore.admin.report.timeline import Story, View, tell
 from hbcore.api.schema import Alarm, Event, Record, Status
 from hbcore.cli.diagnose.report import page
 from hbcore.messages import say
-from tests.unit.backend import status
+from tests.support.api.memory_backend import status
 
 ONE, TWO = (node.name for node in status().nodes)
 GROUP = status().groups[0].name

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from hbcore.api.client.status_decoder import Recall
 from hbcore.api.sanitize import decode
 from hbcore.api.schema import Status
-from tests.tui.fixtures import many, troubled
+from tests.support.tui.memory_cluster import many, troubled
 
 
 def test_what_it_returns_is_what_was_told() -> None:

@@ -6,7 +6,6 @@ Invariant: the meaning is read back by haresources.parse and hbcore_yaml.parse, 
 from __future__ import annotations
 
 import difflib
-from pathlib import Path
 
 import pytest
 
@@ -14,8 +13,9 @@ from hbcore.config.edit import haresources_edit
 from hbcore.config.edit.group_edit import Edit, Files, add, delete, edit
 from hbcore.config.parsers import haresources, hbcore_yaml
 from hbcore.model.config import Severity
+from tests.support.paths import ROOT
 
-TREES = Path(__file__).parents[1] / "data/trees"
+TREES = ROOT / "tests/data/trees"
 OWN = {
     "tabs-and-notes": "node1 192.168.1.1/24 \\\n      Filesystem::/dev/sdb1::/srv::ext4 \\\n      apache # shop\n"
     "# next\nnode2\t10.0.0.1\tnamed   # dns\n",

@@ -6,7 +6,6 @@ Where ldirectord 4.12 has a defect, the right behaviour is tested, and the test 
 from __future__ import annotations
 
 import random
-from pathlib import Path
 
 import pytest
 from hypothesis import given, settings
@@ -15,8 +14,9 @@ from hypothesis import strategies as st
 from hbcore.admin.check.preflight import render
 from hbcore.config.lvs.ldirectord import KNOWN, parse
 from hbcore.config.lvs.model import Director, Forward, Place, Virtual
+from tests.support.paths import ROOT
 
-TUTORIAL = Path(__file__).resolve().parents[1] / "data/tutorial/5-ldirectord"
+TUTORIAL = ROOT / "tests/data/tutorial/5-ldirectord"
 WEB = "virtual=10.0.0.100:80\n\treal=10.0.0.1:80 gate\n\treal=10.0.0.2:80 gate 3\n"
 
 

@@ -1,9 +1,8 @@
-"""ha.cf as heartbeat reads it: times, order, links, and what is known but idle. Refusals are in mistakes.py."""
+"""ha.cf as heartbeat reads it: times, order, links, and what is known but idle. Refusals are in invalid_configs.py."""
 
 from __future__ import annotations
 
 import re
-from pathlib import Path
 
 import pytest
 
@@ -13,9 +12,9 @@ from hbcore.config.syntax.lines import Findings
 from hbcore.config.timing import Source, complete
 from hbcore.model.config import MS, SECOND, Chosen, Media, Severity, Timing
 from hbcore.model.timing import lease_of
+from tests.support.paths import ROOT
 
 NODES = "node node1 node2\nmcast eth0 225.0.0.1 694 1 0\n"
-ROOT = Path(__file__).resolve().parents[2]
 
 
 def read(text: str) -> ha_cf.HaCf:

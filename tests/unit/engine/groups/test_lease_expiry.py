@@ -21,8 +21,8 @@ from hbcore.model.events import (
     Outcome,
 )  # fmt: skip
 from hbcore.model.heartbeat import Stand
-from tests.unit.duo import VIP
-from tests.unit.lone import Lone, found, owner, shut
+from tests.support.engine.single_node import Lone, found, owner, shut
+from tests.support.engine.two_nodes import VIP
 
 
 @pytest.mark.rule("guard")

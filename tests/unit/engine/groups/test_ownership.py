@@ -33,8 +33,8 @@ from hbcore.model.events import (
     Stalled,
 )  # fmt: skip
 from hbcore.model.heartbeat import Mode, Stand, State, Verdict
-from tests.unit.duo import PING, VIP
-from tests.unit.lone import KNOWN, MINE, PEERS, START, Lone, owner, resting, standby
+from tests.support.engine.single_node import KNOWN, MINE, PEERS, START, Lone, owner, resting, standby
+from tests.support.engine.two_nodes import PING, VIP
 
 FORMER = b"\2\0\0\0\0\x63"
 

@@ -12,7 +12,7 @@ from hbcore.model.config import MS, SECOND, Address, Care, OnFail, Resource
 from hbcore.model.effects import Run
 from hbcore.model.events import Actor, Asked, Done, Outcome
 from hbcore.model.heartbeat import Mode, Stand, State
-from tests.unit.lone import Lone, owner
+from tests.support.engine.single_node import Lone, owner
 
 EVERY_MS = 10_000
 BEHIND = Resource("mailer", "script", "mailer")

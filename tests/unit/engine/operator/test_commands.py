@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.unit.duo import NAMES
-from tests.unit.test_engine_plans import STATES, at, in_state, plans
+from tests.support.engine.two_nodes import NAMES
+from tests.unit.engine.operator.test_planner import STATES, at, in_state, plans
 
 
 @pytest.mark.parametrize("state", STATES)

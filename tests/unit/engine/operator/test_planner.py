@@ -1,7 +1,9 @@
-"""What an operator is shown before an order, in every state of two nodes that matters (test_engine_orders.py: it
+"""What an operator is shown before an order, in every state of two nodes that matters (test_commands.py: it
 comes true).
 
-    python -m tests.unit.test_engine_plans      writes tests/data/plans.txt anew: read `git diff` before you commit it
+    python -m tests.unit.engine.operator.test_planner
+
+rewrites tests/data/plans.txt; review `git diff` before you commit it.
 
 In that file an answer that is the same as at home is left out. Must not know sentences.
 """
@@ -9,7 +11,6 @@ In that file an answer that is the same as at home is left out. Must not know se
 from __future__ import annotations
 
 from collections.abc import Callable
-from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
@@ -20,10 +21,11 @@ from hbcore.model.commands import Line, Order, Plan, Verb
 from hbcore.model.config import SECOND, GroupDef, Resource, Weight
 from hbcore.model.events import Actor, Asked, Facts, GroupFacts
 from hbcore.model.heartbeat import Service
-from tests.unit.duo import NAMES, PING, Duo, config
+from tests.support.engine.two_nodes import NAMES, PING, Duo, config
+from tests.support.paths import ROOT
 
 A, B = NAMES
-FILE = Path(__file__).parents[1] / "data/plans.txt"
+FILE = ROOT / "tests/data/plans.txt"
 
 
 def two_groups(home: str = B) -> Duo:

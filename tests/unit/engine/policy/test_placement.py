@@ -23,8 +23,8 @@ from hbcore.model.events import (
     Tick,
 )  # fmt: skip
 from hbcore.model.heartbeat import Mode, Stand, State, Verdict
-from tests.unit.duo import PING
-from tests.unit.lone import KNOWN, Lone, owner, resting, standby
+from tests.support.engine.single_node import KNOWN, Lone, owner, resting, standby
+from tests.support.engine.two_nodes import PING
 
 OBSTACLES = (
     "",

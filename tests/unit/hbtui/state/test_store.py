@@ -10,7 +10,7 @@ import pytest
 from hbcore.api.client.public import ControlError, way_to
 from hbcore.api.schema import Event
 from hbtui.state.store import EVENTS_KEPT, STALE_S, Store
-from tests.tui.fixtures import ONE, TWO, many, two_nodes
+from tests.support.tui.memory_cluster import ONE, TWO, many, two_nodes
 
 
 def test_the_screen_stays_with_its_source_while_that_is_fresh() -> None:

@@ -20,8 +20,8 @@ from hbcore.model.config import MS, SECOND, Timing
 from hbcore.model.heartbeat import MAX_BYTES, Echo, LifeKey
 from hbcore.model.keys import Key
 from hbcore.model.tcp_flows import AGAIN_NS, MAX_FLOWS, MAX_PAGES, Flow, Flows, Page, Roll, is_host
-from tests.unit.test_wire import CLUSTER, KEYS, RING, SHA1, YOUNG
-from tests.unit.test_wire_fuzz import damaged, misused, unsigned
+from tests.unit.links.codec.test_envelope import CLUSTER, KEYS, RING, SHA1, YOUNG
+from tests.unit.links.codec.test_fuzz import damaged, misused, unsigned
 
 FOUR, SIX = "192.168.100.100", "fd00:100::100"
 LIFE: LifeKey = (1_753_000_000, 1, 2**64 - 1)
