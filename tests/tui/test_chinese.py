@@ -10,8 +10,8 @@ from rich.cells import cell_len
 from hbcore.messages import i18n
 from tests.support.tui.memory_cluster import troubled
 from tests.support.tui.pilot import NARROW, WIDE, window
+from tests.support.tui.terminal import node
 from tests.support.tui.tmux import Tmux
-from tests.tui.terminal.test_terminal import node
 
 FRAMES = {"│": "│", "╭": "╮", "╰": "╯"}  # how a line of a pane begins and ends
 

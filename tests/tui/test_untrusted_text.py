@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import msgspec
 import pytest
 
-from hbcore.api.schema import Action, Plan, Status
+from hbcore.api.schema import Action, Plan
 from tests.support.tui.memory_cluster import troubled
 from tests.support.tui.pilot import NARROW, WIDE, window
+from tests.support.tui.untrusted_status import hostile_status
 
 HOSTILE = {
     "closing-tag": "[/x]",
@@ -18,32 +17,6 @@ HOSTILE = {
     "wide-and-combining": "节点一资源组名很长很长很长" + "e\u0301\u0301\u0301\u200b" * 9,
     "endless": "line\nline\ttab" + "x" * 9000,
 }
-# Words of the protocol: another word here is another state, tried on its own below.
-KEPT = {"api", "code"}
-
-
-def spoiled(value: Any, text: str) -> Any:
-    """`value` with `text` put in front of every string of it."""
-    if isinstance(value, str):
-        return text + value
-    if isinstance(value, list):
-        return [spoiled(item, text) for item in value]
-    if isinstance(value, dict):
-        return {key: item if key in KEPT | CLOSED else spoiled(item, text) for key, item in value.items()}
-    return value
-
-
-# Closed sets of the schema: a server cannot send others, the decoder refuses them.
-CLOSED = {"level", "kind", "severity", "weight", "wanted", "source"}
-
-
-def hostile_status(text: str) -> Status:
-    plain = msgspec.to_builtins(troubled())
-    made = spoiled(plain, text)
-    for kind in ("nodes", "links", "groups", "pings"):
-        for new, old in zip(made[kind], plain[kind], strict=True):
-            new["state"] = old["state"]
-    return msgspec.convert(made, Status)
 
 
 @pytest.mark.parametrize(

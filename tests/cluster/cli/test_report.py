@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 
 from hbcore.lab.lab import TEMPLATE
-from tests.cluster.network.test_interface_hotplug import WIRE, cable
 from tests.support.cluster.harness import Cluster
+from tests.support.cluster.hotplug import WIRE, cable
 from tests.support.cluster.queries import HOST, acquainted, told, until, write
 from tests.support.cluster.tutorial_setups import strong
 

@@ -9,8 +9,13 @@ import time
 
 import pytest
 
-from tests.support.cluster import failover_scenario
-from tests.support.cluster.failover_scenario import NEW, ROTATION, no_beat_lost, rotate
+from tests.support.cluster.failover_scenario import (
+    NEW,
+    ROTATION,
+    assert_failover_and_failback,
+    no_beat_lost,
+    rotate,
+)
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import (
     GROUP,
@@ -31,21 +36,10 @@ from tests.support.cluster.queries import (
     write,
 )
 
-OFF_MS, BACK_MS = 2000.0, 1000.0
-
-
-def away_and_home(c: Cluster) -> None:
-    """There and back within loose limits; what the machine itself stood still counts twice, as in `own_ms`."""
-    begun = time.monotonic()
-    took = failover_scenario.away_and_home(c)
-    stalled = 2 * c.stalls.longest_ms(begun)
-    print(took, stalled)
-    assert max(took.off, took.off_page) <= OFF_MS + stalled and took.back <= BACK_MS + stalled, (took, stalled)
-
 
 def test_power_loss_moves_the_service_and_power_brings_it_home(cluster: Cluster) -> None:
     assert group(cluster, "node2")["node"] == HOST["node1"]
-    away_and_home(cluster)
+    assert_failover_and_failback(cluster)
     until(lambda: group(cluster, "node2")["node"] == HOST["node1"])
     assert "taken-over" in codes(cluster, "node2")
     assert not [code for code in codes(cluster, "node2") if code in ("yielded", "both-hold", "vip-conflict")]
@@ -83,7 +77,7 @@ def test_keys_are_rotated_under_traffic_and_no_beat_is_lost(cluster: Cluster) ->
             write(cluster.folder(node, "config") / "authkeys", ROTATION[-1])
         report = cluster.report(begun)
         assert [owner["node"] for owner in report["owners"]] == ["node1"]
-    away_and_home(cluster)  # and node1 boots with the new key
+    assert_failover_and_failback(cluster)  # and node1 boots with the new key
 
 
 @pytest.mark.slow
@@ -91,7 +85,7 @@ def test_keys_are_rotated_under_traffic_and_no_beat_is_lost(cluster: Cluster) ->
 def test_the_fourth_failback_in_ten_minutes_stays_and_says_why(cluster: Cluster) -> None:
     begun = time.monotonic()
     for _ in range(3):
-        away_and_home(cluster)
+        assert_failover_and_failback(cluster)
         both_hear(cluster)
     with judged(cluster):
         cluster.power_off("node1")

@@ -19,9 +19,9 @@ from typing import Any
 
 import pytest
 
-from tests.cluster.resources.test_tutorial_setups import HURRY, NEEDS, at, site
 from tests.support.cluster.harness import VIP, Cluster, Ran
 from tests.support.cluster.queries import HOST, both_hear, events, group, newest, told, until
+from tests.support.cluster.web_site import HURRY, NEEDS, at, site
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.system

@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.resources.test_tutorial_setups import HURRY, NEEDS, QUICK, Writer, at, rows, site, told_rows
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import HOST, alarms, codes, judged, until, write
+from tests.support.cluster.web_site import HURRY, NEEDS, QUICK, Writer, at, rows, site, told_rows
 
 HA_CF = "logfile /var/log/ha-log\nmcast eth0 225.100.0.1 694 1 0\nnode {nodes}\nping 192.168.100.254\n"
 WEB = "node1 192.168.100.100/24/eth0 httpd\n"

@@ -12,20 +12,18 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from tests.cluster.lab.test_lab import assert_silent
 from tests.support.cluster.harness import Cluster
+from tests.support.cluster.lab_checks import assert_gone, assert_silent, family, outside, table
 from tests.support.cluster.queries import until
 from tests.support.cluster.source_copy import copied
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.system
-
-CLEAR_S = 30.0
 
 
 @pytest.fixture
@@ -41,48 +39,6 @@ def alone() -> Iterator[list[str]]:
         world.stdout.readline()
         yield ["nsenter", "-t", str(world.pid), "-n", "-m"]
         world.stdin.close()
-
-
-def outside(alone: Sequence[str] = ()) -> tuple[str, str, str]:
-    """Links by name, named network namespaces, and mounts, as this machine has them, or the world of `alone`."""
-
-    def said(*argv: str) -> str:
-        return subprocess.run([*alone, *argv], capture_output=True, text=True, check=True).stdout
-
-    names = "\n".join(line.split(": ")[1] for line in said("ip", "-o", "link").splitlines())
-    return names, said("ip", "netns"), said("cat", "/proc/mounts")
-
-
-def table() -> dict[int, tuple[int, str, str]]:
-    """pid -> (parent, state, start time) of every process that runs."""
-    found = {}
-    for name in filter(str.isdigit, os.listdir("/proc")):
-        try:
-            fields = Path(f"/proc/{name}/stat").read_text().rpartition(")")[2].split()
-        except OSError:
-            continue
-        found[int(name)] = (int(fields[1]), fields[0], fields[19])
-    return found
-
-
-def family(root: int) -> set[tuple[int, str]]:
-    """(pid, start time) of a process and all that descend from it."""
-    now = table()
-    members = {root}
-    while more := {pid for pid, (parent, _, _) in now.items() if parent in members} - members:
-        members |= more
-    return {(pid, now[pid][2]) for pid in members if pid in now}
-
-
-def assert_gone(members: set[tuple[int, str]], before: tuple[str, str, str], alone: Sequence[str] = ()) -> None:
-    end = time.monotonic() + CLEAR_S
-    while True:
-        now = table()
-        left = {pid for pid, start in members if pid in now and now[pid][2] == start and now[pid][1] != "Z"}
-        if not left and outside(alone) == before:
-            return
-        assert time.monotonic() < end, (left, [Path(f"/proc/{p}/cmdline").read_bytes() for p in left])
-        time.sleep(0.02)
 
 
 @pytest.mark.slow

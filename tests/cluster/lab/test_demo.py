@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from tests.cluster.lab.test_lab import PYTHON, TAKE
+from tests.support.cluster.lab_checks import PYTHON, TAKE
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.system

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import os
 import socket
-import sys
 import time
 from pathlib import Path
 from typing import Any
@@ -16,12 +15,12 @@ from typing import Any
 import pytest
 
 from tests.support.cluster.harness import VIP, Cluster, Refused
+from tests.support.cluster.lab_checks import PYTHON, TAKE, assert_silent
 from tests.support.cluster.queries import own_ms, until
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.system
 
-PYTHON = os.path.realpath(sys.executable)
 
 # Sends ten datagrams to a group or address, or counts those that come until /tmp/sent is there. argv: send|count TARGET
 # PORT OWN_ADDRESS
@@ -47,16 +46,6 @@ else:
         while select.select([s], [], [], 0.1)[0]:
             got += s.recv(64) == b"beat"
     print(got)
-"""
-
-# Takes the service's address and says so, as any cluster manager does.
-TAKE = f"""
-import socket, struct, subprocess
-subprocess.run(["ip", "addr", "add", "{VIP}/24", "dev", "eth0"], check=True)
-s = socket.socket(socket.AF_PACKET, socket.SOCK_RAW)
-s.bind(("eth0", 0x0806))
-mac, ip = s.getsockname()[4], socket.inet_aton("{VIP}")
-s.send(b"\\xff" * 6 + mac + struct.pack("!HHHBBH", 0x0806, 1, 0x0800, 6, 4, 1) + mac + ip + bytes(6) + ip)
 """
 
 
@@ -172,12 +161,6 @@ def test_power_off_is_at_once_and_the_disk_lasts(lab: Cluster) -> None:
 
 def at_once(offs: list[dict[str, Any]]) -> bool:
     return any(off["kill_ms"] < 20 and off["dead_ms"] < 200 for off in offs)
-
-
-def assert_silent(off: dict[str, Any], report: dict[str, Any]) -> None:
-    """Nothing answered after its link was down; the client may have read the last answer a little later."""
-    late_ms = (report["echo"]["from"] - off["at"]) * 1000 - off["link_ms"]
-    assert late_ms <= 20 + report["machine_ms"], (off, report)
 
 
 def test_an_outage_is_measured_as_long_as_it_was(lab: Cluster) -> None:

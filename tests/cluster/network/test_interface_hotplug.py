@@ -5,9 +5,7 @@ Must not know how a device is waited for.
 
 from __future__ import annotations
 
-import os
 import shutil
-import subprocess
 from pathlib import Path
 from typing import Any
 
@@ -15,23 +13,12 @@ import pytest
 
 from hbcore.lab.lab import TEMPLATE
 from tests.support.cluster.harness import Cluster
+from tests.support.cluster.hotplug import BRIDGE, WIRE, cable
 from tests.support.cluster.queries import HOST, codes, until
 
 pytestmark = pytest.mark.system
 
 LATE = "10.91.0.100"
-BRIDGE, WIRE = "br7", "hb1"
-
-
-def cable(c: Cluster) -> None:
-    """A second wire between the nodes, with a device of the same name at both ends."""
-    one, two = (c.pids(node, "pulse")[0] for node in HOST)
-    user = [] if os.geteuid() == 0 else ["--user", "--preserve-credentials"]
-    made = f"ip link add {WIRE} type veth peer name {WIRE} netns {two}"
-    subprocess.run(["nsenter", "-t", str(one), *user, "--net", *made.split()], check=True)
-    for number, node in enumerate(HOST, 1):
-        assert c.run(node, "ip", "link", "set", WIRE, "up").code == 0
-        assert c.run(node, "ip", "addr", "add", f"10.92.0.{number}/24", "dev", WIRE).code == 0
 
 
 def bridge(c: Cluster, node: str) -> None:

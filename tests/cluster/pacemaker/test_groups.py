@@ -13,11 +13,12 @@ from functools import partial
 
 import pytest
 
-from tests.cluster.pacemaker.test_backend import NODES, START_S, mon, online, status, where
-from tests.cluster.pacemaker.test_backend import pytestmark as pytestmark
-from tests.integration.api.server.test_server import PROBE
+from tests.support.api.client_probe import PROBE
 from tests.support.cluster.harness import Cluster
+from tests.support.cluster.pacemaker import NODES, REQUIREMENTS, START_S, mon, online, status, where
 from tests.support.cluster.queries import until
+
+pytestmark = REQUIREMENTS
 
 IP, DUMMY = "192.168.100.101/24", "ocf:heartbeat:Dummy"
 NOTE = "crm_attribute", "--type", "crm_config", "--name", "note", "--update"

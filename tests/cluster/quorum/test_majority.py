@@ -9,19 +9,11 @@ from functools import partial
 import pytest
 
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.queries import alarms, assert_nothing_lost, codes, group, judged, own_ms, until, write
+from tests.support.cluster.majority import NODES, files
+from tests.support.cluster.queries import alarms, assert_nothing_lost, codes, group, judged, own_ms, until
 
-NODES = ("node1", "node2", "node3")
-HA_CF = "logfile /var/log/ha-log\nmcast eth0 225.100.0.1 694 1 0\nnode node1 node2 node3\nping 192.168.100.254\n"
-WEB = "node1 192.168.100.100/24/eth0 httpd\n"
 WITNESS = "schema: 1\nwitness: [node3]\n"
 OFF_MS, MOVE_MS = 2000.0, 1000.0  # loose, for a busy machine must not fail a correct cluster
-
-
-def files(c: Cluster, yaml: str = "schema: 1\n") -> None:
-    for node in NODES:
-        for name, text in (("ha.cf", HA_CF), ("haresources", WEB), ("hbcore.yaml", yaml)):
-            write(c.folder(node, "config") / name, text)
 
 
 @pytest.fixture

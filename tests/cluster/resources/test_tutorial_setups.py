@@ -6,13 +6,10 @@ simulate: a controller that acknowledges writes it has only in a cache, and a di
 
 from __future__ import annotations
 
-import json
 import os
 import sys
 import time
-from collections.abc import Callable, Iterator
-from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import contextmanager
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -22,53 +19,14 @@ from tests.support.cluster.harness import VIP, Cluster
 from tests.support.cluster.queries import HOST, alarms, assert_one_owner, both_hear, codes, group, newest, told, until
 from tests.support.cluster.shared_disk import SharedDisk
 from tests.support.cluster.tutorial_setups import SECOND, SETUPS, configuration, fill
-from tests.support.paths import ROOT
+from tests.support.cluster.web_site import HURRY, NEEDS, QUICK, Writer, at, rows, site, told_rows
 
-NEEDS = ("apache2", "mariadbd", "mkfs.ext4", "losetup", "/usr/lib/ocf/resource.d/heartbeat/Filesystem")
 pytestmark = [
     pytest.mark.needs(*NEEDS),
     pytest.mark.timeout(400),
     pytest.mark.skipif(os.geteuid() != 0, reason="a loop device and its file system are root's to mount"),
 ]
-HURRY = 60  # a database's start and stop on two busy cores
-QUICK = "{monitor: 1}"  # a killed service is noticed within a second, not ten
 ROWS = 60  # written before each failover, and after the last
-
-
-@contextmanager
-def site(name: str, folder: Path, yaml: str = "") -> Iterator[tuple[Cluster, SharedDisk]]:
-    """Setup `name`, started and served by node1. At its end the disk was never mounted twice, and is whole."""
-    setup = SETUPS[name]
-    with SharedDisk(folder) as disk:
-        fill(setup, disk)
-        config = configuration(setup, folder)
-        if yaml:
-            (config / "hbcore.yaml").write_text(f"schema: 1\ngroups:\n  {VIP}:\n    resources:\n{yaml}")
-        with Cluster(config=config) as c:
-            disk.attach(c)
-            c.start()
-            home(c)
-            yield c, disk
-            assert disk.double == [] and disk.looks > 50, disk.double
-        until(lambda: disk.mounted() == [], 10)
-        disk.check()
-
-
-def at(c: Cluster) -> str:
-    """The node that says it runs the group, "" while it does not run whole."""
-    for node in HOST:
-        try:
-            (found,) = (g for g in c.status(node)["groups"] if g["name"] == VIP)
-        except OSError:
-            continue
-        if found["state"] == "started" and found["node"] == HOST[node]:
-            return node
-    return ""
-
-
-def home(c: Cluster) -> None:
-    both_hear(c)
-    until(lambda: at(c) == "node1", HURRY)
 
 
 def resource(c: Cluster, node: str, name: str) -> dict[str, Any]:
@@ -179,45 +137,6 @@ def test_a_stop_that_hangs_is_killed_and_blocks_and_nothing_is_mounted_twice(tmp
 # -- databases ---------------------------------------------------------------------------------------------------------
 
 
-class Writer:
-    """Writes numbered rows through the address while inside; `kept` afterwards."""
-
-    def __init__(self, c: Cluster, kind: str, folder: Path) -> None:
-        self._c, self._stop = c, folder / "stop"
-        self._argv = [
-            sys.executable,
-            str(ROOT / "tests/support/processes/database_writer.py"),
-            kind,
-            VIP,
-            str(self._stop),
-        ]
-        self._pool = ThreadPoolExecutor(1)
-        self._done: Future[Any] | None = None
-
-    def __enter__(self) -> Writer:
-        self._done = self._pool.submit(self._c.run, "client", *self._argv, timeout=380)
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self._stop.touch()
-        self._pool.shutdown()
-
-    def finish(self) -> None:
-        """The end of it; `said` is what it came to."""
-        self._stop.touch()
-        assert self._done is not None
-        ran = self._done.result(20)
-        assert ran.code == 0, ran.err
-        self.said = json.loads(ran.out)
-
-
-def rows(c: Cluster) -> set[int]:
-    node = until(lambda: at(c), HURRY)
-    done = c.run(node, "mariadb", "-S", "/run/mysqld/mysqld.sock", "-N", "-B", "site", "-e", "SELECT number FROM posts")
-    assert done.code == 0, done.err
-    return set(map(int, done.out.split()))
-
-
 def written(c: Cluster) -> None:
     """Returns when the table has ROWS more."""
     before = len(rows(c))
@@ -301,13 +220,3 @@ def test_a_page_that_writes_to_its_database_over_failovers(tmp_path: Path) -> No
         writer.finish()
         found = rows(c)
     told_rows(writer, found)
-
-
-def told_rows(writer: Writer, found: set[int]) -> None:
-    kept, said = set(writer.said["kept"]), writer.said
-    lost = sorted(kept - found)
-    print(
-        f"{len(kept)} rows acknowledged of {said['tried']}, {len(lost)} lost; longest without an acknowledgement "
-        f"{said['gap_s']} s; {said['lost_connections']} writes failed"
-    )
-    assert lost == [] and len(kept) > 100

@@ -15,11 +15,11 @@ import pytest
 from msgspec import Struct
 
 from hbcore.lab.lab import TEMPLATE
-from tests.cluster.terminal.test_failover import page_moves
-from tests.cluster.terminal.test_group_form import ADD, SECOND, open_last
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import acquainted, until
 from tests.support.cluster.tutorial_setups import strong
+from tests.support.tui.group_form import ADD, SECOND, open_last
+from tests.support.tui.switchover import page_moves
 from tests.support.tui.tmux import INSIST_S, WIDE, Tmux
 
 pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout", "ip", "nsenter")]

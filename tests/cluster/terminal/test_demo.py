@@ -13,8 +13,8 @@ import pytest
 from hbcore.api.client.public import Question
 from hbtui.demo import Demo, LabState, NodeState, Seen
 from tests.support.tui.pilot import window
+from tests.support.tui.terminal import Terminal
 from tests.support.wait import until
-from tests.tui.terminal.test_terminal import Terminal
 
 
 def children_of(pid: int) -> set[int]:

@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.resources.test_tutorial_setups import HURRY, at, site
 from tests.support.cluster.harness import VIP
 from tests.support.cluster.queries import HOST, until
 from tests.support.cluster.tutorial_setups import MOUNT
+from tests.support.cluster.web_site import HURRY, at, site
 from tests.support.tui.tmux import WIDE, Tmux
 
 

@@ -11,11 +11,11 @@ import pytest
 
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import own_ms
+from tests.support.tui.switchover import page_moves
 from tests.support.tui.tmux import NARROW, WIDE, Header, Tmux, header_of
 
 pytestmark = pytest.mark.needs("tmux", "timeout", "ip", "nsenter")
 
-MOVED_S = 15.0  # from the key to the page's own answer, on a busy machine
 LAG_S = 1.5  # the age on the screen is never further behind the truth: it is said from 1.2 s on
 LIVE_S = 2.0  # after SIGCONT
 GROUP = "192.168.100.100"
@@ -24,19 +24,6 @@ GROUP = "192.168.100.100"
 def started(c: Cluster) -> None:
     c.start()
     c.wait_served(by="node1", timeout=40)
-
-
-def page_moves(c: Cluster, tmux: Tmux, to: str, plan: tuple[str, str, str], shown: str) -> None:
-    """The plan `plan` (pane, key, title), read and confirmed, brings the page to `to`; the plan named it before."""
-    dialog = tmux.propose(*plan)
-    assert shown in dialog, f"not in the plan: {shown}\n{dialog}"
-    at = tmux.confirm()
-    took = c.wait_served(by=to, timeout=MOVED_S) - at
-    report = c.report(at)
-    print(
-        f"{plan[2]}: page steadily from {to} after {took:.2f} s, "
-        f"outage {report['echo']['ms']:.0f} ms, page {report['page']['ms']:.0f} ms"
-    )
 
 
 def stopped(c: Cluster, tmux: Tmux, seconds: float) -> tuple[str, list[tuple[float, Header]]]:

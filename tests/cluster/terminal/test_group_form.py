@@ -19,17 +19,13 @@ from tests.support.cluster.harness import TUTORIAL, VIP, Cluster
 from tests.support.cluster.queries import HOST, acquainted, until
 from tests.support.cluster.shared_disk import SharedDisk
 from tests.support.cluster.tutorial_setups import FILES, strong, tables
+from tests.support.tui.group_form import ADD, DISK, INSTALLED, SECOND, SITE_WITH_DATABASE, THIRD, open_last
 from tests.support.tui.tmux import INSIST_S, NARROW, WIDE, Tmux
 
 pytestmark = pytest.mark.needs("tmux", "timeout", "ip", "nsenter")
-SECOND, THIRD = "192.168.100.101", "192.168.100.102"
-DISK = "/run/sdb1"
-ADD = ("a", "Down", "Down", "Down", "Enter", *SECOND, "Enter", "y")
 
 
 SITE = ("a", "Enter", *VIP, "Enter", "y")
-SITE_WITH_DATABASE = ("a", "Down", "Enter", *VIP, "Enter", *DISK, "Enter", "y")
-INSTALLED = "mkdir -p /var/log/apache2 /var/www/html"  # by Apache's package; a node of the lab has its own /var
 PACE_S = 0.15  # of a quick typist
 
 
@@ -50,22 +46,6 @@ def _groups(c: Cluster) -> dict[str, list[str]]:
         for node in HOST
     )
     return one if one == two else {}
-
-
-def open_last(tmux: Tmux, key: str, title: str) -> None:
-    """With the last group selected; again where the window still dropped the keys that select it."""
-    verb = title.partition(" ")[0]
-
-    def is_open(screen: str) -> bool:
-        return f"━ {verb} " in screen or screen.startswith(f" {verb} ")  # a dialog, or the form, which fills the screen
-
-    for _ in range(8):
-        tmux.press("2", "End")
-        tmux.insist(key, is_open)
-        if title in tmux.screen():
-            return
-        tmux.insist("Escape", lambda screen: not is_open(screen))
-    raise AssertionError(f"{key} does not open {title}:\n{tmux.screen()}")
 
 
 @pytest.mark.slow

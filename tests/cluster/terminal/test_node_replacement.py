@@ -10,8 +10,8 @@ import time
 
 import pytest
 
-from tests.cluster.quorum.test_membership_change import NODES, changed, copy, files, together
 from tests.support.cluster.harness import Cluster
+from tests.support.cluster.membership import NODES, changed, copy, files, together
 from tests.support.tui.tmux import INSIST_S, WIDE, Tmux
 
 pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout", "ip", "nsenter")]

@@ -15,12 +15,12 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.pacemaker.test_backend import NODES, START_S, mon, online
-from tests.cluster.terminal.test_group_form import DISK, INSTALLED, SITE_WITH_DATABASE
 from tests.support.cluster.harness import TUTORIAL, VIP, Cluster
+from tests.support.cluster.pacemaker import NODES, START_S, mon, online
 from tests.support.cluster.queries import until
 from tests.support.cluster.shared_disk import SharedDisk
 from tests.support.cluster.tutorial_setups import FILES, strong, tables
+from tests.support.tui.group_form import DISK, INSTALLED, SITE_WITH_DATABASE
 from tests.support.tui.tmux import INSIST_S, WIDE, Tmux
 
 pytestmark = [

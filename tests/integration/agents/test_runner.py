@@ -10,48 +10,16 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from hbcore.agents.lookup import Places
 from hbcore.agents.output import ROOM, Output, Outputs, path_for, raw_of
-from hbcore.agents.runner import Runner
 from hbcore.host import clock
-from hbcore.host.net.vip import Addresses
 from hbcore.host.netlink.client import Netlink
-from hbcore.messages import say
 from hbcore.model.config import SECOND, Address, Resource
 from hbcore.model.effects import Run
 from hbcore.model.events import Done, Outcome
+from tests.support.agents.runner import Place
 from tests.support.wait import until
 
 LIMIT = 60 * SECOND
-
-
-class Place:
-    """A configuration folder with resource.d and init.d beside it, and the runner over them."""
-
-    def __init__(self, folder: Path, netlink: Netlink) -> None:
-        self.folder = folder
-        self.resource_d, self.init_d, self.output = (folder / name for name in ("resource.d", "init.d", "output"))
-        for made in (self.resource_d, self.init_d, self.output):
-            made.mkdir()
-        self._addresses = Addresses(netlink, ["192.0.2.1"])
-        self.runner = self.again()
-
-    def again(self) -> Runner:
-        """One of the next daemon."""
-        return Runner(
-            node="node1",
-            places=Places(self.folder, self.init_d, (self.folder / "units",), self.folder / "ocf"),
-            output_dir=self.output,
-            addresses=self._addresses,
-            now_ns=clock.now_ns,
-            say=say,
-        )
-
-    def script(self, kind: str, body: str, where: str = "resource.d") -> Resource:
-        path = self.folder / where / kind
-        path.write_text(f"#!/bin/sh\n{body}\n")
-        path.chmod(0o755)
-        return Resource(kind, "script", kind)
 
 
 @pytest_asyncio.fixture

@@ -20,8 +20,8 @@ from hbcore.agents.systemd import Systemd
 from hbcore.host.netlink.client import Netlink
 from hbcore.model.config import SECOND
 from hbcore.model.events import Outcome
-from tests.integration.agents.test_runner import Place
-from tests.integration.agents.test_systemd import UNIT, StandIn, address, there, units
+from tests.support.agents.fake_systemd import UNIT, StandIn, address, there, units
+from tests.support.agents.runner import Place
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import GROUP, HOST, at_home, codes, group, own_ms, until
 from tests.support.cluster.shared_disk import run

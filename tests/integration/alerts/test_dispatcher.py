@@ -6,7 +6,7 @@ The messages go by the real process to a real mail server and webhook on this ma
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from pathlib import Path
 
 import msgspec
@@ -15,11 +15,12 @@ import pytest
 from hbcore.alerts import delivery, dispatcher, incidents
 from hbcore.alerts.compose import Errand, Message, written
 from hbcore.alerts.dispatcher import Alerts, Kept
-from hbcore.alerts.incidents import CALM_S, TAKEN, TURN_S, Book, Incident, judge
+from hbcore.alerts.incidents import CALM_S, TAKEN, TURN_S
 from hbcore.api.schema import Acknowledged, Alarm, Event, Status
 from hbcore.config.parsers import hbcore_yaml
 from hbcore.model.config import AlertTarget, Severity, Where
 from hbcore.model.effects import Note
+from tests.support.daemon.incidents import Watch
 from tests.support.lvs.servers import reserved
 from tests.support.processes.alert_receiver import Letterbox, letters
 from tests.support.wait import until
@@ -57,25 +58,6 @@ def status(heard: dict[str, str], *alarms: Alarm, me: str = "", quorate: bool = 
         "groups": groups, "rules": [], "at": 1060.0, "alarms": msgspec.to_builtins(alarms),
     }  # fmt: skip
     return msgspec.convert(fields, Status)
-
-
-class Watch:
-    """Calls `judge` once a second, as the daemon does."""
-
-    def __init__(self, planned: Sequence[str] = ()) -> None:
-        self.book: Book = {}
-        self.now = 100.0
-        self.planned = planned
-
-    def see(self, seen: Status, seconds: int, taken: Sequence[Alarm] = ()) -> list[tuple[int, Incident]]:
-        """What is told in that time, and after how many seconds."""
-        told = []
-        for second in range(1, seconds + 1):
-            self.now += 1
-            self.book, news = judge(self.book, seen, self.planned, taken, self.now)
-            taken = ()
-            told += [(second, one) for one in news]
-        return told
 
 
 def test_a_lost_node_is_told_once_and_once_that_it_is_back() -> None:

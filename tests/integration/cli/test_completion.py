@@ -12,7 +12,7 @@ import pytest
 
 from hbcore.cli import completion
 from hbcore.cli.parser import build
-from tests.integration.cli.test_hbctl import NODE1, Served, runtime, served
+from tests.support.api.hbctl import NODE1, Served, runtime, served
 from tests.support.paths import ROOT
 from tests.support.tui.tmux import Tmux
 

@@ -2,19 +2,14 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
 import os
 import pty
 import select
-import shutil
 import signal
 import subprocess
 import sys
-import tempfile
-import threading
 import time
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -24,59 +19,11 @@ from msgspec.structs import replace
 
 from hbcore.api.server.server import Server
 from hbcore.messages import command_aliases
+from tests.support.api.hbctl import HBCTL, NODE1, NODE2, Served, runtime, served
 from tests.support.api.memory_backend import Cluster, status
-from tests.support.forking import run_module
 from tests.support.paths import ROOT
 
-HBCTL = [sys.executable, "-m", "hbcore.cli.hbctl"]
-NODE1, NODE2 = "node1.xiaofei.com", "node2.xiaofei.com"
-
-
-class Served:
-    """A daemon's control side in a thread of its own, at `runtime`/hbcore.sock."""
-
-    def __init__(self, runtime: Path) -> None:
-        self.runtime = runtime
-        self.cluster = Cluster()
-        self.loop = asyncio.new_event_loop()
-        self.server = Server(self.cluster, runtime / "hbcore.sock")
-        self._thread = threading.Thread(target=self.loop.run_forever, daemon=True)
-        self._thread.start()
-        self.run(self.server.start())
-
-    def run(self, job: Any) -> Any:
-        return asyncio.run_coroutine_threadsafe(job, self.loop).result(60)
-
-    def publish(self, owner: str) -> None:
-        self.cluster.now = status(owner)
-        self.loop.call_soon_threadsafe(self.server.publish, self.cluster.now)
-
-    def close(self) -> None:
-        self.run(self.server.close())
-        self.loop.call_soon_threadsafe(self.loop.stop)
-        self._thread.join(60)
-        self.loop.close()
-
-    @property
-    def env(self) -> dict[str, str]:
-        return {**os.environ, "HBCORE_RUNTIME": str(self.runtime), "PYTHONPATH": str(ROOT), "TERM": "xterm"}
-
-    def hbctl(self, *words: str, stdin: str = "") -> subprocess.CompletedProcess[str]:
-        return run_module("hbcore.cli.hbctl", words, env=self.env, stdin=stdin)
-
-
-@pytest.fixture
-def runtime() -> Iterator[Path]:
-    directory = Path(tempfile.mkdtemp(prefix="hbctl-"))
-    yield directory
-    shutil.rmtree(directory)
-
-
-@pytest.fixture
-def served(runtime: Path) -> Iterator[Served]:
-    made = Served(runtime)
-    yield made
-    made.close()
+__all__ = ["runtime", "served"]  # fixtures
 
 
 def test_status_says_what_matters(served: Served) -> None:

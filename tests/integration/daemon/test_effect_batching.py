@@ -13,7 +13,7 @@ from hbcore.ipc import protocol
 from hbcore.model.config import SECOND, Address, Resource
 from hbcore.model.effects import Announce, Effect, Note, Probe, Run
 from hbcore.model.events import Done, Event, Outcome
-from tests.integration.daemon.test_startup import hello
+from tests.support.daemon.pulse_hello import hello
 from tests.support.engine.two_nodes import config
 from tests.support.net.netns import in_namespace, ip
 

@@ -23,15 +23,9 @@ from hbcore.model.config import MS, SECOND, ClusterConfig, GroupDef, Resource, T
 from hbcore.model.effects import Say
 from hbcore.model.events import Heard
 from hbcore.model.heartbeat import MAX_GROUPS, Beat, Frame, NodeReport
-from hbcore.model.keys import Key, Keyring, Method
+from tests.support.daemon.pulse_hello import hello
 from tests.support.engine.two_nodes import NAMES, config
 from tests.support.net.netns import in_namespace, ip
-
-KEYS = Keyring(1, (Key(1, Method.SHA256, b"k" * 32),))
-
-
-def hello(cluster: ClusterConfig, folder: str) -> protocol.Hello:
-    return protocol.Hello(protocol.VERSION, NAMES[0], cluster, folder, clock.now_ns(), 0, {}, False, 1, 0, KEYS, {})
 
 
 def first_words(cluster: ClusterConfig) -> NodeReport:

@@ -7,27 +7,24 @@ from collections.abc import Iterable
 
 from hbcore.links.sockets import broadcast_of
 from hbcore.model.config import Link, Media
-from tests.integration.links.test_udp import BOTH, LOOK_S, PORT, Node, arrived, mcast, opened, shout, silent, ucast
+from tests.support.links.udp import (
+    BCAST,
+    BOTH,
+    GROUP6,
+    LOOK_S,
+    PORT,
+    Node,
+    arrived,
+    mcast,
+    mcast6,
+    opened,
+    shout,
+    silent,
+    six,
+    ucast,
+    ucast6,
+)
 from tests.support.net.netns import Net, in_namespace, ip, two_nodes, until
-
-GROUP6 = "ff05::694"
-BCAST = Link("all", Media.BCAST, "eth0", "", PORT)
-
-
-def six(net: Net, host: int, device: str = "eth0") -> str:
-    """Gives the device fd00::HOST and returns its link-local address, both usable at once."""
-    with net:
-        ip(f"address add fd00::{host}/64 dev {device} nodad")
-        ip(f"address add fe80::{host}/64 dev {device} nodad")
-    return f"fe80::{host}"
-
-
-def ucast6(target: str, device: str = "eth0") -> Link:
-    return Link(f"{device}>{target}", Media.UCAST6, device, target, PORT)
-
-
-def mcast6(device: str = "eth0", group: str = GROUP6) -> Link:
-    return Link(f"{device}@{group}", Media.MCAST6, device, group, PORT)
 
 
 def names(node: Node, count: int) -> list[str]:

@@ -10,7 +10,7 @@ from hbcore.links.link_set import Carriers
 from hbcore.model.config import ClusterConfig, Link, Media
 from hbcore.model.heartbeat import Beat, Frame, NodeReport
 from hbcore.model.keys import Key, Keyring, Method
-from tests.integration.links.test_udp import shout
+from tests.support.links.udp import shout
 from tests.support.net.netns import Net, in_namespace, two_nodes, until
 
 LINK = Link("eth0", Media.BCAST, "eth0", "", 694)

@@ -42,8 +42,8 @@ from hbcore.model.heartbeat import (
 )
 from hbcore.model.keys import Key, Keyring, Method
 from hbcore.model.timing import lease_of
+from tests.support.links.heartbeats import CLUSTER, GROUP, RING, RULE, SHA1, YOUNG, longest, with_rules
 from tests.support.net.null_modem import NOISE_BYTES, Cable
-from tests.unit.links.codec.test_envelope import CLUSTER, GROUP, RING, RULE, SHA1, YOUNG, longest, with_rules
 
 # -- frames ------------------------------------------------------------------------------------------------------------
 

@@ -10,83 +10,24 @@ import time
 
 from hbcore.host import clock
 from hbcore.links.codec.envelope import Reject, decode, encode
-from hbcore.links.sockets import IP_MULTICAST_ALL, LOOK_NS, SO_RCVBUFFORCE, Clock, LinkError
-from hbcore.links.stats import Datagram
-from hbcore.links.udp import UdpLinks
+from hbcore.links.sockets import IP_MULTICAST_ALL, SO_RCVBUFFORCE, LinkError
 from hbcore.messages.en.links import SENTENCES
 from hbcore.model.config import MS, SECOND, Link, Media, Timing
 from hbcore.model.heartbeat import MAX_BYTES, Beat, Frame, NodeReport
 from hbcore.model.keys import Key, Keyring, Method
+from tests.support.links.udp import (
+    BOTH,
+    GROUP,
+    LOOK_S,
+    PORT,
+    arrived,
+    mcast,
+    opened,
+    shout,
+    silent,
+    ucast,
+)
 from tests.support.net.netns import Net, drop_capabilities, in_namespace, ip, two_nodes, until
-
-PORT = 694
-GROUP = "225.100.0.1"
-STANDARD = Timing()
-LOOK_S = 1.1 * LOOK_NS / SECOND
-
-
-def ucast(target: str, device: str = "eth0", port: int = PORT) -> Link:
-    return Link(f"{device}>{target}", Media.UCAST, device, target, port)
-
-
-def mcast(device: str = "eth0", group: str = GROUP, loop: bool = False) -> Link:
-    return Link(f"{device}@{group}", Media.MCAST, device, group, PORT, 1, loop)
-
-
-BOTH = (ucast("10.0.0.1"), ucast("10.0.0.2"))  # as an ha.cf that is the same on both nodes
-
-
-class Node(UdpLinks):
-    """The links of a process that lives in `net`, as pulse lives on its node: what it opens, it opens there."""
-
-    def __init__(
-        self, net: Net | contextlib.nullcontext[None], *links: Link, timing: Timing = STANDARD, clock: Clock = clock
-    ) -> None:
-        super().__init__(links, timing, clock)
-        self._net = net
-
-    def open(self) -> None:
-        with self._net:
-            super().open()
-
-    def send(self, data: bytes) -> None:
-        with self._net:
-            super().send(data)
-
-
-def opened(
-    net: Net | contextlib.nullcontext[None], *links: Link, timing: Timing = STANDARD, clock: Clock = clock
-) -> Node:
-    node = Node(net, *links, timing=timing, clock=clock)
-    node.open()
-    return node
-
-
-def arrived(udp: UdpLinks, count: int = 1) -> list[Datagram]:
-    """The next `count` datagrams and what else is there by then."""
-    got: list[Datagram] = []
-
-    def enough() -> bool:
-        got.extend(udp.drain())
-        return len(got) >= count
-
-    until(enough)
-    return got
-
-
-def silent(udp: UdpLinks, seconds: float = 0.1) -> bool:
-    time.sleep(seconds)
-    return not udp.drain()
-
-
-def shout(net: Net, data: bytes, target: str, device: str | None = None, port: int = PORT) -> None:
-    """Anyone's datagram."""
-    with net, socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
-        sock.setsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST, 1)
-        if device:
-            sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, device.encode())
-        sock.sendto(data, (target, port))
-
 
 # -- the way of a beat -------------------------------------------------------------------------------------------------
 

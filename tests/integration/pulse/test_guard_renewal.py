@@ -13,28 +13,16 @@ from hbcore.host import clock
 from hbcore.host.firewall.guard import MS, Guard, LeasedAddresses
 from hbcore.ipc.protocol import Place
 from hbcore.links.udp import at_once
-from hbcore.model.config import Address, GroupDef, Resource, Timing, Weight
+from hbcore.model.config import Address, Resource, Timing
 from hbcore.model.config import Guard as Wanted
 from hbcore.model.effects import Held
 from hbcore.model.timing import lease_of
 from hbcore.pulse.guard_renewal import Gates
+from tests.support.net.guard_renewal import WEB, W, gates, renewed
 from tests.support.net.guard_testbed import OTHER4, V4, nft, owned_by_another, ruleset
 from tests.support.net.netns import in_namespace
 
-W = 60_000 * MS  # where a busy machine may not spoil a renewal
 PATIENT = Timing(deadtime_ns=W)
-WEB = GroupDef("web", ("a", "b"), (Resource(V4, "address", "IPaddr2", (), Address(V4, 24)),), Weight.LIGHT)
-
-
-def gates() -> Gates:
-    made = Gates(at_once)
-    made.put([Place("web", 1, ip, 24, gated=True) for ip in (V4, OTHER4)])
-    return made
-
-
-def renewed(hand: Gates, *, fresh: bool) -> Answer:
-    renew = Renew("web", clock.now_ns() + 60_000 * MS, fresh)
-    return hand.renew([renew], W)[renew]
 
 
 @in_namespace

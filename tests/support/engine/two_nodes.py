@@ -249,3 +249,19 @@ class Duo:
                 worst = max(worst, at - max(silent, since_ns))
             silent = at if not owners else None
         return worst / SECOND
+
+
+def up(duo: Duo | None = None) -> Duo:
+    """Both boot; the preferred one serves."""
+    duo = duo or Duo()
+    duo.boot(0)
+    duo.boot(1)
+    duo.until(lambda: duo.where() == (0,), 5)
+    duo.run(2)
+    return duo
+
+
+def group(duo: Duo, number: int):  # type: ignore[no-untyped-def]
+    engine = duo.boxes[number].engine
+    assert engine is not None
+    return engine.world.groups["web"]

@@ -20,7 +20,7 @@ from dataclasses import dataclass, field
 from typing import TypeVar
 
 from hbcore.engine.pulse.leases import Answer, Swap
-from hbcore.host.firewall.guard import Guard
+from hbcore.host.firewall.guard import MS, Gate, Guard
 from hbcore.host.neighbor import arp_frames
 from tests.support import programs
 from tests.support.net.netns import Net, ip, until
@@ -370,3 +370,24 @@ def _heard(sock: socket.socket) -> Iterator[bytes]:
             yield sock.recv(2048)
         except OSError:  # of connect: nobody is there
             return
+
+
+LONG = 60_000 * MS  # where a busy machine may not spoil it
+
+
+def guarded(world: World, *gates: Gate) -> Guard:
+    with world.node:
+        guard = Guard()
+    assert guard.trouble == ""
+    assert guard.install(gates or [Gate(V4), Gate(V6)]) == ""
+    return guard
+
+
+def opened(guard: Guard, *ips: str, ns: int = LONG) -> None:
+    assert ticket(guard, ips, LONG) is Answer.DONE
+    assert swap(guard, ips, ns, fresh=True) is Answer.DONE
+
+
+def renewed(guard: Guard, *ips: str, ns: int = LONG) -> Answer:
+    assert ticket(guard, ips, LONG) is Answer.DONE
+    return swap(guard, ips, ns, fresh=False)

@@ -33,8 +33,8 @@ from hbcore.model.config import ClusterConfig
 from hbcore.model.heartbeat import Beat, Echo, GroupReport, Mode, Stand, State, Verdict
 from hbcore.model.keys import Keyring
 from hbcore.model.tcp_flows import Page
-from tests.unit.links.codec.test_fuzz import damaged, misused, some_beat, unsigned
-from tests.unit.links.codec.test_tcp_flows import some
+from tests.support.links.fuzz import damaged, misused, some_beat, unsigned
+from tests.support.links.tcp_flows import some
 
 FILES = Path("/etc/ha.d")
 BURST_S = 0.004

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from hbcore.api.schema import Status
 from tests.support.tui.memory_cluster import Cluster, many, serving, troubled, two_nodes
-from tests.tui.test_untrusted_text import hostile_status
+from tests.support.tui.untrusted_status import hostile_status
 
 
 class Lively(Cluster):

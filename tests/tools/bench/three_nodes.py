@@ -13,8 +13,8 @@ import sys
 import time
 from statistics import median
 
-from tests.cluster.quorum.test_majority import NODES, files
 from tests.support.cluster.harness import Cluster
+from tests.support.cluster.majority import NODES, files
 from tests.support.cluster.queries import until
 
 GROUP = "192.168.100.100"

@@ -21,7 +21,7 @@ from msgspec import Struct
 from msgspec.structs import asdict
 
 from tests.support.tui.pilot import WIDE
-from tests.tui.terminal.test_terminal import Terminal, node
+from tests.support.tui.terminal import Terminal, node
 
 HERTZ = os.sysconf("SC_CLK_TCK")
 PAUSE_S = (0.05, 0.4)  # between two keys

@@ -14,7 +14,8 @@ import traceback
 from collections.abc import Callable
 from types import ModuleType
 
-from tests.integration.host.firewall import test_guard, test_guard_update
+from tests.integration.host.firewall import test_guard_update
+from tests.support.net import guard_testbed
 from tests.support.net.netns import Net
 from tests.tools.kernel61 import leases
 
@@ -40,7 +41,7 @@ def passes(body: Callable[[], None]) -> bool:
 def main() -> int:
     word = sys.argv[1] if len(sys.argv) > 1 else ""
     bad = leases.main()
-    for name, body in (bodies(test_guard) | bodies(test_guard_update)).items():
+    for name, body in (bodies(guard_testbed) | bodies(test_guard_update)).items():
         if word in name:
             begun = time.monotonic()
             good = passes(body)

@@ -21,10 +21,10 @@ from pathlib import Path
 
 from msgspec.structs import asdict
 
-from tests.cluster.lab.test_cleanup import assert_gone, family, outside
 from tests.support.cluster.failover_scenario import away_and_home, no_beat_lost, rotate
 from tests.support.cluster.guard_scenarios import freeze_and_thaw, remove_guard
 from tests.support.cluster.harness import Cluster, Refused
+from tests.support.cluster.lab_checks import assert_gone, family, outside
 from tests.support.cluster.queries import at_home
 from tests.support.cluster.switchover_scenario import clocked, move, orders
 from tests.support.paths import ROOT

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from hbtui import settings
+from tests.support.tui.terminal import node
 from tests.support.tui.tmux import NARROW, Tmux
-from tests.tui.terminal.test_terminal import node
 
 pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout")]
 

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from hbtui import settings
+from tests.support.tui.terminal import node
 from tests.support.tui.tmux import NARROW, Tmux
-from tests.tui.terminal.test_terminal import node
 
 FILE = """# mine
 glyphs ascii   # the serial line

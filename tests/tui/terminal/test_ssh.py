@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from hbtui.app import HbApp
-from tests.integration.api.client.test_ssh import Place, place
+from tests.support.api.sshd import Place, place
 from tests.support.tui.memory_cluster import TWO, Cluster, two_nodes
 from tests.support.tui.pilot import NARROW, Window
 

@@ -8,8 +8,8 @@ import pytest
 
 from hbcore.api.client.public import hosts
 from tests.support.tui.pilot import window
+from tests.support.tui.terminal import node
 from tests.support.tui.tmux import NARROW, Tmux
-from tests.tui.terminal.test_terminal import node
 
 pytestmark = pytest.mark.needs("tmux", "timeout")
 

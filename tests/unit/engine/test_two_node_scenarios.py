@@ -12,23 +12,7 @@ from hbcore.model.config import SECOND, Address, GroupDef, Resource, Weight
 from hbcore.model.effects import Stored
 from hbcore.model.events import Guarded, Wall
 from hbcore.model.heartbeat import Verdict
-from tests.support.engine.two_nodes import NAMES, VIP, Duo, config
-
-
-def up(duo: Duo | None = None) -> Duo:
-    """Both boot; the preferred one serves."""
-    duo = duo or Duo()
-    duo.boot(0)
-    duo.boot(1)
-    duo.until(lambda: duo.where() == (0,), 5)
-    duo.run(2)
-    return duo
-
-
-def group(duo: Duo, number: int):  # type: ignore[no-untyped-def]
-    engine = duo.boxes[number].engine
-    assert engine is not None
-    return engine.world.groups["web"]
+from tests.support.engine.two_nodes import NAMES, VIP, Duo, config, group, up
 
 
 def row(duo: Duo, number: int) -> str:

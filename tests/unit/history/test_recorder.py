@@ -12,28 +12,17 @@ from msgspec.structs import replace
 from hbcore.cli.diagnose.replay import play
 from hbcore.engine.engine import Engine
 from hbcore.history import recorder as module
-from hbcore.history.recorder import Recorder
 from hbcore.history.recording_format import GZIP
-from hbcore.history.recording_retention import FILE_S, LAST_S, Recording, dispensable, listed
+from hbcore.history.recording_retention import FILE_S, LAST_S, Recording, dispensable
 from hbcore.model.config import SECOND, AlertTarget, Device, Resource, Respawn
 from hbcore.model.effects import Stored
 from hbcore.model.events import Done, Facts, GroupFacts, Heard, Leave, Outcome, Tick, Wall
 from hbcore.model.heartbeat import Beat, Frame, NodeReport
+from tests.support.daemon.recorder import begun, files
 from tests.support.engine.single_node import START
 from tests.support.engine.two_nodes import NAMES, PING, config
 
 SECRET = "hunter2"
-
-
-def begun(folder: Path, engine: Engine | None = None) -> Recorder:
-    def told(code: str, args: object, severity: str) -> None:
-        raise AssertionError((code, args))
-
-    return Recorder(engine or Engine(config(), NAMES[0], Stored(), START), folder, START, told)
-
-
-def files(folder: Path) -> list[Path]:
-    return [one.path for one in listed(folder / "recordings")]
 
 
 def test_what_it_keeps_can_be_played_and_is_for_its_owner_alone(tmp_path: Path) -> None:

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from hbcore.ipc import protocol
 from hbcore.model.events import Heard
-from tests.unit.links.codec.test_envelope import RULE, YOUNG, with_rules
+from tests.support.links.heartbeats import RULE, YOUNG, with_rules
 
 
 def test_a_heartbeat_without_news_brings_the_same_report_again() -> None:

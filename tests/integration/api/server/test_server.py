@@ -29,6 +29,7 @@ from hbcore.api.server.auth import Caller, role_of
 from hbcore.api.server.connection import Peer
 from hbcore.api.server.listener import listen
 from hbcore.api.server.server import KEPT_FOR_ADMIN, MAX_CLIENTS, Server
+from tests.support.api.client_probe import PROBE
 from tests.support.api.memory_backend import Cluster, raw, status
 from tests.support.wait import until
 
@@ -217,23 +218,6 @@ def test_the_kernel_names_the_other_end() -> None:
         who = auth.caller(here)
     assert (who.pid, who.uid) == (os.getpid(), os.geteuid())
     assert set(os.getgroups()) | {os.getegid()} == set(who.gids)
-
-
-PROBE = """
-import socket, sys
-s = socket.socket(socket.AF_UNIX)
-try:
-    s.connect(sys.argv[1])
-except PermissionError:
-    sys.exit("EACCES")
-f = s.makefile("rw")
-hello = f.readline()
-print(hello, end="")
-if "error" in hello:
-    sys.exit(0)
-f.write('{"id":1,"method":"act","params":{"verb":"standby"}}\\n'); f.flush()
-print(f.readline(), end="")
-"""
 
 
 async def _as(uid: int, groups: list[int], path: Path) -> tuple[int, list[dict[str, Any]]]:

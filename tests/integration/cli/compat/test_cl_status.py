@@ -17,7 +17,7 @@ import pytest
 from hbcore.api import schema
 from hbcore.cli.compat import cl_status
 from hbcore.cli.compat.cl_status import Asked, answer, holding
-from tests.integration.cli.test_hbctl import NODE1, NODE2, Served
+from tests.support.api.hbctl import NODE1, NODE2, Served
 from tests.support.api.memory_backend import status
 from tests.support.forking import run_module
 

@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from hbcore.host.neighbor import arp_frames
-from tests.integration.cli.test_hbctl import NODE1, Served
+from tests.support.api.hbctl import NODE1, Served
 from tests.support.forking import run_module
 from tests.support.net.netns import in_namespace, two_nodes, until
 from tests.support.paths import ROOT

@@ -18,7 +18,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.api.client.test_ssh import HBCTL, LONG_S, Place
+from tests.support.api.sshd import HBCTL, LONG_S, Place
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.needs("sshd", "ssh", "ssh-keygen", "ps", "setpriv")

@@ -18,9 +18,9 @@ from hbcore import __version__
 from hbcore.history.recording_format import Beginning, Step, Writer, read
 from hbcore.model.effects import Note
 from hbcore.model.events import Leave, Tick
+from tests.support.daemon.recorder import begun, files
 from tests.support.engine.single_node import START
 from tests.support.forking import run_module
-from tests.unit.history.test_recorder import begun, files
 
 
 def replay(*words: str | Path, state: Path | None = None) -> subprocess.CompletedProcess[str]:

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.cli.test_hbctl import NODE2, Served
+from tests.support.api.hbctl import NODE2, Served
 
 OLD = {
     *(f"usr/{folder}/heartbeat/hb_{name}" for folder in ("share", "lib", "lib64") for name in ("standby", "takeover")),

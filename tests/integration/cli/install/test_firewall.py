@@ -22,9 +22,22 @@ from hbcore.host import clock
 from hbcore.host.firewall.inspect_nftables import Packet
 from hbcore.links.ping import Pinger
 from hbcore.model.config import ClusterConfig, Link, Media
-from tests.integration.links.test_multiple_media import BCAST, GROUP6, mcast6, six, ucast6
-from tests.integration.links.test_udp import GROUP, Node, arrived, mcast, opened, shout, silent, ucast
 from tests.support.forking import run_module
+from tests.support.links.udp import (
+    BCAST,
+    GROUP,
+    GROUP6,
+    Node,
+    arrived,
+    mcast,
+    mcast6,
+    opened,
+    shout,
+    silent,
+    six,
+    ucast,
+    ucast6,
+)
 from tests.support.net.netns import Net, in_namespace, two_nodes, until
 from tests.support.paths import ROOT
 

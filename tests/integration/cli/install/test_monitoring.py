@@ -13,7 +13,7 @@ import yaml
 
 from hbcore.cli.install import monitoring
 from hbcore.messages import CATALOGUE
-from tests.integration.cli.install.test_service import hbctl
+from tests.support.api.hbctl import hbctl
 from tests.support.paths import ROOT
 
 SHARE, UNITS = Path("usr/local/share/hbtui"), Path("etc/systemd/system")

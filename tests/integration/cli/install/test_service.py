@@ -15,16 +15,12 @@ from hbcore.config.parsers import ha_cf_directives
 from hbcore.daemon.event_log import Journal
 from hbcore.host.process import async_writer
 from hbcore.model.effects import Note
-from tests.integration.cli.test_hbctl import HBCTL
+from tests.support.api.hbctl import hbctl
 from tests.support.paths import ROOT
 
 UNIT = "etc/systemd/system/hbcored.service"
 PACEMAKER = "etc/systemd/system/hbtui-pacemaker.service"
 PAGES = ("man8/hbctl.8", "man8/hbcored.8", "man5/hbcore-ha.cf.5")
-
-
-def hbctl(*words: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run([*HBCTL, *words], cwd=ROOT, capture_output=True, text=True, timeout=60, check=False)
 
 
 @pytest.fixture(scope="module")

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from hbcore.api.analysis.health import health
 from hbcore.api.schema import Alarm, Quorum, Status
 from hbcore.cli.operate.health import CRITICAL, OK, WARNING, judged, line
-from tests.integration.cli.test_hbctl import HBCTL, Served, runtime, served
+from tests.support.api.hbctl import HBCTL, Served, runtime, served
 from tests.support.api.memory_backend import status
 from tests.support.tui.memory_cluster import troubled, two_nodes
 

@@ -34,7 +34,7 @@ from hbcore.api.schema import (
     Status,
 )
 from hbcore.messages import CATALOGUE
-from tests.integration.cli.test_hbctl import HBCTL, NODE1, NODE2, Served, runtime, served
+from tests.support.api.hbctl import HBCTL, NODE1, NODE2, Served, runtime, served
 from tests.support.api.memory_backend import status
 
 __all__ = ["runtime", "served"]

@@ -25,8 +25,8 @@ from hbcore.ipc.protocol import Clients
 from hbcore.messages import say
 from hbcore.model.config import MS, Address, GroupDef, Resource, Timing, Weight
 from hbcore.model.tcp_flows import Flow, Flows
-from tests.integration.host.net.test_tcp_tickle import CLIENT, FOUR, SIX, TCP_REPAIR, Server, ip, put
 from tests.support.net.guard_testbed import swap, ticket
+from tests.support.net.tcp import CLIENT, FOUR, SIX, TCP_REPAIR, Server, ip, put
 from tests.support.paths import ROOT, module_name
 from tests.support.wait import later, until
 

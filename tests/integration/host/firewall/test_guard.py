@@ -16,6 +16,7 @@ from hbcore.host.netlink.nftables import Message
 from hbcore.host.netlink.nftables_socket import Refused
 from tests.support.net.guard_testbed import (
     CLIENT4,
+    LONG,
     NFT,
     NODE4,
     NODE6,
@@ -27,7 +28,10 @@ from tests.support.net.guard_testbed import (
     as_integer,
     every,
     exactly,
+    guarded,
     nft,
+    opened,
+    renewed,
     ruleset,
     shut,
     swap,
@@ -37,26 +41,7 @@ from tests.support.net.netns import Net, drop_capabilities, in_namespace, ip, un
 
 BOTH = (V4, V6)
 W, L = 50 * MS, 300 * MS
-LONG = 60_000 * MS  # where a busy machine may not spoil it
 JIFFY = 10 * MS  # the longest that a kernel has
-
-
-def guarded(world: World, *gates: Gate) -> Guard:
-    with world.node:
-        guard = Guard()
-    assert guard.trouble == ""
-    assert guard.install(gates or [Gate(V4), Gate(V6)]) == ""
-    return guard
-
-
-def opened(guard: Guard, *ips: str, ns: int = LONG) -> None:
-    assert ticket(guard, ips, LONG) is Answer.DONE
-    assert swap(guard, ips, ns, fresh=True) is Answer.DONE
-
-
-def renewed(guard: Guard, *ips: str, ns: int = LONG) -> Answer:
-    assert ticket(guard, ips, LONG) is Answer.DONE
-    return swap(guard, ips, ns, fresh=False)
 
 
 def may_send_much() -> bool:

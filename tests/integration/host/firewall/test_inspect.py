@@ -16,7 +16,7 @@ from typing import Literal
 import pytest
 
 from hbcore.host.firewall.inspect_nftables import Packet, Ruled, dropped, ruleset
-from tests.integration.links.test_udp import arrived, mcast, opened, silent, ucast
+from tests.support.links.udp import arrived, mcast, opened, silent, ucast
 from tests.support.net.netns import in_namespace, ip, two_nodes
 
 ENVIRONMENT = {**os.environ, "XTABLES_LOCKFILE": os.devnull}

@@ -12,9 +12,22 @@ from hbcore.engine.pulse.leases import Answer
 from hbcore.host.firewall.guard import MS, Gate, Guard
 from hbcore.model.config import Guard as GuardMode
 from hbcore.model.config import Timing
-from tests.integration.host.firewall.test_guard import guarded, opened, renewed
-from tests.integration.pulse import test_guard_renewal as pulse_side
-from tests.support.net.guard_testbed import NFT, OTHER4, V4, V6, World, every, exactly, nft, ruleset, shut
+from tests.support.net import guard_renewal
+from tests.support.net.guard_testbed import (
+    NFT,
+    OTHER4,
+    V4,
+    V6,
+    World,
+    every,
+    exactly,
+    guarded,
+    nft,
+    opened,
+    renewed,
+    ruleset,
+    shut,
+)
 from tests.support.net.netns import in_namespace, until
 
 FIREWALL = "add table inet filter; add chain inet filter input; add rule inet filter input tcp dport 23 drop"
@@ -112,8 +125,8 @@ def test_renewals_do_not_prolong_a_restored_shared_lease() -> None:
 
 @in_namespace
 def test_heartbeat_process_revokes_a_restored_lease() -> None:
-    pulse, kernel = pulse_side.gates(), Guard()
-    assert pulse_side.renewed(pulse, fresh=True) is Answer.DONE
+    pulse, kernel = guard_renewal.gates(), Guard()
+    assert guard_renewal.renewed(pulse, fresh=True) is Answer.DONE
     saved = ruleset()
     for text in (FLUSH + saved, saved):
         pulse.shut(["web"])
@@ -126,7 +139,7 @@ def test_heartbeat_process_revokes_a_restored_lease() -> None:
 
 @in_namespace
 def test_restored_gate_does_not_block_an_unguarded_group() -> None:
-    daemon = Gatekeeper(Timing(), lambda: (replace(pulse_side.WEB, guard=GuardMode.OFF),), lambda ips: None)
+    daemon = Gatekeeper(Timing(), lambda: (replace(guard_renewal.WEB, guard=GuardMode.OFF),), lambda ips: None)
     assert Guard().install([Gate(V4)]) == ""
     load(FLUSH + ruleset())
     assert daemon.shut([V4]) == ""

@@ -16,8 +16,8 @@ from hbcore.host.netlink.client import AddressEvent, Report
 from hbcore.model.config import SECOND, Address, Resource
 from hbcore.model.effects import Run
 from hbcore.model.events import Outcome
-from tests.integration.host.net import test_vip as four
-from tests.integration.host.net.test_vip import BASE, Case, captured, ip, ip_batch, put
+from tests.support.net import vip_testbed
+from tests.support.net.vip_testbed import BASE, Case, captured, ip, ip_batch, put
 from tests.support.wait import until
 
 MANY = [f"10.20.{n // 250}.{n % 250 + 1}" for n in range(500)]
@@ -39,7 +39,7 @@ def outcomes(found: list[Finding]) -> Counter[tuple[str, str]]:
 
 @case
 async def they_come_and_go_together() -> None:
-    async with four.host(MANY) as here:
+    async with vip_testbed.host(MANY) as here:
         addresses = here.addresses
         here.base()
         assert outcomes(await addresses.up(wanted())) == {("ok", "address-up"): 500}
@@ -57,7 +57,7 @@ async def they_come_and_go_together() -> None:
 @case
 async def each_has_its_own_answer() -> None:
     """Refused by the kernel, late, without a place, found elsewhere: no other one suffers."""
-    async with four.host([*MANY, "fd00:20::1"]) as here:
+    async with vip_testbed.host([*MANY, "fd00:20::1"]) as here:
         put("eth0", "disable_ipv6", 1, family=6)
         ip("link", "add", "eth1", "type", "bridge")
         ip("addr", "add", f"{MANY[7]}/32", "dev", "eth1")
@@ -79,7 +79,7 @@ async def each_has_its_own_answer() -> None:
 @case
 async def their_ends_and_those_of_others() -> None:
     """Some stay, some have an end, in one call."""
-    async with four.host(MANY) as here:
+    async with vip_testbed.host(MANY) as here:
         asked = [(address, 0, 90 if n % 2 else None) for n, (address, *_) in enumerate(wanted(MANY[:10]))]
         assert {found[0] for found in await here.addresses.up(asked)} == {Outcome.OK}
         ends = {a.ip: a.ends for a in await here.netlink.addresses() if a.ip in MANY}
@@ -88,7 +88,7 @@ async def their_ends_and_those_of_others() -> None:
 
 @case
 async def all_are_announced() -> None:
-    async with four.host(MANY) as here:
+    async with vip_testbed.host(MANY) as here:
         due = {(one, op) for one in MANY for op in (1, 2)}
         async with captured(here) as heard:
             await here.addresses.up(wanted())
@@ -99,7 +99,7 @@ async def all_are_announced() -> None:
 
 @case
 async def who_has_them_is_asked_and_every_answer_is_read() -> None:
-    async with four.host(MANY) as here:
+    async with vip_testbed.host(MANY) as here:
         here.base()
         half = MANY[::2]
         ip_batch("".join(f"addr add {one}/16 dev p0\n" for one in half), here.peer.inside)
@@ -114,7 +114,7 @@ async def who_has_them_is_asked_and_every_answer_is_read() -> None:
 
 @case
 async def what_the_kernel_tells_of_many_comes_together() -> None:
-    async with four.host(MANY) as here:
+    async with vip_testbed.host(MANY) as here:
         put("eth0", "disable_ipv6", 1, family=6)  # or its own address is told of once its DAD is over
         heard: list[list[Report]] = []
 
@@ -138,7 +138,7 @@ async def what_the_kernel_tells_of_many_comes_together() -> None:
 @case
 async def operations_that_meet_wait_for_each_other() -> None:
     """Two that share addresses, each with them in another order; what comes later is done later."""
-    async with four.host(MANY) as here:
+    async with vip_testbed.host(MANY) as here:
         runner = here.runner()
 
         async def run(operation: str, ips: list[str]) -> set[Outcome]:
@@ -167,11 +167,11 @@ def test_no_more_leave_in_one_go_than_a_switch_bears() -> None:
 @pytest.mark.needs("ip", "unshare", "nsenter")
 @pytest.mark.parametrize("name", sorted(CASES))
 def test_addresses_many(name: str) -> None:
-    four.run_case(__file__, name)
+    vip_testbed.run_case(__file__, name)
 
 
 if __name__ == "__main__":
     if sys.argv[1] in CASES:
         asyncio.run(asyncio.wait_for(CASES[sys.argv[1]](), 100))
     else:
-        four.on_the_peer(*sys.argv[1:])
+        vip_testbed.on_the_peer(*sys.argv[1:])

@@ -35,9 +35,9 @@ from hbcore.model.config import SECOND, Address, ClusterConfig, GroupDef, Guard,
 from hbcore.model.effects import Run
 from hbcore.model.events import Outcome
 from hbcore.model.heartbeat import Service
-from tests.integration.host.net import test_vip as four
-from tests.integration.host.net.test_vip import GHOST, Case, Host, ip, put, quick
+from tests.support.net import vip_testbed
 from tests.support.net.guard_testbed import ruleset
+from tests.support.net.vip_testbed import GHOST, Case, Host, ip, put, quick
 from tests.support.wait import until
 
 pytestmark = pytest.mark.system
@@ -73,12 +73,12 @@ def send(address: str, inside: list[str]) -> subprocess.Popen[bytes]:
 
 @asynccontextmanager
 async def host(*, base: bool = True) -> AsyncIterator[Host]:
-    async with four.host((VIP, OTHER, LOCAL, FAR, four.VIP), __file__) as here:
+    async with vip_testbed.host((VIP, OTHER, LOCAL, FAR, vip_testbed.VIP), __file__) as here:
         wake("eth0", [])
         wake("p0", here.peer.inside)
         settled = ("-6", "addr", "show", "scope", "link", "-tentative")
         await until(lambda: all("fe80" in shown(*settled) for shown in (ip, here.peer.ip)))
-        here.peer.ip("addr", "replace", f"{four.PEER}/24", "dev", "p0")
+        here.peer.ip("addr", "replace", f"{vip_testbed.PEER}/24", "dev", "p0")
         here.peer.ip("addr", "add", f"{PEER}/64", "dev", "p0", "nodad")
         if base:
             ip("addr", "add", f"{BASE}/64", "dev", "eth0", "nodad")
@@ -231,7 +231,7 @@ async def emergency_removal_by_pulse() -> None:
         sock = rtnetlink.open_socket()
         assert rtnetlink.delete_addresses(sock, [rtnetlink.Where(index(), VIP, 64)]) == [0]
         assert set(have()) == {f"{OTHER}/64", f"{BASE}/64"}
-        four.removed_at_once(rtnetlink.Where(index(), VIP, 64), "nodad")
+        vip_testbed.removed_at_once(rtnetlink.Where(index(), VIP, 64), "nodad")
         assert rtnetlink.delete_addresses(sock, [rtnetlink.Where(index(), VIP, 64)]) == [0]  # gone is gone
         assert rtnetlink.delete_addresses(sock, [rtnetlink.Where(9999, VIP, 64)]) == [0]
         put6("eth0", "disable_ipv6", 1)
@@ -287,7 +287,7 @@ async def an_address_ends_unless_it_is_refreshed() -> None:
     async with host() as here:
         here.base()
         sock = rtnetlink.open_socket()
-        vips = {Address(four.VIP): 24, Address(VIP): 64, Address(FAR, 64, "eth0"): 64}
+        vips = {Address(vip_testbed.VIP): 24, Address(VIP): 64, Address(FAR, 64, "eth0"): 64}
 
         def refreshed(valid_s: int = 2) -> set[int]:
             places = [rtnetlink.Where(index(), vip.ip, prefix) for vip, prefix in vips.items()]
@@ -316,7 +316,9 @@ async def an_address_ends_unless_it_is_refreshed() -> None:
         assert rtnetlink.refresh_addresses(sock, [rtnetlink.Where(index(), VIP, 64)], 2) == [0]
         assert lives(VIP) == 2**32 - 1 and "expires" not in ip("-6", "route", "show", "fd00:100::/64")
         assert rtnetlink.refresh_addresses(sock, [rtnetlink.Where(9999, VIP, 64)], 2) == [errno.EADDRNOTAVAIL]
-        assert rtnetlink.refresh_addresses(sock, [rtnetlink.Where(9999, four.VIP, 24)], 2) == [errno.EADDRNOTAVAIL]
+        assert rtnetlink.refresh_addresses(sock, [rtnetlink.Where(9999, vip_testbed.VIP, 24)], 2) == [
+            errno.EADDRNOTAVAIL
+        ]
         sock.close()
 
 
@@ -324,7 +326,7 @@ async def an_address_ends_unless_it_is_refreshed() -> None:
 async def a_refresh_without_the_trick_would_bring_it_back() -> None:
     """Why rtnl.refresh_addresses asks for a multicast group: the kernel is as its docstring says."""
     async with host():
-        for address in (f"{four.VIP}/24", f"{VIP}/64"):
+        for address in (f"{vip_testbed.VIP}/24", f"{VIP}/64"):
             ip("addr", "change", address, "dev", "eth0", "valid_lft", "5", "preferred_lft", "0")  # REPLACE, no CREATE
             assert lives(address.partition("/")[0]) is not None
 
@@ -334,7 +336,7 @@ async def a_refresh_is_quick() -> None:
     async with host() as here:
         here.base()
         sock = rtnetlink.open_socket()
-        for vip, prefix in ((four.VIP, 24), (VIP, 64)):
+        for vip, prefix in ((vip_testbed.VIP, 24), (VIP, 64)):
             await here.up(Address(vip), valid_s=5)
             spans = []
             for _ in range(200):
@@ -352,10 +354,10 @@ async def an_end_takes_no_other_address_along() -> None:
     async with host() as here:
         for key in ("all", "eth0"):
             put(key, "promote_secondaries", 0)
-        await here.up(Address(four.VIP, 24, "eth0"), valid_s=1)
+        await here.up(Address(vip_testbed.VIP, 24, "eth0"), valid_s=1)
         here.base()
-        await ended(four.VIP)
-        assert lives(four.BASE) is not None
+        await ended(vip_testbed.VIP)
+        assert lives(vip_testbed.BASE) is not None
         assert sysctl.get("eth0", "promote_secondaries") == 1
 
 
@@ -363,7 +365,7 @@ async def an_end_takes_no_other_address_along() -> None:
 async def what_is_found_gets_the_end_that_is_asked_for() -> None:
     async with host() as here:
         here.base()
-        for vip in (Address(four.VIP), Address(VIP), Address(FAR, 64, "eth0")):
+        for vip in (Address(vip_testbed.VIP), Address(VIP), Address(FAR, 64, "eth0")):
             for valid_s, ends in ((None, False), (9, True), (5, True), (None, False), (5, True)):
                 assert (await here.up(vip, valid_s=valid_s))[0] is Outcome.OK
                 left = lives(vip.ip)
@@ -450,15 +452,15 @@ async def facts_of_the_host() -> None:
         assert [(p.ip, p.prefix, p.ifindex) for p in look.places] == [(VIP, 64, index())]
 
         here.base()  # the same card has IPv4, too: then the peer's machine and the network are asked for by that
-        assert (await here.addresses.look_around()).services([Address(VIP), Address(four.VIP)], ["eth0"]) == (
-            Service(mac, four.BASE),
+        assert (await here.addresses.look_around()).services([Address(VIP), Address(vip_testbed.VIP)], ["eth0"]) == (
+            Service(mac, vip_testbed.BASE),
         )
         pings = ("10.9.9.9", "192.168.100.254")
         for wanted, source in ((Address(VIP), BASE), (Address(FAR, 64, "eth0"), own)):
             look = await gather(here, wanted, pings=pings)
             (group,) = look.facts.groups
             assert (group.source, group.control) == (source, "192.168.100.254")
-        assert look.own == {"eth0": (four.BASE, BASE, own)}
+        assert look.own == {"eth0": (vip_testbed.BASE, BASE, own)}
         ip("route", "add", "default", "via", "192.168.100.253")
         (group,) = (await gather(here, Address(VIP))).facts.groups
         assert group.control == "192.168.100.253"
@@ -468,7 +470,7 @@ async def facts_of_the_host() -> None:
 async def connectivity_check_does_not_depend_on_the_vip_prefix() -> None:
     async with host() as here:
         here.base()
-        host_routes = Address(four.VIP, 32, "eth0"), Address(four.VIP, 32), Address(VIP, 128, "eth0")
+        host_routes = Address(vip_testbed.VIP, 32, "eth0"), Address(vip_testbed.VIP, 32), Address(VIP, 128, "eth0")
         vips = (*host_routes, Address("203.0.113.9", 29, "eth0"), Address(FAR, 128, "eth0"))
 
         async def controls(*pings: str) -> set[str]:
@@ -497,10 +499,10 @@ async def stale_gate_of_an_unconfigured_address_is_lifted_at_startup() -> None:
 @case
 async def neighbours_of_both_families() -> None:
     async with host() as here:
-        for address in (PEER, four.PEER):
+        for address in (PEER, vip_testbed.PEER):
             ip("neigh", "replace", address, "lladdr", here.peer.mac.hex(":"), "dev", "eth0", "nud", "stale")
-        assert [n.ip for n in await here.addresses.neighbours("eth0")] == [four.PEER, PEER]
-        assert [n.ip for n in await here.addresses.neighbours("eth0", 1)] == [four.PEER]
+        assert [n.ip for n in await here.addresses.neighbours("eth0")] == [vip_testbed.PEER, PEER]
+        assert [n.ip for n in await here.addresses.neighbours("eth0", 1)] == [vip_testbed.PEER]
 
 
 # --- Neighbour Discovery --------------------------------------------------------------------------------------------
@@ -535,19 +537,19 @@ async def probe_finds_silence_in_95_ms_and_asks_in_both_protocols_at_once() -> N
         own = tuple(a.ip for a in (await here.addresses.look_around()).own("eth0"))
 
         async def probe() -> ProbeResult:
-            found = await here.arp.probe("eth0", [VIP, four.VIP], four.BASE, others=own)
-            assert found.answers == {VIP: [], four.VIP: []}
+            found = await here.arp.probe("eth0", [VIP, vip_testbed.VIP], vip_testbed.BASE, others=own)
+            assert found.answers == {VIP: [], vip_testbed.VIP: []}
             assert found.trouble == ""
             return found
 
         await quick(115, probe)
         here.peer.ip("addr", "add", f"{VIP}/64", "dev", "p0", "nodad")
-        here.peer.ip("addr", "add", f"{four.VIP}/24", "dev", "p0")
-        for source in (four.BASE, BASE):  # whichever family the group's first address has
-            found = await here.arp.probe("eth0", [VIP, four.VIP], source, confirm=[here.peer.mac], others=own)
+        here.peer.ip("addr", "add", f"{vip_testbed.VIP}/24", "dev", "p0")
+        for source in (vip_testbed.BASE, BASE):  # whichever family the group's first address has
+            found = await here.arp.probe("eth0", [VIP, vip_testbed.VIP], source, confirm=[here.peer.mac], others=own)
             assert {ip: [a.confirmed for a in answers] for ip, answers in found.answers.items()} == {
                 VIP: [True],
-                four.VIP: [True],
+                vip_testbed.VIP: [True],
             }
 
 
@@ -587,8 +589,8 @@ async def a_probe_that_cannot_leave_says_so() -> None:
 async def announcing() -> None:
     async with host() as here:
         put6("eth0", "forwarding", 1)
-        await four.believed_at_once(here, VIP)
-        heard = await four.announced_in_time(here, VIP)
+        await vip_testbed.believed_at_once(here, VIP)
+        heard = await vip_testbed.announced_in_time(here, VIP)
         assert {(f["op"], f["to"], f["target"]) for f in heard} == {(2, "33:33:00:00:00:01", "ff02::1")}
         assert {f["flags"] for f in heard} == {"a0"}, "override, and a router's"
         assert len(heard) <= 5, heard
@@ -605,7 +607,7 @@ async def no_announcement_after_the_address_went() -> None:
             ip("addr", "del", f"{VIP}/64", "dev", "eth0")
 
         for remove in (ours, theirs):
-            assert {f["flags"] for f in await four.silent_once_gone(here, VIP, remove)} == {"20"}
+            assert {f["flags"] for f in await vip_testbed.silent_once_gone(here, VIP, remove)} == {"20"}
 
 
 def joined() -> bool:
@@ -619,13 +621,13 @@ async def sightings() -> None:
         assert not joined()
         here.arp.watch({"eth0": [VIP, OTHER]})
         assert joined()
-        await four.told_at_most_every_100_ms(here, VIP)
+        await vip_testbed.told_at_most_every_100_ms(here, VIP)
         asking = send(OTHER, here.peer.inside)
         await until(lambda: bool(here.seen))
         asking.wait()
         assert {(s.ip, s.mac, s.kind) for s in here.seen} == {(OTHER, here.peer.mac, "question")}
         here.seen.clear()
-        async with here.peer.program("ask", OTHER, PEER, four.MARK.decode()):
+        async with here.peer.program("ask", OTHER, PEER, vip_testbed.MARK.decode()):
             await until(lambda: (OTHER, here.peer.mac, "probe") in [(s.ip, s.mac, s.kind) for s in here.seen])
         here.seen.clear()
         put6("p0", "accept_dad", 1, here.peer.inside)  # a machine that comes to have it asks for it first
@@ -638,7 +640,7 @@ async def sightings() -> None:
 @pytest.mark.needs("ip", "unshare", "nsenter", "nft")
 @pytest.mark.parametrize("name", sorted(CASES))
 def test_addresses_ipv6(name: str) -> None:
-    four.run_case(__file__, name)
+    vip_testbed.run_case(__file__, name)
 
 
 # --- this file as a program ----------------------------------------------------------------------------------------
@@ -647,10 +649,10 @@ def test_addresses_ipv6(name: str) -> None:
 def on_the_peer(role: str, *words: str) -> None:
     """What the machine at the other end does: ask, listen, say, suppress."""
     if role == "ask":
-        asyncio.run(four.keep_asking(*words))
-    sock = four.wire(ndp.ETHERTYPE)
+        asyncio.run(vip_testbed.keep_asking(*words))
+    sock = vip_testbed.wire(ndp.ETHERTYPE)
     if role == "listen":
-        four.listen(sock, ndp.read)
+        vip_testbed.listen(sock, ndp.read)
         return
     mac = bytes.fromhex(words[1].replace(":", ""))
     if role == "say":

@@ -18,7 +18,7 @@ from pathlib import Path
 import pytest
 
 from hbcore.lvs.checks.pgsql import Proofs
-from tests.integration.lvs.checks.test_runner import ask, check
+from tests.support.lvs.checks import ask, check
 from tests.support.lvs.servers import listening, reserved
 from tests.support.programs import found
 

@@ -16,7 +16,7 @@ import pytest
 
 from hbcore.lvs.checks.base import Check
 from hbcore.lvs.checks.runner import Asker
-from tests.integration.lvs.checks.test_runner import ask, check
+from tests.support.lvs.checks import ask, check
 from tests.support.lvs.servers import listening
 from tests.support.net.netns import in_namespace, ip, two_nodes
 

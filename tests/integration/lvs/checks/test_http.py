@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from tests.integration.lvs.checks.test_runner import ask, check
+from tests.support.lvs.checks import ask, check
 from tests.support.lvs.servers import Manner, listening
 
 

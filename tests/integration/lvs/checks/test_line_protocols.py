@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from hbcore.messages import say
-from tests.integration.lvs.checks.test_runner import ask, check
+from tests.support.lvs.checks import ask, check
 from tests.support.lvs.servers import Manner, leaving, listening, reciting
 
 LOGIN = "\n login=me\n passwd=hun ter\\2"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from hbcore.model.config import BY_ORDER, CARE, SECOND, Care, OnFail
-from tests.unit.config.test_timing_profiles import accepted, told
+from tests.support.config.profiles import accepted, told
 
 
 def cares(yaml: str, groups: str = "node1 10.0.0.1 httpd mysql\n") -> list[Care]:

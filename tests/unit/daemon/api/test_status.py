@@ -9,7 +9,7 @@ from hbcore.daemon.api.status import Extra, snapshot
 from hbcore.engine.groups.log_buffer import listed
 from hbcore.engine.membership.peer import Path
 from hbcore.model.heartbeat import Stand, State
-from tests.integration.alerts.test_dispatcher import Watch
+from tests.support.daemon.incidents import Watch
 from tests.support.engine.single_node import Lone, owner, standby
 
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from tests.support.engine.plan_states import STATES, at, in_state, plans
 from tests.support.engine.two_nodes import NAMES
-from tests.unit.engine.operator.test_planner import STATES, at, in_state, plans
 
 
 @pytest.mark.parametrize("state", STATES)

@@ -7,7 +7,7 @@ import pytest
 from hbcore.model.commands import Order, Plan, Verb
 from hbcore.model.config import SECOND, ClusterConfig
 from hbcore.sim.majority_scenario import cluster, fenceable, waiting, watched
-from tests.unit.engine.policy.test_majority import Play
+from tests.support.engine.majority import Play
 
 
 def forecast(play: Play, *lost: str, asked: int = 3) -> Plan:

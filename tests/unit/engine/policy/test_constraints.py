@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from hbcore.model.commands import Order, Plan, Verb
 from hbcore.model.config import ClusterConfig
 from hbcore.sim.majority_scenario import cluster
-from tests.unit.engine.policy.test_majority import Play
+from tests.support.engine.majority import Play
 
 SIZES = pytest.mark.parametrize("nodes", [2, 3])
 WEB, DB = "httpd1", "httpd0"  # their homes are node2 and node1

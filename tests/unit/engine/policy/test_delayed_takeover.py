@@ -7,8 +7,8 @@ import pytest
 from hbcore.daemon.api.status import Extra, snapshot
 from hbcore.model.config import BY_ORDER, SECOND
 from hbcore.sim.majority_scenario import cluster, waiting
+from tests.support.engine.majority import Play
 from tests.support.engine.two_nodes import Duo, config
-from tests.unit.engine.policy.test_majority import Play
 
 
 def pair(takeover_ns: int = BY_ORDER) -> Duo:

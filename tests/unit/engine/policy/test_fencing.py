@@ -9,7 +9,7 @@ from hbcore.model.commands import Order, Verb
 from hbcore.model.events import Actor, Asked, Fenced
 from hbcore.sim.majority_scenario import cluster, fenceable, watched
 from hbcore.sim.membership_scenario import among
-from tests.unit.engine.policy.test_majority import Play
+from tests.support.engine.majority import Play
 
 THREE = fenceable(cluster(3, 1, heavy=1))
 DATABASE = "mysqld0"

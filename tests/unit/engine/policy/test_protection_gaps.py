@@ -14,8 +14,7 @@ from hbcore.engine.policy.two_node import why_not
 from hbcore.model.config import MS, SECOND, Guard, Timing, Weight
 from hbcore.model.events import Carrier
 from hbcore.model.timing import STANDARD, lease_of, real_time
-from tests.support.engine.two_nodes import PING, Duo, config
-from tests.unit.engine.test_two_node_scenarios import group, up
+from tests.support.engine.two_nodes import PING, Duo, config, group, up
 
 
 def said(duo: Duo, number: int, bits: int = 160) -> list[Hole]:

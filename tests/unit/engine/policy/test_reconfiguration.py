@@ -13,7 +13,7 @@ from hbcore.engine.pulse.renumbering import ECHO_ONLY, translated
 from hbcore.model.config import MS, ClusterConfig, Voters
 from hbcore.sim.majority_scenario import cluster
 from hbcore.sim.membership_scenario import among
-from tests.unit.engine.policy.test_majority import Play
+from tests.support.engine.majority import Play
 
 WHOLE = cluster(5, 2, witnesses=1)
 ALL = WHOLE.nodes

@@ -11,7 +11,7 @@ from hbcore.host.neighbor import arp_frames
 from hbcore.host.net.interface_table import Tables
 from hbcore.host.net.vip_placement import HostAddress, Labels, Link, Refused, Resolved, dependents
 from hbcore.model.config import Address
-from tests.unit.host.net.test_vip_placement_ipv6 import run_filter
+from tests.support.net.bpf import run_filter
 
 MAC = bytes.fromhex("020000000001")
 LO = Link(1, "lo", b"", True, True, True)

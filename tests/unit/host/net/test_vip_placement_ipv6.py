@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import socket
-import struct
 
 import pytest
 from hypothesis import given
@@ -14,6 +13,7 @@ from hbcore.host.neighbor.arp_frames import REPLY, REQUEST, Spoken
 from hbcore.host.net.interface_table import Tables
 from hbcore.host.net.vip_placement import HostAddress, Link, Refused, Resolved, dependents
 from hbcore.model.config import Address
+from tests.support.net.bpf import run_filter
 
 MAC, PEER = bytes.fromhex("020000000001"), bytes.fromhex("020000000002")
 LO = Link(1, "lo", b"", True, True, True)
@@ -174,22 +174,6 @@ def test_no_bytes_make_it_raise(noise: bytes, at: int) -> None:
     ndp.read(noise)
     ndp.read(frame[:at] + noise)
     ndp.read(resummed((frame[:54] + noise).ljust(58, b"\0")))
-
-
-def run_filter(program: bytes, frame: bytes) -> int:
-    """A classic BPF machine of the instructions we use."""
-    at, accumulator = 0, 0
-    rows = list(struct.iter_unpack("=HBBI", program))
-    while True:
-        code, yes, no, k = rows[at]
-        if code == 0x06:
-            return int(k)
-        if code in (0x20, 0x30):
-            accumulator = int.from_bytes(frame[k : k + (4 if code == 0x20 else 1)], "big")
-            at += 1
-        else:
-            true = {0x15: accumulator == k, 0x25: accumulator > k, 0x35: accumulator >= k}[code]
-            at += 1 + (yes if true else no)
 
 
 @pytest.mark.parametrize("count", [0, 1, 2, 50, 100, 101, 500])

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import random
 from collections import Counter
-from socket import AF_INET, AF_INET6, inet_pton
 
 import msgspec
 import pytest
@@ -19,29 +18,13 @@ from hbcore.links.link_set import read
 from hbcore.model.config import MS, SECOND, Timing
 from hbcore.model.heartbeat import MAX_BYTES, Echo, LifeKey
 from hbcore.model.keys import Key
-from hbcore.model.tcp_flows import AGAIN_NS, MAX_FLOWS, MAX_PAGES, Flow, Flows, Page, Roll, is_host
-from tests.unit.links.codec.test_envelope import CLUSTER, KEYS, RING, SHA1, YOUNG
-from tests.unit.links.codec.test_fuzz import damaged, misused, unsigned
+from hbcore.model.tcp_flows import AGAIN_NS, MAX_FLOWS, MAX_PAGES, Flows, Page, Roll, is_host
+from tests.support.links.fuzz import damaged, misused, unsigned
+from tests.support.links.heartbeats import CLUSTER, KEYS, RING, SHA1, YOUNG
+from tests.support.links.tcp_flows import FOUR, SIX, flow, flow6, packed, some
 
-FOUR, SIX = "192.168.100.100", "fd00:100::100"
 LIFE: LifeKey = (1_753_000_000, 1, 2**64 - 1)
 DATAGRAMS = 40_000
-
-
-def packed(ip: str) -> bytes:
-    return inet_pton(AF_INET6 if ":" in ip else AF_INET, ip)
-
-
-def flow(n: int) -> Flow:
-    return Flow(443, packed(f"10.0.{n >> 8}.{n & 255}"), 1024 + n)
-
-
-def flow6(n: int) -> Flow:
-    return Flow(443, packed(f"fd00::{n + 1:x}"), 1024 + n)
-
-
-def some(four: int, six: int = 0) -> Flows:
-    return (FOUR, tuple(map(flow, range(four)))), (SIX, tuple(map(flow6, range(six))))
 
 
 def told(flows: Flows, key: Key = SHA1, number: int = 2**62) -> list[bytes]:

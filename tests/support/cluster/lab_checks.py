@@ -1,0 +1,75 @@
+"""Checks on the lab itself: address ownership, and processes and files left behind."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+import time
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+from tests.support.cluster.harness import VIP
+
+PYTHON = os.path.realpath(sys.executable)
+# Takes the service's address and says so, as any cluster manager does.
+TAKE = f"""
+import socket, struct, subprocess
+subprocess.run(["ip", "addr", "add", "{VIP}/24", "dev", "eth0"], check=True)
+s = socket.socket(socket.AF_PACKET, socket.SOCK_RAW)
+s.bind(("eth0", 0x0806))
+mac, ip = s.getsockname()[4], socket.inet_aton("{VIP}")
+s.send(b"\\xff" * 6 + mac + struct.pack("!HHHBBH", 0x0806, 1, 0x0800, 6, 4, 1) + mac + ip + bytes(6) + ip)
+"""
+
+
+def assert_silent(off: dict[str, Any], report: dict[str, Any]) -> None:
+    """Nothing answered after its link was down; the client may have read the last answer a little later."""
+    late_ms = (report["echo"]["from"] - off["at"]) * 1000 - off["link_ms"]
+    assert late_ms <= 20 + report["machine_ms"], (off, report)
+
+
+CLEAR_S = 30.0
+
+
+def outside(alone: Sequence[str] = ()) -> tuple[str, str, str]:
+    """Links by name, named network namespaces, and mounts, as this machine has them, or the world of `alone`."""
+
+    def said(*argv: str) -> str:
+        return subprocess.run([*alone, *argv], capture_output=True, text=True, check=True).stdout
+
+    names = "\n".join(line.split(": ")[1] for line in said("ip", "-o", "link").splitlines())
+    return names, said("ip", "netns"), said("cat", "/proc/mounts")
+
+
+def table() -> dict[int, tuple[int, str, str]]:
+    """pid -> (parent, state, start time) of every process that runs."""
+    found = {}
+    for name in filter(str.isdigit, os.listdir("/proc")):
+        try:
+            fields = Path(f"/proc/{name}/stat").read_text().rpartition(")")[2].split()
+        except OSError:
+            continue
+        found[int(name)] = (int(fields[1]), fields[0], fields[19])
+    return found
+
+
+def family(root: int) -> set[tuple[int, str]]:
+    """(pid, start time) of a process and all that descend from it."""
+    now = table()
+    members = {root}
+    while more := {pid for pid, (parent, _, _) in now.items() if parent in members} - members:
+        members |= more
+    return {(pid, now[pid][2]) for pid in members if pid in now}
+
+
+def assert_gone(members: set[tuple[int, str]], before: tuple[str, str, str], alone: Sequence[str] = ()) -> None:
+    end = time.monotonic() + CLEAR_S
+    while True:
+        now = table()
+        left = {pid for pid, start in members if pid in now and now[pid][2] == start and now[pid][1] != "Z"}
+        if not left and outside(alone) == before:
+            return
+        assert time.monotonic() < end, (left, [Path(f"/proc/{p}/cmdline").read_bytes() for p in left])
+        time.sleep(0.02)

@@ -1,0 +1,15 @@
+"""Build the first message that pulse sends to the daemon."""
+
+from __future__ import annotations
+
+from hbcore.host import clock
+from hbcore.ipc import protocol
+from hbcore.model.config import ClusterConfig
+from hbcore.model.keys import Key, Keyring, Method
+from tests.support.engine.two_nodes import NAMES
+
+KEYS = Keyring(1, (Key(1, Method.SHA256, b"k" * 32),))
+
+
+def hello(cluster: ClusterConfig, folder: str) -> protocol.Hello:
+    return protocol.Hello(protocol.VERSION, NAMES[0], cluster, folder, clock.now_ns(), 0, {}, False, 1, 0, KEYS, {})

@@ -1,0 +1,23 @@
+"""Start a recorder and list its recordings."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from hbcore.engine.engine import Engine
+from hbcore.history.recorder import Recorder
+from hbcore.history.recording_retention import listed
+from hbcore.model.effects import Stored
+from tests.support.engine.single_node import START
+from tests.support.engine.two_nodes import NAMES, config
+
+
+def begun(folder: Path, engine: Engine | None = None) -> Recorder:
+    def told(code: str, args: object, severity: str) -> None:
+        raise AssertionError((code, args))
+
+    return Recorder(engine or Engine(config(), NAMES[0], Stored(), START), folder, START, told)
+
+
+def files(folder: Path) -> list[Path]:
+    return [one.path for one in listed(folder / "recordings")]

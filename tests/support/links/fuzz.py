@@ -1,0 +1,147 @@
+"""Generators of random and corrupted heartbeat datagrams."""
+
+from __future__ import annotations
+
+import random
+
+import msgspec
+
+from hbcore.links.codec.envelope import seal
+from hbcore.model.heartbeat import (
+    MAX_BYTES,
+    Beat,
+    Echo,
+    Frame,
+    GroupReport,
+    Mode,
+    NodeReport,
+    Rule,
+    Service,
+    Stand,
+    State,
+    Verdict,
+)
+from hbcore.model.keys import Key, Method
+
+CLUSTER = b"webpair1"
+HEADER = 16
+
+
+def some_beat(rng: random.Random) -> Beat:
+    u63 = [0, 1, 127, 128, 65536, 2**32, 2**63 - 1]
+    groups = tuple(
+        GroupReport(
+            rng.getrandbits(32),
+            rng.choice(list(Stand)),
+            rng.getrandbits(rng.choice([4, 20, 48])),
+            rng.getrandbits(32),
+            rng.random() < 0.5,
+            rng.choice(list(State)),
+            rng.random() < 0.5,
+            rng.choice(list(Verdict)),
+        )
+        for _ in range(rng.choice([0, 1, 1, 2, 5, 64]))
+    )
+    services = tuple(
+        Service(b"\x02" + rng.randbytes(5), rng.choice(["", "10.0.0.1", "2001:db8::1"]))
+        for _ in range(rng.randrange(4))
+    )
+    rules = tuple(
+        Rule("pin", f"group{i}", rng.choice(["node1", ""]), rng.choice(u63), 1, 2, "anna", "é" * rng.randrange(120))
+        for i in range(rng.choice([0, 0, 1, 3]))
+    )
+    return Beat(
+        Frame(
+            CLUSTER,
+            rng.choice([0, 1, 2]),
+            rng.choice(u63),
+            rng.choice(u63),
+            rng.choice(u63),
+            1 + rng.getrandbits(63),
+            (Echo(rng.randrange(2), 7, 9, rng.getrandbits(32)),) * rng.choice([0, 1, 1, 2]),
+            rng.choice([2, 3]),
+        ),
+        NodeReport(rng.choice(list(Mode)), 1, groups, services, 2, rules, "0.1.0"),
+        tuple(rng.getrandbits(16) for _ in groups),
+    )
+
+
+def damaged(data: bytes, rng: random.Random) -> bytes:
+    """Bytes flipped, lost, added, repeated or cut, in one to four places."""
+    out = bytearray(data)
+    for _ in range(rng.choice([1, 1, 2, 4])):
+        at = rng.randrange(len(out) + 1)
+        match rng.randrange(6):
+            case 0 if out:
+                out[at % len(out)] ^= 1 << rng.randrange(8)
+            case 1 if out:
+                out[at % len(out)] = rng.choice([0, 1, 0x7F, 0x80, 0x90, 0xC0, 0xC1, 0xC6, 0xCF, 0xDB, 0xDD, 0xFF])
+            case 2:
+                del out[at : at + rng.randrange(1, 9)]
+            case 3:
+                out[at:at] = rng.randbytes(rng.randrange(1, 9))
+            case 4:
+                out[at:at] = out[at : at + rng.randrange(1, 40)]
+            case _:
+                del out[at:]
+    return bytes(out)
+
+
+def misused(payload: bytes, rng: random.Random) -> bytes:
+    """A well-formed array with one to three of its fields replaced, dropped or added."""
+    values: list[object] = [
+        0,
+        -1,
+        255,
+        2**31,
+        2**63 - 1,
+        2**63,
+        2**64 - 1,
+        -(2**63),
+        None,
+        True,
+        0.5,
+        "",
+        "a\n",
+        b"",
+        [],
+        {},
+    ]
+    values += ["x" * rng.randrange(200), rng.randbytes(rng.randrange(200)), [rng.randrange(9)] * rng.randrange(40)]
+    fields: list[object] = msgspec.msgpack.decode(payload, type=list[object])
+    report = fields[-1]
+    if isinstance(report, bytes) and rng.random() < 0.7:  # the report is a nested array
+        return msgspec.msgpack.encode([*fields[:-1], misused(report, rng)])
+    for _ in range(rng.choice([1, 1, 2, 3])):
+        at = rng.randrange(len(fields) + 1)
+        inner = fields[-1]
+        if isinstance(inner, list) and inner and rng.random() < 0.3:
+            rule = rng.choice(inner)
+            if isinstance(rule, list) and rule:
+                rule[rng.randrange(len(rule))] = rng.choice(values)
+        elif at == len(fields):
+            fields.append(rng.choice(values))
+        elif rng.random() < 0.1:
+            del fields[at]
+        else:
+            fields[at] = rng.choice(values)
+    return msgspec.msgpack.encode(fields)
+
+
+def unsigned(data: bytes, key: Key, rng: random.Random) -> bytes:
+    """What someone without the key can send."""
+    match rng.randrange(8):
+        case 0:
+            return rng.randbytes(rng.randrange(200))
+        case 1:
+            return rng.choice([b"###\n", b">>>\n"]) + data
+        case 2:
+            return data + rng.randbytes(rng.randrange(1, 2 * MAX_BYTES))
+        case 3:
+            return seal(data[HEADER + 32 :], CLUSTER, Key(key.id, Method.SHA256, rng.randbytes(8)), data[4])
+        case 4:
+            return data[:4] + bytes([rng.randrange(256)]) + data[5:]
+        case 5:
+            return data[:5] + bytes([rng.randrange(256)]) + data[6:]
+        case _:
+            return damaged(data, rng)

@@ -1,0 +1,102 @@
+"""Open UDP heartbeat links in network namespaces and observe what arrives."""
+
+from __future__ import annotations
+
+import contextlib
+import socket
+import time
+
+from hbcore.host import clock
+from hbcore.links.sockets import LOOK_NS, Clock
+from hbcore.links.stats import Datagram
+from hbcore.links.udp import UdpLinks
+from hbcore.model.config import SECOND, Link, Media, Timing
+from tests.support.net.netns import Net, ip, until
+
+PORT = 694
+GROUP = "225.100.0.1"
+STANDARD = Timing()
+LOOK_S = 1.1 * LOOK_NS / SECOND
+
+
+def ucast(target: str, device: str = "eth0", port: int = PORT) -> Link:
+    return Link(f"{device}>{target}", Media.UCAST, device, target, port)
+
+
+def mcast(device: str = "eth0", group: str = GROUP, loop: bool = False) -> Link:
+    return Link(f"{device}@{group}", Media.MCAST, device, group, PORT, 1, loop)
+
+
+BOTH = (ucast("10.0.0.1"), ucast("10.0.0.2"))  # as an ha.cf that is the same on both nodes
+
+
+class Node(UdpLinks):
+    """The links of a process that lives in `net`, as pulse lives on its node: what it opens, it opens there."""
+
+    def __init__(
+        self, net: Net | contextlib.nullcontext[None], *links: Link, timing: Timing = STANDARD, clock: Clock = clock
+    ) -> None:
+        super().__init__(links, timing, clock)
+        self._net = net
+
+    def open(self) -> None:
+        with self._net:
+            super().open()
+
+    def send(self, data: bytes) -> None:
+        with self._net:
+            super().send(data)
+
+
+def opened(
+    net: Net | contextlib.nullcontext[None], *links: Link, timing: Timing = STANDARD, clock: Clock = clock
+) -> Node:
+    node = Node(net, *links, timing=timing, clock=clock)
+    node.open()
+    return node
+
+
+def arrived(udp: UdpLinks, count: int = 1) -> list[Datagram]:
+    """The next `count` datagrams and what else is there by then."""
+    got: list[Datagram] = []
+
+    def enough() -> bool:
+        got.extend(udp.drain())
+        return len(got) >= count
+
+    until(enough)
+    return got
+
+
+def silent(udp: UdpLinks, seconds: float = 0.1) -> bool:
+    time.sleep(seconds)
+    return not udp.drain()
+
+
+def shout(net: Net, data: bytes, target: str, device: str | None = None, port: int = PORT) -> None:
+    """Anyone's datagram."""
+    with net, socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST, 1)
+        if device:
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, device.encode())
+        sock.sendto(data, (target, port))
+
+
+GROUP6 = "ff05::694"
+BCAST = Link("all", Media.BCAST, "eth0", "", PORT)
+
+
+def six(net: Net, host: int, device: str = "eth0") -> str:
+    """Gives the device fd00::HOST and returns its link-local address, both usable at once."""
+    with net:
+        ip(f"address add fd00::{host}/64 dev {device} nodad")
+        ip(f"address add fe80::{host}/64 dev {device} nodad")
+    return f"fe80::{host}"
+
+
+def ucast6(target: str, device: str = "eth0") -> Link:
+    return Link(f"{device}>{target}", Media.UCAST6, device, target, PORT)
+
+
+def mcast6(device: str = "eth0", group: str = GROUP6) -> Link:
+    return Link(f"{device}@{group}", Media.MCAST6, device, group, PORT)

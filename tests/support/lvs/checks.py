@@ -1,0 +1,28 @@
+"""Build and run a health check of a real server."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from hbcore.admin.check.preflight import failed, render
+from hbcore.config.lvs.ldirectord import parse
+from hbcore.lvs.checks.base import Answer, Check
+from hbcore.lvs.checks.runner import Asker
+from hbcore.lvs.desired_table import check_of
+from hbcore.messages import CATALOGUE, say
+
+
+def check(text: str, port: int = 0, timeout: int = 60) -> Check:
+    """That of the first server, which has to be told without a problem."""
+    director, problems = parse(f"virtual=10.0.0.100:{port or 80}\n real=127.0.0.1:{port or 80} masq\n {text}\n")
+    assert not failed(problems), render(problems)
+    (virtual,) = director.virtuals
+    return replace(check_of(virtual, virtual.reals[0]), timeout=timeout)
+
+
+async def ask(asked: Check) -> Answer:
+    async with Asker() as asker:
+        answer = await asker.ask(asked)
+    assert answer.code in CATALOGUE
+    assert "hunter2" not in say(answer.code, **dict(answer.args))
+    return answer

@@ -1,0 +1,27 @@
+"""Create the guard renewal of pulse and renew a lease through it."""
+
+from __future__ import annotations
+
+from hbcore.engine.pulse.effects import Renew
+from hbcore.engine.pulse.leases import Answer
+from hbcore.host import clock
+from hbcore.host.firewall.guard import MS
+from hbcore.ipc.protocol import Place
+from hbcore.links.udp import at_once
+from hbcore.model.config import Address, GroupDef, Resource, Weight
+from hbcore.pulse.guard_renewal import Gates
+from tests.support.net.guard_testbed import OTHER4, V4
+
+W = 60_000 * MS  # where a busy machine may not spoil a renewal
+WEB = GroupDef("web", ("a", "b"), (Resource(V4, "address", "IPaddr2", (), Address(V4, 24)),), Weight.LIGHT)
+
+
+def gates() -> Gates:
+    made = Gates(at_once)
+    made.put([Place("web", 1, ip, 24, gated=True) for ip in (V4, OTHER4)])
+    return made
+
+
+def renewed(hand: Gates, *, fresh: bool) -> Answer:
+    renew = Renew("web", clock.now_ns() + 60_000 * MS, fresh)
+    return hand.renew([renew], W)[renew]

@@ -1,0 +1,28 @@
+"""Key sequences and sample values for the group form."""
+
+from __future__ import annotations
+
+from tests.support.cluster.harness import VIP
+from tests.support.tui.tmux import Tmux
+
+SECOND, THIRD = "192.168.100.101", "192.168.100.102"
+DISK = "/run/sdb1"
+ADD = ("a", "Down", "Down", "Down", "Enter", *SECOND, "Enter", "y")
+SITE_WITH_DATABASE = ("a", "Down", "Enter", *VIP, "Enter", *DISK, "Enter", "y")
+INSTALLED = "mkdir -p /var/log/apache2 /var/www/html"  # by Apache's package; a node of the lab has its own /var
+
+
+def open_last(tmux: Tmux, key: str, title: str) -> None:
+    """With the last group selected; again where the window still dropped the keys that select it."""
+    verb = title.partition(" ")[0]
+
+    def is_open(screen: str) -> bool:
+        return f"━ {verb} " in screen or screen.startswith(f" {verb} ")  # a dialog, or the form, which fills the screen
+
+    for _ in range(8):
+        tmux.press("2", "End")
+        tmux.insist(key, is_open)
+        if title in tmux.screen():
+            return
+        tmux.insist("Escape", lambda screen: not is_open(screen))
+    raise AssertionError(f"{key} does not open {title}:\n{tmux.screen()}")

@@ -1,0 +1,98 @@
+"""Run hbtui in a pseudo terminal against a node process."""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import os
+import pty
+import re
+import select
+import signal
+import struct
+import subprocess
+import sys
+import tempfile
+import termios
+import time
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+WHERE = b"\x1b[6n"
+HBTUI = [sys.executable, "-m", "hbtui"]
+
+
+@contextlib.contextmanager
+def node(scene: str = "healthy") -> Iterator[tuple[Path, subprocess.Popen[str]]]:
+    with tempfile.TemporaryDirectory() as folder:
+        socket = Path(folder) / "hbcore.sock"
+        command = [sys.executable, "-m", "tests.support.tui.node_process", str(socket), scene]
+        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
+            try:
+                assert process.stdout is not None and process.stdout.readline() == "ready\n"
+                yield socket, process
+            finally:
+                process.send_signal(signal.SIGCONT)
+                process.kill()
+
+
+class Terminal:
+    """A program on a pty of its own, with everything it wrote."""
+
+    def __init__(
+        self, *arguments: str, size: tuple[int, int] = (80, 24), program: Sequence[str] = HBTUI, **env: str
+    ) -> None:
+        self.master, slave = pty.openpty()
+        fcntl.ioctl(slave, termios.TIOCSWINSZ, struct.pack("HHHH", size[1], size[0], 0, 0))
+        environment = {k: v for k, v in os.environ.items() if k not in ("NO_COLOR", "COLORTERM")}
+        environment |= {"TERM": "xterm-256color", "LANG": "C.UTF-8", "PYTHONPATH": os.getcwd(), **env}
+        self.started = time.monotonic()
+        self.process = subprocess.Popen(
+            [*program, *arguments], stdin=slave, stdout=slave, stderr=slave, env=environment, start_new_session=True
+        )
+        os.close(slave)
+        self.out = b""
+        self.answered = 0
+
+    def __enter__(self) -> Terminal:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.process.kill()
+        self.process.wait()
+        os.close(self.master)
+
+    def read(self, seconds: float) -> None:
+        if select.select([self.master], [], [], seconds)[0]:
+            with contextlib.suppress(OSError):  # EIO: the other side is closed
+                self.out += os.read(self.master, 1 << 16)
+
+    def until(self, text: bytes | re.Pattern[bytes], seconds: float = 60.0, after: int = 0) -> float:
+        start = time.monotonic()
+        wanted = re.compile(re.escape(text)) if isinstance(text, bytes) else text
+        while not wanted.search(self.out, after):
+            assert time.monotonic() - start < seconds, (text, self.out[after:][-2000:])
+            self.read(0.05)
+        return time.monotonic() - start
+
+    def end(self, seconds: float = 60.0) -> int:
+        """Its exit status; all it wrote is in `out` then."""
+        start = time.monotonic()
+        while self.process.poll() is None:
+            assert time.monotonic() - start < seconds, "it does not end"
+            self.read(0.02)
+        while select.select([self.master], [], [], 0)[0]:
+            before = len(self.out)
+            self.read(0)
+            if len(self.out) == before:
+                break
+        return self.process.returncode
+
+    def type(self, text: str) -> None:
+        os.write(self.master, text.encode())
+
+    def answer(self) -> None:
+        """Where the cursor is, as often as it was asked: a terminal does so when it has painted what came before."""
+        asked = self.out.count(WHERE)
+        self.type("\x1b[1;1R" * (asked - self.answered))
+        self.answered = asked
