@@ -1,15 +1,38 @@
-"""How tests of one event loop wait: for what is to come true, or by the loop's own clock put forward.
+"""Wait for conditions, or move the event loop's clock. A stalled machine makes a test slower and nothing else.
 
-Invariant: a machine that stands still for a while makes a test slower, and nothing else. Must not know what is tested.
+Uses only the standard library, because emulated guests import it.
 """
 
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Callable
+from typing import TypeVar
+
+T = TypeVar("T")
 
 
-async def until(true: Callable[[], object], seconds: float = 60) -> None:
+def until(
+    what: Callable[[], T | None], timeout: float = 60, every: float = 0.005, retry_on: tuple[type[Exception], ...] = ()
+) -> T:
+    """Poll `what` and return its first true result. Times are in seconds.
+
+    Exceptions in `retry_on` count as "not yet". Raises AssertionError on timeout.
+    """
+    end = time.monotonic() + timeout
+    while True:
+        error = None
+        try:
+            if result := what():
+                return result
+        except retry_on as raised:
+            error = raised
+        assert time.monotonic() < end, f"not within {timeout} s: {error or what}"
+        time.sleep(every)
+
+
+async def async_until(true: Callable[[], object], seconds: float = 60) -> None:
     async with asyncio.timeout(seconds):
         while not true():  # noqa: ASYNC110 - other processes and the kernel have no event for us
             await asyncio.sleep(0.01)

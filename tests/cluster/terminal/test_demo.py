@@ -14,7 +14,7 @@ from hbcore.api.client.public import Question
 from hbtui.demo import Demo, LabState, NodeState, Seen
 from tests.support.tui.pilot import window
 from tests.support.tui.terminal import Terminal
-from tests.support.wait import until
+from tests.support.wait import async_until
 
 
 def children_of(pid: int) -> set[int]:
@@ -111,7 +111,7 @@ def test_the_bar_fits_and_says_silence(width: int) -> None:
 async def test_a_lab_that_cannot_start_is_said() -> None:
     demo = Demo(command=(sys.executable, "-c", "import sys; print('no room \x1b[2J', file=sys.stderr); sys.exit(1)"))
     await demo.start()
-    await until(lambda: demo.note is not None and "ended" in demo.note[0])
+    await async_until(lambda: demo.note is not None and "ended" in demo.note[0])
     assert demo.note is not None and demo.note[0] == "The lab ended: no room [2J."
     await demo.close()
 

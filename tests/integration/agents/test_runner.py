@@ -17,7 +17,7 @@ from hbcore.model.config import SECOND, Address, Resource
 from hbcore.model.effects import Run
 from hbcore.model.events import Done, Outcome
 from tests.support.agents.runner import Place
-from tests.support.wait import until
+from tests.support.wait import async_until
 
 LIMIT = 60 * SECOND
 
@@ -115,7 +115,7 @@ async def test_a_status_under_way_gives_way(place: Place, operation: str) -> Non
     asks = place.folder / "asks"
     slow = place.script("httpd", f"[ $1 = status ] && touch {asks} && sleep 3600; exit 0")
     asked = asyncio.create_task(place.runner.run(1, slow, "status", 3600 * SECOND))
-    await until(asks.exists)
+    await async_until(asks.exists)
     done = await asyncio.wait_for(place.runner.run(2, slow, operation, LIMIT), 60)
     assert done.outcome is Outcome.OK
     assert (await asked).outcome is Outcome.UNKNOWN

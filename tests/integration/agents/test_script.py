@@ -16,7 +16,7 @@ from hbcore.agents.exit_status import Kind
 from hbcore.agents.script import Result, Run, environment
 from hbcore.model.config import SECOND
 from hbcore.model.events import Outcome
-from tests.support.wait import later, until
+from tests.support.wait import async_until, later
 
 ENV = environment("node1.xiaofei.com", Path("/etc/ha.d"), {"logfile": "/var/log/ha-log", "debugfile": None})
 
@@ -100,21 +100,21 @@ async def test_start_that_fails(scripts: Scripts) -> None:
 async def test_timeout_kills_the_whole_group_and_is_unknown(scripts: Scripts) -> None:
     body = f"echo begun; sleep 300 & echo $! >> {scripts.folder}/pids; echo $$ >> {scripts.folder}/pids; wait"
     running = asyncio.create_task(scripts.run(body, "stop", timeout_ns=60 * SECOND))
-    await until(lambda: len(scripts.pids()) == 2)
+    await async_until(lambda: len(scripts.pids()) == 2)
     later(60)
     result = await running
     assert (result.outcome, result.code, result.why, result.output) == (Outcome.UNKNOWN, None, "timeout", "begun")
     assert result.took_ns >= 60 * SECOND
     child, own = scripts.pids()
     assert not alive(own)
-    await until(lambda: not alive(child))
+    await async_until(lambda: not alive(child))
 
 
 async def test_what_a_script_gave_a_process_group_of_its_own_is_killed_with_it(scripts: Scripts) -> None:
     """As timeout(1) does: else it would start the service after the other node has it."""
     body = f"timeout 300 sh -c 'echo $$ >> {scripts.folder}/pids; sleep 300'"
     running = asyncio.create_task(scripts.run(body, "start", timeout_ns=60 * SECOND))
-    await until(scripts.pids)
+    await async_until(scripts.pids)
     later(60)
     assert (await running).why == "timeout"
     assert not any(map(alive, scripts.pids()))
@@ -125,7 +125,7 @@ async def test_what_is_left_running_fills_no_memory(scripts: Scripts) -> None:
     body = f"(sleep 0.3; head -c 9000000 /dev/zero 2>/dev/null; echo $? > {scripts.folder}/wrote) & echo running"
     assert (await scripts.run(body)).outcome is Outcome.RUNNING
     wrote = scripts.folder / "wrote"
-    await until(lambda: wrote.exists() and wrote.read_text())
+    await async_until(lambda: wrote.exists() and wrote.read_text())
     assert wrote.read_text() != "0\n"
 
 
@@ -151,11 +151,11 @@ async def test_kill(scripts: Scripts) -> None:
 async def test_cancelled_run_leaves_no_process(scripts: Scripts) -> None:
     one = Run(scripts.write(f"echo $$ > {scripts.folder}/pids; exec sleep 300"), Kind.LSB, (), "start", ENV)
     running = asyncio.create_task(one.result(60 * SECOND))
-    await until(scripts.pids)
+    await async_until(scripts.pids)
     running.cancel()
     with pytest.raises(asyncio.CancelledError):
         await running
-    await until(lambda: not alive(scripts.pids()[0]))
+    await async_until(lambda: not alive(scripts.pids()[0]))
 
 
 async def test_a_service_left_behind_does_not_hold_us_up_and_may_go_on_talking(scripts: Scripts) -> None:
@@ -167,7 +167,7 @@ async def test_a_service_left_behind_does_not_hold_us_up_and_may_go_on_talking(s
     assert (await scripts.run(body, "start")).outcome is Outcome.OK, "though it never ends"
     kept = output.path_for(scripts.folder, "httpd")
     size = kept.stat().st_size
-    await until(lambda: kept.stat().st_size > size)
+    await async_until(lambda: kept.stat().st_size > size)
     assert alive(scripts.pids()[0])
     assert (await scripts.run("echo running")).outcome is Outcome.RUNNING  # and its words are not those of a status
     assert (await scripts.run("echo 'not running'")).outcome is Outcome.STOPPED

@@ -23,7 +23,7 @@ from hbcore.model.effects import Note
 from tests.support.daemon.incidents import Watch
 from tests.support.lvs.servers import reserved
 from tests.support.processes.alert_receiver import Letterbox, letters
-from tests.support.wait import until
+from tests.support.wait import async_until
 
 PAIR = {"node1": "two-way", "node2": "self"}
 GONE = {"node1": "lost", "node2": "self"}
@@ -238,7 +238,7 @@ async def test_what_could_not_be_sent_comes_later_and_says_so_also_after_a_resta
         )  # fmt: skip
 
     first = asyncio.create_task(daemon().run())
-    await until(lambda: {note.code for note in notes} == {"alert-failed", "alert-sent"})
+    await async_until(lambda: {note.code for note in notes} == {"alert-failed", "alert-sent"})
     first.cancel()
     await asyncio.gather(first, return_exceptions=True)
     assert [one["by"] for one in letters(tmp_path / "letters")] == ["hook"]
@@ -247,7 +247,7 @@ async def test_what_could_not_be_sent_comes_later_and_says_so_also_after_a_resta
     servers.append(await asyncio.start_server(box._mail, "127.0.0.1", port))
     second = asyncio.create_task(daemon().run())
     kept = tmp_path / "alerts.json"
-    await until(lambda: not msgspec.json.decode(kept.read_bytes(), type=Kept).waiting)
+    await async_until(lambda: not msgspec.json.decode(kept.read_bytes(), type=Kept).waiting)
     second.cancel()
     await asyncio.gather(second, return_exceptions=True)
     for server in servers:
@@ -265,11 +265,11 @@ async def test_what_another_node_told_is_not_told_again(tmp_path: Path, hurry: N
         generation=lambda: 1, standby=lambda _: False, note=notes.append,
     )  # fmt: skip
     job = asyncio.create_task(one.run())
-    await until(lambda: [note.code for note in notes] == ["alert-failed"])
+    await async_until(lambda: [note.code for note in notes] == ["alert-failed"])
     event = Event(id=1, at=1001.0, node="node1", code="alert-sent", text="message sent: x", about="node1 - node2")
     one.hear(event)
     kept = tmp_path / "alerts.json"
-    await until(lambda: not msgspec.json.decode(kept.read_bytes(), type=Kept).waiting)
+    await async_until(lambda: not msgspec.json.decode(kept.read_bytes(), type=Kept).waiting)
     job.cancel()
     await asyncio.gather(job, return_exceptions=True)
 

@@ -7,7 +7,8 @@ import signal
 from pathlib import Path
 
 from tests.support.daemon.real_node import UP_S, running
-from tests.support.net.netns import in_namespace, until
+from tests.support.net.netns import in_namespace
+from tests.support.wait import until
 
 TRAP = "open({mark!r}, 'a').write(__name__ + '\\n')\n"
 MODULES = ("signal.py", "socket.py", "msgspec.py", "asyncio/__init__.py", "hbcore/__init__.py")

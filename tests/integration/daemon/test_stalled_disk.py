@@ -18,7 +18,8 @@ from hbcore.host.process import async_writer
 from hbcore.model.effects import Note
 from hbcore.pulse.loop import Found, Pulse, Start
 from tests.support.daemon.real_node import UP_S, prepared, running
-from tests.support.net.netns import in_namespace, until
+from tests.support.net.netns import in_namespace
+from tests.support.wait import until
 
 
 def test_a_log_that_takes_nothing_does_not_hold_up_its_writer(tmp_path: Path) -> None:

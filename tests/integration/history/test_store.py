@@ -19,7 +19,8 @@ from hbcore.history.store import Chronicle, read
 from hbcore.model.effects import Note
 from tests.support.daemon.real_node import UP_S, running
 from tests.support.engine.single_node import Lone, owner
-from tests.support.net.netns import in_namespace, until
+from tests.support.net.netns import in_namespace
+from tests.support.wait import until
 
 
 def status_of(lone: Lone) -> Status:

@@ -24,7 +24,8 @@ from tests.support.links.udp import (
     ucast,
     ucast6,
 )
-from tests.support.net.netns import Net, in_namespace, ip, two_nodes, until
+from tests.support.net.netns import Net, in_namespace, ip, two_nodes
+from tests.support.wait import until
 
 
 def names(node: Node, count: int) -> list[str]:

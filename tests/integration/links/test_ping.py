@@ -15,7 +15,8 @@ from hbcore.links.ping import COOKIE, OUTSTANDING, Answer, Pinger, Pingers
 from hbcore.links.sockets import LinkError
 from hbcore.messages.en.links import SENTENCES
 from hbcore.model.config import MS
-from tests.support.net.netns import Net, drop_capabilities, in_namespace, ip, two_nodes, until
+from tests.support.net.netns import Net, drop_capabilities, in_namespace, ip, two_nodes
+from tests.support.wait import until
 
 FAR = "10.0.0.2"
 

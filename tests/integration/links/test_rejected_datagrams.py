@@ -11,7 +11,8 @@ from hbcore.model.config import ClusterConfig, Link, Media
 from hbcore.model.heartbeat import Beat, Frame, NodeReport
 from hbcore.model.keys import Key, Keyring, Method
 from tests.support.links.udp import shout
-from tests.support.net.netns import Net, in_namespace, two_nodes, until
+from tests.support.net.netns import Net, in_namespace, two_nodes
+from tests.support.wait import until
 
 LINK = Link("eth0", Media.BCAST, "eth0", "", 694)
 OURS = ClusterConfig("web", ("node1", "node2"), (LINK,), (), ())

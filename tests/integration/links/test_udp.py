@@ -27,7 +27,8 @@ from tests.support.links.udp import (
     silent,
     ucast,
 )
-from tests.support.net.netns import Net, drop_capabilities, in_namespace, ip, two_nodes, until
+from tests.support.net.netns import Net, drop_capabilities, in_namespace, ip, two_nodes
+from tests.support.wait import until
 
 # -- the way of a beat -------------------------------------------------------------------------------------------------
 

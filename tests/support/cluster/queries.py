@@ -15,6 +15,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, TypeVar
 
+from tests.support import wait
 from tests.support.cluster.harness import VIP, Cluster
 
 T = TypeVar("T")
@@ -25,18 +26,8 @@ MOVES = frozenset({"moving", "right-passed", "claiming", "taken-over", "group-st
 
 
 def until(what: Callable[[], T | None], timeout: float = 30.0, every: float = 0.05) -> T:
-    """The first true answer; asked again while there is none, or the socket is not there yet. AssertionError."""
-    end = time.monotonic() + timeout
-    said: object = None
-    while True:
-        try:
-            answer, said = what(), None
-            if answer:
-                return answer
-        except OSError as error:
-            said = error
-        assert time.monotonic() < end, f"not within {timeout} s: {said or what}"
-        time.sleep(every)
+    """Like `wait.until`, but poll less often and retry while a node's control socket is not there."""
+    return wait.until(what, timeout, every, retry_on=(OSError,))
 
 
 # -- what a node says of itself ----------------------------------------------------------------------------------------

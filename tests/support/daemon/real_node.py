@@ -22,7 +22,8 @@ from typing import Any
 from msgspec import Struct
 
 from hbcore.host.process import instance_lock
-from tests.support.net.netns import ip, until
+from tests.support.net.netns import ip
+from tests.support.wait import until
 
 HBCORED = str(Path(sys.executable).with_name("hbcored"))
 HA_CF = "initdead 1\nmcast eth0 225.0.0.1 694 1 0\nnode node1\nnode node2\n"

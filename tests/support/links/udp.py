@@ -11,7 +11,8 @@ from hbcore.links.sockets import LOOK_NS, Clock
 from hbcore.links.stats import Datagram
 from hbcore.links.udp import UdpLinks
 from hbcore.model.config import SECOND, Link, Media, Timing
-from tests.support.net.netns import Net, ip, until
+from tests.support.net.netns import Net, ip
+from tests.support.wait import until
 
 PORT = 694
 GROUP = "225.100.0.1"

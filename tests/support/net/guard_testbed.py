@@ -23,7 +23,8 @@ from hbcore.engine.pulse.leases import Answer, Swap
 from hbcore.host.firewall.guard import MS, Gate, Guard
 from hbcore.host.neighbor import arp_frames
 from tests.support import programs
-from tests.support.net.netns import Net, ip, until
+from tests.support.net.netns import Net, ip
+from tests.support.wait import until
 
 NFT = programs.found("nft") or "nft"
 V4, V6 = "10.9.0.100", "fd09::100"

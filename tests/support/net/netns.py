@@ -12,11 +12,11 @@ import os
 import select
 import socket
 import subprocess
-import time
 from collections.abc import Callable
 from pathlib import Path
 
 from tests.support.forking import run_forked
+from tests.support.wait import until
 
 CLONE_NEWUSER = 0x10000000
 CLONE_NEWNET = 0x40000000
@@ -114,10 +114,3 @@ def drop_capabilities() -> None:
     """For good, of this thread: root without a right."""
     header = (ctypes.c_uint32 * 2)(0x20080522, 0)  # _LINUX_CAPABILITY_VERSION_3, myself
     _called(_libc.capset(header, (ctypes.c_uint32 * 6)()))
-
-
-def until(condition: Callable[[], object], seconds: float = 60) -> None:
-    end = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < end, "it did not happen in time"
-        time.sleep(0.005)

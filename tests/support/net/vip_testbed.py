@@ -37,7 +37,7 @@ from hbcore.messages import say
 from hbcore.model.config import MS, Address
 from hbcore.model.events import Seen
 from tests.support.paths import ROOT, module_name
-from tests.support.wait import until
+from tests.support.wait import async_until
 
 VIP, OTHER = "192.168.100.100", "192.168.100.101"
 BASE, PEER = "192.168.100.1", "192.168.100.2"
@@ -253,7 +253,7 @@ async def believed_at_once(here: Host, address: str) -> None:
     assert await here.outcome(Address(address)) == ("ok", "address-up")
     here.arp.hush([address])
     (own,) = json.loads(ip("-j", "link", "show", "eth0"))
-    await until(lambda: lladdr(here, address) == own["address"])
+    await async_until(lambda: lladdr(here, address) == own["address"])
 
 
 async def silent_once_gone(here: Host, address: str, remove: Callable[[], Awaitable[None]]) -> list[Frame]:
@@ -275,7 +275,7 @@ async def told_at_most_every_100_ms(here: Host, address: str) -> None:
     async with here.peer.program("say", address, GHOST, "20") as saying:
         assert saying.stdout is not None
         await saying.stdout.readline()  # all were sent
-        await until(lambda: bool(here.seen))
+        await async_until(lambda: bool(here.seen))
     await asyncio.sleep(0.11)
     ghost = bytes.fromhex(GHOST.replace(":", ""))
     assert {(s.device, s.ip, s.mac, s.kind) for s in here.seen} == {("eth0", address, ghost, "announce")}

@@ -31,7 +31,7 @@ from hbcore.api.server.listener import listen
 from hbcore.api.server.server import KEPT_FOR_ADMIN, MAX_CLIENTS, Server
 from tests.support.api.client_probe import PROBE
 from tests.support.api.memory_backend import Cluster, raw, status
-from tests.support.wait import until
+from tests.support.wait import async_until
 
 ROOT = os.geteuid() == 0
 
@@ -327,7 +327,7 @@ async def test_requests_that_wait_are_bounded_and_do_not_block_others(
             client.writer.write(b'{"id":%d,"method":"settled","params":{"ticket":1,"timeout_s":3600}}\n' % number)
         assert (await client.read())["error"]["data"] == "too-many-requests"
         assert "result" in await client.ask('{"id":99,"method":"ping"}')
-    await until(lambda: server.clients == 0)  # what waited for a client that left is gone with it
+    await async_until(lambda: server.clients == 0)  # what waited for a client that left is gone with it
 
 
 def _big(number: int) -> Status:

@@ -17,8 +17,9 @@ import pytest
 from hbcore.host.neighbor import arp_frames
 from tests.support.api.hbctl import NODE1, Served
 from tests.support.forking import run_module
-from tests.support.net.netns import in_namespace, two_nodes, until
+from tests.support.net.netns import in_namespace, two_nodes
 from tests.support.paths import ROOT
+from tests.support.wait import until
 
 COMPAT = [sys.executable, "-m", "hbcore.cli.compat.main"]
 

@@ -38,8 +38,9 @@ from tests.support.links.udp import (
     ucast,
     ucast6,
 )
-from tests.support.net.netns import Net, in_namespace, two_nodes, until
+from tests.support.net.netns import Net, in_namespace, two_nodes
 from tests.support.paths import ROOT
+from tests.support.wait import until
 
 LINE = Link("ttyS0", Media.SERIAL, "/dev/ttyS0", "", 0, baud=19200)
 PAIRS = {  # of each medium the line of node1 and of node2

@@ -28,7 +28,7 @@ from hbcore.model.tcp_flows import Flow, Flows
 from tests.support.net.guard_testbed import swap, ticket
 from tests.support.net.tcp import CLIENT, FOUR, SIX, TCP_REPAIR, Server, ip, put
 from tests.support.paths import ROOT, module_name
-from tests.support.wait import later, until
+from tests.support.wait import async_until, later
 
 
 class Host:
@@ -101,7 +101,7 @@ async def nothing_is_sent_before_the_gate_is_open() -> None:
     begun = time.monotonic()
     assert await ended(theirs, 30)
     print(f"reset {(time.monotonic() - begun) * 1000:.0f} ms after the gate opened")
-    await until(lambda: [code for code, *_ in host.told] == ["clients-told"])
+    await async_until(lambda: [code for code, *_ in host.told] == ["clients-told"])
     assert "1" in say(*host.told[0][:1], **host.told[0][1])
 
 
@@ -118,7 +118,7 @@ async def it_is_repeated_for_who_is_away_and_forgotten_afterwards() -> None:
     later(1000)
     assert await ended(theirs, 30)
     later(10_000)
-    await until(lambda: all(reset.done() for reset in host.old._resets.values()))
+    await async_until(lambda: all(reset.done() for reset in host.old._resets.values()))
     again, same = orphan(Server())
     host.old.announce("lo", [FOUR])
     assert not await ended(again, 0.3) and same.port, "nobody told of this one"
@@ -166,12 +166,12 @@ async def what_is_held_is_told_and_once_more_when_it_goes() -> None:
     host.held = {FOUR, "10.7.7.7"}
     connection_reset.EVERY_S = connection_reset.SELDOM_S = 3600  # no look comes by itself
     async with host.watching():
-        await until(lambda: host.sent)
+        await async_until(lambda: host.sent)
         assert host.sent == [((FOUR, (server.flow(first),)),)]
         second, kept2 = server.pair(FOUR, CLIENT)
         host.held = set()
         host.old.hush([FOUR])
-        await until(lambda: host.sent[1:])
+        await async_until(lambda: host.sent[1:])
     assert host.sent[1:] == [((FOUR, (server.flow(first), server.flow(second))),)]
     assert kept and kept2
 
@@ -183,7 +183,7 @@ async def a_kernel_that_lists_nothing_is_told_of_once() -> None:
     host.held = {FOUR}
     for _ in range(2):
         async with host.watching():
-            await until(lambda: host.told)
+            await async_until(lambda: host.told)
             await asyncio.sleep(0.1)
     assert [(code, args["error"], severity) for code, args, severity in host.told] == [
         ("clients-unseen", "EPROTONOSUPPORT", "warning")

@@ -37,7 +37,8 @@ from tests.support.net.guard_testbed import (
     swap,
     ticket,
 )
-from tests.support.net.netns import Net, drop_capabilities, in_namespace, ip, until
+from tests.support.net.netns import Net, drop_capabilities, in_namespace, ip
+from tests.support.wait import until
 
 BOTH = (V4, V6)
 W, L = 50 * MS, 300 * MS

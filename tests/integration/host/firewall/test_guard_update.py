@@ -13,7 +13,8 @@ from hbcore.host.firewall.guard import MS, Gate, Guard, LeasedAddresses
 from hbcore.host.netlink.nftables import Message
 from hbcore.host.netlink.nftables_socket import Refused
 from tests.support.net.guard_testbed import OTHER4, V4, V6, Echoes, World, every, exactly, nft
-from tests.support.net.netns import in_namespace, until
+from tests.support.net.netns import in_namespace
+from tests.support.wait import until
 
 SHORT = 800 * MS
 PATIENT = 10_000 * MS  # where a busy machine may not spoil a renewal

@@ -28,7 +28,8 @@ from tests.support.net.guard_testbed import (
     ruleset,
     shut,
 )
-from tests.support.net.netns import in_namespace, until
+from tests.support.net.netns import in_namespace
+from tests.support.wait import until
 
 FIREWALL = "add table inet filter; add chain inet filter input; add rule inet filter input tcp dport 23 drop"
 FLUSH = "flush ruleset\n"

@@ -14,9 +14,9 @@ import pytest
 
 from hbcore.host.net import tcp_tickle
 from hbcore.model.tcp_flows import Flow
-from tests.support.net.netns import until
 from tests.support.net.tcp import CLIENT, CLIENT6, FOUR, OTHER, SIX, TCP_REPAIR, Server, ip, put
 from tests.support.paths import ROOT, module_name
+from tests.support.wait import until
 
 # -- in a world of their own -------------------------------------------------------------------------------------------
 

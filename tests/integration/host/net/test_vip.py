@@ -59,7 +59,7 @@ from tests.support.net.vip_testbed import (
     told_at_most_every_100_ms,
 )
 from tests.support.paths import ROOT
-from tests.support.wait import until
+from tests.support.wait import async_until
 
 CASES: dict[str, Case] = {}
 
@@ -322,7 +322,7 @@ async def reports_of_the_kernel() -> None:
         listening = asyncio.create_task(listen())
 
         async def wait_for(count: int) -> None:
-            await until(lambda: len(heard) >= count)
+            await async_until(lambda: len(heard) >= count)
 
         await wait_for(1)
         assert isinstance(heard[0], Overrun)
@@ -375,12 +375,12 @@ async def lost_reports_are_reported() -> None:
                 heard.extend(reports)
 
         listening = asyncio.create_task(listen())
-        await until(lambda: bool(heard))
+        await async_until(lambda: bool(heard))
         lines = "".join(f"addr add 10.9.{n // 250}.{n % 250 + 1}/32 dev eth5\n" for n in range(6000))
         ip_batch(lines)  # blocks the loop, on purpose
-        await until(lambda: sum(isinstance(r, Overrun) for r in heard) == 2)
+        await async_until(lambda: sum(isinstance(r, Overrun) for r in heard) == 2)
         ip("addr", "add", "10.10.10.10/32", "dev", "eth5")
-        await until(lambda: any(isinstance(r, AddressEvent) and r.ip == "10.10.10.10" for r in heard))
+        await async_until(lambda: any(isinstance(r, AddressEvent) and r.ip == "10.10.10.10" for r in heard))
         listening.cancel()
         with suppress(asyncio.CancelledError):
             await listening
@@ -458,7 +458,7 @@ async def a_probe_that_cannot_leave_says_so() -> None:
         assert (await here.arp.probe("eth0", [VIP], BASE)).trouble == "ENETDOWN"
         ip("link", "set", "eth0", "up")
         cards = ((ip, "eth0"), (here.peer.ip, "p0"))
-        await until(lambda: all("state UP" in at("link", "show", card) for at, card in cards))
+        await async_until(lambda: all("state UP" in at("link", "show", card) for at, card in cards))
         here.peer.ip("addr", "add", f"{VIP}/24", "dev", "p0")
         found = await here.arp.probe("eth0", [VIP], BASE)
         assert (found.trouble, len(found.answers[VIP])) == ("", 1)  # the same socket hears again
@@ -478,7 +478,7 @@ async def listening_survives_a_new_card_of_the_same_name() -> None:
         here.peer.ip("addr", "add", f"{VIP}/24", "dev", "p0")
         assert here.arp.watch({"eth0": [VIP], "eth9": [OTHER]}) == {"eth9": "ENODEV"}
         async with here.peer.program("say", VIP, GHOST, "1"):
-            await until(lambda: len(here.seen) == 1)
+            await async_until(lambda: len(here.seen) == 1)
         (answer,) = (await here.arp.probe("eth0", [VIP], BASE)).answers[VIP]
         assert answer.mac == here.peer.mac
 
@@ -569,14 +569,14 @@ async def no_announcement_while_the_guard_shuts_it() -> None:
         opened(30 * SECOND)
         async with captured(here) as heard:
             await here.outcome(Address(VIP))
-            await until(lambda: len(about(heard, VIP)) >= 4)  # at once, and after 50 ms
+            await async_until(lambda: len(about(heard, VIP)) >= 4)  # at once, and after 50 ms
             opened(10 * MS)
-            await until(lambda: gates.silenced(VIP))
+            await async_until(lambda: gates.silenced(VIP))
             shut = time.time()
             await asyncio.sleep(0.4)  # more than 200 ms after it came
             again = time.time()
             opened(30 * SECOND)
-            await until(lambda: bool(about(heard, VIP, again)))
+            await async_until(lambda: bool(about(heard, VIP, again)))
         assert not [frame for frame in about(heard, VIP, shut) if frame["at"] < again], heard
         guard.close()
         gates.close()
@@ -606,7 +606,7 @@ async def who_was_stopped_after_putting_it_on_asks_before_the_first_announcement
             async with captured(here) as heard:
                 not_after_ns = clock.now_ns() + (SECOND if late else 30 * SECOND)
                 ((outcome, *_),) = await addresses.up([(Address(VIP), not_after_ns, None)])
-                await until(lambda: bool(asked))  # who was in time asks after 50 ms
+                await async_until(lambda: bool(asked))  # who was in time asks after 50 ms
             assert outcome is Outcome.OK and bool(about(heard, VIP)) is not late, heard
             arp.close()
             netlink.close()
@@ -663,7 +663,7 @@ async def sightings() -> None:
         await told_at_most_every_100_ms(here, VIP)
         here.peer.ip("neigh", "flush", "dev", "p0")
         ask_for(OTHER, here.peer.inside)
-        await until(lambda: bool(here.seen))
+        await async_until(lambda: bool(here.seen))
         assert {(s.ip, s.mac, s.kind) for s in here.seen} == {(OTHER, here.peer.mac, "question")}
         here.seen.clear()
         here.arp.announce("eth0", [VIP])  # our own words are no sighting, nor are those about other addresses
@@ -679,7 +679,7 @@ async def a_node_of_the_cluster_is_told_from_a_client_by_its_questions() -> None
         here.arp.watch({"eth0": [VIP]})
         for mark, kind in ((MARK, "probe"), (b"others", "question")):
             async with here.peer.program("ask", VIP, PEER, mark.decode()):
-                await until(lambda: bool(here.seen))
+                await async_until(lambda: bool(here.seen))
             await asyncio.sleep(0.02)  # what it still asked is read and told
             assert {(s.ip, s.mac, s.kind) for s in here.seen} == {(VIP, here.peer.mac, kind)}
             here.seen.clear()
@@ -694,7 +694,7 @@ async def a_flood_of_sightings_is_bounded() -> None:
         async with here.peer.program("flood", VIP, "3000") as flooding:
             assert flooding.stdout is not None
             await flooding.stdout.readline()  # all were sent
-            await until(lambda: here.arp.unsaid > 0 and len(here.seen) >= 64)
+            await async_until(lambda: here.arp.unsaid > 0 and len(here.seen) >= 64)
         assert len(here.seen) <= 65 * (1 + (clock.now_ns() - begun_ns) // (100 * MS))
         mine = (await here.arp.probe("eth0", [PEER], BASE)).answers[PEER]
         assert len(mine) == 1  # and a probe still works

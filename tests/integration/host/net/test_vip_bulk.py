@@ -18,7 +18,7 @@ from hbcore.model.effects import Run
 from hbcore.model.events import Outcome
 from tests.support.net import vip_testbed
 from tests.support.net.vip_testbed import BASE, Case, captured, ip, ip_batch, put
-from tests.support.wait import until
+from tests.support.wait import async_until
 
 MANY = [f"10.20.{n // 250}.{n % 250 + 1}" for n in range(500)]
 CASES: dict[str, Case] = {}
@@ -92,7 +92,7 @@ async def all_are_announced() -> None:
         due = {(one, op) for one in MANY for op in (1, 2)}
         async with captured(here) as heard:
             await here.addresses.up(wanted())
-            await until(lambda: {(f["sender"], f["op"]) for f in heard} >= due)
+            await async_until(lambda: {(f["sender"], f["op"]) for f in heard} >= due)
         first = {f["sender"]: f["at"] for f in reversed(heard) if f["sender"] in MANY}.values()
         print(f"the first announcement of all was out within {(max(first) - min(first)) * 1000:.0f} ms")
 
@@ -123,12 +123,12 @@ async def what_the_kernel_tells_of_many_comes_together() -> None:
                 heard.append(reports)
 
         listening = asyncio.create_task(listen())
-        await until(lambda: bool(heard))
+        await async_until(lambda: bool(heard))
         await here.addresses.up(wanted())
-        await until(lambda: sum(map(len, heard)) > len(MANY))
+        await async_until(lambda: sum(map(len, heard)) > len(MANY))
         heard.clear()
         ip_batch("".join(f"addr del {one}/16 dev eth0\n" for one in reversed(MANY)))  # holds up the loop, on purpose
-        await until(lambda: bool(heard))
+        await async_until(lambda: bool(heard))
         assert {r.ip for r in heard[0] if isinstance(r, AddressEvent) and not r.ours} == set(MANY)
         listening.cancel()
         with suppress(asyncio.CancelledError):

@@ -38,7 +38,7 @@ from hbcore.model.heartbeat import Service
 from tests.support.net import vip_testbed
 from tests.support.net.guard_testbed import ruleset
 from tests.support.net.vip_testbed import GHOST, Case, Host, ip, put, quick
-from tests.support.wait import until
+from tests.support.wait import async_until
 
 pytestmark = pytest.mark.system
 
@@ -77,7 +77,7 @@ async def host(*, base: bool = True) -> AsyncIterator[Host]:
         wake("eth0", [])
         wake("p0", here.peer.inside)
         settled = ("-6", "addr", "show", "scope", "link", "-tentative")
-        await until(lambda: all("fe80" in shown(*settled) for shown in (ip, here.peer.ip)))
+        await async_until(lambda: all("fe80" in shown(*settled) for shown in (ip, here.peer.ip)))
         here.peer.ip("addr", "replace", f"{vip_testbed.PEER}/24", "dev", "p0")
         here.peer.ip("addr", "add", f"{PEER}/64", "dev", "p0", "nodad")
         if base:
@@ -103,7 +103,7 @@ def lives(address: str, device: str = "eth0") -> int | None:
 
 
 async def ended(address: str) -> None:
-    await until(lambda: lives(address) is None)
+    await async_until(lambda: lives(address) is None)
 
 
 def routes() -> list[str]:
@@ -214,7 +214,7 @@ async def one_the_kernel_refused_is_not_there_and_is_mended() -> None:
         here.peer.ip("addr", "add", f"{VIP}/64", "dev", "p0", "nodad")
         put6("eth0", "accept_dad", 1)
         ip("addr", "add", f"{VIP}/64", "dev", "eth0")
-        await until(lambda: "dadfailed" in have().get(f"{VIP}/64", set()))
+        await async_until(lambda: "dadfailed" in have().get(f"{VIP}/64", set()))
         assert await here.outcome(Address(VIP), "look") == ("stopped", "address-absent")
         assert not await here.addresses.present({VIP: ""})
         assert await here.outcome(Address(VIP)) == ("ok", "address-up")
@@ -253,20 +253,20 @@ async def reports_of_the_kernel() -> None:
             return [(r.ip, r.ours) for r in heard if isinstance(r, AddressEvent) and not r.added]
 
         listening = asyncio.create_task(listen())
-        await until(lambda: bool(heard))
+        await async_until(lambda: bool(heard))
         for address in (VIP, OTHER):
             await here.outcome(Address(address))
-        await until(lambda: {r.ip for r in heard if isinstance(r, AddressEvent)} >= {VIP, OTHER})
+        await async_until(lambda: {r.ip for r in heard if isinstance(r, AddressEvent)} >= {VIP, OTHER})
         await here.outcome(Address(VIP), "down")
-        await until(lambda: gone() == [(VIP, True)])
+        await async_until(lambda: gone() == [(VIP, True)])
         ip("addr", "del", f"{OTHER}/64", "dev", "eth0")
-        await until(lambda: gone() == [(VIP, True), (OTHER, False)])
+        await async_until(lambda: gone() == [(VIP, True), (OTHER, False)])
         await here.outcome(Address(VIP))
         ip("addr", "del", f"{VIP}/64", "dev", "eth0")
-        await until(lambda: gone()[2:] == [(VIP, False)])
+        await async_until(lambda: gone()[2:] == [(VIP, False)])
         await here.outcome(Address(VIP), "down")
         await here.up(Address(VIP), valid_s=1)
-        await until(lambda: gone()[3:] == [(VIP, False)])  # its end
+        await async_until(lambda: gone()[3:] == [(VIP, False)])  # its end
         listening.cancel()
         with suppress(asyncio.CancelledError):
             await listening
@@ -623,16 +623,16 @@ async def sightings() -> None:
         assert joined()
         await vip_testbed.told_at_most_every_100_ms(here, VIP)
         asking = send(OTHER, here.peer.inside)
-        await until(lambda: bool(here.seen))
+        await async_until(lambda: bool(here.seen))
         asking.wait()
         assert {(s.ip, s.mac, s.kind) for s in here.seen} == {(OTHER, here.peer.mac, "question")}
         here.seen.clear()
         async with here.peer.program("ask", OTHER, PEER, vip_testbed.MARK.decode()):
-            await until(lambda: (OTHER, here.peer.mac, "probe") in [(s.ip, s.mac, s.kind) for s in here.seen])
+            await async_until(lambda: (OTHER, here.peer.mac, "probe") in [(s.ip, s.mac, s.kind) for s in here.seen])
         here.seen.clear()
         put6("p0", "accept_dad", 1, here.peer.inside)  # a machine that comes to have it asks for it first
         here.peer.ip("addr", "add", f"{VIP}/64", "dev", "p0")
-        await until(lambda: (VIP, "question") in [(s.ip, s.kind) for s in here.seen])
+        await async_until(lambda: (VIP, "question") in [(s.ip, s.kind) for s in here.seen])
         here.arp.watch({})
         assert not joined()
 
