@@ -37,7 +37,7 @@ test-system: ## tier 2: databases, Pacemaker, sshd, guest kernels and more fault
 	@scripts/setup test-system
 	@$(PYTEST) $(PARALLEL) $(REPORT) -m "system and not slow" $(ARGS)
 
-test-all: ## every test; resumes an unfinished run (ARGS=--fresh or --across-commits); see docs/measurements/test-all.md
+test-all: ## every test; resumes an unfinished run (ARGS=--fresh or --across-commits); see docs/internals/measurements/test-all.md
 	@scripts/setup test-all
 	@$(PYTEST) $(PARALLEL) $(REPORT) -p tests.tools.resume $(ARGS)
 
@@ -53,7 +53,7 @@ golden: ## regenerate tests/data/golden after a deliberate change of a format; t
 	@scripts/setup test
 	@$(BIN)/python -m tests.tools.golden
 
-soak: ## what takes hours, and docs/measurements.md made of it (stops and resumes; ARGS="--only KIND", ARGS=--fresh)
+soak: ## what takes hours, and docs/internals/measurements.md made of it (stops and resumes; ARGS="--only KIND", ARGS=--fresh)
 	@scripts/setup test-system
 	@$(if $(ARGS),,$(PYTEST) -m "hypothesis or soak" --hypothesis-profile=random --soak)
 	@$(BIN)/python -m tests.tools.soak $(ARGS)

@@ -1,4 +1,5 @@
-"""The control API as JSON Schema: `python -m hbcore.api.json_schema [FILE]` prints it, or writes FILE (docs/api.json).
+"""The control API as JSON Schema: `python -m hbcore.api.json_schema [FILE]` prints it, or writes FILE
+(docs/reference/api.json).
 
 Owns what counts as an incompatible change. Invariant: FILE is not overwritten by a schema that breaks its readers while
 the API's MAJOR stays the same. Must not know sockets.

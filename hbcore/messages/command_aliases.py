@@ -1,6 +1,6 @@
 """What other cluster software calls it, and what it is called here.
 
-Owns the one table of old and new words. `hbctl WORD` answers from it, and docs/commands.md shows it.
+Owns the one table of old and new words. `hbctl WORD` answers from it, and docs/reference/hbctl.md shows it.
 """
 
 from __future__ import annotations
@@ -33,7 +33,9 @@ FORMERLY: dict[str, Now] = {
     "mgmtd": Now(HEARTBEAT, "hbtui root@NODE", "SSH is the way in, so no management daemon runs"),
     "vrrp_instance": Now(KEEPALIVED, "hbctl group add ADDRESS", "a group has the address and what belongs to it"),
     "virtual_ipaddress": Now(KEEPALIVED, "hbctl group edit GROUP --add ADDRESS", "one more address of a group"),
-    "track_script": Now(KEEPALIVED, "hbctl group edit GROUP --add WRAPPER", "see the limits in docs/keepalived.md"),
+    "track_script": Now(
+        KEEPALIVED, "hbctl group edit GROUP --add WRAPPER", "see the limits in docs/guide/keepalived.md"
+    ),
     "interval": Now(KEEPALIVED, "hbctl group edit GROUP --care SERVICE:monitor=2", "every 10 s where nothing is said"),
     "fall": Now(
         KEEPALIVED,
@@ -49,12 +51,12 @@ FORMERLY: dict[str, Now] = {
     "vrrp_script": Now(
         KEEPALIVED,
         "hbctl group edit GROUP --add WRAPPER",
-        "never the check script itself: its exit code causes no failover. See docs/keepalived.md",
+        "never the check script itself: its exit code causes no failover. See docs/guide/keepalived.md",
     ),
     "notify_master": Now(
         KEEPALIVED,
         "hbctl group edit GROUP --add WRAPPER",
-        "never the notify script itself: it would also run on the standby. See docs/keepalived.md",
+        "never the notify script itself: it would also run on the standby. See docs/guide/keepalived.md",
     ),
     "nopreempt": Now(KEEPALIVED, "ha.cf: auto_failback off"),
     "priority": Now(KEEPALIVED, "hbctl group edit GROUP --home NODE"),
@@ -75,6 +77,6 @@ FORMERLY: dict[str, Now] = {
 
 
 def table() -> str:
-    """The table as Markdown, for docs/commands.md."""
+    """The table as Markdown, for docs/reference/hbctl.md."""
     rows = [f"| `{word}` | {now.of} | `{now.line}` | {now.remark} |" for word, now in FORMERLY.items()]
     return "\n".join(("| there | of | here | |", "|---|---|---|---|", *rows)) + "\n"

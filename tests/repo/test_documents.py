@@ -11,8 +11,8 @@ import pytest
 from tests.support.paths import ROOT
 
 TESTS = "\n".join(path.read_text() for path in (ROOT / "tests").rglob("test_*.py"))
-SECTIONS = set(re.findall(r"^## (\d+)\. ", (ROOT / "docs/safety.md").read_text(), re.MULTILINE))
-RULES = [ROOT / "docs/safety.md", *sorted((ROOT / "docs/decisions").glob("*.md"))]
+SECTIONS = set(re.findall(r"^## (\d+)\. ", (ROOT / "docs/internals/safety.md").read_text(), re.MULTILINE))
+RULES = [ROOT / "docs/internals/safety.md", *sorted((ROOT / "docs/decisions").glob("*.md"))]
 
 
 def written_here() -> list[Path]:

@@ -1,6 +1,7 @@
 """Sixty faults made on purpose in a running cluster, and what an administrator reads first of each.
 
-    python -m tests.tools.fault_catalog [WORD]     writes docs/faults.md (WORD: only prints those that contain it)
+    python -m tests.tools.fault_catalog [WORD]     writes docs/guide/troubleshooting.md (WORD: only prints those that
+    contain it)
 
 Owns the table of faults and the page made of it. Invariant: each fault is made for real, and mended before the next;
 a sentence counts as naming the cause where it has the fault's own word. Must not know how hbcored finds anything out.
@@ -23,7 +24,7 @@ from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import HBCORED, HOST, at_home, repair
 from tests.support.paths import ROOT
 
-PAGE = ROOT / "docs/faults.md"
+PAGE = ROOT / "docs/guide/troubleshooting.md"
 KEY = "auth 1\n1 sha256 6b1f0c9a7e2d4f58b3a1c0d9e8f70615\n"
 CARE = """schema: 1
 groups:

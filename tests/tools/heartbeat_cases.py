@@ -1,6 +1,7 @@
 """Sections 10.3 and 10.4 of our notes on heartbeat, case by case: what it did, what is done here, which tests show it.
 
-    python -m tests.tools.heartbeat_cases      writes docs/heartbeat-cases.md of tests/data/heartbeat-cases.txt
+    python -m tests.tools.heartbeat_cases      writes docs/reference/heartbeat-cases.md of
+    tests/data/heartbeat-cases.txt
 
 Owns the shape of that text and of the page. In the text a case is `- CASE`, `heartbeat: ...`, `here: ...`, and lines
 `FOLDER/FILE TEST ...` or `story NAME`. Must not know what a test does.
@@ -14,7 +15,7 @@ from msgspec import Struct
 
 from tests.support.paths import ROOT
 
-TEXT, PAGE = ROOT / "tests/data/heartbeat-cases.txt", ROOT / "docs/heartbeat-cases.md"
+TEXT, PAGE = ROOT / "tests/data/heartbeat-cases.txt", ROOT / "docs/reference/heartbeat-cases.md"
 STORY = "tests/sim/test_stories.py::test_a_story_is_told_as_it_was_read[{}]"
 HEAD = """# What heartbeat did in each case, and what is done here
 

@@ -11,7 +11,7 @@ zabbix_export:
     - uuid: 47569c62db4f48e7b8730cabb3f96a64
       template: hbtui by Zabbix agent
       name: hbtui by Zabbix agent
-      description: "Heartbeat clusters: docs/monitoring.md of hbtui. Each node tells how it sees the whole cluster."
+      description: "Heartbeat clusters: docs/guide/monitoring.md of hbtui. Each node tells how it sees the whole cluster."
       groups:
         - name: Templates/Applications
       macros:

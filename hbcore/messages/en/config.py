@@ -99,7 +99,7 @@ VALUES = {
 }
 
 HA_CF = {
-    "unknown-directive": "ha.cf has no directive {word}: docs/ha.cf.md lists them all. To keep the line as a "
+    "unknown-directive": "ha.cf has no directive {word}: docs/reference/ha.cf.md lists them all. To keep the line as a "
     "comment, begin it with #",
     "unknown-directive-near": "ha.cf has no directive {word}; did you mean {near}?",
     "unknown-device-first": "the line begins with the device {word}: write mcast, ucast or bcast before it",
@@ -181,9 +181,9 @@ HA_CF = {
     "path",
     "respawn-built-in": "{program} is built in and needs only `ping`, so this line has no effect: remove it",
     "respawn-dopd": "dopd is not started and nothing replaces it, so stale DRBD data can be promoted: follow the "
-    "section on DRBD in docs/setups.md, then remove this line",
+    "section on DRBD in docs/guide/setups.md, then remove this line",
     "respawn-unneeded": "{program} is a helper of the old heartbeat and is not started, so this line has no effect: "
-    "remove it (docs/ha.cf.md says what does its work now)",
+    "remove it (docs/reference/ha.cf.md says what does its work now)",
     "refused-media": "{option} does not exist in this version: write mcast or ucast",
     "refused-hbaping": "hbaping (fibre channel) does not exist in this version: write `ping` with the router's address",
     "refused-stonith": "say under `fencing` in hbcore.yaml which fence agent switches a node off, and remove {option}",
@@ -372,12 +372,12 @@ HARESOURCES = {
 }
 
 YAML = {
-    "yaml-syntax": "this is not valid YAML ({why}): docs/ha.cf.md has examples",
+    "yaml-syntax": "this is not valid YAML ({why}): docs/reference/ha.cf.md has examples",
     "yaml-character": "the file has the character {number}, which YAML forbids: delete it",
     "yaml-too-clever": "anchors, aliases and deep nesting are not supported: write the value where it belongs",
     "yaml-no-schema": "the file does not say which schema it follows: write `schema: {schema}` as its first line",
     "yaml-schema": "this version reads only schema {schema}: write `schema: {schema}`, or install the newer version",
-    "yaml-not-mapping": "{what} needs lines of the form `key: value`: see docs/ha.cf.md",
+    "yaml-not-mapping": "{what} needs lines of the form `key: value`: see docs/reference/ha.cf.md",
     "yaml-key-not-word": "{what} has a key that is not a plain word: write one",
     "yaml-key-twice": "{key} stands twice in {what}: remove one",
     "yaml-key-later": "this version does not know {key} in {what} yet: remove it",

@@ -5,7 +5,7 @@ Codes "file-..." are comments in the three files; they are wrapped when written.
 
 FILES = {
     "file-ha-head": "ha.cf of the cluster {nodes}, written by `hbctl init` on {node}. The same file belongs on every "
-    "node. `hbctl check` finds mistakes in it. docs/ha.cf.md explains every word.",
+    "node. `hbctl check` finds mistakes in it. docs/reference/ha.cf.md explains every word.",
     "file-ha-log": "The log.",
     "file-ha-times": "No times are given, so profile standard applies: a heartbeat every {keepalive}, and a node "
     "that is silent for {deadtime} counts as lost. (heartbeat waited 30 s.) Virtual machines that are paused now and "
@@ -56,7 +56,7 @@ SAID = {
     "{devices}).",
     "init-device": "--device: this machine has no {device}; it has {devices}.",
     "init-peer-far": "--peer-address: {ip} is in no subnet of this machine, so heartbeats cannot reach it directly: "
-    "correct it, or write ha.cf by hand (docs/ha.cf.md).",
+    "correct it, or write ha.cf by hand (docs/reference/ha.cf.md).",
     "init-far": "--address: {ip} is in no subnet of this machine, so its netmask and device are not known: write "
     "ADDRESS/MASK/DEVICE.",
     "init-refused": "Nothing was written: {what}",

@@ -16,7 +16,8 @@ SENTENCES: dict[str, str] = {
     "monitoring-next": """
 For Prometheus and Zabbix, start what writes the metrics every 30 s:
   systemctl daemon-reload; systemctl enable --now hbtui-metrics.timer
-Copy prometheus-rules.yml to your Prometheus, and give the other two files to Grafana and Zabbix (docs/monitoring.md).
+Copy prometheus-rules.yml to your Prometheus, and give the other two files to Grafana and Zabbix \
+(docs/guide/monitoring.md).
 For Nagios and Icinga: hbctl health""",
     # hbctl health
     "health-ok": "{online} of {nodes} nodes online, {started} of {groups} groups started",

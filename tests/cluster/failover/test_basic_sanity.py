@@ -1,5 +1,5 @@
-"""Heartbeat's BasicSanityCheck (10.3 of our notes on it; docs/heartbeat-cases.md has its rows): one real node beside a
-peer that is configured and never there, with the files of that check as far as they are had here.
+"""Heartbeat's BasicSanityCheck (10.3 of our notes on it; docs/reference/heartbeat-cases.md has its rows): one real node
+beside a peer that is configured and never there, with the files of that check as far as they are had here.
 
 Of its files three lines are refused, each by name: a ping node that is this machine, fencing (a later issue), and an
 address that is its network's broadcast. Must not know the engine.

@@ -1,7 +1,7 @@
 """What administrators of keepalived and Pacemaker reported of real machines, rebuilt on the tutorial's cluster.
 
 Each case is a small script on a node; afterwards the service is where it belongs without anybody's help, and was away
-for no longer than a takeover takes. docs/heartbeat-cases.md names the reports. Must not know the engine.
+for no longer than a takeover takes. docs/reference/heartbeat-cases.md names the reports. Must not know the engine.
 """
 
 from __future__ import annotations

@@ -3,8 +3,8 @@
     python -m tests.sim.model [--only TEXT] [--fresh] [--table] [--jobs N]
 
 Results go to build/measurements/model.jsonl. A search that was completed with the current code is not repeated, so the
-check can be interrupted. docs/model.md is replaced only when every search is complete; a partial report goes to
-build/measurements/model.md. Each family of searches runs in its own process; the largest needs 6 GB.
+check can be interrupted. docs/internals/model.md is replaced only when every search is complete; a partial report goes
+to build/measurements/model.md. Each family of searches runs in its own process; the largest needs 6 GB.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""docs/model.md: what was searched and what was found, for a person.
+"""docs/internals/model.md: what was searched and what was found, for a person.
 
 Owns the page. Invariant: it is made of the book alone. Must not search.
 """
@@ -14,7 +14,7 @@ from tests.sim.model.result_store import Line
 from tests.support.paths import ROOT
 from tests.tools.digest import RAW_RESULTS
 
-PAGE = ROOT / "docs" / "model.md"
+PAGE = ROOT / "docs/internals/model.md"
 TICK_S = 0.1
 SAYS = {
     "wire A>B": "the wire loses A's heartbeats",

@@ -209,7 +209,7 @@ HA_CF = [
     _put("ha.cf", 1, 'logfile "/var/log/ha-log"', "quotes", "quoted path"),
     _put("ha.cf", 1, "logfile ha-log", "whole path", "a path without its beginning"),
     _add("ha.cf", "logfacility LOCAL0", "local0", "facility in capitals"),
-    _add("ha.cf", "cow moo", "docs/ha.cf.md", "a word of nobody"),
+    _add("ha.cf", "cow moo", "docs/reference/ha.cf.md", "a word of nobody"),
     _add("ha.cf", "compression_threshold 2(K)", "does not belong to one: write `compression_threshold 2`",
          "a number with a remark"),
     _add("ha.cf", "debug 300", "255", "debug out of range"),

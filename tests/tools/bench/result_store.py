@@ -1,4 +1,5 @@
-"""Store the results of `make bench` in build/measurements/bench.jsonl and summarize them in docs/measurements/bench.md.
+"""Store the results of `make bench` in build/measurements/bench.jsonl and summarize them in
+docs/internals/measurements/bench.md.
 
 The summary has one row per scenario and name. A new measurement replaces its own row and leaves the others as they are.
 """
@@ -16,7 +17,7 @@ from tests.tools.digest import RAW_RESULTS, commit
 from tests.tools.soak.result_store import machine, read_sections, write_sections
 
 LINES = RAW_RESULTS / "bench.jsonl"
-PAGE = ROOT / "docs/measurements/bench.md"
+PAGE = ROOT / "docs/internals/measurements/bench.md"
 Line = dict[str, Any]
 
 HEADINGS = {"idle": "At rest", "move": "Move"}

@@ -2,9 +2,9 @@
 
     python -m tests.tools.soak [--fresh] [--only KIND] [--count N] [--table]
 
-Owns build/measurements/soak.jsonl (a line a run) and docs/measurements.md (made of it). Invariant: each result is on
-disk before the next run begins, a run that went wrong is a result too, and what is in the file is not run again while
-the source is the same; so it can be stopped at any time. Must not know the engine.
+Owns build/measurements/soak.jsonl (a line a run) and docs/internals/measurements.md (made of it). Invariant: each
+result is on disk before the next run begins, a run that went wrong is a result too, and what is in the file is not run
+again while the source is the same; so it can be stopped at any time. Must not know the engine.
 """
 
 from __future__ import annotations

@@ -1,4 +1,5 @@
-"""What the guard costs on this machine's kernel: `python -m tests.tools.soak.guard` writes docs/measurements/guard.md.
+"""What the guard costs on this machine's kernel: `python -m tests.tools.soak.guard` writes
+docs/internals/measurements/guard.md.
 
 Owns that page. Invariant: all of it comes from one run, in a network namespace of its own. Must not know who renews.
 """
@@ -19,7 +20,7 @@ from hbcore.host.process import realtime
 from tests.support.net.guard_testbed import shut, swap, ticket
 from tests.support.paths import ROOT
 
-PAGE = ROOT / "docs/measurements/guard.md"
+PAGE = ROOT / "docs/internals/measurements/guard.md"
 RENEWALS, LOADS, ELEMENTS = 2_000, 5, 200_000
 MANY, TURNS = ((1, 1), (10, 10), (50, 50), (1, 500), (50, 500), (50, 2_000)), 100
 V4, V6, EIGHT = ["10.0.0.100"], ["fd00::100"], [f"10.0.1.{n}" for n in range(8)]
@@ -170,7 +171,7 @@ def main() -> int:
     system = os.uname()
     PAGE.write_text(
         "# What the guard costs\n\nMade by `python -m tests.tools.soak.guard` (as root); not edited by hand. See\n"
-        "[decisions/0004](../decisions/0004-guard-in-the-kernel.md) for what it means.\n\n"
+        "[decisions/0004](../../decisions/0004-guard-in-the-kernel.md) for what it means.\n\n"
         f"Linux {system.release}, {os.cpu_count()} cores, Python {sys.version.split()[0]};"
         f" load average at the end: {os.getloadavg()[0]:.1f}.\n\n{table(rows)}\n\n"
         "All leases of a turn together (IPv4): CPU time of a renewal, of a core at ten a second, and of `stands`.\n\n"

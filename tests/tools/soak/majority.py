@@ -4,7 +4,7 @@ tests.tools.soak.majority`.
     python -m tests.tools.soak.majority [--runs N] [--fresh] [--processes N]
 
 Results are appended to build/measurements/majority.jsonl, so an interrupted run resumes, even on a newer commit.
-docs/measurements/majority.md is replaced only when all 10,000 runs are done; it names the commits.
+docs/internals/measurements/majority.md is replaced only when all 10,000 runs are done; it names the commits.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from tests.support.paths import ROOT
 from tests.tools.digest import RAW_RESULTS, commit
 
 LINES = RAW_RESULTS / "majority.jsonl"
-PAGE = ROOT / "docs/measurements/majority.md"
+PAGE = ROOT / "docs/internals/measurements/majority.md"
 RUNS = 10_000
 SLICE = 100  # half of them with a list of nodes that changes meanwhile
 FLOOR = 30  # so often each kind of fault has to have struck in 1000 runs

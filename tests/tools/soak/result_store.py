@@ -1,4 +1,5 @@
-"""Store the results of `make soak` in build/measurements/soak.jsonl and summarize them in docs/measurements.md.
+"""Store the results of `make soak` in build/measurements/soak.jsonl and summarize them in
+docs/internals/measurements.md.
 
 The summary has one section per kind of run. A section without results for the current source is left as it is.
 """
@@ -23,7 +24,7 @@ from tests.support.paths import ROOT
 from tests.tools.digest import RAW_RESULTS, commit, digest
 
 LINES = RAW_RESULTS / "soak.jsonl"
-TABLE = ROOT / "docs/measurements.md"
+TABLE = ROOT / "docs/internals/measurements.md"
 SIMULATED = ("model", "engine", "sim")
 REAL = ("model", "engine", "pulse", "daemon", "host", "ipc", "links", "agents", "lab", "api", "alerts", "history")
 Line = dict[str, Any]

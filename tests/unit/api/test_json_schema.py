@@ -1,4 +1,4 @@
-"""docs/api.json is the promise to programs written against this API: it changes by addition only."""
+"""docs/reference/api.json is the promise to programs written against this API: it changes by addition only."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ import pytest
 from hbcore.api.json_schema import breaks, exported, main
 from tests.support.paths import ROOT
 
-API = ROOT / "docs" / "api.json"
+API = ROOT / "docs/reference/api.json"
 Schema = dict[str, Any]
 
 
@@ -22,7 +22,9 @@ def test_nothing_that_programs_rely_on_has_changed() -> None:
 
 
 def test_the_exported_file_is_complete() -> None:
-    assert breaks(exported(), json.loads(API.read_text())) == [], "run: python -m hbcore.api.json_schema docs/api.json"
+    assert breaks(exported(), json.loads(API.read_text())) == [], (
+        "run: python -m hbcore.api.json_schema docs/reference/api.json"
+    )
 
 
 def _drop(schema: Schema) -> None:

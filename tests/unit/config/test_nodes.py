@@ -111,8 +111,8 @@ def test_who_takes_a_group(tmp_path: Path, home: str, yaml: str, order: str) -> 
 
 
 def examples() -> Iterator[dict[str, str]]:
-    """Each section of docs/quorum.md that has files: a whole directory of them, by name."""
-    for section in (ROOT / "docs/quorum.md").read_text().split("\n## ")[1:]:
+    """Each section of docs/guide/quorum.md that has files: a whole directory of them, by name."""
+    for section in (ROOT / "docs/guide/quorum.md").read_text().split("\n## ")[1:]:
         if files := {f[2]: f[1] for f in re.finditer(r"```\n(# /etc/ha\.d/([\w.]+).*?)```", section, re.DOTALL)}:
             yield files
 

@@ -1,7 +1,8 @@
 """Cases of heartbeat's specification (tests/tools/heartbeat_cases.py): E10 partitions and their heal, E12 what only one
 node can ping, E15 clocks that are set, packets that are lost or repeated.
 
-Two simulated nodes, both active, without the kernel's guard. What heartbeat did is in docs/heartbeat-cases.md.
+Two simulated nodes, both active, without the kernel's guard. What heartbeat did is in
+docs/reference/heartbeat-cases.md.
 """
 
 from __future__ import annotations

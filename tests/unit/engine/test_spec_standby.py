@@ -2,7 +2,7 @@
 the middle of something, and with a death meanwhile; E11 where groups are after reboots, with failback and without.
 
 Two simulated nodes, both active. Sets are named from the viewpoint of the node that goes into standby (of the one that
-takes over): local is what is at home there. What heartbeat did is in docs/heartbeat-cases.md.
+takes over): local is what is at home there. What heartbeat did is in docs/reference/heartbeat-cases.md.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Cases of heartbeat's specification (tests/tools/heartbeat_cases.py): E5 scripts that fail or hang, E6 and E7 the
 death of a peer, E8 starts at the same time and one after the other, E14 an end in the middle of something.
 
-Told with two simulated nodes; what heartbeat did is in docs/heartbeat-cases.md.
+Told with two simulated nodes; what heartbeat did is in docs/reference/heartbeat-cases.md.
 """
 
 from __future__ import annotations

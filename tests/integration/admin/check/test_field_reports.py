@@ -1,7 +1,7 @@
 """Machines and files that administrators have really had, as `hbctl check` sees them: the cause and what to write.
 
-Each case is a machine with a network of its own (unshare), made by a few commands. docs/heartbeat-cases.md names the
-reports. Must not know how anything is found out.
+Each case is a machine with a network of its own (unshare), made by a few commands. docs/reference/heartbeat-cases.md
+names the reports. Must not know how anything is found out.
 """
 
 from __future__ import annotations

@@ -171,7 +171,7 @@ def test_the_tables_do_not_overlap_and_are_in_the_manual() -> None:
     assert ha_cf_directives.HONOURED & ha_cf_directives.IDLE.keys() == set()
     assert ha_cf_directives.HONOURED & ha_cf_directives.REFUSED.keys() == set()
     assert ha_cf_directives.IDLE.keys() & ha_cf_directives.REFUSED.keys() == set()
-    manual = set(re.findall(r"`([a-z_0-9]+)`", (ROOT / "docs" / "ha.cf.md").read_text()))
+    manual = set(re.findall(r"`([a-z_0-9]+)`", (ROOT / "docs/reference/ha.cf.md").read_text()))
     assert sorted(ha_cf_directives.KNOWN - manual) == []
 
 

@@ -91,7 +91,7 @@ def test_the_offered_line_mends_a_whole_file(tmp_path: Path) -> None:
 
 
 def test_the_manual_shows_what_is_printed() -> None:
-    shown = (ROOT / "docs" / "ha.cf.md").read_text(encoding="utf-8")
+    shown = (ROOT / "docs/reference/ha.cf.md").read_text(encoding="utf-8")
     for line in ("node\u00a0node1", "\\#mcast eth0 225.0.0.1 694 1 0", "compression_threshold 2(K)"):
         (sentence,) = [s for s in render(ha_cf.parse(line)[1]) if s.startswith("ha.cf:1: ")]
         assert sentence.removeprefix("ha.cf:1: ").removeprefix("error: ") in shown
