@@ -17,7 +17,7 @@ from textual.binding import Binding
 
 class Key(Struct, frozen=True):
     """`action` is the method action_<action> of the app. `footer` 0: never in the footer, else its place there.
-    `needs`: the verb, edit or answer of control.schema.Abilities without which there is no such key.
+    `needs`: the verb, edit or answer of hbcore.api.schema.Abilities without which there is no such key.
     """
 
     id: str

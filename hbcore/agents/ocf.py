@@ -2,7 +2,7 @@
 
 Owns the environment of a call (OCF resource agent API 1.0, section "Parameters") and the table of heartbeat's wrappers
 in resource.d, which took arguments by their place. Invariant: only looks, never runs. Must not know what an exit code
-means (verdict.py).
+means (exit_status.py).
 """
 
 from __future__ import annotations

@@ -48,7 +48,7 @@ _SENT = {-signal.SIGTERM, -signal.SIGKILL, -signal.SIGINT, -signal.SIGHUP}  # by
 
 
 class AddressKeeper(Protocol):
-    """What the host offers for addresses (host.address.Addresses)."""
+    """What the host offers for addresses (hbcore.host.net.vip.Addresses)."""
 
     async def up(self, wanted: Sequence[tuple[Address, int, int | None]]) -> list[Finding]: ...
 
@@ -80,7 +80,7 @@ class Runner:
         full: Callable[[], Awaitable[list[str]]] | None = None,
     ) -> None:
         """`printed`: as Systemd's. `directors`: does an operation on a load balancer, by its file, within seconds.
-        `full`: where this machine's disks are full (host.room).
+        `full`: where this machine's disks are full (hbcore.host.storage.free_space).
         """
         self._directors, self._full = directors, full
         self._printed = printed

@@ -2,7 +2,7 @@
 
 Owns the child process. Invariants: it has its own process group; after the timeout that whole group is killed and the
 answer is UNKNOWN; nothing that a script leaves running can hold us up, and nothing of ours leaks into it.
-Must not know groups, nodes or policies beyond `verdict`.
+Must not know groups, nodes or policies beyond `exit_status`.
 """
 
 from __future__ import annotations

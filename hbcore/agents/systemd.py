@@ -43,7 +43,7 @@ RECENT = 64  # ends of jobs kept for whoever has not learned its job's name yet
 # A unit that is not loaded has none; a systemd before 233 is not asked.
 NO_PROCESSES = (f"{SERVICE}.NoSuchUnit", "org.freedesktop.DBus.Error.UnknownMethod")
 
-Printed = Callable[..., Awaitable[bytes | None]]  # host.asking.asked
+Printed = Callable[..., Awaitable[bytes | None]]  # hbcore.host.process.run.asked
 Said = tuple[Outcome, str, dict[str, str]]  # outcome, code for `words`, its arguments
 
 

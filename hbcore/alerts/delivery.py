@@ -32,7 +32,7 @@ from hbcore.messages.i18n import retold
 from hbcore.messages.time_format import clock, span
 from hbcore.model.config import AlertTarget, Problem, Where
 
-LIMIT_S = 25.0  # below daemon.alerts.LIMIT_S
+LIMIT_S = 25.0  # below hbcore.alerts.dispatcher.LIMIT_S
 LEAST = 4  # letters of a word in an address that may be a secret
 PLAIN = {"http": "json", "https": "jsons"}  # a webhook of no service that apprise knows
 # What apprise says of an exception: an error of the system, or the answer of a mail server.

@@ -2,7 +2,7 @@
 
 Owns what was told, and what could not be sent yet, both over a restart of hbcored. Invariant: nothing that decides
 waits for it or depends on it, and a fault of ours here ends no daemon. Must not know what an incident is
-(incidents.py), nor what a message says (alert_messages.py).
+(incidents.py), nor what a message says (compose.py).
 """
 
 from __future__ import annotations

@@ -1,1 +1,1 @@
-"""The API the windows use: schema, server, roles, and the client with its transports."""
+"""The control API used by hbctl and the TUI: its schema, methods and roles, the server and the client."""

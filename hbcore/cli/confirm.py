@@ -1,7 +1,8 @@
 """A change of the configuration's files at the command line: shown, agreed to, made.
 
 Owns what is said, and the question. Invariant: on a terminal nothing is written before a yes (or --yes); off a terminal
-the words of the line are the consent. Must not know what the change is, nor how it is made (draft).
+the words of the line are the consent. Must not know what the change is, nor how it is made
+(hbcore.admin.change.changeset).
 """
 
 from __future__ import annotations

@@ -39,7 +39,7 @@ from hbcore.pulse.supervisor import Child
 MAX_SOCKET_PATH = 107
 RIVALS = ("heartbeat", "hbcored")  # names of processes, as ps shows them
 RIVAL_S = 3.0
-RESUME = "HBCORE_RESUME"  # a descriptor: host.pipe.leave_behind, by a daemon that turns into the next pulse
+RESUME = "HBCORE_RESUME"  # a descriptor: hbcore.ipc.protocol.leave_behind, by a daemon that turns into the next pulse
 
 
 class Running(Exception):

@@ -1,4 +1,5 @@
-"""What people edit: text in, typed configuration out, problems with file and line.
+"""Read and edit the configuration files.
 
-`load(config_dir)` in `hbcore.config.load` is the door; the parsers are pure functions of a text and a file name.
+`hbcore.config.load.load(config_dir)` returns the typed configuration and its problems, each with file and line. The
+parsers are pure functions of a text and a file name.
 """

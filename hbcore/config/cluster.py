@@ -252,7 +252,7 @@ def _shared(groups: Sequence[GroupLine], found: Findings) -> None:
 
 
 def _digests(groups: Sequence[GroupLine], found: Findings) -> None:
-    """Beats carry crc32 of a group's name (engine/beat.py): two that agree in it would be taken for one."""
+    """Beats carry crc32 of a group's name (hbcore/model/heartbeat.py): two that agree in it would be taken for one."""
     seen: dict[int, str] = {}
     for group in groups:
         digest = zlib.crc32(group.name.encode())

@@ -1,1 +1,1 @@
-"""The daemon: pulse's child that decides and acts. Everything it can lose is either durable or asked again."""
+"""The daemon, a child of pulse: feeds events to the engine, executes its effects and serves the API."""

@@ -19,7 +19,7 @@ def main() -> NoReturn:
     fd = int(sys.argv[sys.argv.index("--fd") + 1])
     sock = socket.socket(fileno=fd)
     sock.set_inheritable(False)
-    sock.send(b"\x00alive")  # host.pipe.LIFE_SIGN
+    sock.send(b"\x00alive")  # hbcore.ipc.protocol.LIFE_SIGN
     _import_asyncio()
     from hbcore import be_called
     from hbcore.host.process import realtime

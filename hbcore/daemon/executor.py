@@ -31,8 +31,8 @@ class Step(Protocol):
 
 
 class Hands:
-    """As engine.interpreter asks for them. `step`: to the engine; `spawn` begins a job; `own`: our own addresses by
-    device; `tell`: to pulse; `note`: into the log; `leave`: the end of this daemon.
+    """As hbcore.engine.effect_dispatch asks for them. `step`: to the engine; `spawn` begins a job; `own`: our own
+    addresses by device; `tell`: to pulse; `note`: into the log; `leave`: the end of this daemon.
     """
 
     def __init__(

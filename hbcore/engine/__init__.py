@@ -1,1 +1,5 @@
-"""The engine decides. Pure: step(now_ns, event) -> effects; no clock, no I/O, no randomness of its own."""
+"""The decision engine: `Engine.step(now_ns, *events)` returns the effects to carry out.
+
+The engine has no clock, I/O or randomness of its own, so the daemon, the simulator and the model check run the same
+code.
+"""

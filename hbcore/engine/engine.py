@@ -396,7 +396,7 @@ class Engine:
             out.append(replace(say, urgent=urgent))
 
     def _say_again_ns(self) -> int:
-        """At full seconds, as all that is done now and then (host/rhythm.py)."""
+        """At full seconds, as all that is done now and then (hbcore/host/timer_alignment.py)."""
         return (self._said_ns // REPEAT_NS + 1) * REPEAT_NS
 
     def _leave(self, now_ns: int, out: list[Effect]) -> None:

@@ -2,7 +2,8 @@
 
 Owns the files in STATE/history, each of which begins with the whole status and is thrown away whole. Invariant: nothing
 waits for the disk but threads of its own; what it refused is missing, and the next file begins without it; what a loss
-of power left behind can be read up to where it was cut off. Must not know what counts as a change (control.past).
+of power left behind can be read up to where it was cut off. Must not know what counts as a change
+(hbcore.api.analysis.status_delta).
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """What a fence agent needs of this machine: the folders where it may stand, and the files with its secrets.
 
 Owns these two. Stays small: hbcored imports it before it becomes pulse, and asyncio alone would take 3 MB. Must not
-know how an agent is run (daemon/power.py).
+know how an agent is run (hbcore/daemon/drivers/fencing.py).
 """
 
 from __future__ import annotations

@@ -176,7 +176,7 @@ class FormerPulse(Struct, frozen=True, tag="handover-state"):
 
 
 class Told(Struct, frozen=True, tag="pulse-log-event"):
-    """Something pulse has to say to a person: a code for words, as engine.effects.Note."""
+    """Something pulse has to say to a person: a code for words, as hbcore.model.effects.Note."""
 
     code: str
     args: tuple[tuple[str, str], ...] = ()

@@ -2,8 +2,8 @@
 """`fence_lab`: the agent by which a cluster in the lab uses its power switch.
 
 Owns the way from the options of a fence agent, NAME=VALUE lines on standard input (ClusterLabs, "Fence Agent API"), to
-the switch (power.py). Exit code 0: done, or, for `monitor` and `status`, on; 2: off; 1: it failed. It is copied into
-the nodes and run there by the system's Python as any user, so it imports nothing of ours.
+the switch (hbcore/lab/machines/pdu.py). Exit code 0: done, or, for `monitor` and `status`, on; 2: off; 1: it failed. It
+is copied into the nodes and run there by the system's Python as any user, so it imports nothing of ours.
 """
 
 from __future__ import annotations

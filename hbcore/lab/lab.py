@@ -1,7 +1,7 @@
 """The lab: nodes on a switch, a ping node, a client, an observer, a foreign host; and all that can be done to them.
 
 Owns the machines and which faults are in force. Invariant: `state()` is what was done; faults change one at a time.
-Must not know how it is steered (serve.py, once.py).
+Must not know how it is steered (protocol.py, demo.py).
 
 Addresses follow the tutorial's three files: node N is 192.168.100.N, the ping node and gateway .254, the client .200,
 the observer .201, the foreign host .66, the address that serves .100. Each has fd00:100::N beside it; the plan may name
@@ -88,7 +88,7 @@ def _prepare_demo(folders: Sequence[Path]) -> None:
 
 
 class Lab:
-    """Made inside a room (room.py). Nodes are called by their short or full name."""
+    """Made inside a room (hbcore/lab/machines/sandbox.py). Nodes are called by their short or full name."""
 
     def __init__(self, plan: Plan, room: Room) -> None:
         if not 2 <= len(plan.nodes) <= 32:

@@ -1,5 +1,4 @@
-"""What carries heartbeats: their bytes (`wire`), UDP sockets (`udp`) and ICMP to ping nodes (`ping`).
+"""Heartbeat transport: the wire format (`codec`), UDP and serial links, and ICMP to ping nodes.
 
-Invariant: nothing listens beyond what the configuration names, and no byte from outside is trusted before it is proven.
-Must not know the engine's decisions or the other rooms of the house: only the engine's types.
+Only the configured addresses are listened on, and no received data is trusted before it is authenticated.
 """

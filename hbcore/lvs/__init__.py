@@ -1,1 +1,1 @@
-"""The load balancer's process: it asks real servers how they are, and keeps the kernel's table to match."""
+"""The load balancer process: checks the real servers and keeps the kernel's IPVS table up to date."""

@@ -65,7 +65,7 @@ def _located(place: Place, addresses: Addresses, six: bool) -> Place | None:
 
 
 def called(service: Service) -> str:
-    """As people read it, and as formats.director.called has it."""
+    """As people read it, and as hbcore.config.lvs.model.called has it."""
     if service.mark:
         return f"mark {service.mark}"
     return placed(service.ip, service.port) + "/udp" * (service.protocol == IPPROTO_UDP)

@@ -1,9 +1,7 @@
-"""One catalogue: code -> sentence, used by the command line, the log file and the screens.
+"""The message catalog: the text for every message code, used by the command line, the log and the TUI.
 
-Owns every English sentence a person reads from us; `language` has the Chinese ones. Each part of the house has its own
-module here (`config`, `engine`, `control`, ...), each with one `SENTENCES: dict[str, str]` of `str.format` templates.
-Invariant: a code stands in one module only; `say` never raises, a missing argument or code shows itself.
-Must not know anything but strings.
+Each module in `en` has a `SENTENCES` table of `str.format` templates, and each code is in exactly one of them. `i18n`
+loads the Chinese translations from `zh`. `say` never raises: an unknown code or missing argument is shown as it is.
 """
 
 from __future__ import annotations

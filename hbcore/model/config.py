@@ -186,7 +186,7 @@ class Resource(Struct, frozen=True):
         return self.kind.rpartition(":")[2] in NOTIFIERS
 
 
-RELATIONS = ("together", "apart", "after")  # of GroupDef; see relations.py
+RELATIONS = ("together", "apart", "after")  # of GroupDef; see hbcore/engine/policy/constraints.py
 
 
 class GroupDef(Struct, frozen=True):
@@ -196,7 +196,7 @@ class GroupDef(Struct, frozen=True):
     naming the resource (or file) that decided. `title`: what people call it, "" where it has no name but that of its
     first resource. `takeover_ns`: how long its owner is lost before another node takes it; BY_ORDER: not by itself.
     `failback`: whether it goes home by itself, None: as ClusterConfig.auto_failback. `together`, `apart`, `after`:
-    other groups (relations.py).
+    other groups (hbcore/engine/policy/constraints.py).
     """
 
     name: str
@@ -344,7 +344,7 @@ class Voters(Struct, frozen=True):
 
 
 class ClusterConfig(Struct, frozen=True):
-    """One node's whole configuration, without the keys (engine/keys.py). `pings`: addresses, and names of groups."""
+    """One node's whole configuration, without the keys (keys.py). `pings`: addresses, and names of groups."""
 
     cluster: str
     nodes: tuple[str, ...]

@@ -154,8 +154,8 @@ class Listened(Struct, frozen=True, tag="receive-queue-drained"):
 
 
 class Calm(Struct, frozen=True, tag="steady-state-began"):
-    """All goes on as it was told last, and will until pulse says otherwise (quiet.py): by these links other nodes are
-    heard in time, by their numbers, and these ping nodes answer.
+    """All goes on as it was told last, and will until pulse says otherwise (hbcore/engine/pulse/steady_state.py): by
+    these links other nodes are heard in time, by their numbers, and these ping nodes answer.
     """
 
     at_ns: int

@@ -14,14 +14,15 @@ BAUDS = (9600, 19200, 38400, 57600, 115200, 230400, 460800)
 DEFAULT_BAUD = 19200  # heartbeat's own
 BITS = 10  # of a byte on the line: start, 8 data, stop
 JITTER_NS = 2 * MS  # a beat waits for its process, and so does the one that answers it
-# A frame of links.compact after years of service; tests/integration/links/test_serial.py holds the codec to it.
+# A frame of hbcore.links.codec.serial_payload after years of service; tests/integration/links/test_serial.py holds the
+# codec to it.
 FRAME_BYTES = 68
 GROUP_BYTES = 15
 
 
 def frame_bytes(groups: int) -> int:
     size = FRAME_BYTES + GROUP_BYTES * groups
-    return size + size // 254  # framing (links.cobs)
+    return size + size // 254  # framing (hbcore.links.codec.cobs)
 
 
 def wire_ns(size: int, baud: int) -> int:

@@ -1,8 +1,7 @@
-"""A Pacemaker cluster behind the control API, so that hbctl and every window can look at it and steer it.
+"""The API backend for a Pacemaker cluster; docs/guide/pacemaker.md describes it for users.
 
-`backend` answers the control server's questions. To look: `picture` has what the cluster's own tools say; `status`,
-`reasons`, `constraints` (what keeps a resource off a node) and `history` turn that into the API's shapes without asking
-anybody; `archive` keeps events. To order: `plans` asks Pacemaker's scheduler what would happen. To configure: `groups`,
-`primitives` (one resource) and `relations` (rules between groups) change the configuration's XML, `fencing` lists fence
-agents, and hbcore.admin.change.cib makes one guarded patch of it. docs/guide/pacemaker.md is for users.
+`backend` answers API requests. `snapshot` reads the cluster state with Pacemaker's tools, and `status`, `stop_reasons`
+and `history` convert it to API types. `event_store` keeps events, `planner` asks Pacemaker's scheduler what a command
+would do, and `fence_agents` lists the fence agents. `cib` edits the configuration's XML, which
+`hbcore.admin.change.cib` applies as one guarded patch.
 """

@@ -50,7 +50,7 @@ BEFORE = -(2**31)  # the numbers of changes begin here: within one second a chan
 
 CALM_LOOKS = 2  # in a row, before an action counts as done
 MADE = "group-made"  # the verb of a ticket for a group that was created or changed
-PATIENCE_S, APPLY_S = 25.0, 350.0  # below those of control.connection
+PATIENCE_S, APPLY_S = 25.0, 350.0  # below those of hbcore.api.client.connection
 
 ABILITIES = Abilities(
     engine="pacemaker", verbs=list(planner.VERBS), scopes=["all"], edits=["add", "edit", "delete"],

@@ -1,1 +1,1 @@
-"""Pulse: the small process that keeps the beat. hbcored *is* pulse; the daemon is its child."""
+"""Pulse, the main process of hbcored: sends and receives heartbeats, renews leases and supervises the daemon."""

@@ -23,7 +23,9 @@ LOOK_NS = 105 * MS  # nobody tells that the guard was flushed (decision 4)
 
 
 class Gates:
-    """`trouble`: why this kernel gives no guard, "" where it does. `beside`: see host.beside.Beside.do."""
+    """`trouble`: why this kernel gives no guard, "" where it does. `beside`: see
+    hbcore.host.process.worker_thread.Beside.do.
+    """
 
     def __init__(self, beside: Callable[[str, Job], None]) -> None:
         self._guard = Guard()

@@ -1,4 +1,5 @@
-"""The daemon as pulse's child: started at once, and again when it dies (engine/lives.py says when).
+"""The daemon as pulse's child: started at once, and again when it dies (hbcore/engine/pulse/daemon_liveness.py says
+when).
 
 Owns the process and the socket pair. Must not know what the daemon does.
 """

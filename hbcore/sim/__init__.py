@@ -1,1 +1,1 @@
-"""The engine that runs, in a simulated world: network, kernels, disks, clocks, scripts, faults, and a judge."""
+"""A deterministic simulator that runs the real engine with simulated networks, hosts, scripts and faults."""

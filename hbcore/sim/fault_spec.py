@@ -1,4 +1,6 @@
-"""One fault of a run: what strikes whom, when, and for how long. What it does stands in faults.py and wires.py."""
+"""One fault of a run: what strikes whom, when, and for how long. What it does stands in faults.py and
+network_faults.py.
+"""
 
 from __future__ import annotations
 

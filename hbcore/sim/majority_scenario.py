@@ -1,7 +1,7 @@
 """Random plays of a cluster where a majority decides: three nodes to seven, and what breaks there.
 
 Owns the faults of such a run, and its course: faults, then all is mended, then one owner is asked for. Invariant: a
-seed gives one run, to the nanosecond. Must not know what is right (majority.py).
+seed gives one run, to the nanosecond. Must not know what is right (hbcore/sim/invariants/majority.py).
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Random plays of a cluster whose list of nodes changes while it runs, and while other things break.
 
 Owns the course of such a run: from one list to its neighbour, each node in its own time. Invariant: a seed gives one
-run, to the nanosecond. Must not know what is right (majority.py), nor when a node may go on with another list
-(machine.succeed asks the engine).
+run, to the nanosecond. Must not know what is right (hbcore/sim/invariants/majority.py), nor when a node may go on with
+another list (machine.succeed asks the engine).
 """
 
 from __future__ import annotations

@@ -1,1 +1,1 @@
-"""How the daemons of a cluster talk to each other: one connection between two nodes, encrypted."""
+"""TLS connections between the daemons of a cluster, one for each pair of nodes."""

@@ -1,7 +1,7 @@
 """The feed: turns the news of each target's session into the store's snapshots.
 
 Owns one session per target; all are kept up at once, so that the screen can go over to another node at any moment. The
-nodes to which no target leads are looked at beside (beside.py).
+nodes to which no target leads are looked at beside (hbcore/api/client/peer_sessions.py).
 Invariant: the only writer of the store; nothing here waits for the network on the way to the screen.
 Must not know widgets.
 """

@@ -16,10 +16,10 @@ from msgspec import Struct, field
 from hbcore.api.schema import Abilities, Alarm, Event, Role, Status
 from hbtui.state.latency_history import Curves
 
-STALE_S = 3.0  # three missed seconds: the server speaks at least once a second (control.schema)
+STALE_S = 3.0  # three missed seconds: the server speaks at least once a second (hbcore.api.schema)
 EVENTS_KEPT = 2000
 
-Phase = Literal["connecting", "live", "lost", "past"]  # past: it shows another moment (travel.py)
+Phase = Literal["connecting", "live", "lost", "past"]  # past: it shows another moment (history_cursor.py)
 
 
 class Source(Struct):

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from hbcore.messages.i18n import here
 
-# Tones: ok, bad, warn, busy, calm, muted, text, strong, title, alarm. theme.py gives each a style.
+# Tones: ok, bad, warn, busy, calm, muted, text, strong, title, alarm. hbtui/theme.py gives each a style.
 Tone = str
 
 

@@ -284,7 +284,9 @@ def _judged(wanted: Wanted) -> Sequence[Problem]:
 
 
 async def _complaints(cib: Path) -> list[str]:
-    """What Pacemaker itself says of a configuration (crm_verify(8)); what is wrong with fencing says reasons.py."""
+    """What Pacemaker itself says of a configuration (crm_verify(8)); what is wrong with fencing says
+    hbcore/pacemaker/stop_reasons.py.
+    """
     answer = await tools.run("crm_verify", "--xml-file", str(cib), "--verbose")
     found = [complaint[1] for line in answer.err.splitlines() if (complaint := _COMPLAINT.search(line))]
     return [text for text in found if "STONITH" not in text and "schema validation" not in text]

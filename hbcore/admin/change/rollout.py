@@ -1,7 +1,7 @@
 """What a change of the files asks of the nodes of the running cluster.
 
 Owns how each node is reached and waited for. A node that is down takes the files on its return (config_files.catch_up).
-Must not know what the change is, nor in which order it is made (draft).
+Must not know what the change is, nor in which order it is made (changeset.py).
 """
 
 from __future__ import annotations

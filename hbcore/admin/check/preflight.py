@@ -2,10 +2,10 @@
 
 Owns the checks that need this machine beside the files: scripts and their parameters, devices, subnets, own addresses,
 what keeps an address silent or off, real-time scheduling, the kernel's guard, and the holes that follow from the files
-alone (safety.md 4: H3, and H6 where it is asked for; authkeys.py tells H7). Invariant: `examine` only looks and changes
-nothing; `config` is None where there is any error, but for the file of a load balancer; users, own addresses and the
-kernel's guard are asked for last, by sockets, and only where all else was found right. Must not know how anything is
-run.
+alone (safety.md 4: H3, and H6 where it is asked for; hbcore/config/parsers/authkeys.py tells H7). Invariant: `examine`
+only looks and changes nothing; `config` is None where there is any error, but for the file of a load balancer; users,
+own addresses and the kernel's guard are asked for last, by sockets, and only where all else was found right. Must not
+know how anything is run.
 """
 
 from __future__ import annotations
@@ -70,7 +70,7 @@ SLOW_NS = 10 * SECOND  # heartbeat's tutorials say 30 s; profile wan has 5 s
 
 class Examined(Struct, frozen=True):
     """`scripts`: kind -> the script found. `problems`: by file and line; config is None where one keeps a node out.
-    `draft`: as formats.load has it.
+    `draft`: as hbcore.config.load has it.
     """
 
     config: ClusterConfig | None

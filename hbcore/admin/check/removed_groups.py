@@ -1,6 +1,7 @@
 """Groups that run here and are not in the files any more: `hbctl restart` would refuse these files.
 
-Owns that warning, before a restart is tried; daemon/orphaned.py refuses it. Must not know how groups are stopped.
+Owns that warning, before a restart is tried; hbcore/daemon/hot_restart.py refuses it. Must not know how groups are
+stopped.
 """
 
 from __future__ import annotations

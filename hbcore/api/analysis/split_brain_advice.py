@@ -1,7 +1,7 @@
 """What contradictions between nodes mean for people: the alarms, the sides, and the safe choices with what follows.
 
-Owns the way from contradictions (split.py) to sentences, and which side is advised to go on. Invariant: each choice
-says what it does to services and data before anybody takes it; none is taken here. Pure. Must not know screens.
+Owns the way from contradictions (split_brain.py) to sentences, and which side is advised to go on. Invariant: each
+choice says what it does to services and data before anybody takes it; none is taken here. Pure. Must not know screens.
 """
 
 from __future__ import annotations
@@ -196,7 +196,9 @@ def choices(views: Sequence[View], found: Sequence[Contradiction]) -> list[Choic
 
 
 def _later(name: str, views: Sequence[View]) -> str:
-    """The node that took a group over last: it keeps it once they hear each other (engine.table, O2)."""
+    """The node that took a group over last: it keeps it once they hear each other (hbcore.engine.policy.two_node_table,
+    O2).
+    """
     rank = {
         view.node: (group.epoch, -group.prefer.index(view.node) if view.node in group.prefer else -len(group.prefer))
         for view in views for group in view.status.groups if group.name == name

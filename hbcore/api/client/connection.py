@@ -1,6 +1,6 @@
 """A connection to one node's daemon, as hbctl and hbtui use it.
 
-Owns requests, answers and notifications on one `Wire`. Invariant: everything handed out was cleaned by `sanitise`,
+Owns requests, answers and notifications on one `Wire`. Invariant: everything handed out was cleaned by `sanitize`,
 and a reader that is slow gets the newest status and at most MAX_EVENTS events, never a growing backlog.
 Must not know how the bytes travel, nor when to try again (session does).
 """

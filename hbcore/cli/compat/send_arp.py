@@ -1,7 +1,8 @@
 """send_arp: tells the neighbours where an address is, by heartbeat's command line; scripts of resource.d call it so.
 
-Owns that line and its pidfile. Invariant: the frames are those of host.frames; only another send_arp is ever ended for
-the sake of a pidfile. Must not know groups or the daemon: whoever calls it knows that the address is here.
+Owns that line and its pidfile. Invariant: the frames are those of hbcore.host.neighbor.arp_frames; only another
+send_arp is ever ended for the sake of a pidfile. Must not know groups or the daemon: whoever calls it knows that the
+address is here.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """`hbctl config history | show | diff | rollback`: the versions of the configuration's files.
 
-Owns how they are shown. Must not know how they are kept (host.versions).
+Owns how they are shown. Must not know how they are kept (hbcore.host.storage.config_versions).
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 Owns the way from the files here to an answer from each node. Invariant: files that are wrong here go nowhere; nothing
 is replaced anywhere before its difference was shown and agreed to (a yes, or --yes); of keys nothing is ever printed.
-Must not know SSH, nor how a node replaces files (receive.py).
+Must not know SSH, nor how a node replaces files (hbcore/admin/change/receive.py).
 """
 
 from __future__ import annotations

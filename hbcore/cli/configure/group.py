@@ -1,8 +1,8 @@
 """`hbctl group add | edit | delete`: groups in the files of a configuration directory.
 
 Owns the way from typed words to the texts that result: names, places, and the times that agents advise. Invariant:
-files with errors are not edited. Must not know how a text is changed (formats.change), nor how files are replaced
-(draft).
+files with errors are not edited. Must not know how a text is changed (hbcore.config.edit.group_edit), nor how files are
+replaced (hbcore.admin.change.changeset).
 """
 
 from __future__ import annotations

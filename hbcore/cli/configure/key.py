@@ -2,7 +2,7 @@
 
 Owns the three steps: every node learns the new key beside the old ones; every node signs with it; the old ones go.
 Between two steps all nodes understand each other, so a renewal that was interrupted is begun again. Invariant: no key
-is on a command line or printed. Must not know SSH, nor how a node replaces its file (receive.py).
+is on a command line or printed. Must not know SSH, nor how a node replaces its file (hbcore/admin/change/receive.py).
 """
 
 from __future__ import annotations

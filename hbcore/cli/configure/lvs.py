@@ -1,7 +1,7 @@
 """`hbctl lvs drain | restore | add | remove`: the real servers in ldirectord.cf, on all nodes.
 
-Owns the way from typed words to the text that results. Must not know how a text is changed (formats.ldirectord_edit),
-nor how files are replaced (draft).
+Owns the way from typed words to the text that results. Must not know how a text is changed
+(hbcore.config.edit.ldirectord_edit), nor how files are replaced (hbcore.admin.change.changeset).
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 Owns the steps of such a change, and what is asked of the nodes before. Invariant: nothing is written before every node
 that stays is up and accepts the files of all steps. Must not know when a daemon may go on with another list
-(engine/list_change.py), nor how files are replaced (draft).
+(hbcore/engine/policy/reconfiguration.py), nor how files are replaced (hbcore.admin.change.changeset).
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
 """hbctl explain: what this very cluster does on each fault, beside what heartbeat 3 does with the same files.
 
-Owns how it is told. Must not know which sentences apply (explain_pair.py, explain_majority.py), nor the sentences.
+Owns how it is told. Must not know which sentences apply (hbcore/admin/explain/two_node.py,
+hbcore/admin/explain/majority.py), nor the sentences.
 """
 
 from __future__ import annotations

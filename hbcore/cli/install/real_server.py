@@ -1,7 +1,7 @@
 """`hbctl lvs real-server`: this machine behind a load balancer of the kernel (IPVS).
 
 Owns what is said and asked. Invariant: nothing is changed before it was shown, and on a terminal agreed to. Must not
-know how a machine is set up (host.real_server).
+know how a machine is set up (hbcore.host.net.real_server).
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """One change of the list of nodes, made in the texts of ha.cf, haresources and hbcore.yaml.
 
 Owns where a node's name stands in them. Invariant: pure; a change that was made already changes nothing, and every
-other byte stays. Must not know files on disk, nor when the list may change (engine/list_change.py).
+other byte stays. Must not know files on disk, nor when the list may change (hbcore/engine/policy/reconfiguration.py).
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 Owns the reading of the file's text: one `auth N`, then `N METHOD [KEY]` lines; `#` is a comment only as the first
 character of a line. Invariant: no part of a key ever stands in a problem (a word is shown only where it cannot be one).
-Must not know permissions (load.py's) nor how beats are signed (links').
+Must not know permissions (hbcore/config/load.py's) nor how beats are signed (links').
 """
 
 from __future__ import annotations

@@ -3,7 +3,8 @@
 Owns the reading of ha.cf's text, as heartbeat reads it (top to bottom, `#` ends a line anywhere, options separated by
 blanks or commas), except where heartbeat's reading is a trap: then a problem says what to write.
 Invariant: one useful problem a faulty line; what the result holds was read without fault. Relations between times are
-timing.py's, relations between files cluster.py's. Must not know files on disk, nor sentences.
+hbcore/config/timing.py's, relations between files hbcore/config/cluster.py's. Must not know files on disk, nor
+sentences.
 """
 
 from __future__ import annotations

@@ -3,8 +3,8 @@ r"""haresources: one line a group, `NODE resource resource ...`, continued with 
 Owns the joining of lines, the shape of resources (`type::arg::arg`, bare addresses; what follows `IPv6addr::` is one
 argument whole, which heartbeat's own reading would cut at the address's `::`) and the names by which groups and
 resources are shown. Invariant: one useful problem a faulty group; groups returned were read without fault, their names
-are unique, and so are the resources' within a group. Which nodes exist and what else collides is cluster.py's.
-Must not know scripts on disk, nor sentences.
+are unique, and so are the resources' within a group. Which nodes exist and what else collides is
+hbcore/config/cluster.py's. Must not know scripts on disk, nor sentences.
 """
 
 from __future__ import annotations
@@ -24,7 +24,8 @@ from hbcore.model.config import Problem, Resource
 from hbcore.model.heartbeat import MAX_GROUPS, MAX_NAME
 from hbcore.redact import MASK, SECRET
 
-MAX_RESOURCES = 2000  # in all groups together: the configuration has to fit into one message to the daemon (host.pipe)
+# in all groups together: the configuration has to fit into one message to the daemon (hbcore.ipc.protocol)
+MAX_RESOURCES = 2000
 MAX_ARG = 255
 ADDRESS_KINDS = ("IPaddr", "IPaddr2", "IPv6addr")
 CLASSES = ("ocf", "systemd", "lsb")

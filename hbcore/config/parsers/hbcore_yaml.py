@@ -23,7 +23,8 @@
 
 Owns that shape; the other words of the configuration to come have their places kept, and are refused by name until a
 version reads them.
-Must not know which groups there are (cluster.py's), what the times mean together (timing.py's), nor sentences.
+Must not know which groups there are (hbcore/config/cluster.py's), what the times mean together
+(hbcore/config/timing.py's), nor sentences.
 """
 
 from __future__ import annotations

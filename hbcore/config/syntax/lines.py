@@ -1,7 +1,7 @@
 """Lines of a file a person edits, and the notebook of what is wrong with them.
 
 Owns bounds on lines and problems, comments and blanks. Invariant: no text makes anything here raise; a line that is at
-fault (what pasted.py finds in it included) is reported once and not passed on.
+fault (what paste_artifacts.py finds in it included) is reported once and not passed on.
 Must not know any format's words, nor sentences (problems carry codes).
 """
 

@@ -26,8 +26,8 @@ MOST = 4  # processes at a time
 WATCH_S = 5.0
 CHANGE_S = 15.0  # so long hbctl may take to bring a change to all nodes, and to load it
 WRITING = ("apply", "take", "catch-up")
-APPLY_S = 350.0  # below control.connection.APPLY_S
-PATIENCE_S = 25.0  # below control.connection.FILES_S
+APPLY_S = 350.0  # below hbcore.api.client.connection.APPLY_S
+PATIENCE_S = 25.0  # below hbcore.api.client.connection.FILES_S
 
 
 class CatchUpResult(msgspec.Struct, frozen=True):
@@ -49,7 +49,7 @@ class ConfigFiles:
     def __init__(self, folder: Path, runtime: Path, node: str, running: str) -> None:
         self.versioned = False
         self._running = running
-        self._versions = folder / ".versions"  # host.versions
+        self._versions = folder / ".versions"  # hbcore.host.storage.config_versions
         self._slots = asyncio.Semaphore(MOST)
         self._runtime = runtime
         self._environment = {

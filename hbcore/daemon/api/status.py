@@ -52,7 +52,8 @@ class Extra(Struct):
     troubles: Mapping[str, tuple[str, Mapping[str, str]]] = field(default_factory=dict)
     own: tuple[str, ...] = ()
     refused: Mapping[str, tuple[str, Mapping[str, str]]] = field(default_factory=dict)  # by link: what came instead
-    causes: Mapping[str, tuple[str, Mapping[str, str]]] = field(default_factory=dict)  # by link: link_causes.py
+    # by link: hbcore/daemon/monitors/link_diagnosis.py
+    causes: Mapping[str, tuple[str, Mapping[str, str]]] = field(default_factory=dict)
     incarnation: int = 0
     alarms: dict[tuple[str, str], float] = field(default_factory=dict)  # (code, about) -> unix seconds it began
     disk_error: str = ""

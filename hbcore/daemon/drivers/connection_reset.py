@@ -42,7 +42,7 @@ def held(world: World) -> set[str]:
 
 class OldConnections:
     """One of Addresses' announcers. `held`: the addresses that are up here now. `send`: to the other node. `has`,
-    `silenced`: as for host.arp.ArpBook.
+    `silenced`: as for hbcore.host.neighbor.service.ArpBook.
     """
 
     def __init__(

@@ -27,7 +27,7 @@ from hbcore.redact import masked
 FIRST_S, EVERY_S = 20.0, 600.0  # when the devices are asked whether they answer
 OFF = 2  # exit code of `status`
 TRIES = 2
-LOOK_S = 1.0  # a node looks so often whether it was locked out of its disks, and restarts itself then (disk_lock.py)
+LOOK_S = 1.0  # a node looks so often whether it was locked out of its disks, and restarts itself then (scsi_fencing.py)
 RESTART_S = 3 * LOOK_S  # so long another one waits for that: the disk refuses its writes, but its address still answers
 MAX_SAID = 300  # characters of an agent's error that are shown
 READ = 65536

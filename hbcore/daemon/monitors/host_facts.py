@@ -1,6 +1,6 @@
 """What this host says of the groups: where their addresses live, what vouches for that network, what is missing.
 
-Owns the translation of the host's tables into `engine.events.Facts` and into the places pulse must know.
+Owns the translation of the host's tables into `hbcore.model.events.Facts` and into the places pulse must know.
 Invariant: only reads. Must not know what the engine makes of it.
 """
 
@@ -41,7 +41,7 @@ def gather(
     config: ClusterConfig, definitions: tuple[GroupDef, ...], host: Tables, config_dir: Path, *, locked: bool = False
 ) -> Look:
     """`definitions`: what the groups run by here, be it that of the files in `config_dir` or the one last agreed.
-    `locked`: this node may not write to the shared disks (disk_lock.py).
+    `locked`: this node may not write to the shared disks (hbcore/daemon/drivers/scsi_fencing.py).
     """
     groups, places = [], []
     own: dict[str, tuple[str, ...]] = {}

@@ -57,7 +57,8 @@ class Lookout:
 
     async def refresh(self, *before: events.Event) -> None:
         """Look at the host again. Pulse gets the places of addresses only if they changed. `before`: events that the
-        engine takes in the same step, so that its first heartbeat names this machine's cards (engine/own_name.py).
+        engine takes in the same step, so that its first heartbeat names this machine's cards
+        (hbcore/engine/pulse/duplicate_name.py).
         """
         while True:
             by = self._engine.definitions

@@ -1,7 +1,7 @@
 """The ways of the heartbeats: which of several are silent while another node is heard, told when that changes.
 
 Owns that comparison, and the word about a heartbeat that is late. Invariant: nothing that decides depends on it. Must
-not know why a way is silent: link_causes.py does.
+not know why a way is silent: link_diagnosis.py does.
 """
 
 from __future__ import annotations

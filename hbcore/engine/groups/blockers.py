@@ -1,7 +1,7 @@
 """What keeps a group from running on a node, and which order or event takes that away.
 
 Owns the list. Each is a code for `words`, too: why-CODE. What the host lacks comes with codes of its own
-(events.GroupFacts.problem). Must not know when an obstacle is there: see world.
+(events.GroupFacts.problem). Must not know when an obstacle is there: see hbcore.engine.state.
 """
 
 from __future__ import annotations
@@ -17,8 +17,9 @@ class Obstacle(StrEnum):
     STANDBY_HERE = "standby-here"
     FAILED_HERE = "start-failed-here"
     CUT_OFF = "cut-off-here"  # another node that can run it reaches its network, and this one does not
-    RESERVED = "takeover-waits"  # its owner is lost, and another node may not take it yet (reserved.py)
-    AFTER = "waits-for-group"  # relations.py has these three
+    # its owner is lost, and another node may not take it yet (hbcore/engine/policy/delayed_takeover.py)
+    RESERVED = "takeover-waits"
+    AFTER = "waits-for-group"  # hbcore/engine/policy/constraints.py has these three
     TOGETHER = "follows-group"
     APART = "keeps-apart"
     UNLISTED = "unlisted"  # a node that is not in the list any more may still run it

@@ -55,9 +55,10 @@ class Group:
     cleared: int = 0  # version of the operator's last clear that was obeyed
     row: str = ""  # of the table, as it decided last
     settled: bool = False  # the other node is lost for so long, with control ok, that nobody else can be meant (O7)
-    waits: bool = False  # its owner is lost, and this node may not take it yet (reserved.py)
+    # its owner is lost, and this node may not take it yet (hbcore/engine/policy/delayed_takeover.py)
+    waits: bool = False
     isolated_ns: int = 0  # since when nothing at all is reached from here, 0 = something is
-    rests_until_ns: int = 0  # up to then only news can change what is decided (rest.py)
+    rests_until_ns: int = 0  # up to then only news can change what is decided (hbcore/engine/idle_groups.py)
 
     @classmethod
     def of(cls, definition: GroupDef, deadtime_ns: int) -> Group:

@@ -1,7 +1,7 @@
 """This node's vote for one group: a lock that it gives to one node, itself or another.
 
 Owns the vote. Invariant: while another node can count it, nobody else has it. Must not know when it is given or taken
-back: see quorum.
+back: see hbcore.engine.policy.majority.
 """
 
 from __future__ import annotations

@@ -76,9 +76,9 @@ class Path(Struct):
 
 
 class Shot(Struct):
-    """That its power is ordered off (fencing.py). `asked`: a person wants it. `begun_ns`: 0 where that is not under
-    way. `look`: it was only asked whether it is off. `off_ns`: when its device said that this `life` of its machine is
-    over, 0 where nothing follows from it any more. `error`: why it failed last, "" where it did not.
+    """That its power is ordered off (hbcore/engine/policy/fencing.py). `asked`: a person wants it. `begun_ns`: 0 where
+    that is not under way. `look`: it was only asked whether it is off. `off_ns`: when its device said that this `life`
+    of its machine is over, 0 where nothing follows from it any more. `error`: why it failed last, "" where it did not.
     """
 
     asked: bool = False

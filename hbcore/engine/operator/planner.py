@@ -191,7 +191,7 @@ def _homecoming(world: World, group: Group, now_ns: int, but: Container[str]) ->
 
 
 def _with_related(world: World, made: Plan, now_ns: int) -> Plan:
-    """The same, and the groups that move since others do (relations.py)."""
+    """The same, and the groups that move since others do (hbcore/engine/policy/constraints.py)."""
     moves = {line.subject: line.to for line in made.lines if line.kind == "move"}
     if made.order.verb in (Verb.IF_OFF, Verb.FENCE) or not (moves and world.related.named):
         return made

@@ -2,7 +2,8 @@
 
 Owns when this node gives its vote and takes it back, and what follows for the group here. Invariant: a group starts
 here only while a majority votes for this node; its vote leaves this node only after the group has stopped. Pulse alone
-judges whether there is a majority (elections.py), since it renews the lease. Must not know agents, files or sockets.
+judges whether there is a majority (hbcore/engine/pulse/elections.py), since it renews the lease. Must not know agents,
+files or sockets.
 """
 
 from __future__ import annotations

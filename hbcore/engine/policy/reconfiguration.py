@@ -2,7 +2,7 @@
 
 Owns that decision, for one node about the files it is to run by next. Invariant: two lists that are in use at the same
 time are neighbours: they differ by one node, and the majorities of both share a node that is alive. Must not know how
-the files come here, nor what follows for pulse (renumbering.py).
+the files come here, nor what follows for pulse (hbcore/engine/pulse/renumbering.py).
 """
 
 from __future__ import annotations

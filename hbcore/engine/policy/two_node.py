@@ -1,7 +1,7 @@
 """Two-node classic mode: carries out what the table says for each group.
 
 Owns claims, hand-overs, yields and heals. Invariant: a group starts here only with a confirmed right, and a claim is
-made only where a row of the table licensed it; how a right moves stands in `ownership`.
+made only where a row of the table licensed it; how a right moves stands in `ownership_transfer`.
 Must not know agents, files or sockets; it only changes the world and the groups' sequences.
 """
 

@@ -1,8 +1,8 @@
 """Pulse's pure core: what the next beat says, for how long a silent daemon is vouched for and each lease lasts.
 
-Owns the rhythm of heartbeats. What each other node proved is correspondent.py's, what the daemon said own_daemon.py's,
-whether this machine may speak own_name.py's, and the leases are leases.py's. Invariant: it beats if and only if it
-vouches and renews. Must not know sockets, files, clocks, the table.
+Owns the rhythm of heartbeats. What each other node proved is peer_session.py's, what the daemon said
+daemon_liveness.py's, whether this machine may speak duplicate_name.py's, and the leases are leases.py's. Invariant: it
+beats if and only if it vouches and renews. Must not know sockets, files, clocks, the table.
 """
 
 from __future__ import annotations
@@ -326,10 +326,10 @@ class PulseCore:
         if self._follows:  # a little later than the other node's next one
             return now_ns + keepalive * 17 // 16
         due_ns = max(due_ns + keepalive, now_ns + keepalive // 2)
-        # At full seconds, too: then the daemon has periodic jobs (host/rhythm.py), and reads what comes with them.
-        # With three nodes and more each has a moment of its own. Containers of one machine share its clock, and would
-        # all send at once. Each heartbeat would then echo the others' last but one, and a lease would bear one loss
-        # less.
+        # At full seconds, too: then the daemon has periodic jobs (hbcore/host/timer_alignment.py), and reads what comes
+        # with them. With three nodes and more each has a moment of its own. Containers of one machine share its clock,
+        # and would all send at once. Each heartbeat would then echo the others' last but one, and a lease would bear
+        # one loss less.
         nodes = len(self.others) + 1
         place_ns = keepalive * self._frame.node // nodes if nodes > 2 else 0
         return due_ns - min((due_ns - place_ns) % keepalive, keepalive // 8)

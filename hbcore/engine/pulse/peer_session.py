@@ -29,7 +29,7 @@ class Class(StrEnum):
     NAMESAKE = "namesake"  # another machine's, that has my name
     REPLAYED = "replayed"
     UNPROVEN = "unproven"  # does not echo my nonce
-    LISTED = "listed"  # no beat, but a page of the peer's connections (flows.py)
+    LISTED = "listed"  # no beat, but a page of the peer's connections (hbcore/model/tcp_flows.py)
 
 
 class Life(Struct):

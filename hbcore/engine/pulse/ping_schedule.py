@@ -1,6 +1,7 @@
 """The ping nodes: which ones pulse asks, when each is due again, and what it answered last.
 
-Owns these times. Must not know what an answer proves: that is for leases.py and isolation.py.
+Owns these times. Must not know what an answer proves: that is for leases.py and
+hbcore/engine/membership/connectivity.py.
 """
 
 from __future__ import annotations

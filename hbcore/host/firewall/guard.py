@@ -1,8 +1,8 @@
 """The guard: virtual addresses that the kernel itself silences when nobody renews them.
 
-Owns what is gated and what is open, in the kernel's tables (ruleset). Invariants: an address is gated shut; it opens
-only by a swap that consumes a live ticket, and for a bounded time; once lapsed no renewal opens it again; nothing of
-others is touched. Any number of processes may hold a Guard of one network namespace: the kernel keeps the state.
+Owns what is gated and what is open, in the kernel's tables (guard_ruleset.py). Invariants: an address is gated shut; it
+opens only by a swap that consumes a live ticket, and for a bounded time; once lapsed no renewal opens it again; nothing
+of others is touched. Any number of processes may hold a Guard of one network namespace: the kernel keeps the state.
 Must not know groups or owners: a lease is here the addresses that it opens. Stays small: pulse imports it, and it never
 forks.
 """

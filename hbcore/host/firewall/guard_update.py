@@ -1,9 +1,9 @@
 """What one swap of leases changes in the guard's sets. Pure.
 
 An address is open by an element of its own, which lasts for its lease's time, or it is in `kept` and shares the
-elements of ALIVE with all others there (ruleset). Owns which lease shares. Invariants: what was not open opens only by
-a `fresh` swap; ALIVE gets a new time only where all that is then in `kept` has a right to it; a lease that went on by
-ALIVE until now goes on only where it is proved that ALIVE still lived. Must not know sockets, nor who may open.
+elements of ALIVE with all others there (guard_ruleset.py). Owns which lease shares. Invariants: what was not open opens
+only by a `fresh` swap; ALIVE gets a new time only where all that is then in `kept` has a right to it; a lease that went
+on by ALIVE until now goes on only where it is proved that ALIVE still lived. Must not know sockets, nor who may open.
 """
 
 from __future__ import annotations

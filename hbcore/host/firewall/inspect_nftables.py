@@ -1,9 +1,9 @@
 """Whether this machine's own packet filter drops heartbeats: base chains for what comes in and goes out.
 
-Owns the judgement of rules as nftables prints them (libnftables-json(5)), and their reading; xtables.py brings those of
-the old iptables into the same form. Invariant: `sure` is said only where every condition of the rule that drops is
-understood and holds, and nothing before it was left unread. Only looks: what bridges and other machines drop stays
-unseen. Must not know links.
+Owns the judgement of rules as nftables prints them (libnftables-json(5)), and their reading; inspect_iptables.py brings
+those of the old iptables into the same form. Invariant: `sure` is said only where every condition of the rule that
+drops is understood and holds, and nothing before it was left unread. Only looks: what bridges and other machines drop
+stays unseen. Must not know links.
 """
 
 from __future__ import annotations

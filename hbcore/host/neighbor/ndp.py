@@ -1,4 +1,4 @@
-"""Neighbour Discovery over Ethernet as bytes: what `frames` is for IPv4, for IPv6 (RFC 4861). Pure.
+"""Neighbour Discovery over Ethernet as bytes: what `arp_frames` is for IPv4, for IPv6 (RFC 4861). Pure.
 
 Owns solicitations and advertisements with their checksum. Invariant: `read` gives None for everything else (another hop
 limit than 255, a wrong checksum, an option without an end), and never raises. Must not know sockets.

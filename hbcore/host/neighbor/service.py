@@ -1,6 +1,6 @@
 """Neighbours on the service interfaces: telling them where an address is, asking who has it, hearing who says so.
 
-By ARP for IPv4, by Neighbour Discovery for IPv6 (spelling.py). Owns one packet socket for each of them on an interface.
+By ARP for IPv4, by Neighbour Discovery for IPv6 (protocol.py). Owns one packet socket for each of them on an interface.
 Invariants: an answer of our own cards is nobody's answer; silence after a round that could not be sent is marked as
 such; however many addresses there are, their frames leave at the pace that switches bear (announcing.Pace).
 Questions carry the cluster's mark, for a node that never heard the other one has nothing else to tell it from clients

@@ -1,7 +1,7 @@
 """Filters in the kernel, which keep from a socket what its reader does not want: classic BPF, socket(7).
 
-Owns how one is attached. Must not know what it lets through. hbcore/links has its own (strangers.py): it may not import
-the host.
+Owns how one is attached. Must not know what it lets through. hbcore/links has its own (hbcore/links/flood_filter.py):
+it may not import the host.
 """
 
 from __future__ import annotations

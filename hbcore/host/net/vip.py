@@ -34,7 +34,9 @@ _SO_ALREADY = {Put: (0, errno.EEXIST), HostAddress: (0, errno.EADDRNOTAVAIL, err
 
 
 class Announcer(Protocol):
-    """Who tells others that addresses are here, and stops to before they go (host.arp: the neighbours)."""
+    """Who tells others that addresses are here, and stops to before they go (hbcore.host.neighbor.service: the
+    neighbours).
+    """
 
     def announce(self, device: str, ips: Sequence[str], sure_ns: int = 0) -> None:
         """`sure_ns`: until then the guard need not be asked, which opens a moment after they were put on."""
@@ -43,7 +45,7 @@ class Announcer(Protocol):
 
 
 class Gates(Protocol):
-    """Who keeps addresses silent until they may speak (daemon.gatekeeper)."""
+    """Who keeps addresses silent until they may speak (hbcore.daemon.drivers.guard)."""
 
     def gate(self, ip: str) -> object | None: ...
 

@@ -250,7 +250,7 @@ def _listener() -> socket.socket:
 
 def _leave_out(sock: socket.socket, kind: int, port: int) -> None:
     """The kernel leaves out reports of this kind where this port asked for the change: pulse prolongs the lifetimes of
-    our addresses (pulse.gates), and to read that of 500 takes 10 ms each time.
+    our addresses (hbcore.pulse.guard_renewal), and to read that of 500 takes 10 ms each time.
     """
     # linux/filter.h; such a filter loads big endian numbers, and netlink's are the machine's
     load_half, load_word, equal, give = 0x28, 0x20, 0x15, 0x06

@@ -57,7 +57,7 @@ class Dumps:
     """One socket, one list at a time. Every call may raise OSError; the next one has a new socket then.
 
     A thread asks, since the kernel writes its answer before `send` and `recv` return, and may have to wait for it
-    (host.beside).
+    (hbcore.host.process.worker_thread).
     """
 
     def __init__(self) -> None:

@@ -2,7 +2,7 @@
 
 Owns these messages. Invariants: no fork, no import beyond the standard library, answers within `timeout_s`; a
 refresh never puts on what is not there; hundreds go with one call of the kernel, each with its own answer.
-The daemon uses `netlink`, which knows more; what pulse uses must work when the daemon does not.
+The daemon uses `client`, which knows more; what pulse uses must work when the daemon does not.
 """
 
 from __future__ import annotations

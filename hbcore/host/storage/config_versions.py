@@ -42,7 +42,7 @@ class ChangedMeanwhile(Exception):
 class Version(msgspec.Struct, frozen=True, kw_only=True):
     """`id`: the same on all nodes, as `number` is not. `at`: unix seconds. `by`: a user of the machine where it was
     made. `what`: the command line; "" for what was edited by hand. `nodes`: what changed with it in the list of nodes
-    in each node's own ha.cf, as control.schema.NodeChange.
+    in each node's own ha.cf, as hbcore.api.schema.NodeChange.
     """
 
     number: int

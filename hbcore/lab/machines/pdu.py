@@ -1,7 +1,8 @@
 """The lab's power switch: a machine on the nodes' network that switches them off and on, as a rack's does.
 
 Owns its wire: a line `ACTION NODE` (off, on, status) or `list`, answered by on, off, the names of the nodes, or what is
-wrong. Who cannot reach it over the network cannot use it. Must not know who asks (fence.py is the agent that does).
+wrong. Who cannot reach it over the network cannot use it. Must not know who asks (hbcore/lab/fence_agent.py is the
+agent that does).
 """
 
 from __future__ import annotations

@@ -75,7 +75,7 @@ def two_owners(sightings: Sequence[Sighting]) -> list[Conflict]:
 
 
 def verdict(sightings: Sequence[Sighting], name: Callable[[str], str]) -> dict[str, Any]:
-    """Owners and conflicts as the protocol tells them (serve.py); `name` tells whose a MAC is."""
+    """Owners and conflicts as the protocol tells them (hbcore/lab/protocol.py); `name` tells whose a MAC is."""
     conflicts = two_owners(sightings)
     return {
         "owners": [

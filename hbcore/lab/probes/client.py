@@ -143,7 +143,7 @@ class Client:
         return True
 
     def report(self, since: float, until: float) -> dict[str, object]:
-        """The figures of this time: see the protocol in serve.py."""
+        """The figures of this time: see the protocol in hbcore/lab/protocol.py."""
         seen = self._seen(since, until)
         echo, page = self.echo.counts(since, until), self.page.counts(since, until)
         return {

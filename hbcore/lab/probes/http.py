@@ -1,8 +1,8 @@
 """The client's second eye: fetches the page over and over, a new connection every 15 ms, and notes which node it names.
 
 Run in the client's network as `python -m hbcore.lab.probes.http ADDRESS`; one JSON line each 100 ms on stdout, a slice
-(gaps.py). Invariant: a connection that hangs does not delay the next; each is given up after 200 ms, before TCP would
-repeat its first packet (1 s), so a gap is the service's and not TCP's. Must not know the lab.
+(outages.py). Invariant: a connection that hangs does not delay the next; each is given up after 200 ms, before TCP
+would repeat its first packet (1 s), so a gap is the service's and not TCP's. Must not know the lab.
 """
 
 from __future__ import annotations

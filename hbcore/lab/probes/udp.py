@@ -1,7 +1,7 @@
 """The client's first eye: a UDP echo to the address every 2 ms. The longest gap between answers is the outage.
 
 Run in the client's network as `python -m hbcore.lab.probes.udp ADDRESS PORT`; one JSON line each 100 ms on stdout, a
-slice (gaps.py). Invariant: asks on schedule; a pause of its own is told as such. Must not know the lab.
+slice (outages.py). Invariant: asks on schedule; a pause of its own is told as such. Must not know the lab.
 """
 
 from __future__ import annotations

@@ -1,15 +1,15 @@
 """The bytes of a beat: how it is signed, checked and refused.
 
 Owns the envelope. Invariant: whatever the bytes, `decode` returns a `Beat` within the bounds
-of engine/beat.py or exactly one `Reject`, and never raises; nothing of the payload is parsed before its signature is
-found right. Must not know sockets, the clock, or what a beat means (replays, echoes, one's own copies are the
-PulseCore's to judge).
+of hbcore/model/heartbeat.py or exactly one `Reject`, and never raises; nothing of the payload is parsed before its
+signature is found right. Must not know sockets, the clock, or what a beat means (replays, echoes, one's own copies are
+the PulseCore's to judge).
 
 Layout, big endian; the digest has 4, 16, 20 or 32 bytes by the key's method and covers everything but itself:
 
     magic 4 | version 1 | key id 1 | payload length 2 | cluster 8 | digest | payload
 
-version2.py defines the payload. The longest beat there can be without rules (64 groups, 8 services, every
+udp_payload.py defines the payload. The longest beat there can be without rules (64 groups, 8 services, every
 number at its bound, sha256) has 1390 bytes and always fits; only operators' rules may have to wait. In the tutorial's
 cluster (one group, one service interface, sha1) a beat has 130 bytes when young and 134 after years; each further group
 adds 18, sha256 adds 12.

@@ -1,8 +1,8 @@
 """A beat as small as can be, for lines that carry two thousand bytes a second.
 
-Owns that second wire format. Invariant: as `wire`'s, whatever the bytes, `decode` returns a `Beat` within bounds or one
-`Reject`, and never raises; nothing of the body is parsed before its signature is found right; every beat says all that
-a decision needs, so one that is lost leaves nothing behind. Must not know devices, nor how frames are cut.
+Owns that second wire format. Invariant: as `envelope`'s, whatever the bytes, `decode` returns a `Beat` within bounds or
+one `Reject`, and never raises; nothing of the body is parsed before its signature is found right; every beat says all
+that a decision needs, so one that is lost leaves nothing behind. Must not know devices, nor how frames are cut.
 
     version and key id 1 | signature 8 (crc: 4) | body
 

@@ -1,7 +1,7 @@
-"""The bytes of a page of clients' connections (engine.flows), a datagram of its own kind beside the beats.
+"""The bytes of a page of clients' connections (hbcore.model.tcp_flows), a datagram of its own kind beside the beats.
 
-Owns its layout and its bounds. Invariant: as for beats (wire.py): exactly one `Reject` or a page within the bounds, and
-nothing is parsed before its signature is found right. It is sealed as a beat is, under another magic.
+Owns its layout and its bounds. Invariant: as for beats (envelope.py): exactly one `Reject` or a page within the bounds,
+and nothing is parsed before its signature is found right. It is sealed as a beat is, under another magic.
 Must not know sockets, nor whether a page is new.
 
 The payload is one msgpack array (`_Payload`). By address: the address in 4 or 16 bytes, then for each connection its

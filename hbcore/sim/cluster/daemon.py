@@ -45,7 +45,8 @@ if TYPE_CHECKING:
     from hbcore.sim.cluster.machine import Machine
 
 UNIX = 1_700_000_000 * SECOND
-GAP_NS, MARGIN_NS = 30 * MS, 5 * MS  # of a probe round: between its questions, and after the last (host.arp)
+# of a probe round: between its questions, and after the last (hbcore.host.neighbor.service)
+GAP_NS, MARGIN_NS = 30 * MS, 5 * MS
 ADDRESS_NS = 2 * MS
 FOREIGN, FOREIGN_MAC = "a foreign machine", b"\x02\0\0\0\0\x66"
 STATUS_NS = MS
@@ -139,7 +140,7 @@ class Daemon:
         groups = tuple(GroupFacts(g.name, device, machine.base, pings[0] if pings else "") for g in self._looked)
         return Facts((Service(machine.mac, machine.base),), groups)
 
-    # -- what the engine wants done (engine.interpreter.Hands) ---------------------------------------------------------
+    # -- what the engine wants done (hbcore.engine.effect_dispatch.Hands) ----------------------------------------------
 
     def tell_pulse(self, message: Say | Hold | Prove) -> None:
         self.said.append(message)

@@ -1,7 +1,8 @@
 """The simulated world: true time, the machines, the network between them, and what happens when.
 
 Owns the order of events. Invariant: one seed and one plan give one course, to the nanosecond; truth is kept here and in
-the machines, never taken from an engine. Must not know what is right (judge.py) nor which faults come (faults.py).
+the machines, never taken from an engine. Must not know what is right (hbcore/sim/invariants/checker.py) nor which
+faults come (hbcore/sim/faults.py).
 """
 
 from __future__ import annotations

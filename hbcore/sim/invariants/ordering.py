@@ -1,7 +1,7 @@
 """What may only come after what: the disk before the word and the start, a lease before its gate, a full D of waking
 silence before LOST.
 
-Owns these invariants of the judge (S2, S6, L1, L3 of judge.py, and G: the guard's of safety.md 6). Invariant: it only
+Owns these invariants of the judge (S2, S6, L1, L3 of checker.py, and G: the guard's of safety.md 6). Invariant: it only
 looks, at what nodes do and at what their kernels hold. Must not know faults.
 """
 

@@ -40,7 +40,7 @@ LEASE = 4  # ticks; a proof that is older proves nothing
 DEAD = 6
 OLD = 12  # more than two deadtimes and what is compared with them
 BORN = 16  # ... and initdead
-ALONE = 21  # ... and for how long one may be answered alone (engine.isolation)
+ALONE = 21  # ... and for how long one may be answered alone (hbcore.engine.membership.connectivity)
 
 Code = tuple[Any, ...]
 

@@ -1,8 +1,8 @@
 """One node in lockstep: the real PulseCore and Engine over the simulator's kernel, one tick at a time.
 
-Owns the order in which a tick carries things between pulse, daemon and kernel, as sim/machine.py does, but without a
-heap of closures, so that a state can be written down (codec.py). Invariant: all that is under way is data here; a
-frozen node does nothing, its queues fill. Must not know the other node, faults or what is right.
+Owns the order in which a tick carries things between pulse, daemon and kernel, as hbcore/sim/cluster/machine.py does,
+but without a heap of closures, so that a state can be written down (codec.py). Invariant: all that is under way is data
+here; a frozen node does nothing, its queues fill. Must not know the other node, faults or what is right.
 
 A tick is a keepalive. Probe rounds, starts and stops take one; a ping, the disk and a status none; of beats see pair.
 """

@@ -16,7 +16,8 @@ from msgspec import Struct, field
 from tests.sim.model.pair import LEAD, Event, Face, Pair, State
 from tests.sim.model.topology import Reach
 
-AFTERMATH = 30  # ticks for which a hole may show after the world stopped being as it says (as sim/judge.py: 3 s)
+# ticks for which a hole may show after the world stopped being as it says (as hbcore/sim/invariants/checker.py: 3 s)
+AFTERMATH = 30
 REST = 400  # ticks within which a pair that is left alone must repeat itself
 FAULTS = ("break", "off", "freeze")
 
@@ -130,7 +131,7 @@ class Search:
                 self._find(what, at, faults, heals, hole)
 
     def _active(self, face: Face) -> bool:
-        """As sim/world.py: an address that answers, or, of a group that is not gated, a service."""
+        """As hbcore/sim/cluster/world.py: an address that answers, or, of a group that is not gated, a service."""
         return face.on and (face.answers or (not self._gated and face.serves))
 
     # -- verdicts ------------------------------------------------------------------------------------------------------
@@ -190,7 +191,8 @@ class Search:
         return face.on and (face.answers or not addressed) and (face.serves or self._served_without)
 
     def _hole(self, at: int) -> str:
-        """Which hole of safety.md 4 the world was in, now or shortly before (as sim/judge.py asks)."""
+        """Which hole of safety.md 4 the world was in, now or shortly before (as hbcore/sim/invariants/checker.py asks).
+        """
         heavy, seen = not self._gated, set()
         for _ in range(AFTERMATH):
             state, _, _ = _unpack(at)

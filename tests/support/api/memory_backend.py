@@ -1,4 +1,4 @@
-"""A small second implementation of `control.backend.ClusterBackend`: a two-node cluster in memory, for tests of both
+"""A small second implementation of `hbcore.api.backend.ClusterBackend`: a two-node cluster in memory, for tests of both
 ends; and a client that speaks bytes.
 """
 

@@ -149,7 +149,7 @@ class Cluster:
             waiter.put(gone)
 
     def do(self, cmd: str, /, wait_s: float = 30.0, **arguments: Any) -> dict[str, Any]:
-        """One command of serve.py; its result. Raises Refused."""
+        """One command of hbcore/lab/protocol.py; its result. Raises Refused."""
         answer: queue.SimpleQueue[dict[str, Any]] = queue.SimpleQueue()
         with self._lock:
             self._number += 1

@@ -4,7 +4,7 @@ Runs in the lab's client with Debian's own `mariadb` program on one connection t
 the page. A row is acknowledged when the server has said so. Prints one JSON line at the end. Must not know
 the cluster.
 
-    python rows.py database|page ADDRESS STOP_FILE
+    python hbtui/views/rows.py database|page ADDRESS STOP_FILE
 """
 
 from __future__ import annotations

@@ -137,7 +137,7 @@ def many(nodes: int, groups: int, each: int) -> Status:
 
 
 class Cluster:
-    """A `control.backend.ClusterBackend`. `step_s`: how long a stop and a start take each."""
+    """A `hbcore.api.backend.ClusterBackend`. `step_s`: how long a stop and a start take each."""
 
     def __init__(self, status: Status, step_s: float = 0.15, abilities: Abilities = ABILITIES) -> None:
         self.now = status

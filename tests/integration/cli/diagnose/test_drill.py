@@ -156,7 +156,7 @@ def test_nothing_is_said_of_a_guard_that_nothing_needs(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("address, pings", [("192.168.100.100/24", 1), ("10.0.0.1/24", 0), ("192.168.100.100/32", 1)])
 def test_a_ping_node_counts_unless_it_is_outside_the_known_subnets(tmp_path: Path, address: str, pings: int) -> None:
-    """As hbcored has it (daemon.facts)."""
+    """As hbcored has it (hbcore.daemon.monitors.host_facts)."""
     directory = write(tmp_path / "ha.d", {**BASE, "haresources": f"node1 {address}/eth0 httpd\n"})
     assert len(scene(directory).config.pings) == pings
     assert ("drill-no-control" in assumed(directory)) is (pings == 0)

@@ -15,7 +15,7 @@ from hbcore.host.netlink import rtnetlink
 from tests.support.net.netns import in_namespace, ip
 
 
-@pytest.mark.parametrize("protocol", [socket.NETLINK_ROUTE, 4])  # 4: NETLINK_SOCK_DIAG, for host.tcp
+@pytest.mark.parametrize("protocol", [socket.NETLINK_ROUTE, 4])  # 4: NETLINK_SOCK_DIAG, for hbcore.host.net.tcp_tickle
 def test_no_other_process_can_answer_for_the_kernel(protocol: int) -> None:
     """Who may administer the network could send to any netlink socket: "your address is off"."""
     forger = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, protocol)
