@@ -19,7 +19,6 @@ from collections.abc import Sequence
 from hbcore import __version__, command, fill_streams
 from hbcore.messages import i18n, say
 
-LAB = "hbcore.lab"
 SCENARIOS = ("failover",)
 MOST = 7  # nodes of a demo: more would only slow one another down
 
@@ -76,7 +75,7 @@ def main(argv: Sequence[str] | None = None) -> int:
         if not screen:
             as_json = ["--json"] if arguments.json else []
             named = ["--nodes", names(arguments.nodes)] if arguments.nodes > 2 else []
-            os.execv(sys.executable, command(LAB, "--demo", "--once", *as_json, *named))
+            os.execv(sys.executable, command("hbcore.lab", "--demo", "--once", *as_json, *named))
     from hbtui.views.glyphs import choose
 
     glyphs = choose("ascii" if arguments.ascii else "auto", sys.stdout.encoding)

@@ -22,12 +22,23 @@ def written_here() -> list[Path]:
     return [path for path in (*code, *texts) if "data" not in path.parts]
 
 
+def documents() -> list[Path]:
+    return [path for path in written_here() if path.suffix == ".md"]
+
+
+def citations(pattern: str, paths: list[Path]) -> list[tuple[Path, str]]:
+    """Return each match of `pattern` with its file. Fail if there is none, since the check would then prove nothing."""
+    found = [(path, text) for path in paths for text in re.findall(pattern, path.read_text(), re.ASCII)]
+    assert found, f"nothing matches {pattern}"
+    return found
+
+
 def test_documents_and_their_sections_exist() -> None:
-    documents = {path.name for path in written_here()}
+    names = {path.name for path in written_here()}
     missing = []
     for path in written_here():
         for name, section in re.findall(r"([\w.-]+\.md)\b(?: (\d+)\b)?", path.read_text()):
-            if name not in documents or (name == "safety.md" and section and section not in SECTIONS):
+            if name not in names or (name == "safety.md" and section and section not in SECTIONS):
                 missing.append(f"{path.relative_to(ROOT)}: {name} {section}")
     assert missing == []
 
@@ -58,9 +69,51 @@ def _names(path: Path) -> set[str]:
 
 
 def test_each_function_that_a_document_names_is_where_it_says() -> None:
-    missing = []
-    for document in [*ROOT.glob("*.md"), *(ROOT / "docs").rglob("*.md")]:
-        for file, name in re.findall(r"`([\w/]+\.py): ([\w.]+)`", document.read_text()):
-            if not (ROOT / file).is_file() or name not in _names(ROOT / file):
-                missing.append(f"{document.name}: {file}: {name}")
-    assert missing == []
+    cited = citations(r"`([\w/]+\.py: [\w.]+)`", documents())
+    places = [text.split(": ") for _, text in cited]
+    assert [(file, name) for file, name in places if name not in _names(ROOT / file)] == []
+
+
+def test_relative_links_resolve() -> None:
+    links = citations(r"\]\((?!\w+:|#)([^)#\s]+)", documents())
+    assert [(path, link) for path, link in links if not (path.parent / link).exists()] == []
+
+
+def test_index_links_to_every_page() -> None:
+    index = ROOT / "docs/index.md"
+    linked = {index.parent / link for _, link in citations(r"\]\(([^)#\s]+)", [index])}
+    pages = {path for path in ROOT.glob("docs/*/*.md") if path.parent.name != "decisions"}
+    assert pages and pages - linked == set()
+
+
+def test_cited_paths_exist() -> None:
+    """Covers paths from the root of the repository, in documents, comments, messages and tests."""
+    paths = citations(r"(?<![\w/.}~-])(?:hbcore|hbtui|screens|docs)/[\w./-]*\w(?![\w./-]*[*{])", written_here())
+    decisions = {f"docs/decisions/{path.name[:4]}" for path in ROOT.glob("docs/decisions/*.md")}  # cited by number
+    known = decisions | {"hbtui/hbtui.conf"}  # in the user's configuration directory
+    assert [(path, cited) for path, cited in paths if cited not in known and not (ROOT / cited).exists()] == []
+
+
+def test_cited_source_files_exist() -> None:
+    """Documents and comments may abbreviate a path to its last components."""
+    sources = [path.as_posix() for path in written_here()]
+    product = [path for path in written_here() if path.suffix == ".md" or not path.is_relative_to(ROOT / "tests")]
+    cited = citations(r"(?<![\w/.*{}-])\w[\w/]*\.py\b", product)
+    assert [(path, name) for path, name in cited if not any(one.endswith(f"/{name}") for one in sources)] == []
+
+
+def _resolves(dotted: str) -> bool:
+    """Return whether `dotted` names a package, a module, or a name that the module defines or imports."""
+    path, parts = ROOT, dotted.split(".")
+    while parts and (path / parts[0] / "__init__.py").exists():
+        path /= parts.pop(0)
+    if not parts:
+        return True
+    module = path / f"{parts.pop(0)}.py" if (path / f"{parts[0]}.py").exists() else path / "__init__.py"
+    return not parts or parts[0] in _names(module) or f" import {parts[0]}\n" in module.read_text()
+
+
+def test_cited_modules_exist() -> None:
+    """Covers module names in strings and prose, which mypy does not check."""
+    cited = citations(r"(?<![\w/.-])hbcore\.(?!(?:yaml|yml|sock|pid|lock|log)\b)\w+(?:\.\w+)*", written_here())
+    assert [(path, name) for path, name in cited if not _resolves(name)] == []

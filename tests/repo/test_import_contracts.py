@@ -7,6 +7,7 @@ Invariant: each wall is also shown to stop something (the last tests). Must not 
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 import sys
 import textwrap
@@ -86,6 +87,7 @@ def probe(package: str, *without: str, root: Path = ROOT) -> Seen:
     )
     assert done.returncode == 0, done.stderr
     found = json.loads(done.stdout)
+    assert found["asked"] or root != ROOT, f"{package} is empty"  # a leftover folder imports as a namespace package
     return Seen(found["imported"], set(found["loaded"]), {(who, what) for who, what in found["asked"]})
 
 
@@ -143,7 +145,7 @@ def test_the_window_loads_no_engine_and_no_ssh_library(package: str) -> None:
     seen = probe(package)
     house = {name for name in seen.loaded if name.startswith("hbcore.")}
     assert {name.split(".")[1] for name in house} <= {"api", "messages"}
-    assert "hbcore.api.server.server" not in house
+    assert (ROOT / "hbcore/api/server/server.py").exists() and "hbcore.api.server.server" not in house
     assert seen.roots() & {"paramiko", "pyroute2", "cryptography"} == set()
     asked = {what for _, what in seen.asked if what.partition(".")[0] == "hbcore"}
     strange = {name for name in asked if name not in WINDOW_MAY_KNOW and name in seen.loaded}
@@ -152,7 +154,7 @@ def test_the_window_loads_no_engine_and_no_ssh_library(package: str) -> None:
 
 def test_only_the_app_asks_for_screens() -> None:
     asking = {who for who, what in probe("hbtui").asked if what.partition(".")[0] == "screens"}
-    assert asking <= {"hbtui.app"}
+    assert asking == {"hbtui.app"}
 
 
 @pytest.mark.parametrize(
@@ -171,3 +173,11 @@ def test_an_impure_engine_would_be_seen(line: str, tmp_path: Path) -> None:
 def test_a_stranger_would_be_seen(tmp_path: Path) -> None:
     (tmp_path / "pretend.py").write_text("import importlib\nimportlib.import_module('yaml')\n")
     assert "yaml" in strangers(probe("pretend", root=tmp_path))
+
+
+def test_every_source_folder_is_a_package_that_imports_none_of_our_modules() -> None:
+    """Without `__init__.py`, a folder is left out of the wheel and is invisible to the import contracts."""
+    folders = {path.parent for top in ("hbcore", "hbtui", "screens") for path in (ROOT / top).rglob("*.py")}
+    eager = re.compile(r"^(from|import) (hbcore|hbtui|screens)\b", re.MULTILINE)
+    importing = {folder for folder in folders if eager.search((folder / "__init__.py").read_text("utf-8"))}
+    assert importing == {ROOT / "hbcore/messages"}

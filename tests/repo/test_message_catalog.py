@@ -16,7 +16,7 @@ from tests.support.paths import ROOT
 PACKAGE = ROOT / "hbcore"
 ENGINE_FILES = [*(PACKAGE / "engine").rglob("*.py"), *(PACKAGE / "model").rglob("*.py")]
 ENGINE = "".join(path.read_text(encoding="utf-8") for path in ENGINE_FILES)
-CALLS = {"note", "Note", "Refused", "said", "say", "alarm", "ControlError", "LabError", "LinkError", "Told"}
+CALLS = {"notes.add", "Note", "Refused", "said", "say", "alarm", "ControlError", "LabError", "LinkError", "Told"}
 
 
 class Anything:
@@ -28,15 +28,18 @@ class Anything:
 
 def codes() -> set[str]:
     """First literal argument of every call that makes something to be said."""
-    found = set()
+    found, unused = set(), set(CALLS)
     for path in PACKAGE.rglob("*.py"):
         for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
             if not isinstance(node, ast.Call) or not node.args:
                 continue
             name = getattr(node.func, "attr", getattr(node.func, "id", ""))
+            name = "notes.add" if ast.unparse(node.func).endswith(".notes.add") else name
             first = node.args[0]
             if name in CALLS and isinstance(first, ast.Constant) and isinstance(first.value, str):
                 found.add(first.value)
+                unused.discard(name)
+    assert not unused, "CALLS names a function that was renamed or removed"
     return found
 
 

@@ -7,9 +7,11 @@ from pathlib import Path
 import pytest
 
 from tests.sim.model import report as model
+from tests.sim.model.runs import code as model_digest
 from tests.tools.bench import result_store as bench
 from tests.tools.soak import __main__ as soak
 from tests.tools.soak import result_store
+from tests.tools.soak.result_store import code as soak_digest
 
 
 def test_soak_summary_keeps_sections_without_new_results(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -50,3 +52,8 @@ def test_partial_model_check_leaves_the_tracked_page(tmp_path: Path, monkeypatch
     monkeypatch.setattr(model, "RAW_RESULTS", tmp_path / "build")
     assert model.write([], planned=1) == tmp_path / "build/model.md"
     assert not model.PAGE.exists()
+
+
+def test_source_digests_find_all_their_files() -> None:
+    """`digest` raises for a pattern without a match; results would otherwise survive changes to a moved file."""
+    assert len({model_digest(), soak_digest("sim"), soak_digest("failover")}) == 3

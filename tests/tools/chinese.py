@@ -41,6 +41,7 @@ def labels() -> dict[str, str]:
         for path in sorted((ROOT / room).rglob("*.py"))
     ]
     found: dict[str, str] = {}
+    unused = set(LABELS)
     for path in [*files, ROOT / "hbcore/messages/command_aliases.py"]:
         for node in ast.walk(ast.parse(path.read_text("utf-8"))):
             if (
@@ -53,12 +54,14 @@ def labels() -> dict[str, str]:
             name = getattr(node.func, "attr", getattr(node.func, "id", "")) if isinstance(node, ast.Call) else ""
             if isinstance(node, ast.Call) and any(word.arg == "show" for word in node.keywords):
                 continue  # a binding that nobody reads
+            unused.discard(name)
             for place in LABELS.get(name, ()):
                 if isinstance(node, ast.Call) and place < len(node.args):
                     found |= {f"={text}": text for text in _texts(node.args[place])}
             for word in node.keywords if isinstance(node, ast.Call) and name == "Field" else ():
                 if word.arg == "hint":
                     found |= {f"={text}": text for text in _texts(word.value) if EXAMPLE.search(text) is None}
+    assert not unused, f"LABELS names functions that were renamed or removed: {sorted(unused)}"
     return {code: text for code, text in found.items() if code not in CATALOGUE}
 
 

@@ -18,7 +18,10 @@ def digest(patterns: Iterable[str]) -> str:
     """12 hex digits of all files that these globs find below the checkout, in their order."""
     found = hashlib.sha256()
     for pattern in patterns:
-        for path in sorted(ROOT.glob(pattern)):
+        paths = sorted(ROOT.glob(pattern))
+        if not paths:
+            raise FileNotFoundError(f"no file matches {pattern}")
+        for path in paths:
             found.update(path.read_bytes())
     return found.hexdigest()[:12]
 

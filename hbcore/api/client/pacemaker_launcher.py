@@ -15,7 +15,6 @@ from pathlib import Path
 from hbcore import command
 from hbcore.api.server.listener import NAME, RUNTIME
 
-MODULE = "hbcore.pacemaker"
 COROSYNC = Path("/etc/corosync/corosync.conf")
 
 
@@ -25,7 +24,9 @@ def stand_in(path: Path) -> socket.socket | None:
         return None
     ours, theirs = socket.socketpair()
     with theirs:
-        subprocess.Popen(command(MODULE), stdin=theirs.fileno(), stdout=subprocess.DEVNULL, start_new_session=True)
+        subprocess.Popen(
+            command("hbcore.pacemaker"), stdin=theirs.fileno(), stdout=subprocess.DEVNULL, start_new_session=True
+        )
     return ours
 
 

@@ -92,8 +92,8 @@ def packaged(programs: str) -> dict[str, str]:
 def _file(name: str) -> str:
     known = {
         "@MARK@": f"{MARK}-service",
-        "@HBCORED@": _program("hbcored"),
-        "@HBCTL@": _program("hbctl"),
+        "@HBCORED@": _program("hbcored", command("hbcore.cli.hbcored")),
+        "@HBCTL@": _program("hbctl", command("hbcore.cli.hbctl")),
         "@PACEMAKER@": " ".join(command("hbcore.pacemaker", "--listen")),
     }
     return _filled(name, known)
@@ -106,7 +106,7 @@ def _filled(name: str, known: Mapping[str, str]) -> str:
     return text
 
 
-def _program(name: str) -> str:
-    """The one beside the Python that has us, else that Python with our module."""
+def _program(name: str, fallback: list[str]) -> str:
+    """Return the path of the program installed next to this interpreter, or else the `fallback` command line."""
     beside = Path(sys.executable).with_name(name)
-    return str(beside) if beside.exists() else " ".join(command(f"hbcore.cli.{name}"))
+    return str(beside) if beside.exists() else " ".join(fallback)

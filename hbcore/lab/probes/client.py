@@ -60,13 +60,15 @@ class Client:
 
     async def start(self) -> None:
         """Opens the three eyes; each is a process of its own, for one would delay the other."""
-        await self._open("udp", self._cell, (str(self._echo_port),), lambda m: self._answers(self.echo, m))
-        await self._open("http", self._cell, (), lambda m: self._answers(self.page, m))
-        await self._open("arp", self._observer, (), self._see)
+        udp = command("hbcore.lab.probes.udp", self._address, str(self._echo_port))
+        http = command("hbcore.lab.probes.http", self._address)
+        arp = command("hbcore.lab.probes.arp", self._address)
+        await self._open("udp", self._cell, udp, lambda m: self._answers(self.echo, m))
+        await self._open("http", self._cell, http, lambda m: self._answers(self.page, m))
+        await self._open("arp", self._observer, arp, self._see)
 
-    async def _open(self, eye: str, cell: Cell, more: Sequence[str], take: Callable[[Message], None]) -> None:
+    async def _open(self, eye: str, cell: Cell, argv: Sequence[str], take: Callable[[Message], None]) -> None:
         told, tell = os.pipe()
-        argv = command(f"hbcore.lab.probes.{eye}", self._address, *more)
         process = cell.start(argv, {"PATH": PATH, "PYTHONPATH": str(CODE)}, tell)
         os.close(tell)
         self._processes.append(process)

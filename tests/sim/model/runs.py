@@ -16,7 +16,7 @@ from tests.sim.model.search import Finding, Result, Search
 from tests.sim.model.topology import T1, T2, T3B, TOPOLOGIES, WIRE, Topology
 from tests.tools.digest import digest
 
-PARTS = ("topology", "node", "fields", "beats", "codec", "daemon_codec", "pair", "search")
+PARTS = ("topology", "node", "fields", "heartbeats", "codec", "daemon_codec", "pair", "search")
 CODE = (
     "hbcore/engine/**/*.py",
     "hbcore/model/*.py",

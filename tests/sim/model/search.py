@@ -191,8 +191,7 @@ class Search:
         return face.on and (face.answers or not addressed) and (face.serves or self._served_without)
 
     def _hole(self, at: int) -> str:
-        """Which hole of safety.md 4 the world was in, now or shortly before (as hbcore/sim/invariants/checker.py asks).
-        """
+        """Which hole of safety.md 4 the world was in, now or shortly before (as the simulator checks it)."""
         heavy, seen = not self._gated, set()
         for _ in range(AFTERMATH):
             state, _, _ = _unpack(at)

@@ -1,0 +1,103 @@
+"""Modules that are started by name exist and can be run. Neither mypy nor the import contracts see these names."""
+
+from __future__ import annotations
+
+import ast
+import re
+import subprocess
+import sys
+import tomllib
+from collections.abc import Iterator
+from pathlib import Path
+
+from scripts.package import PROGRAMS
+from tests.support.paths import ROOT
+
+PACKAGES = ("hbcore", "hbtui", "screens")
+
+# Every module that the product starts with `python -m`, directly or in a systemd unit that it writes.
+ENTRY_POINTS = {
+    "hbcore.admin.change.cib_worker",
+    "hbcore.admin.change.worker",
+    "hbcore.alerts.delivery",
+    "hbcore.cli.hbcored",
+    "hbcore.cli.hbctl",
+    "hbcore.daemon",
+    "hbcore.lab",
+    "hbcore.lab.pacemaker",
+    "hbcore.lab.probes.arp",
+    "hbcore.lab.probes.http",
+    "hbcore.lab.probes.pcap",
+    "hbcore.lab.probes.udp",
+    "hbcore.lvs",
+    "hbcore.pacemaker",
+    "hbcore.tunnel",
+}
+
+
+def started_modules(path: Path) -> Iterator[str]:
+    """Yield the first argument of each call of `hbcore.command` or `hbcore.modest` in a source file."""
+    nodes = list(ast.walk(ast.parse(path.read_text("utf-8"))))
+    imports = [node for node in nodes if isinstance(node, ast.ImportFrom) and node.module == "hbcore"]
+    launchers = {
+        name.asname or name.name for node in imports for name in node.names if name.name in ("command", "modest")
+    }
+    for node in nodes:
+        if isinstance(node, ast.Call) and ast.unparse(node.func) in {*launchers, "hbcore.command", "hbcore.modest"}:
+            module = node.args[0]
+            assert isinstance(module, ast.Constant), f"{path}:{node.lineno}: name the module with a string literal"
+            yield str(module.value)
+
+
+def mentioned_modules() -> set[str]:
+    """Return our modules that follow `-m` in source code, scripts, unit files and documents."""
+    patterns = ["Makefile", ".ci/*", "*.md", "docs/**/*.md", "scripts/**/*", "hbcore/cli/files/*"]
+    patterns += [f"{folder}/**/*.py" for folder in (*PACKAGES, "tests")]
+    found: set[str] = set()
+    for pattern in patterns:
+        paths = [path for path in ROOT.glob(pattern) if path.is_file() and path.suffix != ".pyc"]
+        assert paths, f"no file matches {pattern}"
+        for path in paths:
+            found.update(
+                re.findall(r"""-m["', ]+((?:hbcore|hbtui|tests)(?:\.[a-z_]\w*)*)\b(?!\.\w)""", path.read_text("utf-8"))
+            )
+    return found
+
+
+def main_file(module: str) -> Path:
+    """Return the file that `python -m module` runs."""
+    path = ROOT.joinpath(*module.split("."))
+    return path / "__main__.py" if path.is_dir() else path.with_suffix(".py")
+
+
+def is_runnable(module: str) -> bool:
+    path = main_file(module)
+    return path.is_file() and (path.stem == "__main__" or '\nif __name__ == "__main__":' in path.read_text("utf-8"))
+
+
+def run_python(lines: list[str]) -> None:
+    argv = [sys.executable, "-c", "\n".join(lines)]
+    done = subprocess.run(argv, cwd=ROOT, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
+
+
+def test_table_lists_every_module_that_the_product_starts() -> None:
+    sources = [path for package in PACKAGES for path in (ROOT / package).rglob("*.py")]
+    assert {module for path in sources for module in started_modules(path)} == ENTRY_POINTS
+
+
+def test_modules_started_with_dash_m_are_runnable() -> None:
+    mentioned = mentioned_modules()
+    assert {"hbtui", "hbcore.lab"} <= mentioned
+    assert sorted(module for module in ENTRY_POINTS | mentioned if not is_runnable(module)) == []
+
+
+def test_entry_points_can_be_imported() -> None:
+    names = [".".join(main_file(module).relative_to(ROOT).with_suffix("").parts) for module in sorted(ENTRY_POINTS)]
+    run_python([f"import {name}" for name in names])
+
+
+def test_wheel_and_distribution_packages_install_the_same_working_commands() -> None:
+    scripts = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]["scripts"]
+    assert scripts == {name: f"{module}:main" for name, (_, module) in PROGRAMS.items()}
+    run_python([f"from {module} import main" for _, module in PROGRAMS.values()])
