@@ -12,6 +12,7 @@ import os
 import re
 import stat
 import subprocess
+import sysconfig
 import tempfile
 from collections.abc import Collection, Iterable, Iterator
 from pathlib import Path
@@ -21,6 +22,7 @@ from tests.support.paths import ROOT
 CACHE = ROOT / "build/kernel61"
 PACKAGE = "linux-image-cloud-amd64"
 PYTHON = "/usr/bin/python3"
+SITE_PACKAGES = os.path.realpath(sysconfig.get_path("platlib"))  # the guest needs msgspec from the virtual environment
 MODULES = ("nf_tables", "veth", "bridge", "nft_nat", "nft_chain_nat")
 TIMEOUT_S = 400
 _ALWAYS = "ctypes, encodings.ascii, encodings.latin_1, runpy, subprocess, sys"
@@ -65,8 +67,9 @@ def modules(tree: Path, wanted: Iterable[str]) -> list[Path]:
 def python(module: str) -> set[str]:
     """The files of Debian's Python that this module loads, outside this tree, and the libraries those need."""
     command = [PYTHON, "-c", f"import {_ALWAYS}, {module}\n{_TELL}"]
-    loaded = subprocess.run(command, check=True, capture_output=True, text=True, cwd=ROOT).stdout.split("\n")
-    files = {os.path.realpath(name) for name in loaded if name and not name.startswith(f"{ROOT}/")}
+    env = {**os.environ, "PYTHONPATH": SITE_PACKAGES}
+    loaded = subprocess.run(command, check=True, capture_output=True, text=True, cwd=ROOT, env=env).stdout.splitlines()
+    files = {os.path.realpath(name) for name in loaded if not name.startswith((f"{ROOT}/hbcore/", f"{ROOT}/tests/"))}
     return files | {PYTHON} | libraries({PYTHON} | {name for name in files if name.endswith(".so")})
 
 
@@ -91,6 +94,7 @@ def initramfs(tree: Path, arguments: Iterable[str], programs: Collection[str]) -
     contents = {name: (path.read_bytes(), stat.S_IFREG | mode) for name, (path, mode) in files.items()}
     contents["modules"] = "".join(f"/lib/{path.name}\n" for path in order).encode(), stat.S_IFREG | 0o644
     contents["arguments"] = "\n".join(arguments).encode(), stat.S_IFREG | 0o644
+    contents["pythonpath"] = f"/hbtui:{SITE_PACKAGES}".encode(), stat.S_IFREG | 0o644
     directories = {str(parent) for name in contents for parent in Path(name).parents} - {"."}
     for name in sorted(directories | {"proc", "sys", "tmp", "dev"}):
         contents[name] = b"", stat.S_IFDIR | 0o755

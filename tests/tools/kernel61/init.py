@@ -33,7 +33,9 @@ def main() -> int:
     print(f"up after {time.clock_gettime(time.CLOCK_BOOTTIME):.1f} s", flush=True)
     with open("/arguments", encoding="utf-8") as file:
         arguments = file.read().split("\n")
-    environment = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "PYTHONPATH": "/hbtui", "PYTHONDONTWRITEBYTECODE": "1"}
+    with open("/pythonpath", encoding="utf-8") as file:
+        pythonpath = file.read()
+    environment = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "PYTHONPATH": pythonpath, "PYTHONDONTWRITEBYTECODE": "1"}
     return subprocess.run([sys.executable, *arguments], check=False, cwd="/hbtui", env=environment).returncode
 
 
