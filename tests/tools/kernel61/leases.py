@@ -20,7 +20,7 @@ from hbcore.host.firewall.guard import MS, Gate, Guard
 V4, V6 = "10.9.0.100", "fd09::100"
 BOTH = (V4, V6)
 LEASES, LEASE_NS, W_NS = 10, 400 * MS, 50 * MS
-SURE_NS = 40 * MS  # of W, what is left by the jiffies of a kernel with HZ = 100
+JIFFY_NS = 10 * MS  # with HZ = 100
 _PATIENT_NS = 10_000 * MS
 _SIOCSIFADDR, _SIOCSIFFLAGS, _IFF_UP = 0x8916, 0x8914, 1
 
@@ -80,28 +80,32 @@ def renew(guard: Guard, pause_ns: int, ns: int) -> tuple[Answer, int]:
     return answer, time.monotonic_ns() - begun
 
 
+def outlives_its_first_term(guard: Guard) -> bool:
+    """Renew a lease for twice its length, and return whether it stayed open.
+
+    A slow machine can miss a renewal, which says nothing about the kernel. The lease is then doubled.
+    """
+    for lease_ns in (LEASE_NS << doublings for doublings in range(5)):
+        first_ns = renewed_ns = time.monotonic_ns()
+        claim(guard, lease_ns)
+        while True:
+            begun_ns = time.monotonic_ns()
+            guard.ticket([BOTH], _PATIENT_NS)
+            if guard.swap({BOTH: Swap(lease_ns, fresh=False)})[BOTH] is not Answer.DONE or not both_answer():
+                break
+            if begun_ns > first_ns + 2 * lease_ns:
+                return True
+            renewed_ns = begun_ns
+            time.sleep(0.05)
+        if time.monotonic_ns() - renewed_ns < lease_ns - JIFFY_NS:
+            return False
+    return False
+
+
 def one_lease(guard: Guard, number: int) -> None:
     say(silent(), f"lease {number}: silent before it")
-    first_ns = since_ns = time.monotonic_ns()
-    say(claim(guard, LEASE_NS) is Answer.DONE and both_answer(), f"lease {number}: opened")
-    renewals = again = 0
-    while time.monotonic_ns() < first_ns + 3 * LEASE_NS:
-        answer, took_ns = renew(guard, 0, LEASE_NS)
-        good = answer is Answer.DONE and both_answer()
-        late = took_ns >= SURE_NS or time.monotonic_ns() - since_ns > LEASE_NS - SURE_NS  # the machine, not the kernel
-        if not good and not late:
-            say(False, f"lease {number}: renewal {renewals + 1}: {answer} {guard.trouble}")
-            return
-        renewals += good
-        again += not good
-        since_ns = time.monotonic_ns()
-        if not good:
-            claim(guard, LEASE_NS)
-        time.sleep(0.05)
-    say(
-        renewals > 2 * again,
-        f"lease {number}: {renewals} renewals, open {3 * LEASE_NS // MS} ms after {LEASE_NS // MS}",
-    )
+    say(claim(guard, _PATIENT_NS) is Answer.DONE and both_answer(), f"lease {number}: opened")
+    say(outlives_its_first_term(guard), f"lease {number}: renewals keep it open {guard.trouble}")
     claim(guard, LEASE_NS)
     answer, took_ns = renew(guard, 55 * MS, _PATIENT_NS)
     left = guard.remaining(V4) or 0
