@@ -42,12 +42,20 @@ def header_of(screen: str) -> Header | None:
 
 
 class Tmux:
-    """`targets`: arguments of hbtui. `python`: which interpreter runs it. `language`: of the window, as HBCORE_LANG."""
+    """`targets`: arguments of hbtui. `python`: which interpreter runs it. `language`: of the window, as HBCORE_LANG.
+    `program`: the command to run instead of `python -m hbtui`. `life_s`: its time limit in seconds.
+    """
 
     def __init__(
-        self, targets: Sequence[str], size: tuple[int, int] = WIDE, python: str = sys.executable, language: str = "en"
+        self,
+        targets: Sequence[str],
+        size: tuple[int, int] = WIDE,
+        python: str = sys.executable,
+        language: str = "en",
+        program: Sequence[str] = (),
+        life_s: int = LIFE_S,
     ) -> None:
-        self.command = ["timeout", "--foreground", str(LIFE_S), python, "-m", "hbtui", *targets]
+        self.command = ["timeout", "--foreground", str(life_s), *(program or (python, "-m", "hbtui")), *targets]
         self.size = size
         self.language = language
         self.keys = 0  # that were pressed, also those that had to be pressed again
@@ -75,6 +83,11 @@ class Tmux:
         )
         assert done.returncode == 0, f"tmux {arguments[0]}: {done.stderr}"
         return done.stdout
+
+    @property
+    def pid(self) -> int:
+        """PID of the process that tmux started."""
+        return int(self._tmux("display-message", "-p", "#{pane_pid}"))
 
     def screen(self, colours: bool = False) -> str:
         return self._tmux("capture-pane", "-p", *(["-e", "-N"] if colours else []))
@@ -127,14 +140,17 @@ class Tmux:
     def leave(self) -> None:
         self.insist("Escape", lambda screen: DIALOG not in screen)
 
-    def insist(self, keys: str | tuple[str, ...], done: Callable[[str], bool]) -> None:
-        """Presses them until that is so: the window drops what is typed within some ms of a dialog's begin and end."""
+    def insist(self, keys: str | tuple[str, ...], done: Callable[[str], bool], seconds: float = PATIENCE_S) -> None:
+        """Press the keys until `done(screen)`: the TUI drops keys that are typed while a dialog opens or closes.
+
+        The pause doubles after each attempt, so that keys do not pile up in a TUI that is short of CPU time.
+        """
         each = (keys,) if isinstance(keys, str) else keys
-        end = time.monotonic() + PATIENCE_S
+        end, pause = time.monotonic() + seconds, AGAIN_S
         while not done(screen := self.screen()):
-            assert time.monotonic() < end, f"not within {PATIENCE_S} s:\n{screen}"
+            assert time.monotonic() < end, f"not within {seconds} s:\n{screen}"
             self.press(*each)
             time.sleep(INSIST_S)
-            again = time.monotonic() + AGAIN_S
+            again, pause = min(end, time.monotonic() + pause), 2 * pause
             while time.monotonic() < again and not done(self.screen()):
                 time.sleep(POLL_S)
