@@ -66,6 +66,7 @@ class GroupForm(ModalScreen[bool]):
         self.surveying: asyncio.Task[None] | None = None
         self.drafted: Drafted | None = None  # what the nodes said of the words as they are now
         self.pause: Timer | None = None
+        self.validating = False  # a draft request is in flight
 
     # --- building ---
 
@@ -172,16 +173,27 @@ class GroupForm(ModalScreen[bool]):
             self.pause.stop()
         self.pause = self.set_timer(PAUSE_S, self.ask)
 
-    @work(exclusive=True, group="draft", exit_on_error=False)
+    @work(group="draft", exit_on_error=False)
     async def ask(self) -> None:
-        if any(row.wants for row in self.rows) or not self.is_current:
+        """Validate the form on the nodes, one request at a time.
+
+        A node finishes a validation even if the request is cancelled, so on a busy cluster superseded requests would
+        pile up and make the review time out.
+        """
+        if self.validating or any(row.wants for row in self.rows) or not self.is_current:
             return
-        words = self.sheet.words
-        with contextlib.suppress(ControlError):
-            drafted = await self.model.draft(self.model.source.target, words)
-            if self.sheet.words == words:
-                self.drafted = drafted
-                self.look()
+        words, drafted = self.sheet.words, None
+        self.validating = True
+        try:
+            with contextlib.suppress(ControlError):
+                drafted = await self.model.draft(self.model.source.target, words)
+        finally:
+            self.validating = False
+        if self.sheet.words != words:
+            self.ask_soon()
+        else:
+            self.drafted = drafted
+            self.look()
 
     def on_input_changed(self, event: Input.Changed) -> None:
         row = next((row for row in self.rows if row.input is event.input), None)
