@@ -43,6 +43,7 @@ class Change(ModalScreen[bool]):
         Binding("escape", "leave", "Back", id="change.leave"),
         Binding("y", "apply", "Apply", id="change.apply"),
         Binding("c", "copy", "Copy command", id="change.copy"),
+        Binding("r", "retry", "Retry", id="change.retry"),
         Binding("left", "app.focus_previous", show=False, id="change.left"),
         Binding("right", "app.focus_next", show=False, id="change.right"),
     ]
@@ -56,6 +57,7 @@ class Change(ModalScreen[bool]):
         self.target = model.source.target
         self.drafted: Drafted | None = None
         self.note: Cell = ()
+        self.unanswered = False  # the draft request failed
         self.agreed = False  # `y` came before the answer
         self.since: float | None = None  # when it was sent
         self.took: float | None = None
@@ -99,12 +101,14 @@ class Change(ModalScreen[bool]):
     async def ask(self, note: Cell = ()) -> None:
         """What the change does, as things stand now. `note`: to be read beside it."""
         self.note = ((say("tui-change-asking"), "muted"),)
+        self.unanswered = False
         self.paint()
         try:
             self.drafted = await self.model.draft(self.target, self.words)
             self.note = note
         except ControlError as error:
             self.note = ((say("tui-plan-failed", why=str(error)), "bad"),)
+            self.unanswered = True
         self.paint()
         if not self.typed.display:
             self.cancel.focus()
@@ -155,7 +159,7 @@ class Change(ModalScreen[bool]):
         hint = self.blocked_by()
         open_ = self.since is None and self.drafted is not None and self.drafted.refused is None
         self.about.show(self.lines())
-        self.typed.display = bool(self.must_type) and self.since is None and not self.refused
+        self.typed.display = bool(self.must_type) and self.since is None and not (self.refused or self.unanswered)
         self.go.display = open_
         self.go.disabled = hint is not None
         self.cancel.label = here("Back" if self.since is None else "Close")
@@ -165,6 +169,8 @@ class Change(ModalScreen[bool]):
         keys = [("y", "apply"), ("c", "copy command"), ("Esc", "back")] if open_ else [("Esc", "close")]
         if open_ and self.focused is self.typed:  # letter keys go into the field
             keys = [("Enter", "next"), ("Esc", "back")]
+        elif self.unanswered:
+            keys = [("r", "retry"), ("Esc", "back")]
         self.hints.show(
             [tuple(run for key, text in keys for run in ((f" {key}", "key"), (f" {here(text)} ", "muted")))]
         )
@@ -225,6 +231,10 @@ class Change(ModalScreen[bool]):
         """Enter leaves the field only when the name is correct, so that a typo can be fixed."""
         if not self.name_missing:
             (self.go if self.blocked_by() is None else self.cancel).focus()
+
+    def action_retry(self) -> None:
+        if self.unanswered:
+            self.ask()
 
     def action_copy(self) -> None:
         if self.drafted is not None:

@@ -14,6 +14,7 @@ from screens.dialogs.palette import commands
 from screens.dialogs.plan import ARM_S, PlanScreen
 from tests.support.tui.memory_cluster import ONE, TWO, two_nodes
 from tests.support.tui.pilot import NARROW, WIDE, Window, window
+from screens.dialogs.review_change import Change
 
 PAGES = ("b", "D", "r", "at")  # the keys of those that have keys of their own
 
@@ -155,6 +156,18 @@ async def test_stop_asks_for_the_name_and_start_brings_it_back() -> None:
         await it.shows("Start 192.168.100.100")
         await it.press("y")
         await it.until(lambda: verbs(it) == ["group-stop", "group-start"])
+
+
+async def test_review_can_be_retried_after_a_failed_request() -> None:
+    async with window(NARROW) as it:  # this cluster has no configuration files, so each request fails
+        await it.press("2", "delete")
+        await it.shows("Delete 192.168.100.100", "r retry")
+        assert "type the name here" not in it.text
+        dialog = it.app.screen
+        assert isinstance(dialog, Change)
+        failure = dialog.note
+        await it.press("r")
+        await it.until(lambda: dialog.unanswered and dialog.note is not failure)
 
 
 def one_lost() -> Status:

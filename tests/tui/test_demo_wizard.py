@@ -85,9 +85,24 @@ def fill_in(tmux: Tmux, text: str) -> None:
     press_until(tmux, ("End", "C-u", text), f" {text} ")
 
 
+def wait_for_review(tmux: Tmux, text: str) -> None:
+    """Wait until the review shows `text`.
+
+    Nodes give up validating after 25 s, which an overloaded machine can exceed. The dialog then offers `r`.
+    """
+
+    def reviewed(screen: str) -> bool:
+        if " r retry " in screen and "did not answer" in screen:
+            tmux.press("r")
+            tmux.hides(" r retry ")
+        return text in screen
+
+    tmux.until(reviewed, WAIT_S)
+
+
 def apply(tmux: Tmux) -> None:
     """Confirm the review, wait for its outcome, and return to the dashboard."""
-    tmux.shows(" y apply ", seconds=WAIT_S)
+    wait_for_review(tmux, " y apply ")
     tmux.press("y")
     tmux.shows("run by the new files", " Esc close ", seconds=WAIT_S)
     tmux.insist("Escape", lambda screen: "2 Groups" in screen and DIALOG not in screen, WAIT_S)
@@ -150,7 +165,7 @@ def test_group_is_added_edited_and_deleted(count: int) -> None:
 
         # Delete: "type the name here, then Enter, then y".
         open_last_group(tmux, "DC", " Del Delete ", f"Delete {CHANGED}")
-        tmux.shows(f"Type {CHANGED}", seconds=WAIT_S)
+        wait_for_review(tmux, f"Type {CHANGED}")
         tmux.press("C-u", CHANGED, "Enter")
         apply(tmux)
         verify(nodes, shipped, [])
