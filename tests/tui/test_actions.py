@@ -12,9 +12,9 @@ from hbcore.api.schema import Abilities, Action, Plan, Said, Status
 from hbtui.keymap import KEYS
 from screens.dialogs.palette import commands
 from screens.dialogs.plan import ARM_S, PlanScreen
+from screens.dialogs.review_change import Change
 from tests.support.tui.memory_cluster import ONE, TWO, two_nodes
 from tests.support.tui.pilot import NARROW, WIDE, Window, window
-from screens.dialogs.review_change import Change
 
 PAGES = ("b", "D", "r", "at")  # the keys of those that have keys of their own
 

@@ -5,43 +5,16 @@ from __future__ import annotations
 import asyncio
 import sys
 import time
-from pathlib import Path
 
 import msgspec
 import pytest
 
 from hbcore.api.client.public import Question
 from hbtui.demo import Demo, LabState, NodeState, Seen
+from tests.support.processes.tree import alive, children_of
 from tests.support.tui.pilot import window
 from tests.support.tui.terminal import Terminal
 from tests.support.wait import async_until
-
-
-def children_of(pid: int) -> set[int]:
-    """All descendants of `pid`."""
-    found: set[int] = set()
-    waiting = [pid]
-    while waiting:
-        try:
-            tasks = Path(f"/proc/{waiting.pop()}/task").glob("*/children")
-            new = {int(child) for path in tasks for child in path.read_text().split()}
-        except OSError:
-            continue
-        waiting += new - found
-        found |= new
-    return found
-
-
-def alive(pids: set[int]) -> set[int]:
-    """Those that still run; one that only waits to be reaped has no command line any more."""
-
-    def runs(pid: int) -> bool:
-        try:
-            return bool(Path(f"/proc/{pid}/cmdline").read_bytes())
-        except OSError:  # it may end between open and read
-            return False
-
-    return {pid for pid in pids if runs(pid)}
 
 
 @pytest.mark.system

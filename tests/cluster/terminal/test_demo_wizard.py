@@ -14,9 +14,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.asking import until
-from tests.tui.test_demo import alive, children_of
-from tests.tui.tmux import DIALOG, NARROW, Tmux
+from tests.support.cluster.queries import until
+from tests.support.processes.tree import alive, children_of
+from tests.support.tui.tmux import DIALOG, NARROW, Tmux
 
 pytestmark = [pytest.mark.needs("tmux", "timeout", "ip", "nsenter", "lighttpd"), pytest.mark.timeout(1200)]
 
