@@ -101,3 +101,17 @@ def test_wheel_and_distribution_packages_install_the_same_working_commands() -> 
     scripts = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]["scripts"]
     assert scripts == {name: f"{module}:main" for name, (_, module) in PROGRAMS.items()}
     run_python([f"from {module} import main" for _, module in PROGRAMS.values()])
+
+
+def test_imports_in_embedded_scripts_resolve() -> None:
+    """Tests pass scripts to `python -c`. A stale import there would otherwise fail only in a slower tier."""
+    statement = re.compile(rf"^ *(from (?:{'|'.join(PACKAGES)}|tests)[\w.]* import \w+(?:, \w+)*)", re.MULTILINE)
+    found = {
+        line
+        for path in (ROOT / "tests").rglob("*.py")
+        for node in ast.walk(ast.parse(path.read_text("utf-8")))
+        if isinstance(node, ast.Constant) and isinstance(node.value, str)
+        for line in statement.findall(node.value)
+    }
+    assert found
+    run_python(sorted(found))

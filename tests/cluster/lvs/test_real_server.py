@@ -34,9 +34,9 @@ CONF = "/proc/sys/net/ipv4/conf/all"
 # Discovery that it has it. argv: address, port
 ASK = """
 import errno, socket, sys
-from hbcore.host import spelling
+from hbcore.host.neighbor import protocol
 ip, port = sys.argv[1], int(sys.argv[2])
-how, six = spelling.of(ip), ":" in ip
+how, six = protocol.of(ip), ":" in ip
 with (
     socket.socket(socket.AF_PACKET, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.htons(how.ETHERTYPE)) as wire,
     socket.socket(socket.AF_INET6 if six else socket.AF_INET, socket.SOCK_DGRAM) as client,

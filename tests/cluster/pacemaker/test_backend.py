@@ -215,10 +215,10 @@ def test_two_people_at_once_lose_no_change_of_each_other(c: Cluster) -> None:
 AS_NOBODY = """
 import asyncio, os
 from hbcore.api.errors import ControlError
-from hbcore.pacemaker import picture
+from hbcore.pacemaker import snapshot
 os.setgroups([]); os.setgid(65534); os.setuid(65534)
 try:
-    asyncio.run(picture.look())
+    asyncio.run(snapshot.look())
 except ControlError as error:
     print(error)
 """

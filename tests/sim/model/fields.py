@@ -84,7 +84,7 @@ FIELDS: dict[type, Fields] = {
     Correspondent: _fields(
         same="timing", plain="left", ages={"echo_ns": LEASE}, hand="lives current candidates",
         reset={
-            "heard_ns": int, "reads": lambda: 1, "beside": lambda: (0, ()), "report": lambda: None, "votes": dict,
+            "heard_ns": int, "beside": lambda: (0, ()), "report": lambda: None, "votes": dict,
             "voted_ns": int,
         },
     ),

@@ -57,8 +57,8 @@ def test_a_descriptor_that_somebody_made_non_blocking_gets_all() -> None:
 
 TALKS = """
 import logging, os, sys, warnings
-from hbcore.host import outlet
-outlet.patient_stderr(str)
+from hbcore.host.process import async_writer
+async_writer.patient_stderr(str)
 for n in range(3000):
     print("a line of some length, as events have them", n, file=sys.stderr, flush=True)
 logging.getLogger("x").error("by logging")
