@@ -61,6 +61,7 @@ def assert_refused(c: Cluster, node: str, reason: str) -> None:
     assert owner(c, node) is not None
 
 
+@pytest.mark.system
 @pytest.mark.parametrize(
     ("nodes", "settings"), [(THREE[:2], ""), (THREE, "witness: [node3]\n")], ids=["two", "witness"]
 )
@@ -85,6 +86,7 @@ def test_stop_reports_the_new_owner_and_protects_quorum() -> None:
         assert stop(c, "node2")["state"] == "unknown"  # nothing left to lose, and no node left to ask
 
 
+@pytest.mark.system
 def test_stop_fails_if_the_group_does_not_start_elsewhere() -> None:
     with running(THREE[:2], resource="only-node1") as c:
         assert stop(c, "node1", "--timeout", "8", code=1)["state"] in ("stopped", "failed")

@@ -13,6 +13,7 @@ from tests.support.cluster.hotplug import WIRE, cable
 from tests.support.cluster.queries import HOST, has_address, until
 
 
+@pytest.mark.system
 @pytest.mark.needs("ip", "nft")
 def test_group_survives_a_ruleset_reload_and_fails_over_when_the_cable_is_pulled(tmp_path: Path) -> None:
     config = shutil.copytree(TEMPLATE, tmp_path / "ha.d")

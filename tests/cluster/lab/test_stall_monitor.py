@@ -20,6 +20,7 @@ def test_only_disruptive_stalls_and_their_recovery_are_excluded() -> None:
     assert [stalls.explains(moment) for moment in (5, 9.9, 10, 11, 12)] == [False, False, True, True, False]
 
 
+@pytest.mark.system
 def test_outage_is_detected_despite_an_earlier_stall(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
     begun = time.monotonic()
     cluster.power_off("node1")

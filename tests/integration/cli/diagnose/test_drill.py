@@ -252,6 +252,7 @@ def test_a_light_group_without_a_guard_is_where_its_address_answers(tmp_path: Pa
     assert result.counts["losses"] and not result.overlaps and result.good
 
 
+@pytest.mark.system
 def test_what_does_not_fail_again_is_not_shrunk(tmp_path: Path) -> None:
     one = plan(1, loaded(tmp_path, BASE))
     assert one.faults and run(one).good
