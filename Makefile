@@ -14,7 +14,7 @@ LONG := %_commands.py %_corpus.py %_monitoring.py %_properties.py %_replay_prote
 	tests/unit/engine/test_spec_% # too slow for `make quick`
 QUICK := $(filter-out $(LONG), $(sort $(shell find tests/unit/model tests/unit/engine tests/unit/config -name 'test_*.py'))) \
 	tests/sim/test_stories.py
-PARALLEL := -n 3 --dist loadfile # more workers than cores: tests with real daemons mostly wait
+PARALLEL := -n 3 --dist loadfile --no-loadscope-reorder # more workers than cores: tests with real daemons mostly wait
 REPORT = --durations=10 --durations-min=8 --junitxml=build/$@.xml
 ARGS ?=
 
@@ -31,7 +31,7 @@ quick: ## run after each edit: lint, engine, configuration formats and stories (
 
 test: ## tier 1: unit tests, the simulator, the TUI and real failovers (5 min)
 	@scripts/setup test
-	@$(PYTEST) $(PARALLEL) $(REPORT) -m "not system and not slow" $(ARGS)
+	@$(PYTEST) $(PARALLEL) -n 4 $(REPORT) -m "not system and not slow" $(ARGS)
 
 test-system: ## tier 2: databases, Pacemaker, sshd, guest kernels and more fault scenarios (12 min; installs servers)
 	@scripts/setup test-system

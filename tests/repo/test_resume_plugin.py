@@ -13,6 +13,8 @@ import pytest
 from tests.support.paths import ROOT
 from tests.tools import resume
 
+pytestmark = pytest.mark.system
+
 SUITE = """
 import os, pathlib, signal, pytest
 

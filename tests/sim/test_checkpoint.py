@@ -20,6 +20,8 @@ from hbcore.sim.majority_scenario import cluster, fenceable, trial
 from hbcore.sim.run import run
 from hbcore.sim.scenario import plan
 
+pytestmark = pytest.mark.system
+
 EVERY = 97  # steps; a run has some thousands
 STEP = Engine.step
 

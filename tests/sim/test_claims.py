@@ -8,6 +8,8 @@ from msgspec.structs import replace
 from hbcore.model.timing import PROFILES
 from hbcore.sim import scenario_file
 
+pytestmark = pytest.mark.system
+
 CUT_S = 14
 
 

@@ -10,6 +10,8 @@ from hbcore.sim.cluster.world import World
 from hbcore.sim.run import run
 from hbcore.sim.scenario import plan
 
+pytestmark = pytest.mark.system
+
 SEEDS = [pytest.param(seed, marks=pytest.mark.system if seed >= 3 else ()) for seed in range(24)]
 
 

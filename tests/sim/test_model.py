@@ -49,6 +49,7 @@ def tier(run: Run) -> list[pytest.MarkDecorator]:
     return [pytest.mark.system if run.topology == "T1" else pytest.mark.slow]
 
 
+@pytest.mark.system
 @pytest.mark.parametrize(
     "run",
     [pytest.param(run, marks=tier(run)) for run in QUICK],

@@ -6,6 +6,8 @@ import pytest
 
 from tests.sim.model.votes import HEAVY_RULES, LEASE, LIGHT_RULES, heavy, light
 
+pytestmark = pytest.mark.system
+
 
 def test_no_voter_votes_for_another_node_while_the_first_one_counts_its_vote() -> None:
     states, broken = light()

@@ -24,6 +24,7 @@ def scenes(*, guarding: bool) -> list[ParameterSet]:
     return [case(name, text) for name, text in SCENES if bool(GUARDS.search(text)) is guarding]
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("scenario", scenes(guarding=True))
 def test_nothing_breaks_in_a_scene_of_a_rule(scenario: str) -> None:
     assert run(parse(scenario)[0]).broken == []

@@ -20,6 +20,8 @@ from hbcore.sim.rng import Stream
 from hbcore.sim.run import boot, build
 from tests.support.sim.status_observer import LATE_NS, Window
 
+pytestmark = pytest.mark.system
+
 EACH = 25  # takeovers of a run, and a little more
 
 

@@ -59,6 +59,7 @@ async def test_an_order_that_was_forgotten_is_found_and_taken_back() -> None:
             await it.hides("stays on node2")
 
 
+@pytest.mark.system
 async def test_undo_goes_back_step_by_step_and_the_log_has_each_line() -> None:
     for size in SIZES:
         async with window(size, two_groups()) as it:

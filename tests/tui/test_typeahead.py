@@ -19,6 +19,8 @@ from screens.dialogs.picker import Choose
 from screens.dialogs.plan import PlanScreen
 from tests.support.tui.pilot import WIDE, Window, window
 
+pytestmark = pytest.mark.system
+
 STEPS = (0, 5)  # turns of the event loop, while something opens
 
 

@@ -141,10 +141,8 @@ def test_a_text_of_any_content_gives_no_description_rather_than_an_error(text: s
     assert metadata.of_xml(text) is None
 
 
+@pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/Dummy")
 async def test_debians_agents_describe_themselves(tmp_path: Path) -> None:
-    root = Path("/usr/lib/ocf")
-    if not (root / "lib/heartbeat/ocf-shellfuncs").exists():
-        pytest.skip("resource-agents is not installed")
     real = Catalogue(Places(tmp_path), UNITS, environment("node1", tmp_path, {}), tmp_path)
     assert "ocf:heartbeat:Filesystem" in await real.names("ocf")
     found = await real.show("ocf:heartbeat:Filesystem")

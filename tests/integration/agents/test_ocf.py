@@ -110,7 +110,7 @@ async def test_start_and_stop_succeed_with_0_alone(site: Site, code: int, outcom
         assert (await site.runner().run(1, told(f"exit={code}"), operation, LIMIT)).outcome is outcome
 
 
-@pytest.mark.skipif(not (ocf.ROOT / "resource.d/heartbeat/Dummy").exists(), reason="needs resource-agents")
+@pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/Dummy")
 async def test_debians_own_dummy_from_start_to_stop(site: Site) -> None:
     dummy = Resource("Dummy", "ocf", "heartbeat:Dummy", (f"state={site.folder}/state",))
     run = site.runner(ocf.ROOT).run
@@ -139,7 +139,7 @@ def test_more_arguments_than_the_wrapper_had_are_not_guessed(site: Site) -> None
 
 
 @pytest.mark.parametrize("kind", ocf.WRAPPERS)
-@pytest.mark.skipif(not (ocf.ROOT / "resource.d/heartbeat/Dummy").exists(), reason="needs resource-agents")
+@pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/Dummy")
 def test_each_parameter_of_a_wrapper_is_one_that_debians_agent_knows(kind: str) -> None:
     path = ocf.ROOT / "resource.d/heartbeat" / kind
     text = path.read_text(errors="replace") if path.exists() else ""

@@ -18,6 +18,8 @@ from hbcore.messages import say
 from tests.support.config.invalid_configs import BASE, write
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.system
+
 NOBODY = 65534
 
 

@@ -252,6 +252,7 @@ def test_a_closed_pipe_is_no_error(served: Served) -> None:
     assert done.stderr == b"" and done.returncode == 0
 
 
+@pytest.mark.system
 @pytest.mark.parametrize(
     "command", ["hbcore.cli.hbctl status", "hbtui --once", "hbcore.cli.compat.main cl_status hbstatus"]
 )

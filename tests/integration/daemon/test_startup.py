@@ -58,6 +58,7 @@ def test_they_name_the_cards() -> None:
     assert [service.ip for service in first_words(config()).services] == ["192.168.100.1"]
 
 
+@pytest.mark.system
 @pytest.mark.skipif(os.geteuid() != 0, reason="how much a socket of others holds is the machine's to say")
 @in_namespace
 def test_files_as_long_as_they_may_be_reach_it() -> None:

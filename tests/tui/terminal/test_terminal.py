@@ -15,6 +15,8 @@ import pytest
 
 from tests.support.tui.terminal import HBTUI, WHERE, Terminal, node
 
+pytestmark = pytest.mark.system
+
 ALT_ON, ALT_OFF = b"\x1b[?1049h", b"\x1b[?1049l"
 MOUSE_OFF = b"\x1b[?1003l"
 

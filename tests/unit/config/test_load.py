@@ -107,6 +107,7 @@ def test_the_size_of_a_file_is_bounded(directory: Path) -> None:
     assert errors(load(directory)) == [("ha.cf", 0, "file-too-large")]
 
 
+@pytest.mark.system
 def test_the_number_of_problems_is_bounded(directory: Path) -> None:
     (directory / "ha.cf").write_text("x\n" * (MAX_FILE // 2))
     problems = [p for p in load(directory).problems if p.where.file == "ha.cf"]

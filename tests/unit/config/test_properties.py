@@ -7,6 +7,7 @@ import re
 from ipaddress import IPv6Address
 from pathlib import Path
 
+import pytest
 from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
@@ -21,6 +22,8 @@ from hbcore.config.syntax.values import Fault, spell, time_ns
 from hbcore.model.config import MS, Media, Problem, Severity
 from hbcore.model.keys import Key, Keyring, Method
 from tests.support.config.invalid_configs import BASE, MISTAKES
+
+pytestmark = pytest.mark.system
 
 WORDS = [
     *sorted(KNOWN), "auth", "sha1", "crc", "node1", "node2", "eth0", "225.0.0.1", "694", "1", "0", "\\", "\\\n", "::",

@@ -21,6 +21,8 @@ from hbcore.sim.faults import strike
 from tests.support.engine.active_active import HOME, active, comes, held, once, stays, up
 from tests.support.engine.two_nodes import Duo
 
+pytestmark = pytest.mark.system
+
 NONE: set[str] = set()
 ALL = {"web", "ftp"}
 SPLIT = "H2"  # the hole: every direct path is cut, and both reach the ping node

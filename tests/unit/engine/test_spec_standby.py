@@ -14,6 +14,8 @@ from hbcore.model.config import SECOND
 from tests.support.engine.active_active import HOME, A, B, active, comes, held, once, stays, up
 from tests.support.engine.two_nodes import Duo
 
+pytestmark = pytest.mark.system
+
 NONE: set[str] = set()
 ALL = {"web", "ftp"}
 FROM = {"each has its own": "", "node1 has all": A, "node2 has all": B}

@@ -18,6 +18,8 @@ from tests.support.engine.active_active import A, active, comes, held, once, sta
 from tests.support.engine.single_node import owner
 from tests.support.engine.two_nodes import VIP, Box, Duo, config
 
+pytestmark = pytest.mark.system
+
 WHOLE = {VIP, "httpd", "late"}
 SHORT = Care(start_ns=3 * SECOND, stop_ns=SECOND)  # timeouts (60 s each, where nothing is said)
 TRIES = STOP_RETRIES + 1

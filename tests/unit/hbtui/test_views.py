@@ -115,6 +115,7 @@ def test_filter_language(text: str, kept: bool) -> None:
     assert keep is not None and keep(FIELDS) is kept
 
 
+@pytest.mark.system
 @given(st.text(max_size=60))
 def test_any_text_is_a_filter(text: str) -> None:
     keep = filter.parse(text)

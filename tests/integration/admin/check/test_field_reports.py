@@ -18,6 +18,8 @@ from msgspec import Struct
 from hbcore.lab.lab import TEMPLATE
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.system
+
 HBCTL = "hbcore.cli.hbctl"
 CARD = "ip link add eth0 type veth peer name p0; ip link set eth0 up; ip link set p0 up; "
 MACHINE = CARD + "ip addr add 192.168.100.1/24 dev eth0; "

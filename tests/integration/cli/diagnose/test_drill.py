@@ -328,6 +328,7 @@ sys.exit(main(sys.argv[1:]))
 """
 
 
+@pytest.mark.system
 def test_what_broke_is_told_in_a_few_lines(tmp_path: Path) -> None:
     line = [sys.executable, "-c", BROKEN, "drill", "--config", str(write(tmp_path / "ha.d", BASE)), "--seeds", "1"]
     done = subprocess.run(line, cwd=ROOT, capture_output=True, text=True, timeout=300, check=False)

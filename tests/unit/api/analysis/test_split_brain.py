@@ -112,6 +112,7 @@ def test_what_is_sure_stays_when_a_node_falls_silent_until_it_is_switched_off() 
     assert reader.hear(off, seconds=5) == []
 
 
+@pytest.mark.system
 def test_words_of_a_moment_are_no_alarm_however_they_come() -> None:
     """A thousand takeovers, each with its own times: when one lets go and the other begins, and how late a word is."""
     draw = random.Random(1)

@@ -7,8 +7,12 @@ import pytest
 from tests.support.engine.plan_states import STATES, at, in_state, plans
 from tests.support.engine.two_nodes import NAMES
 
+FIRST_TIER = ("at home", "node1 off", "beats cut")
 
-@pytest.mark.parametrize("state", STATES)
+
+@pytest.mark.parametrize(
+    "state", [pytest.param(s, marks=() if s in FIRST_TIER else pytest.mark.system) for s in STATES]
+)
 def test_what_is_shown_comes_true(state: str) -> None:
     """Each different plan is carried out once, and everything comes to run where it is expected."""
     asked = 1 if state.endswith("off") else 0

@@ -64,6 +64,7 @@ def test_its_owner_starts_it_when_it_is_back() -> None:
     assert duo.boxes[1].engine is not None and not duo.boxes[1].engine.world.book.value("reserved", "web")
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("gone_s", [0, 100])
 def test_the_time_runs_on_while_the_waiting_node_is_off(gone_s: int) -> None:
     duo = pair(300 * SECOND)

@@ -385,6 +385,7 @@ beats = st.builds(
 )
 
 
+@pytest.mark.system
 @given(beats, st.sampled_from(KEYS))
 @settings(max_examples=300)
 def test_round_trip(beat: Beat, key: Key) -> None:

@@ -9,6 +9,8 @@ import random
 from collections import Counter
 from ipaddress import ip_address
 
+import pytest
+
 from hbcore.links.codec.envelope import Reject, decode, encode, seal
 from hbcore.model.heartbeat import (
     Beat,
@@ -78,6 +80,7 @@ def in_bounds(beat: Beat) -> bool:
     )
 
 
+@pytest.mark.system
 def test_one_class_for_each_of_a_hundred_thousand() -> None:
     rng = random.Random(694)
     pool = [(encode(some_beat(rng), key), key) for key in KEYS for _ in range(100)]
