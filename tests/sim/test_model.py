@@ -43,13 +43,10 @@ def asked() -> dict[object, Known]:
 
 
 def tier(run: Run) -> list[pytest.MarkDecorator]:
-    """Searches with one fault run in `make test`; those with two take much longer."""
-    if run.faults <= 1:
-        return []
-    return [pytest.mark.system if run.topology == "T1" else pytest.mark.slow]
+    """Searches with two faults take much longer, so `make test-system` runs them for one topology only."""
+    return [pytest.mark.system if run.faults <= 1 or run.topology == "T1" else pytest.mark.slow]
 
 
-@pytest.mark.system
 @pytest.mark.parametrize(
     "run",
     [pytest.param(run, marks=tier(run)) for run in QUICK],
