@@ -91,7 +91,7 @@ def test_the_window_does_the_same_by_keys(pair: Cluster) -> None:
 def test_a_process_that_stands_still_is_replaced(pair: Cluster) -> None:
     """Else the node could not balance when the other one dies."""
     both(pair, "up", "up")
-    process = ("pgrep", "-o", "-f", "cli.director")
+    process = ("pgrep", "-o", "-f", "hbcore.lvs")
     old = pair.run("node2", *process).out.strip()
     assert pair.run("node2", "kill", "-STOP", old).code == 0
     until(lambda: pair.run("node2", *process).out.strip() not in (old, ""), 60)
