@@ -90,5 +90,5 @@ def test_the_kernels_table_follows_the_file_and_the_servers(machine: Machines) -
     write("-A -t 10.9.0.100:80 -s rr\n-a -t 10.9.0.100:80 -r 127.0.0.3:80 -g -w 7\n")  # as ipvsadm-save does
     becomes({TWO: 7})
     assert machine.run("one", "cat /proc/sys/net/ipv4/vs/expire_*").split() == ["1", "1"]
-    machine.run("one", "kill $(pgrep -f cli.director)")
+    machine.run("one", "kill $(pgrep -f hbcore.lvs)")
     until(lambda: table(machine) == {THEIRS: {}}, 60, 0.2)
