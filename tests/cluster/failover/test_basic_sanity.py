@@ -15,6 +15,7 @@ import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from itertools import dropwhile
 from pathlib import Path
 from typing import Any
 
@@ -96,8 +97,8 @@ class Lab:
     def __init__(self, cluster: Cluster, python: str, loaded: Loaded, files: dict[str, str]) -> None:
         self.cluster, self._python, self.loaded, self.files = cluster, python, loaded, files
 
-    def python(self, *words: str, node: str = "node1", stdin: str = "") -> Ran:
-        return self.cluster.run(node, self._python, *words, stdin=stdin)
+    def python(self, *words: str) -> Ran:
+        return self.cluster.run("node1", self._python, *words, timeout=120)
 
     def hbctl(self, *words: str) -> Ran:
         return self.python("-m", "hbcore.cli.hbctl", *words)
@@ -127,7 +128,7 @@ class Lab:
 
     def listen(self) -> list[str]:
         """What a third machine hears of the heartbeats: it makes /run/heard after ten, and ends 50 after /run/over."""
-        return self.python("-c", LISTEN, node="client").out.split()
+        return self.cluster.run("client", self._python, "-c", LISTEN, timeout=120).out.split()
 
 
 def users() -> list[Any]:
@@ -254,6 +255,9 @@ def test_one_node_beside_a_peer_that_is_never_there(lab: Lab) -> None:
     second = ours(c)
     assert not set(second[0] + second[1]) & set(first[0] + first[1])
     until(lambda: cl_status("hbparameter", "-p", "keepalive") == (0, "20ms"))
+    # The new daemon reports the group as held as soon as it finds the address, but claims it only after initdead.
+    # Wait for that claim, or its events would appear during the key change below.
+    until(lambda: "group-started" in dropwhile(lambda code: code != "daemon-resumed", lab.events()), 90)
     until(lambda: cl_status("rscstatus") == (0, "all"))
     assert logged(c, "node1").count(": daemon-resumed: ") == 1
 
