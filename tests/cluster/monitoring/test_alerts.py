@@ -34,6 +34,10 @@ alerts:
 """
 HOOK = f"http://operator:wordofsecrecy@{CLIENT}:8080/hook\n"
 LOST = f"{HOST['node1']} is lost: no heartbeat arrives from it"
+# The stop file ends the receiver. Its own limit must not expire during a test, so it is the longest test timeout here.
+RECEIVER_TIMEOUT_S = 900
+# Alerts are sent by a new process at nice 10, which a busy machine delays. hbcored gives it 40 s and then tries again.
+DELIVERY_TIMEOUT_S = 120
 
 
 @contextmanager
@@ -46,7 +50,7 @@ def told_by_letter(folder: Path) -> Iterator[tuple[Cluster, Path]]:
     program, stop = str(ROOT / "tests/support/processes/alert_receiver.py"), folder / "stop"
     with Cluster(config=config) as cluster, ThreadPoolExecutor(1) as pool:
         words = (str(box), "2525", "8080", str(stop))
-        serving = pool.submit(cluster.run, "client", sys.executable, program, *words, timeout=100)
+        serving = pool.submit(cluster.run, "client", sys.executable, program, *words, timeout=RECEIVER_TIMEOUT_S)
         try:
             cluster.start()
             cluster.wait_served(by="node1")
@@ -79,7 +83,7 @@ def test_a_person_is_told_once_of_a_fault_and_of_its_end_and_never_of_planned_wo
     pair.power_off("node1")
     until(lambda: "alarm-lost" in alarms(pair, "node2"))
     pair.foreign(True)
-    until(lambda: all(titles(box, "conflict")), 30)
+    until(lambda: all(titles(box, "conflict")), DELIVERY_TIMEOUT_S)
     pair.foreign(False)
     pair.power_on("node1")
     until(lambda: heard(pair, "node2") == "two-way", 30)
@@ -90,13 +94,13 @@ def test_a_person_is_told_once_of_a_fault_and_of_its_end_and_never_of_planned_wo
     # not planned
     off = pair.power_off("node1")["at"]
     pair.wait_served(by="node2")
-    until(lambda: titles(box, "lost") == [[LOST], [LOST]], 30)
+    until(lambda: titles(box, "lost") == [[LOST], [LOST]], DELIVERY_TIMEOUT_S)
     letter = next(one for one in letters(box) if one["title"] == LOST)
     print(f"{float(letter['at']) - off:.1f} s after the loss of power:\n{letter['title']}\n{letter['text']}")
     assert f"{VIP} runs on {HOST['node2']}." in letter["text"] and "hbctl status" in letter["text"]
 
     pair.power_on("node1")
-    until(lambda: [len(each) for each in titles(box, "lost")] == [2, 2], 40)
+    until(lambda: [len(each) for each in titles(box, "lost")] == [2, 2], DELIVERY_TIMEOUT_S)
     assert all(each[0] == LOST and "over after" in each[1] for each in titles(box, "lost"))
     assert "wordofsecrecy" not in pair.logs()
 
