@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import pwd
-import re
 import tempfile
 import time
 from contextlib import AsyncExitStack
@@ -86,11 +85,19 @@ async def test_age_ticks_and_turns_stale_by_itself() -> None:
                 it = Window(app, pilot, cluster, socket)
                 await it.shows("live", "started")
                 server, cluster.server = cluster.server, None  # connected, but silent: as a stopped daemon
-                await it.until(lambda: re.search(r"live [12]\.\d s", it.lines[0]) is not None)
-                await it.until(lambda: re.search(r"stale [3-9]\.\d s", it.lines[0]) is not None)
+                model, real_clock = app.model, app.model.clock
+
+                def header_at_age(age_s: float) -> str:
+                    """Hold the data at this age, so that a slow machine cannot miss it. Only a timer repaints."""
+                    now = real_clock()
+                    model.clock, model.source.received = lambda: now, now - age_s
+                    return it.lines[0]
+
+                await it.until(lambda: "live 1.5 s" in header_at_age(1.5))
+                await it.until(lambda: "stale 4.5 s" in header_at_age(4.5))
                 assert "╱ ╱" in it.text, "the empty parts are hatched"
                 assert "OK" in it.lines[0]
-                cluster.server = server
+                cluster.server, model.clock = server, real_clock
                 cluster.publish()
                 await it.until(lambda: "live" in it.lines[0] and "╱" not in it.text)
 
