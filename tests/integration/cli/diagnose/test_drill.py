@@ -28,6 +28,8 @@ from tests.support.config.invalid_configs import BASE, write
 from tests.support.forking import run_module
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.system  # drill's workers run at low priority, so their duration depends on the load
+
 HBCTL = [sys.executable, "-m", "hbcore.cli.hbctl"]
 
 
@@ -138,7 +140,7 @@ def test_on_a_node_its_own_kernel_is_asked_for_the_guard(tmp_path: Path) -> None
     trouble = guard_trouble()
     assert scene(directory).capable == (not trouble,) * 2
     assert assumed(directory) == {"drill-guard-none" if trouble else "drill-guard-here"}
-    without = ["capsh", "--drop=cap_net_admin", "--", "-c", 'exec "$0" "$@"']  # a root that may set up no guard
+    without = ["setpriv", "--bounding-set=-net_admin"]  # a root that may set up no guard
     line = [*without, *HBCTL, "drill", "--config", str(directory), "--seeds", "1"]
     done = subprocess.run(line, cwd=ROOT, capture_output=True, text=True, timeout=120, check=False)
     assert "Simulated without the kernel's guard" in done.stdout and "EPERM" in done.stdout
@@ -189,7 +191,6 @@ def test_two_owners_are_two_as_long_as_they_are(tmp_path: Path) -> None:
     assert lengths and all(13 * SECOND < length < 17 * SECOND for length in lengths), lengths
 
 
-@pytest.mark.system
 def test_a_slow_cluster_is_given_as_much_more_time(tmp_path: Path) -> None:
     """heartbeat's own times: with two minutes for all of it nobody would have to take over."""
     slow = BASE["ha.cf"] + "keepalive 2\ndeadtime 30\ninitdead 120\n"
@@ -252,7 +253,6 @@ def test_a_light_group_without_a_guard_is_where_its_address_answers(tmp_path: Pa
     assert result.counts["losses"] and not result.overlaps and result.good
 
 
-@pytest.mark.system
 def test_what_does_not_fail_again_is_not_shrunk(tmp_path: Path) -> None:
     one = plan(1, loaded(tmp_path, BASE))
     assert one.faults and run(one).good
@@ -328,7 +328,6 @@ sys.exit(main(sys.argv[1:]))
 """
 
 
-@pytest.mark.system
 def test_what_broke_is_told_in_a_few_lines(tmp_path: Path) -> None:
     line = [sys.executable, "-c", BROKEN, "drill", "--config", str(write(tmp_path / "ha.d", BASE)), "--seeds", "1"]
     done = subprocess.run(line, cwd=ROOT, capture_output=True, text=True, timeout=300, check=False)
