@@ -367,5 +367,9 @@ def removed(pair: Sequence[System], wire: int, way: Way, told: Told) -> None:
 
 
 if __name__ == "__main__":
-    for one in sys.argv[1:] or WAYS:
-        main(one)
+    kinds = sys.argv[1:] or list(WAYS)
+    needed = {"mmdebstrap": "mmdebstrap"} | ({"rpmbuild": "rpm"} if "rpm" in kinds else {})
+    if missing := [package for program, package in needed.items() if shutil.which(program) is None]:
+        sys.exit(f"Required packages are missing. Run: apt-get install {' '.join(missing)}")
+    for kind in kinds:
+        main(kind)
