@@ -83,7 +83,7 @@ def printable(text: str) -> str:
 
 
 class Demo:
-    """`ready` is called with the nodes' sockets once their daemons listen, `changed` after each piece of news."""
+    """Run the lab. `ready` is called with the nodes' sockets once their daemons listen, `changed` after each update."""
 
     def __init__(self, keymap: Mapping[str, str] | None = None, command: tuple[str, ...] = COMMAND) -> None:
         self.keymap = dict(keymap or {})

@@ -125,11 +125,11 @@ class Run:
             return Result(Outcome.UNKNOWN, None, _since(begun), _both(out.tail(), out, err), why, hung=hung)
         except asyncio.CancelledError:
             self._kill_group()
-            await ended(process, REAP_S, ())  # or it would remain a zombie
+            await ended(process, REAP_S, ())  # reap it, so that no zombie remains
             raise
         finally:
             if self._process is not None and self._process.returncode is None:
-                self._kill_group()  # after an error nobody would ever look after it
+                self._kill_group()  # do not leave the script running after an exception
             if self._process is not None and noted is not None and hung is None:
                 orphans.forget(noted, self._process.pid)
             if err is not out:

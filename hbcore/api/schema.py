@@ -351,7 +351,8 @@ class Action(Struct, frozen=True, kw_only=True):
 
     `verb`: standby | online | takeover | group-start | group-stop | group-move | group-clear | cleanup | fence;
     acknowledge, which says that somebody has seen `alarm` (its code, a space, and what it is about); and group-inherit,
-    by which hbctl lets orders follow a group whose name changes in the files.
+    by which hbctl lets orders follow a group whose name changes in the files. Two verbs can only be previewed: if-off
+    (a node fails) and shutdown (hbcored stops on this node).
 
     `resource`: of `group`, for cleanup; for group-inherit the group's former name. `also`: further nodes that are
     lost at the same time, for if-off.

@@ -79,7 +79,7 @@ _encoder = msgspec.json.Encoder()
 
 
 class Writer:
-    """One file's bytes. `size`: of all that it was given, before it became small.
+    """Encode and compress one recording. `size` is the number of uncompressed bytes written so far.
 
     `salt` keys the hashes that replace resource arguments. It is random unless given.
     """

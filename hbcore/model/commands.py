@@ -25,8 +25,8 @@ class Verb(StrEnum):
     INHERIT = "group-inherit"
     CLEANUP = "cleanup"
     FENCE = "fence"
-    IF_OFF = "if-off"  # only planned: what would follow
-    SHUTDOWN = "shutdown"  # only planned: the impact of stopping hbcored on this node
+    IF_OFF = "if-off"  # preview only: the impact of a node failure
+    SHUTDOWN = "shutdown"  # preview only: the impact of stopping hbcored on this node
 
 
 PREVIEW_ONLY = (Verb.IF_OFF, Verb.SHUTDOWN)

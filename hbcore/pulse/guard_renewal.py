@@ -127,7 +127,7 @@ class Gates:
     # -- what others do to the rules -----------------------------------------------------------------------------------
 
     def rebuild(self) -> str:
-        """Install all that was installed before again, shut. "" or the name of an errno."""
+        """Reinstall all gates and revoke their leases. Returns "" on success, or the name of an errno."""
         trouble = self._guard.install(())
         if not trouble:  # a loaded ruleset brings back the leases that were open when it was saved
             self._guard.shut((ip,) for ip in self._installed)

@@ -19,7 +19,7 @@ MAX_LINE = 1 << 20
 
 
 async def _main() -> None:
-    """Until the daemon ends the connection, which is this process's standard input."""
+    """Serve until the daemon closes this process's standard input, then wait for local clients to disconnect."""
     reader, writer = await asyncio.open_unix_connection(sock=socket.socket(fileno=0), limit=MAX_LINE)
 
     def tell(trouble: Trouble) -> None:

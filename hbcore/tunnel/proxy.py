@@ -38,7 +38,7 @@ MAX_CONNECTIONS = 4  # connections from one node at a time; a daemon needs one
 QUEUE = 8
 PRIVILEGED = 1024  # ports below it are root's, ip(7)
 SILENT_S = 10  # a connection whose other end does not answer for so long is dead
-DRAIN_S = 600.0
+DRAIN_S = 600.0  # local clients keep their connections this long after the daemon exits; see Tunnel.drain
 _CHUNK = 65536
 
 Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]

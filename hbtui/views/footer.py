@@ -60,7 +60,7 @@ def footer(screen: Screen[None], remapped: Mapping[str, str], width: int, own: b
 
 
 def demo_keys(remapped: Mapping[str, str], labels: Mapping[str, str], width: int) -> Cell:
-    """The demo's own keys; `labels` say what each would do now."""
+    """Format the demo's key hints. `labels` overrides the default labels, by key ID."""
     keys = sorted((k for k in KEYS if k.demo), key=lambda k: k.footer)
     texts = [(keys_of(key, remapped)[0], labels.get(key.id, here(key.label))) for key in keys]
     return key_hints(texts, width, "text")

@@ -26,11 +26,12 @@ from hbcore.host.process import instance_lock
 from hbcore.messages import say
 from hbcore.tunnel.protocol import path_to
 
-POLL_S = 0.05
+POLL_S = 0.05  # interval of checks for hbcored's exit
+PEER_POLL_S = 0.2  # interval of requests to another node
 PROGRESS_S = 5.0  # interval of progress messages while resources are stopping
 CONNECT_S = 10.0  # the node channel comes up a few seconds after hbcored
 IDLE_S = 15.0  # stop waiting for the other nodes once no group has been starting or stopping for this long
-OUTAGE_S = 2.0  # the same, when a predicted outage has occurred
+OUTAGE_S = 2.0  # replaces IDLE_S once a predicted outage has occurred
 SHUTDOWN = Action(verb="shutdown", tool="hbctl")
 
 
@@ -118,7 +119,7 @@ async def _connect_peer(stack: contextlib.AsyncExitStack, runtime: Path, status:
                     with contextlib.suppress(ControlError):
                         target = Target(socket=path_to(runtime, node))
                         return await stack.enter_async_context(connect(target, tool="hbctl"))
-                await asyncio.sleep(4 * POLL_S)
+                await asyncio.sleep(PEER_POLL_S)
     return None
 
 
@@ -165,18 +166,19 @@ async def _settle(peer: Client, before: Status, *, safe: bool, deadline: float) 
         status = await peer.status()
         now = time.monotonic()
         noticed = all(node.heard != "two-way" for node in status.nodes if node.name == before.node)
-        running = {group.name for group in status.groups if group.state == "started" and group.node != before.node}
+        elsewhere = {group.name for group in status.groups if group.state == "started" and group.node != before.node}
         if any(group.state in ("starting", "stopping") for group in status.groups):
             active = now
-        elif noticed and _running(before) <= running and safe:
+        elif noticed and _running(before) <= elsewhere and safe:
             return status
-        outage = not safe and noticed and not running
+        outage = not safe and noticed and not elsewhere
         if now > min(deadline, active + (OUTAGE_S if outage else IDLE_S)):
             return status
-        await asyncio.sleep(4 * POLL_S)
+        await asyncio.sleep(PEER_POLL_S)
 
 
 def _running(status: Status) -> set[str]:
+    """Return the names of the groups that are started or starting on any node."""
     return {group.name for group in status.groups if group.state in ("started", "starting")}
 
 

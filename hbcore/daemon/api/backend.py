@@ -269,7 +269,7 @@ def _command(action: Action) -> str:
     if action.verb == ACKNOWLEDGE:
         code, _, about = (action.alarm or "").partition(" ")
         return shlex.join(["hbctl", "ack", *filter(None, [about or code])])
-    if action.verb == "if-off":
+    if action.verb == Verb.IF_OFF:
         return " ".join(["hbctl whatif", action.node or "", *action.also])
     if action.verb == Verb.SHUTDOWN:
         return "hbctl stop"

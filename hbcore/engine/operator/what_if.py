@@ -40,11 +40,10 @@ def if_off(world: World, order: Order, now_ns: int, at: Callable[[Group], str], 
 
 def _can_elect(world: World, group: Group, left: list[str]) -> bool:
     """True if enough of the remaining nodes can vote for the group. A node votes only after a conclusive probe."""
+    if not world.quorate:
+        return True
     states = {node: theirs.state for node, theirs in world.said_of(group).items()} | {world.me: group.sequence.state}
-    return (
-        not world.quorate
-        or sum(states.get(node, State.UNKNOWN) is not State.UNKNOWN for node in left) >= world.majority
-    )
+    return sum(states.get(node, State.UNKNOWN) is not State.UNKNOWN for node in left) >= world.majority
 
 
 def _votes(world: World, left: list[str], decides: bool) -> tuple[str, Args]:

@@ -60,8 +60,8 @@ def _may_resume(group: Group) -> bool:
     """True if a restarted daemon may keep a group for which it votes itself, without a new majority.
 
     The vote for a non-exclusive group comes from the running pulse, which enforces its lease. The vote for an exclusive
-    group may come from the disk and predate a fencing: it counts only if this node has owned the group since hbcored
-    started, and there is nothing to start.
+    group may come from the disk and predate a fencing. It counts only if this node owned the group under the previous
+    daemon of the same hbcored (`Engine._adopt` drops older ownership), and every resource is still running.
     """
     return group.light or (group.right.mine and group.sequence.fully_running)
 
@@ -70,9 +70,8 @@ def _follow(peer: PeerView, group: Group) -> None:
     """Record the incarnation and epoch of the node that has this node's vote."""
     group.ballot.life = max(group.ballot.life, peer.incarnation)
     theirs = peer.says_of(group.number)
-    if (
-        theirs is not None and not group.light and not group.owner
-    ):  # a successor needs a higher epoch, also after a reboot
+    if theirs is not None and not group.light and not group.owner:
+        # The next owner needs a higher epoch than this peer, even if it takes over after a reboot.
         group.right.lose(max(group.right.epoch, theirs.epoch))
 
 
@@ -160,6 +159,7 @@ def _says(peer: PeerView, group: Group) -> GroupReport | None:
 
 
 def _heard_reports(world: World, group: Group, now_ns: int) -> dict[str, GroupReport]:
+    """Return the live peers' reports on the group, by node name."""
     reports = world.said_of(group).items()
     return {node: theirs for node, theirs in reports if world.peers[node].state(now_ns) not in SILENT}
 
@@ -174,7 +174,7 @@ def _heard_active(world: World, group: Group, now_ns: int) -> list[str]:
 
 
 def _wants(world: World, group: Group, node: str, now_ns: int) -> bool:
-    """True if the node was heard within D (rule 4), and votes for itself or has not stopped an exclusive group."""
+    """True if the node is live (rule 4) and is still probing, votes for itself, or runs an exclusive group."""
     peer = world.peers[node]
     if peer.state(now_ns) in SILENT:
         return False
@@ -226,13 +226,15 @@ def _vote(world: World, group: Group, now_ns: int) -> None:
     if now_ns < world.presence.mute_until_ns or world.presence.leaving or ballot.unlisted:
         group.row = "mute"
         return
-    if not group.light and not group.sequence.stopped:  # this node votes for another one only after its stop
+    if not group.light and not group.sequence.stopped:  # vote for a peer only once the group has stopped here
         if group.phase is Phase.FOUND:
             _give(world, group, world.me, now_ns)
         group.row = "claims"
         return
-    if candidates := _heard_active(world, group, now_ns) or _wanting(world, group, now_ns):
-        if _heard_active(world, group, now_ns) or not world.nodes_not_stopped(group, now_ns):
+    active = _heard_active(world, group, now_ns)
+    if candidates := active or _wanting(world, group, now_ns):
+        # A node that would have to start the group gets no vote while the group may still run elsewhere.
+        if active or not world.nodes_not_stopped(group, now_ns):
             _give(world, group, candidates[0], now_ns)
         group.row = "votes"
         return
@@ -269,8 +271,8 @@ def _claim(world: World, group: Group, now_ns: int) -> None:
     """I vote for myself and have no majority yet: rules 7 and 8."""
     ballot = group.ballot
     # Adopting a group that runs completely starts nothing, so it need not wait for the other nodes.
-    exclusive = group.sequence.fully_running or not world.nodes_not_stopped(group, now_ns)
-    if ballot.elected_ns and exclusive and (group.light or not group.waits):
+    may_own = group.sequence.fully_running or not world.nodes_not_stopped(group, now_ns)
+    if ballot.elected_ns and may_own and (group.light or not group.waits):
         if lost_owner(world, group, now_ns):
             group.failback.taken_over(world.unix_s(now_ns), away=not world.preferred(group))
         group.right.prove(world.next_epoch(group), "votes")

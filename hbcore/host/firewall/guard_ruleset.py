@@ -38,7 +38,7 @@ _ND_FIRST, _ND_LAST = b"\x85", b"\x89"  # router solicitation ... redirect
 
 
 class Set(Struct, frozen=True):
-    """One set of ours. `timeout_ms`: the default of its elements; 0: they last. `raw`: see nft.named_set."""
+    """An nftables set. `timeout_ms`: default timeout of its elements, 0 for none. `raw`: see nft.named_set."""
 
     family: int
     name: str

@@ -118,7 +118,7 @@ def _host_folders(new: Path) -> None:
 
 
 def _etc(new: Path, hosts: Iterable[tuple[str, str]], host_services: bool) -> None:
-    """/etc is the host's by symbolic links, so that it can be added to; init.d likewise, if `host_services`."""
+    """Build a writable /etc of symbolic links to the host's entries. /etc/init.d is empty unless `host_services`."""
     etc = new / "etc"
     (etc / "init.d").mkdir(parents=True)
     for entry in os.scandir("/etc"):
