@@ -84,7 +84,7 @@ def test_the_window_does_the_same_by_keys(pair: Cluster) -> None:
         both(pair, "up", "up")
         tmux.leave()
         tmux.insist("a", lambda screen: "address of the new server" in screen)
-        tmux.press(*"10.9.0.3", "Enter")
+        tmux.press("C-u", *"10.9.0.3", "Enter")  # a repeated "a" may have reached the field
         tmux.shows("+    real=10.9.0.3:80 gate")
 
 

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import os
 import sys
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -18,9 +17,9 @@ from hbcore.lab.lab import TEMPLATE
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import acquainted, until
 from tests.support.cluster.tutorial_setups import strong
-from tests.support.tui.group_form import ADD, SECOND, open_last
+from tests.support.tui.group_form import ADD, SECOND, open_last, open_templates
 from tests.support.tui.switchover import page_moves
-from tests.support.tui.tmux import INSIST_S, WIDE, Tmux
+from tests.support.tui.tmux import WIDE, Tmux
 
 pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout", "ip", "nsenter")]
 PACEMAKER = pytest.param("pacemaker", marks=[
@@ -77,21 +76,22 @@ def test_the_same_keys_do_the_same(engine: Engine) -> None:
 
         until(lambda: groups(c)[site] == "started", 20)  # a plan is refused where its group has gone on since
         tmux.propose("2", "X", f"Stop {site}")
-        tmux.press(*site, "Enter", "Enter")
+        tmux.type_name(site)
+        tmux.press("Enter")
         until(lambda: groups(c)[site] == "stopped", 20)
         tmux.leave()
         tmux.propose("2", "S", f"Start {site}")
         tmux.confirm()
         c.wait_served(by=node)
 
-        time.sleep(INSIST_S)
-        tmux.press(*ADD[:-1])
+        open_templates(tmux)
+        tmux.press(*ADD[1:-1])
         tmux.shows("y Apply")
         tmux.insist("y", lambda screen: "y Apply" not in screen)
         tmux.until(lambda screen: "run by the new files" in screen or "Done after" in screen, 60)
         assert groups(c)[new] == "started"
         tmux.leave()
         open_last(tmux, "DC", f"Delete {new}")
-        tmux.shows(f"Type {new}")
-        tmux.press(*new, "Enter", "Enter")
+        tmux.type_name(new)
+        tmux.press("Enter")
         until(lambda: new not in groups(c), 60)

@@ -166,7 +166,7 @@ def test_group_is_added_edited_and_deleted(count: int) -> None:
         # Delete: "type the name here, then Enter, then y".
         open_last_group(tmux, "DC", " Del Delete ", f"Delete {CHANGED}")
         wait_for_review(tmux, f"Type {CHANGED}")
-        tmux.press("C-u", CHANGED, "Enter")
+        tmux.type_name(CHANGED)
         apply(tmux)
         verify(nodes, shipped, [])
 

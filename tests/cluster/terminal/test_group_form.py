@@ -19,8 +19,17 @@ from tests.support.cluster.harness import TUTORIAL, VIP, Cluster
 from tests.support.cluster.queries import HOST, acquainted, until
 from tests.support.cluster.shared_disk import SharedDisk
 from tests.support.cluster.tutorial_setups import FILES, strong, tables
-from tests.support.tui.group_form import ADD, DISK, INSTALLED, SECOND, SITE_WITH_DATABASE, THIRD, open_last
-from tests.support.tui.tmux import INSIST_S, NARROW, WIDE, Tmux
+from tests.support.tui.group_form import (
+    ADD,
+    DISK,
+    INSTALLED,
+    SECOND,
+    SITE_WITH_DATABASE,
+    THIRD,
+    open_last,
+    open_templates,
+)
+from tests.support.tui.tmux import NARROW, WIDE, Tmux
 
 pytestmark = pytest.mark.needs("tmux", "timeout", "ip", "nsenter")
 
@@ -59,6 +68,7 @@ def test_a_group_comes_changes_and_goes_by_keys_alone(c: Cluster, size: tuple[in
         tmux.leave()
 
         open_last(tmux, "e", f"Change {SECOND}")
+        tmux.press("End", "C-u", *SECOND)  # repeats of the keys that opened the form may have reached the field
         tmux.insist("F7", lambda screen: "One more resource" in screen)
         tmux.press("Enter", *THIRD, "F2")
         tmux.shows(f"+{HOST['node2']} {SECOND} {THIRD}", "y Apply")
@@ -68,8 +78,8 @@ def test_a_group_comes_changes_and_goes_by_keys_alone(c: Cluster, size: tuple[in
         tmux.leave()
 
         open_last(tmux, "DC", f"Delete {SECOND}")
-        tmux.shows(f"Type {SECOND}")
-        tmux.press(*SECOND, "Enter", "Enter")
+        tmux.type_name(SECOND)
+        tmux.press("Enter")
         good = (TEMPLATE / "haresources").read_text()
         until(lambda: {(c.folder(node, "config") / "haresources").read_text() for node in HOST} == {good}, 30)
         until(lambda: list(_groups(c)) == ["192.168.100.100"], 30)
@@ -77,10 +87,11 @@ def test_a_group_comes_changes_and_goes_by_keys_alone(c: Cluster, size: tuple[in
 
 def _type(tmux: Tmux, keys: tuple[str, ...], *, burst: bool) -> None:
     """All but the last at once, or at a person's pace; the last one, `y`, then waits for the review."""
+    open_templates(tmux)
     if burst:
-        tmux.press(*keys)
+        tmux.press(*keys[1:])
         return
-    for key in keys[:-1]:
+    for key in keys[1:-1]:
         tmux.press(key)
         time.sleep(PACE_S)
     tmux.shows("y Apply")
@@ -119,11 +130,10 @@ def test_the_tutorials_sites_from_nothing_in_few_keys(size: tuple[int, int], bur
                 until(lambda: "<h1>" in _page(c, "index.html"), 20)
                 tmux.leave()
                 open_last(tmux, "DC", f"Delete {VIP}")
-                tmux.shows(f"Type {VIP}")
-                tmux.press(*VIP, "Enter", "Enter")
+                tmux.type_name(VIP)
+                tmux.press("Enter")
                 tmux.shows("run by the new files")
                 tmux.leave()
-                time.sleep(INSIST_S)
 
                 _type(tmux, SITE_WITH_DATABASE, burst=burst)
                 tmux.shows("run by the new files", seconds=90)

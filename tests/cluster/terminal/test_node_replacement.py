@@ -12,7 +12,7 @@ import pytest
 
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.membership import NODES, changed, copy, files, together
-from tests.support.tui.tmux import INSIST_S, WIDE, Tmux
+from tests.support.tui.tmux import WIDE, Tmux
 
 pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout", "ip", "nsenter")]
 
@@ -34,9 +34,7 @@ def test_the_new_machine_takes_over_when_it_is_needed(capsys: pytest.CaptureFixt
             tmux.keys, begun = 0, time.monotonic()
 
             tmux.insist(("1", "g", "Down", "F"), lambda screen: "Confirm that node2 is off" in screen)
-            time.sleep(INSIST_S)  # a person reads first
-            tmux.press(*"node2", "Enter")
-            tmux.shows("y works in")
+            tmux.type_name("node2")
             tmux.hides("y works in")
             tmux.confirm()
             changed(c, "node1", "replace", "node2", "node4", "--no-copy")

@@ -20,8 +20,8 @@ from tests.support.cluster.pacemaker import NODES, START_S, mon, online
 from tests.support.cluster.queries import until
 from tests.support.cluster.shared_disk import SharedDisk
 from tests.support.cluster.tutorial_setups import FILES, strong, tables
-from tests.support.tui.group_form import DISK, INSTALLED, SITE_WITH_DATABASE
-from tests.support.tui.tmux import INSIST_S, WIDE, Tmux
+from tests.support.tui.group_form import DISK, INSTALLED, SITE_WITH_DATABASE, open_last
+from tests.support.tui.tmux import WIDE, Tmux
 
 pytestmark = [
     pytest.mark.needs(
@@ -78,10 +78,9 @@ def test_the_tutorials_site_comes_moves_and_is_mended_by_keys_alone(c: Cluster) 
         first = at(c)
         assert first and "<title>0 posts</title>" in page(c)
 
-        time.sleep(INSIST_S)
-        tmux.press("2", "End")
-        tmux.insist("m", lambda screen: "Move apache2 to" in screen)
-        tmux.insist("Enter", lambda screen: "Move apache2 to node" in screen)  # one more would cancel the plan
+        open_last(tmux, "m", "Move apache2 to")
+        tmux.press("Enter")  # once: a second one would cancel the plan
+        tmux.shows("Move apache2 to node")
         tmux.confirm(90)
         second = at(c)
         assert second not in ("", first) and "<title>" in page(c)
@@ -94,7 +93,6 @@ def test_the_tutorials_site_comes_moves_and_is_mended_by_keys_alone(c: Cluster) 
 
         assert c.run(at(c), "pkill", "-KILL", "maria|mysql").code == 0
         until(lambda: 'fail-count="1"' in mon(c) and at(c), 90, 0.5)
-        tmux.press("2", "End")
-        tmux.insist("c", lambda screen: "Forget failures of apache2" in screen)
+        open_last(tmux, "c", "Forget failures of apache2")
         tmux.confirm()
         assert "fail-count" not in mon(c) and "<title>" in page(c)

@@ -27,7 +27,7 @@ def test_away_and_back(capsys: pytest.CaptureFixture[str]) -> None:
         assert "node1 > node2" in tmux.propose("1", "s", "Standby node1")
         tmux.confirm()
         c.wait_served(by="node2")
-        tmux.press("Enter")
+        tmux.insist("Enter", lambda screen: "2 Groups" not in screen)
         tmux.shows(HARMLESS)
         tmux.insist("Escape", lambda screen: "2 Groups" in screen)
         c.power_off("node1")

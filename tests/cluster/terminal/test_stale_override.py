@@ -30,13 +30,13 @@ def test_who_moved_it_and_back_again() -> None:
         done = c.hbctl("node1", "group", "move", GROUP, "node2", "--reason", "kernel update", "--yes")
         assert done.code == 0, done
         c.wait_served(by="node2")
-        tmux.press("r")
+        tmux.insist("r", lambda screen: "2 Groups" not in screen)
         tmux.shows(f"{GROUP} stays on node2", "root", "kernel update")
         tmux.insist("c", lambda screen: f"Send {GROUP} home" in screen)
         tmux.confirm()
         c.wait_served(by="node1")
         tmux.shows("There is none: no group")
-        tmux.press("Escape")
+        tmux.insist("Escape", lambda screen: "2 Groups" in screen)
 
         tmux.propose("1", "t", "Takeover by node2")
         tmux.confirm()
@@ -44,5 +44,5 @@ def test_who_moved_it_and_back_again() -> None:
         tmux.insist("u", lambda screen: f"Send {GROUP} home" in screen)
         tmux.confirm()
         c.wait_served(by="node1")
-        tmux.press("@")
+        tmux.insist("@", lambda screen: "What this window ran" in screen)
         tmux.shows("hbctl takeover node2", f"hbctl group clear {GROUP}", "done")

@@ -12,6 +12,11 @@ SITE_WITH_DATABASE = ("a", "Down", "Enter", *VIP, "Enter", *DISK, "Enter", "y")
 INSTALLED = "mkdir -p /var/log/apache2 /var/www/html"  # by Apache's package; a node of the lab has its own /var
 
 
+def open_templates(tmux: Tmux) -> None:
+    """Press `a`, the first key of the sequences above, until it takes effect. The TUI accepts all keys after it."""
+    tmux.insist("a", lambda screen: "━ Add a group " in screen)
+
+
 def open_last(tmux: Tmux, key: str, title: str) -> None:
     """With the last group selected; again where the window still dropped the keys that select it."""
     verb = title.partition(" ")[0]
@@ -20,8 +25,7 @@ def open_last(tmux: Tmux, key: str, title: str) -> None:
         return f"━ {verb} " in screen or screen.startswith(f" {verb} ")  # a dialog, or the form, which fills the screen
 
     for _ in range(8):
-        tmux.press("2", "End")
-        tmux.insist(key, is_open)
+        tmux.insist(("2", "End", key), is_open)
         if title in tmux.screen():
             return
         tmux.insist("Escape", lambda screen: not is_open(screen))

@@ -93,7 +93,11 @@ class Tmux:
         return self._tmux("capture-pane", "-p", *(["-e", "-N"] if colours else []))
 
     def press(self, *keys: str) -> None:
-        """By tmux's names: s, Escape, Down."""
+        """Send keys once, by tmux's names: s, Escape, Down.
+
+        The TUI drops keys until the terminal has acknowledged a new plan or the closing of a dialog or page, which is
+        some time after the change is visible. Send the first key after such a change with `insist`.
+        """
         self.keys += len(keys)
         self._tmux("send-keys", *keys)
 
@@ -127,6 +131,15 @@ class Tmux:
                 return self.screen()
             self.leave()
         raise AssertionError(f"no row offers {title}:\n{self.screen()}")
+
+    def type_name(self, name: str) -> None:
+        """Enter the name that a dialog requires as confirmation, and leave the field with Enter."""
+        prompt, filled = f"Type {name} ", re.compile(rf"┃ +{re.escape(name)} +┃")
+        self.shows(prompt)
+        # Clear the field first: it may hold part of an earlier attempt, or repeats of the keys that opened the dialog.
+        self.insist(("End", "C-u", *name), lambda screen: prompt not in screen and bool(filled.search(screen)))
+        self.press("Enter")
+        self.hides(" Enter next ")
 
     def confirm(self, seconds: float = PATIENCE_S) -> float:
         """Applies the plan on the screen and waits until it settled; the time `y` was pressed."""
