@@ -29,14 +29,14 @@ from hbcore.tunnel.protocol import path_to
 POLL_S = 0.05  # interval of checks for hbcored's exit
 PEER_POLL_S = 0.2  # interval of requests to another node
 PROGRESS_S = 5.0  # interval of progress messages while resources are stopping
-CONNECT_S = 10.0  # the node channel comes up a few seconds after hbcored
+CONNECT_S = 30.0  # the node channel comes up a few seconds after hbcored
 IDLE_S = 15.0  # stop waiting for the other nodes once no group has been starting or stopping for this long
 OUTAGE_S = 2.0  # replaces IDLE_S once a predicted outage has occurred
 SHUTDOWN = Action(verb="shutdown", tool="hbctl")
 
 
 def stop(args: argparse.Namespace) -> int:
-    """Return the exit code: 1 if the stop is refused or, without --force, if a group is found down afterwards.
+    """Return 1 if the stop is refused or, without --force, if a group is down or its takeover is unconfirmed.
 
     Raises ControlError no-daemon, not-permitted, stop-late.
     """
@@ -69,8 +69,19 @@ def stop(args: argparse.Namespace) -> int:
     else:
         lines = [_describe(name, group) for name, group in groups.items()]
         put_lines([say("stop-done", took=round(took_ms / 1000, 1)), *lines])
-    down = before is not None and any(found[name].down for name in _running(before) & found.keys())
-    return 1 if down and not args.force else 0
+    return 0 if args.force or before is None or _survived(before, found) else 1
+
+
+def _survived(before: Status, after: dict[str, Group]) -> bool:
+    """True if this node's groups are confirmed to run elsewhere, and no other group was found to have gone down."""
+    for group in before.groups:
+        now = after.get(group.name)
+        if group.name not in _running(before):
+            continue
+        moved = now is not None and now.state == "started" and now.node != before.node
+        if (group.node == before.node and not moved) or (now is not None and now.down):
+            return False
+    return True
 
 
 def _preview(args: argparse.Namespace) -> tuple[Status | None, Plan | None]:

@@ -12,6 +12,8 @@ import pytest
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import until, write
 
+pytestmark = pytest.mark.system
+
 VIP = "192.168.100.100"
 THREE = ("node1", "node2", "node3")
 
@@ -61,7 +63,6 @@ def assert_refused(c: Cluster, node: str, reason: str) -> None:
     assert owner(c, node) is not None
 
 
-@pytest.mark.system
 @pytest.mark.parametrize(
     ("nodes", "settings"), [(THREE[:2], ""), (THREE, "witness: [node3]\n")], ids=["two", "witness"]
 )
@@ -86,7 +87,13 @@ def test_stop_reports_the_new_owner_and_protects_quorum() -> None:
         assert stop(c, "node2")["state"] == "unknown"  # nothing left to lose, and no node left to ask
 
 
-@pytest.mark.system
 def test_stop_fails_if_the_group_does_not_start_elsewhere() -> None:
     with running(THREE[:2], resource="only-node1") as c:
         assert stop(c, "node1", "--timeout", "8", code=1)["state"] in ("stopped", "failed")
+
+
+def test_stop_fails_if_the_takeover_is_not_confirmed_in_time() -> None:
+    with running(THREE[:2], resource="only-node1") as c:
+        script = "#!/bin/sh\n[ $1 != start ] || exec sleep 600\necho stopped\n"
+        write(c.folder("node2", "config") / "resource.d/only-node1", script, 0o755)
+        assert stop(c, "node1", "--timeout", "8", code=1)["state"] == "starting"
