@@ -10,6 +10,8 @@ import tomllib
 from collections.abc import Iterator
 from pathlib import Path
 
+import pytest
+
 from scripts.package import PROGRAMS
 from tests.support.paths import ROOT
 
@@ -81,6 +83,7 @@ def run_python(lines: list[str]) -> None:
     assert done.returncode == 0, done.stderr
 
 
+@pytest.mark.system
 def test_table_lists_every_module_that_the_product_starts() -> None:
     sources = [path for package in PACKAGES for path in (ROOT / package).rglob("*.py")]
     assert {module for path in sources for module in started_modules(path)} == ENTRY_POINTS

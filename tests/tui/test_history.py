@@ -60,6 +60,7 @@ async def test_one_goes_back_event_by_event_and_returns(size: tuple[int, int]) -
         await it.shows("live")
 
 
+@pytest.mark.system
 async def test_any_moment_can_be_typed() -> None:
     async with window(WIDE) as it:
         began = written(it)

@@ -53,6 +53,7 @@ def _deleted(c: Cluster, group: str) -> None:
     until(lambda: _where(c, "node1", group) == _where(c, "node2", group) == "" and len(_haresources(c)) == 1)
 
 
+@pytest.mark.system
 def test_a_new_group_is_on_both_nodes_and_runs(c: Cluster) -> None:
     before = _haresources(c)
     done = c.hbctl("node1", "group", "add", SECOND, "--home", HOST["node2"], "--note", "mail", "--name", "mail")

@@ -48,6 +48,7 @@ def c(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         yield cluster
 
 
+@pytest.mark.system
 def test_power_loss_moves_the_address_and_power_brings_it_home(c: Cluster) -> None:
     assert_failover_and_failback(c)
     until(lambda: group(c, "node2")["node"] == HOST["node1"])

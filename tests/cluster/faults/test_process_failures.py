@@ -268,6 +268,7 @@ def test_a_daemon_that_needs_long_to_begin_is_let_do_so(c: Cluster) -> None:
 # -- told to leave -----------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("kind", ["pulse", pytest.param("ours", marks=pytest.mark.slow)])
 def test_sigterm_hands_over_and_exits_0(c: Cluster, kind: str) -> None:
     """To hbcored alone, or to all its processes as systemd and a terminal do."""

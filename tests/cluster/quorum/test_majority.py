@@ -29,6 +29,7 @@ def serving(c: Cluster, by: str = "node1") -> None:
     until(lambda: c.status("node3")["quorum"]["votes"] == 3)
 
 
+@pytest.mark.system
 def test_three_nodes_lose_one_after_the_other(c: Cluster) -> None:
     """The next one takes over; the last one alone runs nothing, and goes on as soon as it has a majority again."""
     serving(c)

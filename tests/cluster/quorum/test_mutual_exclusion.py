@@ -74,6 +74,7 @@ def test_witness_without_the_services_votes_and_keeps_its_own(c: Cluster) -> Non
     assert ledger(c, "proxy") == ["start node3", "start node1", "start node2"]
 
 
+@pytest.mark.system
 def test_found_database_stops_before_it_moves_and_an_edit_then_applies(c: Cluster) -> None:
     start_at_boot(c, "node2", "db")
     c.start()

@@ -64,6 +64,7 @@ def judge(c: Cluster, tmux: Tmux, node: str, seen: list[tuple[float, Header]]) -
     assert back <= LIVE_S + stood_s
 
 
+@pytest.mark.system
 def test_steered_by_keys_and_a_stopped_daemon() -> None:
     with Cluster() as c, Tmux([c.socket("node1"), c.socket("node2")], WIDE) as tmux:
         started(c)

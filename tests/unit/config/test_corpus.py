@@ -21,6 +21,8 @@ from hbcore.config.parsers.haresources import written
 from hbcore.model.config import MS, SECOND, Media, Severity
 from tests.support.config.corpus import NAMES, PARTS, TREES, findings, found, plant
 
+pytestmark = pytest.mark.system
+
 
 def test_there_are_enough_and_each_names_its_source() -> None:
     assert len(NAMES) >= 30

@@ -17,6 +17,8 @@ from hbcore.host.process import realtime
 from tests.support.config.invalid_configs import BASE, write
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.system
+
 PLAIN = {
     **BASE,
     "ha.cf": BASE["ha.cf"].replace("eth0", "lo").replace("keepalive 100ms\ndeadtime 500ms\n", ""),

@@ -30,6 +30,8 @@ from tests.support.net.tcp import CLIENT, FOUR, SIX, TCP_REPAIR, Server, ip, put
 from tests.support.paths import ROOT, module_name
 from tests.support.wait import async_until, later
 
+pytestmark = pytest.mark.system
+
 
 class Host:
     """An OldConnections and what it says. `held`: what it holds; `silenced`: what the guard shuts."""
