@@ -33,7 +33,7 @@ test: ## tier 1: unit tests, the simulator, the TUI and real failovers (5 min)
 	@scripts/setup test
 	@$(PYTEST) $(PARALLEL) -n 4 $(REPORT) -m "not system and not slow" $(ARGS)
 
-test-system: ## tier 2: databases, Pacemaker, sshd, guest kernels and more fault scenarios (12 min; installs servers)
+test-system: ## tier 2: databases, Pacemaker, sshd, guest kernels and more fault scenarios (20 min; installs servers)
 	@scripts/setup test-system
 	@$(PYTEST) $(PARALLEL) $(REPORT) -m "system and not slow" $(ARGS)
 

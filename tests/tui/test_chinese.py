@@ -13,6 +13,8 @@ from tests.support.tui.pilot import NARROW, WIDE, window
 from tests.support.tui.terminal import node
 from tests.support.tui.tmux import Tmux
 
+pytestmark = pytest.mark.system
+
 FRAMES = {"│": "│", "╭": "╮", "╰": "╯"}  # how a line of a pane begins and ends
 
 

@@ -15,6 +15,8 @@ from hbtui.state.history_cursor import Travel
 from tests.support.tui.memory_cluster import ONE, TWO, troubled, two_nodes
 from tests.support.tui.pilot import NARROW, WIDE, Window, window
 
+pytestmark = pytest.mark.system
+
 
 def written(it: Window) -> float:
     """An hour ago node1 was in trouble for ten minutes. When that began."""
@@ -60,7 +62,6 @@ async def test_one_goes_back_event_by_event_and_returns(size: tuple[int, int]) -
         await it.shows("live")
 
 
-@pytest.mark.system
 async def test_any_moment_can_be_typed() -> None:
     async with window(WIDE) as it:
         began = written(it)
@@ -101,7 +102,6 @@ async def test_the_timeline_has_a_line_for_each_node() -> None:
         assert "!" in line and any(text.startswith(" node2") for text in it.lines[2:6])
 
 
-@pytest.mark.system
 async def test_while_its_node_was_off_the_window_has_it_from_another_one() -> None:
     """node1 was off from 1100 to 1200, and then heard of what it had missed."""
     one, two = steady(two_nodes(1000), None), steady(replace(two_nodes(1000), node=TWO), None)

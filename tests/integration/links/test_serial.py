@@ -45,6 +45,8 @@ from hbcore.model.timing import lease_of
 from tests.support.links.heartbeats import CLUSTER, GROUP, RING, RULE, SHA1, YOUNG, longest, with_rules
 from tests.support.net.null_modem import NOISE_BYTES, Cable
 
+pytestmark = pytest.mark.system
+
 # -- frames ------------------------------------------------------------------------------------------------------------
 
 

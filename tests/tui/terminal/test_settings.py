@@ -10,6 +10,8 @@ from hbtui import settings
 from tests.support.tui.terminal import node
 from tests.support.tui.tmux import NARROW, Tmux
 
+pytestmark = pytest.mark.system
+
 FILE = """# mine
 glyphs ascii   # the serial line
 key node.standby f5 B

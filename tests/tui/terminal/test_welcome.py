@@ -11,7 +11,7 @@ from tests.support.tui.pilot import window
 from tests.support.tui.terminal import node
 from tests.support.tui.tmux import NARROW, Tmux
 
-pytestmark = pytest.mark.needs("tmux", "timeout")
+pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout")]
 
 
 @pytest.fixture
@@ -47,7 +47,6 @@ def test_it_leaves_by_itself_once_a_daemon_is_here(nowhere: Path) -> None:
             tmux.shows("httpd", "2 Groups", "live")
 
 
-@pytest.mark.system
 @pytest.mark.needs("ip", "nsenter")
 def test_the_demo_is_a_key_away(nowhere: Path) -> None:
     with Tmux([], NARROW) as tmux:

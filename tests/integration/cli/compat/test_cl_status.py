@@ -21,6 +21,8 @@ from tests.support.api.hbctl import NODE1, NODE2, Served
 from tests.support.api.memory_backend import status
 from tests.support.forking import run_module
 
+pytestmark = pytest.mark.system
+
 PING = "192.168.100.254"
 
 

@@ -21,6 +21,8 @@ from tests.support.net.netns import in_namespace, two_nodes
 from tests.support.paths import ROOT
 from tests.support.wait import until
 
+pytestmark = pytest.mark.system
+
 COMPAT = [sys.executable, "-m", "hbcore.cli.compat.main"]
 
 

@@ -18,6 +18,8 @@ from hbcore.config.load import load
 from tests.support.config.invalid_configs import SCRIPT
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.system
+
 # As the machine Node1 with eth0 (and a second wire), and a router.
 MACHINE = """
 hostname Node1

@@ -42,6 +42,8 @@ from tests.support.net.netns import Net, in_namespace, two_nodes
 from tests.support.paths import ROOT
 from tests.support.wait import until
 
+pytestmark = pytest.mark.system
+
 LINE = Link("ttyS0", Media.SERIAL, "/dev/ttyS0", "", 0, baud=19200)
 PAIRS = {  # of each medium the line of node1 and of node2
     "mcast": (mcast(), mcast()),

@@ -20,6 +20,8 @@ from tests.support.lvs.checks import ask, check
 from tests.support.lvs.servers import listening
 from tests.support.net.netns import in_namespace, ip, two_nodes
 
+pytestmark = pytest.mark.system
+
 Reply = Callable[[bytes], list[bytes]]
 
 
