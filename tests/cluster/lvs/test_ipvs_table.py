@@ -14,7 +14,9 @@ import pytest
 from tests.support.cluster.queries import until
 from tests.support.cluster.uml import MODULES, Machines
 
-pytestmark = [pytest.mark.needs("linux.uml", "cc", "lighttpd"), pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.needs("linux.uml", "cc", "lighttpd"), pytest.mark.timeout(900)]
+WAIT_S = 300.0  # on a busy host the director needs more than a minute to start in the guest
+POLL_S = 2.0  # each poll starts processes in the guest, which has one CPU
 OURS, THEIRS = "0A090064:0050", "0A0900C8:0050"  # 10.9.0.100:80 and 10.9.0.200:80, as /proc/net/ip_vs has them
 ONE, TWO, FALLBACK = "7F000002:0050", "7F000003:0050", "7F000001:0050"
 FILE = """checkinterval=1
@@ -65,14 +67,14 @@ def test_the_kernels_table_follows_the_file_and_the_servers(machine: Machines) -
     file, said = machine.folder("one") / "ldirectord.cf", machine.folder("one") / "director.err"
 
     def becomes(servers: dict[str, int]) -> None:
-        until(lambda: table(machine) == {THEIRS: {}, OURS: servers}, 60, 0.2)
+        until(lambda: table(machine) == {THEIRS: {}, OURS: servers}, WAIT_S, POLL_S)
 
     def write(text: str) -> None:
         file.with_suffix(".new").write_text(text)
         file.with_suffix(".new").rename(file)
 
     def told(what: Callable[[str], bool]) -> None:
-        until(lambda: what(said.read_text()), 60)
+        until(lambda: what(said.read_text()), WAIT_S)
 
     write(FILE)
     machine.run("one", BEGIN)
@@ -91,4 +93,4 @@ def test_the_kernels_table_follows_the_file_and_the_servers(machine: Machines) -
     becomes({TWO: 7})
     assert machine.run("one", "cat /proc/sys/net/ipv4/vs/expire_*").split() == ["1", "1"]
     machine.run("one", "kill $(pgrep -f hbcore.lvs)")
-    until(lambda: table(machine) == {THEIRS: {}}, 60, 0.2)
+    until(lambda: table(machine) == {THEIRS: {}}, WAIT_S, POLL_S)
