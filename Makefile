@@ -14,7 +14,8 @@ LONG := %_commands.py %_corpus.py %_monitoring.py %_properties.py %_replay_prote
 	tests/unit/engine/test_spec_% # too slow for `make quick`
 QUICK := $(filter-out $(LONG), $(sort $(shell find tests/unit/model tests/unit/engine tests/unit/config -name 'test_*.py'))) \
 	tests/sim/test_stories.py
-PARALLEL := -n 3 --dist loadfile --no-loadscope-reorder # more workers than cores: tests with real daemons mostly wait
+# Tier 1 runs four workers, since many of its tests wait. The later tiers run two: each cluster or guest needs a core.
+PARALLEL := --dist loadfile --no-loadscope-reorder
 REPORT = --durations=10 --durations-min=8 --junitxml=build/$@.xml
 ARGS ?=
 
@@ -31,15 +32,15 @@ quick: ## run after each edit: lint, engine, configuration formats and stories (
 
 test: ## tier 1: unit tests, the simulator, the TUI and real failovers (5 min)
 	@scripts/setup test
-	@$(PYTEST) $(PARALLEL) -n 4 $(REPORT) -m "not system and not slow" $(ARGS)
+	@$(PYTEST) -n 4 $(PARALLEL) $(REPORT) -m "not system and not slow" $(ARGS)
 
 test-system: ## tier 2: databases, Pacemaker, sshd, guest kernels and more fault scenarios (20 min; installs servers)
 	@scripts/setup test-system
-	@$(PYTEST) $(PARALLEL) $(REPORT) -m "system and not slow" $(ARGS)
+	@$(PYTEST) -n 2 $(PARALLEL) $(REPORT) -m "system and not slow" $(ARGS)
 
 test-all: ## every test; resumes an unfinished run (ARGS=--fresh or --across-commits); see docs/internals/measurements/test-all.md
 	@scripts/setup test-all
-	@$(PYTEST) $(PARALLEL) $(REPORT) -p tests.tools.resume $(ARGS)
+	@$(PYTEST) -n 2 $(PARALLEL) $(REPORT) -p tests.tools.resume $(ARGS)
 
 unit integration sim tui cluster repo: ## one kind of tests, slow ones too (ARGS="-k word" picks some)
 	@scripts/setup test-all

@@ -38,7 +38,7 @@ PING, PING_MAC = f"{NET}.254", b"\x02\x68\x62\0\0\xfe"
 OBSERVER, OBSERVER_MAC = f"{NET}.201", b"\x02\x68\x62\0\0\xc9"
 IPV4, ECHO_PING = b"\x08\x00", socket.inet_aton(PING) + b"\x08"
 ASK_S = 0.05
-BOOT_S, RUN_S, END_S = 60.0, 60.0, 5.0
+BOOT_S, RUN_S, END_S = 120.0, 180.0, 5.0
 FIRST_FD = 40  # of the wires, out of everybody's way
 MEMORY = "256M"  # two generations of hbcored, side by side, and a systemd; with 160M the kernel ended one of them
 # Of hbcored in the guests one and two; its log is to be read from here.
