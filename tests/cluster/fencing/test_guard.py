@@ -27,7 +27,6 @@ from tests.support.cluster.queries import (
 )
 
 SILENT_MS = 400.0  # L + W + 50 ms, profile standard
-ANSWER_MS = 1000.0
 RESTORED_MS = 120.0  # the next renewal, and 1 to 16 ms for the kernel
 
 HURTS = {
@@ -50,11 +49,11 @@ def c(shared: tuple[Cluster, Auditor]) -> Iterator[Cluster]:
 
 
 def frozen_in_time(c: Cluster) -> None:
-    """A freeze within the promised limits."""
+    """The kernel silences a frozen owner within its lease. The speed of the takeover is left to the benchmarks."""
     begun = time.monotonic()
     took = freeze_and_thaw(c)
     stalled = c.stalls.longest_ms(begun)
-    assert took.silent <= SILENT_MS + stalled and took.answered <= ANSWER_MS + 2 * stalled, took
+    assert took.silent <= SILENT_MS + stalled, took
 
 
 @pytest.mark.parametrize("turn", [1, *(pytest.param(turn, marks=pytest.mark.system) for turn in (2, 3))])

@@ -194,6 +194,7 @@ def test_a_file_edited_by_hand_in_the_middle_of_a_change_stays(place: Path) -> N
     assert not (place / ".versions/next").exists()
 
 
+@pytest.mark.needs("apache2", "mariadbd")
 def test_an_address_comes_before_what_needs_it(place: Path) -> None:
     done(place, "group", "add", "systemd:apache2", "--home", "node1")
     done(place, "group", "edit", "apache2", "--add", "10.0.0.5", "--add", "systemd:mariadb")
