@@ -132,9 +132,8 @@ def _yield_to_newer(world: World, group: Group, now_ns: int) -> None:
     """
     if not group.owner or group.phase not in (*ACTIVE, Phase.SHUT):
         return
-    for name, theirs in world.said_of(group).items():
-        holds = theirs.stand is Stand.HOLDS and theirs.epoch > group.right.epoch
-        if holds and world.peers[name].state(now_ns) not in SILENT:
+    for name, theirs in _heard_reports(world, group, now_ns).items():
+        if theirs.stand is Stand.HOLDS and theirs.epoch > group.right.epoch:
             group.notes.add("yielded", "error", "failure", peer=name)
             group.sequence.begin_stop(now_ns, Then.RELEASE, Loss.YIELDED)
 
