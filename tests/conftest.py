@@ -11,12 +11,14 @@ import os
 import signal
 from collections import Counter, defaultdict
 from collections.abc import Generator
+from pathlib import Path
 
 import hypothesis
 import pytest
 from _pytest.unraisableexception import collect_unraisable
 
 from tests.support import programs, safety_rules, tiers
+from tests.support.exclusive import MachineLock
 
 ROOT = os.geteuid() == 0
 
@@ -42,6 +44,7 @@ hypothesis.settings.load_profile("repeatable")
 _not_run: Counter[str] = Counter()
 _seconds: defaultdict[str, float] = defaultdict(float)
 _tests: Counter[str] = Counter()
+_MACHINE_LOCK = pytest.StashKey[MachineLock]()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -79,6 +82,25 @@ def pytest_collection_finish(session: pytest.Session) -> None:
         if uncovered := safety_rules.missing_from_first_tier(session.items):
             pytest.exit(f"`make test` has no test for these rules: {', '.join(uncovered)}", 1)
         pytest.exit("no test was run", 0)
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    if hasattr(config, "workerinput"):  # xdist puts the workers' temporary directories side by side
+        lock = config.stash[_MACHINE_LOCK] = MachineLock(Path(config.option.basetemp).parent)
+        config.add_cleanup(lock.close)
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)  # outside pytest-timeout's wrapper: the wait is not the test's time
+def pytest_runtest_protocol(item: pytest.Item, nextitem: pytest.Item | None) -> Generator[None, object, object]:
+    """Hold the machine lock from the first test of a file to its last."""
+    if (lock := item.config.stash.get(_MACHINE_LOCK, None)) is None:
+        return (yield)
+    lock.acquire(exclusive=item.get_closest_marker("exclusive") is not None)
+    try:
+        return (yield)
+    finally:
+        if nextitem is None or nextitem.path != item.path:
+            lock.release()
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:

@@ -32,6 +32,7 @@ def held() -> float:
 
 
 @pytest.mark.slow
+@pytest.mark.exclusive  # all network namespaces share the lock
 @pytest.mark.needs("ip", "unshare")
 def test_nobody_waits_for_whoever_deletes_many_interfaces() -> None:
     with Cluster() as c:

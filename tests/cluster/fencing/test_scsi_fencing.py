@@ -78,6 +78,7 @@ CASES = {
 
 
 @pytest.mark.slow
+@pytest.mark.exclusive  # a guest that gets little CPU time spends all of it on its real-time processes
 @pytest.mark.timeout(400)
 @pytest.mark.needs("linux.uml", "cc", "iscsistart", "fence_scsi", "sg_persist", "sbd", "iptables-legacy")
 @pytest.mark.parametrize("name", CASES)

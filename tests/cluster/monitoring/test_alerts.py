@@ -106,6 +106,7 @@ def test_a_person_is_told_once_of_a_fault_and_of_its_end_and_never_of_planned_wo
 
 
 @pytest.mark.slow
+@pytest.mark.exclusive  # it measures the speed of a process that runs at nice 10
 @pytest.mark.timeout(900)
 def test_power_is_lost_at_any_moment_and_one_message_comes_within_five_seconds(tmp_path: Path, soak: bool) -> None:
     """Of the takeover; without the time for which this machine itself stood still."""
