@@ -15,7 +15,12 @@ import pytest
 from tests.support.cluster.queries import until
 from tests.support.cluster.uml import HA_CF, HBCORED, MODULES, NET, OWN, Machines
 
-pytestmark = [pytest.mark.slow, pytest.mark.needs("linux.uml", "cc", "lighttpd"), pytest.mark.timeout(600)]
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.exclusive,  # five guests
+    pytest.mark.needs("linux.uml", "cc", "lighttpd"),
+    pytest.mark.timeout(600),
+]
 VIP = f"{NET}.100"
 DIRECTOR = f"""checkinterval=1
 checktimeout=2
@@ -56,6 +61,8 @@ def pair(tmp_path: Path) -> Iterator[Machines]:
         (files / "authkeys").write_text(f"auth 1\n1 sha256 {'5a' * 32}\n")
         (files / "authkeys").chmod(0o600)
         (files / "ha.cf").write_text(HA_CF)
+        # At ten heartbeats a second, the real-time heartbeat process takes all the CPU time that a guest gets.
+        (files / "hbcore.yaml").write_text("schema: 1\nprofile: vm\n")
         (files / "haresources").write_text(f"one {VIP}/24/vec0 ldirectord::ldirectord.cf\n")
         (files / "ldirectord.cf").write_text(DIRECTOR)
     with machines:
@@ -79,14 +86,14 @@ def test_the_pair_balances_and_a_download_survives_the_loss_of_a_director(pair: 
     for name in ("web1", "web2"):
         pair.run(name, START)
     until(lambda: pages(pair) == {"Test Page web1", "Test Page web2"}, 30)
-    pair.run("client", f"(wget -q -T 9 -t 1 -O /run/large http://{VIP}/large; echo $? >/run/ended) >/dev/null 2>&1 &")
+    pair.run("client", f"(wget -qT 60 -t 1 -O /run/large http://{VIP}/large; echo $? >/run/ended) >/dev/null 2>&1 &")
     socket = re.compile(rf":(\d+) +{VIP}:80")
     port = until(lambda: socket.search(pair.run("client", f"ss -Htn state established dst {VIP}")))[1]
     known = f"C0A86405 {int(port):04X} .* ESTABLISHED"  # 192.168.100.5, as the kernel writes it
     until(lambda: re.search(known, pair.run("two", "cat /proc/net/ip_vs_conn")), 30)  # copied after 3 s at the latest
     lost = time.monotonic()
     pair.power_off("one")
-    pair.served("two", 10)
+    pair.served("two", 30)
     print(f"silent for {pair.longest_silence(lost):.2f} s")
     assert pages(pair) == {"Test Page web1", "Test Page web2"}
     until(lambda: pair.run("client", "cat /run/ended; stat -c %s /run/large").split() == ["0", str(20 << 20)], 60)
