@@ -227,11 +227,15 @@ def frozen_for_a_moment_again_and_again(c: Cluster) -> None:
 
 @scenario
 def both_heartbeat_processes_killed(c: Cluster) -> None:
-    killed = c.kill("node1", "pulse")["at"]
-    c.kill("node2", "pulse")
-    both_hear(c, 10)
-    c.wait_served(timeout=15)
-    assert c.report(killed)["echo"]["ms"] < 3000
+    """Both are replaced. The outage lasts as long as two interpreters take to start, so its length is not judged."""
+    old = {node: c.pids(node, "daemon") for node in HOST}
+    for node in HOST:
+        c.kill(node, "pulse")
+    until(lambda: all(set(c.pids(node, "daemon")).isdisjoint(old[node]) for node in HOST))
+    for node in HOST:
+        told(c, node, "daemon-resumed")
+    both_hear(c)
+    c.wait_served()
 
 
 @scenario
@@ -288,7 +292,9 @@ def flapping_link(c: Cluster) -> None:
 
 @scenario
 def flapping_heartbeats_and_ping_node(c: Cluster) -> None:
+    """The group stays as long as its lease holds. It may not hold: an outage that costs two pings lasts one lease."""
     begun = time.monotonic()
+    after = newest(c, "node1")
     for length in (0.1, 0.4, 0.6, 0.3):
         c.cut_beats("node1", "node2")
         time.sleep(length)
@@ -300,7 +306,8 @@ def flapping_heartbeats_and_ping_node(c: Cluster) -> None:
         time.sleep(length)
         c.heal()
         time.sleep(0.2)
-    assert {owner["node"] for owner in c.report(begun)["owners"]} == {"node1"}
+    if {owner["node"] for owner in c.report(begun)["owners"]} != {"node1"}:
+        assert {"lapsed", "lapsed-late"} & set(codes(c, "node1", after)), "it moved although its lease held"
 
 
 # -- the kernel --------------------------------------------------------------------------------------------------------

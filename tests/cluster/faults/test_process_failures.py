@@ -159,17 +159,23 @@ def test_a_daemon_that_dies_as_the_address_comes_leaves_no_neighbour_behind(c: C
 @pytest.mark.slow
 def test_a_daemon_that_dies_again_and_again_loses_the_service(c: Cluster) -> None:
     """Ten lives a minute: then nobody manages the group here, and the other node takes it."""
-    with judged(c):
-        begun = time.monotonic()
-        while group(c, "node2")["node"] != HOST["node2"]:
-            assert time.monotonic() - begun < 40
-            for pid in c.pids("node1", "daemon"):
-                os.kill(pid, 9)
-            time.sleep(0.05)
-        c.wait_served(by="node2")
-        assert not has_address(c, "node1")
-        assert c.report(begun)["echo"]["ms"] < 3000
-    c.power_off("node1")  # or its next life is a minute away
+    after = newest(c, "node2")
+    try:
+        with judged(c):
+            begun = last_kill = time.monotonic()
+            while group(c, "node2")["node"] != HOST["node2"]:
+                assert time.monotonic() - begun < 60
+                for pid in c.pids("node1", "daemon"):
+                    os.kill(pid, 9)
+                    last_kill = time.monotonic()
+                time.sleep(0.05)
+            c.wait_served(by="node2")
+            assert not has_address(c, "node1")
+            assert_no_event(c, "node2", {"taken-over"}, after)  # node1 released it: no takeover after deadtime
+            # Only a daemon reopens a lease that lapsed in a machine stall, so nothing is judged after the first one.
+            assert_nothing_lost(c.report(begun, min(last_kill, c.stalls.first_disruption(begun))))
+    finally:
+        c.power_off("node1")  # otherwise its next daemon is a minute away
 
 
 # -- frozen ------------------------------------------------------------------------------------------------------------

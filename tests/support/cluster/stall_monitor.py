@@ -82,6 +82,11 @@ class Stalls:
             since = max(since, ended + (RECOVERY_S if ended - begun < FAILOVER_STALL_S else FAILOVER_RECOVERY_S))
         return [*periods, (since, until)] if since <= until else periods
 
+    def first_disruption(self, since: float) -> float:
+        """Return when the first disruptive stall after `since` began, or infinity if there was none."""
+        found = (begun for begun, ended in list(self._seen) if begun > since and ended - begun >= DISRUPTIVE_S)
+        return min(found, default=float("inf"))
+
     def explains(self, moment: float) -> bool:
         """Return whether this moment lies in a disruptive stall or the recovery from it."""
         return not self.undisturbed(moment, moment)
