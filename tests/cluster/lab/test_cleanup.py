@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import json
 import os
-import random
 import signal
 import subprocess
 import sys
@@ -43,10 +42,9 @@ def alone() -> Iterator[list[str]]:
 
 @pytest.mark.slow
 def test_a_kill_9_at_any_moment_leaves_nothing(alone: list[str]) -> None:
+    """Kill the lab at each stage of its start, measured by its number of processes. With 13, the nodes are on."""
     before = outside(alone)
-    rng = random.Random(694)
-    sizes = []
-    for _ in range(12):
+    for size in range(1, 14):
         child = subprocess.Popen(
             [*alone, sys.executable, "-m", "hbcore.lab", "--command", ""],
             cwd=ROOT,
@@ -57,14 +55,13 @@ def test_a_kill_9_at_any_moment_leaves_nothing(alone: list[str]) -> None:
         assert child.stdin is not None
         child.stdin.write(b'{"cmd": "start"}\n{"cmd": "capture_start"}\n')
         child.stdin.flush()
-        time.sleep(rng.uniform(0.0, 0.8))
-        members = family(child.pid)
-        child.kill()
-        child.wait()
-        sizes.append(len(members))
+        try:
+            members = until(lambda: found if len(found := family(child.pid)) >= size else None, every=0.005)  # noqa: B023
+        finally:
+            child.kill()
+            child.wait()
         assert_gone(members, before, alone)
         child.stdin.close()
-    assert max(sizes) > 12, f"none was caught with its nodes on: {sizes}"
 
 
 def test_it_ends_with_whoever_started_it(alone: list[str]) -> None:
