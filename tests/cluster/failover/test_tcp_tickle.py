@@ -125,6 +125,17 @@ def statements(c: Cluster) -> set[int]:
     return {int(line.split()[3].rpartition(":")[2]) for line in lines}
 
 
+def wait_for_connection_list(c: Cluster) -> None:
+    """Wait until node2 has a list of connections that node1 read after this call. A busy node reads it less often."""
+
+    def received() -> int:
+        return int(c.status("node2")["counters"].get("listed", 0))
+
+    # The counter may lag by one list, and node1 may have read the next one already.
+    enough = received() + 3
+    until(lambda: received() >= enough, 60)
+
+
 @pytest.mark.slow
 @pytest.mark.needs(*NEEDS, "nft", "ss")
 @pytest.mark.timeout(200)
@@ -136,7 +147,7 @@ def test_a_database_client_whose_server_lost_power_gets_its_error(tmp_path: Path
         for _ in range(2):
             runs.append(pool.submit(ask_for_long, c))
             ports += until(lambda: statements(c) - set(ports))  # noqa: B023
-        time.sleep(1.5)  # a power loss is told by nobody: the connections have to be seen before
+        wait_for_connection_list(c)
         after = newest(c, "node2")
         with untold(c, "node2", ports[1]):
             off = c.power_off("node1")["at"]
