@@ -197,6 +197,7 @@ class Machines:
         self._init = INIT + (SYSTEMD if systemd else ALONE)
         self._pairs = [socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET) for _ in names]
         self._guests: dict[str, subprocess.Popen[bytes]] = {}
+        self._reapers: dict[str, subprocess.Popen[bytes]] = {}
         for ends in self._pairs:
             for end in ends:
                 end.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 1 << 20)
@@ -250,6 +251,10 @@ class Machines:
                 env={**os.environ, "TMPDIR": "/dev/shm", "LD_PRELOAD": str(self._preloaded)}, start_new_session=True,
             )  # fmt: skip
         os.close(fd)
+        # The pipe closes however this process ends, so an interrupted or killed test leaves no guest running.
+        self._reapers[name] = subprocess.Popen(
+            ["sh", "-c", f"read _; kill -KILL -{self._guests[name].pid}"], stdin=subprocess.PIPE, start_new_session=True
+        )
 
     def _await(self, name: str, file: str, seconds: float) -> Path:
         path, end = self.folder(name) / file, time.monotonic() + seconds
@@ -279,6 +284,8 @@ class Machines:
                 os.killpg(guest.pid, signal.SIGKILL)
                 guest.poll()  # the others are reaped by whoever reaps orphans
                 time.sleep(0.02)
+        with self._reapers.pop(name) as reaper:
+            reaper.kill()
 
     def ended(self, name: str) -> bool:
         """It restarted itself, which a guest here does not survive."""
