@@ -51,6 +51,7 @@ BEFORE = -(2**31)  # the numbers of changes begin here: within one second a chan
 CALM_LOOKS = 2  # in a row, before an action counts as done
 MADE = "group-made"  # the verb of a ticket for a group that was created or changed
 PATIENCE_S, APPLY_S = 25.0, 350.0  # below those of hbcore.api.client.connection
+RETRY_WINDOW_S = 8.0  # no new attempt at a command after this: the last one must end before the client's PLAN_S
 
 ABILITIES = Abilities(
     engine="pacemaker", verbs=list(planner.VERBS), scopes=["all"], edits=["add", "edit", "delete"],
@@ -140,9 +141,10 @@ class Backend:
 
     async def act(self, action: Action, actor: Actor) -> Outcome:
         """What runs is what the plan showed: it is made anew, and refused where it would do something else by now.
-        Where somebody changes the configuration at that moment, it is made once more.
+        Where somebody changes the configuration at that moment, it is made again, within RETRY_WINDOW_S.
         """
         running: subprocess.Popen[bytes] | None = None
+        retry_until_s = time.monotonic() + RETRY_WINDOW_S
         for _ in range(TRIES):
             made = await self._draft(action)
             plan = made.plan
@@ -156,7 +158,7 @@ class Backend:
                 running = planner.begin(made.order)
                 break
             plan = replace(plan, refused=await planner.carry_out(made))
-            if plan.refused is None or plan.refused.code != "state-changed":
+            if plan.refused is None or plan.refused.code != "state-changed" or time.monotonic() > retry_until_s:
                 break
         if plan.refused is not None:
             return Outcome(accepted=False, plan=plan)

@@ -203,10 +203,12 @@ asyncio.run(main())
 
 
 @pytest.mark.slow
+@pytest.mark.exclusive  # a command succeeds only if it is planned between two writes of the other tool
 @pytest.mark.timeout(420)
 def test_two_people_at_once_lose_no_change_of_each_other(c: Cluster) -> None:
     """ClusterLabs/crmsh#1201 and #63: a change by one tool undid another's, or failed whenever the cluster was busy."""
     ran = c.run("node1", sys.executable, "-c", TOGETHER, timeout=400)
+    assert ran.code == 0, ran.err
     done, refused, written = map(int, ran.out.split())
     print(f"{done} orders carried out and {refused} refused beside {written} changes of the other one")
     assert done == 200 and written > 100
