@@ -25,7 +25,7 @@ def readable(path: Path, command: str) -> tuple[ClusterConfig, Keyring, tuple[Pr
     loaded = load(path.absolute())
     if loaded.config is None or loaded.keys is None:
         wrong = next(problem for problem in loaded.problems if problem.severity is Severity.ERROR)
-        place = path.absolute() / wrong.where.file  # which is the directory itself where that is missing
-        where = f"{place}:{wrong.where.line}" if wrong.where.line else place
+        place = path.absolute() / wrong.location.file  # which is the directory itself where that is missing
+        where = f"{place}:{wrong.location.line}" if wrong.location.line else place
         raise ControlError(f"{command}-wrong", where=where, what=say(wrong.code, **dict(wrong.args)), path=path)
     return loaded.config, loaded.keys, loaded.problems

@@ -23,7 +23,7 @@ from hbcore.agents.metadata import Description
 from hbcore.agents.script import Run
 from hbcore.agents.search_path import MAX_LISTING, listing
 from hbcore.model.config import SECOND, Resource
-from hbcore.model.events import Outcome
+from hbcore.model.events import OperationOutcome
 
 NOTHING = Description()
 CLASSES = ("script", "lsb", "ocf", "systemd")
@@ -126,7 +126,9 @@ class Catalogue:
         run = Run(agent.path, agent.kind, (), "meta-data", {**self._environment, **told})
         result = await run.result(timeout_ns)
         path = str(agent.path)
-        found = await asyncio.to_thread(metadata.of_xml, result.printed) if result.outcome is Outcome.OK else None
+        found = (
+            await asyncio.to_thread(metadata.of_xml, result.printed) if result.outcome is OperationOutcome.OK else None
+        )
         if found is None:
             code = "-" if result.code is None else str(result.code)
             said = output.last_words(result.output) or "-"

@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from enum import StrEnum
 
-from hbcore.model.events import Outcome
+from hbcore.model.events import OperationOutcome
 
 
 class Kind(StrEnum):
@@ -22,17 +22,26 @@ class Kind(StrEnum):
 
 
 # LSB 5.0, "Init Script Actions": 0 running, 1 and 2 dead with a pid or lock file left, 3 not running, 4 unknown.
-_LSB_STATUS = {0: Outcome.RUNNING, 1: Outcome.STOPPED, 2: Outcome.STOPPED, 3: Outcome.STOPPED}
+_LSB_STATUS = {
+    0: OperationOutcome.RUNNING,
+    1: OperationOutcome.STOPPED,
+    2: OperationOutcome.STOPPED,
+    3: OperationOutcome.STOPPED,
+}
 # OCF resource agent API 1.1, "Exit status codes", of `monitor`: 0 runs, 7 does not; 8 and 9 are of promotable ones, 190
 # and 191 run degraded. What is not installed (5) runs nowhere here. All others: it failed, and may be half there.
 _OCF_MONITOR = {
-    0: Outcome.RUNNING, 8: Outcome.RUNNING, 190: Outcome.RUNNING, 191: Outcome.RUNNING,
-    5: Outcome.STOPPED, 7: Outcome.STOPPED,
-}  # fmt: skip
+    0: OperationOutcome.RUNNING,
+    8: OperationOutcome.RUNNING,
+    190: OperationOutcome.RUNNING,
+    191: OperationOutcome.RUNNING,
+    5: OperationOutcome.STOPPED,
+    7: OperationOutcome.STOPPED,
+}
 # org.freedesktop.systemd1.Unit, ActiveState. One that is "activating" again and again does not run.
 _UNIT = {
-    "active": Outcome.RUNNING, "reloading": Outcome.RUNNING, "refreshing": Outcome.RUNNING,
-    "inactive": Outcome.STOPPED, "failed": Outcome.STOPPED,
+    "active": OperationOutcome.RUNNING, "reloading": OperationOutcome.RUNNING, "refreshing": OperationOutcome.RUNNING,
+    "inactive": OperationOutcome.STOPPED, "failed": OperationOutcome.STOPPED,
 }  # fmt: skip
 
 # What heartbeat reads as "running" where it stands as a word of its own, and what makes a person doubt that.
@@ -46,29 +55,29 @@ _HEARTBEATS_NO = re.compile(r"[Nn][Oo][Tt] [Rr]unning")
 _SHELL_FAILED = (126, 127)  # the shell could not run it
 
 
-def of_exit(code: int) -> Outcome:
+def of_exit(code: int) -> OperationOutcome:
     """start, stop: 0 is success, any other exit is not."""
-    return Outcome.OK if code == 0 else Outcome.FAILED
+    return OperationOutcome.OK if code == 0 else OperationOutcome.FAILED
 
 
-def of_status(kind: Kind, code: int, said: str) -> Outcome:
+def of_status(kind: Kind, code: int, said: str) -> OperationOutcome:
     """`code` is the exit code, negative for a signal; `said` what it printed on stdout."""
     if code < 0 or code in _SHELL_FAILED:
-        return Outcome.UNKNOWN
+        return OperationOutcome.UNKNOWN
     if kind is Kind.OCF:
-        return _OCF_MONITOR.get(code, Outcome.FAILED)
+        return _OCF_MONITOR.get(code, OperationOutcome.FAILED)
     if kind is Kind.LSB:
         told = code != 0 or _VAGUE.search(said)  # many scripts know no status, and exit with 0 whatever they are asked
-        return _LSB_STATUS.get(code, Outcome.UNKNOWN) if told else Outcome.UNPROVED
+        return _LSB_STATUS.get(code, OperationOutcome.UNKNOWN) if told else OperationOutcome.RUNNING_UNVERIFIED
     return _of_words(code, said)
 
 
-def of_unit(active: str) -> Outcome:
+def of_unit(active: str) -> OperationOutcome:
     """`active`: ActiveState; what is between two states is not known yet."""
-    return _UNIT.get(active, Outcome.UNKNOWN)
+    return _UNIT.get(active, OperationOutcome.UNKNOWN)
 
 
-def _of_words(code: int, said: str) -> Outcome:
+def _of_words(code: int, said: str) -> OperationOutcome:
     """The exit code decides nothing alone; where the words are vague or contradict each other it settles them.
 
     | printed                                          | heartbeat | here                                    |
@@ -84,9 +93,9 @@ def _of_words(code: int, said: str) -> Outcome:
     rest = _DENIES.sub(" ", said)
     denies = rest != said
     if _CLEAR.search(rest) and not denies:
-        return Outcome.RUNNING
+        return OperationOutcome.RUNNING
     if _VAGUE.search(rest):
-        return {0: Outcome.RUNNING, 3: Outcome.STOPPED}.get(code, Outcome.UNKNOWN)
+        return {0: OperationOutcome.RUNNING, 3: OperationOutcome.STOPPED}.get(code, OperationOutcome.UNKNOWN)
     if denies and _CLEAR.search(_HEARTBEATS_NO.sub(" ", said)):
-        return Outcome.STOPPED if code == 3 else Outcome.UNKNOWN
-    return Outcome.STOPPED
+        return OperationOutcome.STOPPED if code == 3 else OperationOutcome.UNKNOWN
+    return OperationOutcome.STOPPED

@@ -16,7 +16,7 @@ from urllib.parse import quote
 
 from msgspec import Struct
 
-from hbcore.model.events import Outcome
+from hbcore.model.events import OperationOutcome
 from hbcore.redact import masked
 
 TAIL = 64 << 10  # bytes kept of what was printed
@@ -111,7 +111,7 @@ class Output(Struct, frozen=True):
     group: str
     resource: str
     operation: str
-    outcome: Outcome
+    outcome: OperationOutcome
     code: int | None
     said: str
     ended_s: float

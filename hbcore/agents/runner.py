@@ -25,21 +25,23 @@ from hbcore.agents.output import Output, Outputs, raw_of
 from hbcore.agents.script import Result, Run, environment
 from hbcore.model import effects
 from hbcore.model.config import Address, Resource
-from hbcore.model.events import Done, Outcome
+from hbcore.model.events import OperationFinished, OperationOutcome
 from hbcore.redact import masked
 
 if TYPE_CHECKING:
     from hbcore.agents.systemd import Systemd
 
-Finding = tuple[Outcome, str, Mapping[str, str]]  # outcome, code for `words`, its arguments
+Finding = tuple[OperationOutcome, str, Mapping[str, str]]  # outcome, code for `words`, its arguments
 Say = Callable[..., str]
 
 _IN_WORDS = (Kind.HEARTBEAT, Kind.LSB)  # answer in words, or by codes that many init scripts get wrong
 _NOT_BEGUN = ("resource-late", "resource-hangs", "address-late")
 _TOLD = {
-    Outcome.OK: "script-done", Outcome.RUNNING: "script-running", Outcome.STOPPED: "script-stopped",
-    Outcome.UNPROVED: "script-unproved",
-}  # fmt: skip
+    OperationOutcome.OK: "script-done",
+    OperationOutcome.RUNNING: "script-running",
+    OperationOutcome.STOPPED: "script-stopped",
+    OperationOutcome.RUNNING_UNVERIFIED: "script-unproved",
+}
 
 
 # Sentences that say what the script printed. Where it printed nothing, the code ends with "-silent".
@@ -108,7 +110,7 @@ class Runner:
         timeout_ns: int,
         not_after_ns: int = 0,
         group: str = "",
-    ) -> Done:
+    ) -> OperationFinished:
         """`operation`: start | stop | status. Different resources run side by side, one resource's operations in order;
         a status that is under way when its resource is to start or stop is out of date, and ended.
 
@@ -126,14 +128,18 @@ class Runner:
             overtaken.kill()
         async with self._turn.setdefault(resource.name, asyncio.Lock()):
             if not_after_ns and self._now_ns() > not_after_ns:
-                finding: Finding = (Outcome.LATE, "resource-late", {"resource": resource.name})
+                finding: Finding = (OperationOutcome.LATE, "resource-late", {"resource": resource.name})
             else:
                 agent = find(resource, self._places)
                 sure = isinstance(agent, Agent) and agent.kind not in _IN_WORDS
                 finding, result = await self._agent(agent, resource, operation, timeout_ns)
-        return self._done(effects.Run(op_id, group, resource, operation, timeout_ns), asked, finding, result, sure=sure)
+        return self._done(
+            effects.RunOperation(op_id, group, resource, operation, timeout_ns), asked, finding, result, sure=sure
+        )
 
-    async def run_addresses(self, runs: Sequence[effects.Run], valid_s: Mapping[str, int | None]) -> list[Done]:
+    async def run_addresses(
+        self, runs: Sequence[effects.RunOperation], valid_s: Mapping[str, int | None]
+    ) -> list[OperationFinished]:
         """One operation on many addresses at once, each with an answer of its own, as from `run`; a start may also give
         UNREADY (an address has no place on this host now: nothing was done).
 
@@ -146,7 +152,9 @@ class Runner:
             findings = await self._addressed(runs, valid_s)
         return [self._done(run, asked, finding) for run, finding in zip(runs, findings, strict=True)]
 
-    async def _addressed(self, runs: Sequence[effects.Run], valid_s: Mapping[str, int | None]) -> list[Finding]:
+    async def _addressed(
+        self, runs: Sequence[effects.RunOperation], valid_s: Mapping[str, int | None]
+    ) -> list[Finding]:
         wanted = [run.resource.address for run in runs if run.resource.address is not None]
         assert len(wanted) == len(runs), "an address resource has an address"
         match runs[0].operation:
@@ -160,19 +168,25 @@ class Runner:
         try:
             return await asyncio.wait_for(doing, min(run.timeout_ns for run in runs) / 1e9)
         except TimeoutError:
-            return [(Outcome.UNKNOWN, "address-timeout", {"ip": one.ip}) for one in wanted]
+            return [(OperationOutcome.UNKNOWN, "address-timeout", {"ip": one.ip}) for one in wanted]
         except OSError as error:  # no netlink socket to ask with
             why = os.strerror(error.errno or 0)
-            return [(Outcome.UNKNOWN, "address-unknown", {"ip": one.ip, "why": why}) for one in wanted]
+            return [(OperationOutcome.UNKNOWN, "address-unknown", {"ip": one.ip, "why": why}) for one in wanted]
 
     def _done(
-        self, run: effects.Run, asked_ns: int, finding: Finding, result: Result | None = None, *, sure: bool = True
-    ) -> Done:
+        self,
+        run: effects.RunOperation,
+        asked_ns: int,
+        finding: Finding,
+        result: Result | None = None,
+        *,
+        sure: bool = True,
+    ) -> OperationFinished:
         outcome, code, args = finding
         named = {"group": run.group, "resource": run.resource.name}
         said = self._say(code, **{**named, **{name: masked(text) for name, text in args.items()}})
         took_ns = self._now_ns() - asked_ns
-        if code not in _NOT_BEGUN and outcome is not Outcome.UNREADY:
+        if code not in _NOT_BEGUN and outcome is not OperationOutcome.NOT_READY:
             exit_code, printed = (result.code, result.output) if result else (None, "")
             self.outputs.put(
                 Output(
@@ -180,7 +194,7 @@ class Runner:
                     raw_of(printed),
                 )
             )  # fmt: skip
-        return Done(run.op, outcome, said, took_ns, sure)
+        return OperationFinished(run.op, outcome, said, took_ns, sure)
 
     def end_orphans(self) -> int:
         """End what a former daemon left running. To be called before anything is asked; how many there were."""
@@ -201,12 +215,12 @@ class Runner:
     async def _agent(
         self, agent: Agent | Missing, resource: Resource, operation: str, timeout_ns: int
     ) -> tuple[Finding, Result | None]:
-        unsure = Outcome.FAILED if operation == "start" else Outcome.UNKNOWN
+        unsure = OperationOutcome.FAILED if operation == "start" else OperationOutcome.UNKNOWN
         if hangs := self._hanging(_service(resource)):
             args = {"resource": resource.name, "operation": operation, "former": hangs[0], "pids": hangs[1]}
             return (unsure, "resource-hangs", args), None
         if isinstance(agent, Missing):
-            outcome = Outcome.UNREADY if operation == "status" else unsure  # it says nothing of what runs
+            outcome = OperationOutcome.NOT_READY if operation == "status" else unsure  # it says nothing of what runs
             return (outcome, "resource-without-script", {"kind": resource.kind, "path": agent.path or "-"}), None
         if agent.kind is Kind.DIRECTOR and self._directors is not None:
             return await self._directors(agent.path, operation, timeout_ns / 1e9), None
@@ -225,7 +239,12 @@ class Runner:
         if result.hung is not None:
             self._hung.setdefault(_service(resource), []).append(result.hung)
         said = [output.last_words(result.output)]
-        if operation == "start" and result.outcome is Outcome.FAILED and self._full and (places := await self._full()):
+        if (
+            operation == "start"
+            and result.outcome is OperationOutcome.FAILED
+            and self._full
+            and (places := await self._full())
+        ):
             said.insert(0, self._say("no-room", places=", ".join(places)))
         told = _told(result, agent.path, operation, timeout_ns, " | ".join(filter(None, said)) or "-")
         return (result.outcome, *told), result
@@ -277,7 +296,7 @@ def _told(result: Result, path: Path, operation: str, timeout_ns: int, said: str
     elif result.code in _SENT:
         code = "script-ended"
     else:
-        unknown = result.outcome is Outcome.UNKNOWN
+        unknown = result.outcome is OperationOutcome.UNKNOWN
         code = "script-unclear" if unknown else _TOLD.get(result.outcome, "script-failed")
     return f"{code}-silent" if code in _ADDING and args["said"] == "-" else code, args
 

@@ -22,7 +22,7 @@ from hbcore.agents import exit_status, ocf, orphans
 from hbcore.agents.exit_status import Kind
 from hbcore.agents.orphans import Hung, members
 from hbcore.agents.output import Capture
-from hbcore.model.events import Outcome
+from hbcore.model.events import OperationOutcome
 
 BOUND_S = 0.02  # how often a growing output is looked at
 REAP_S = 2.0  # a killed process that does not end by then hangs in the kernel
@@ -46,7 +46,7 @@ class Result(Struct, frozen=True):
     clean; `printed`: of stdout alone, where the operation is one of ANSWERED. `hung`: what SIGKILL did not end.
     """
 
-    outcome: Outcome
+    outcome: OperationOutcome
     code: int | None
     took_ns: int
     output: str
@@ -122,7 +122,7 @@ class Run:
             self._kill_group()
             hung = await self._left(process, (out, err))
             why = "hung" if hung else "killed" if self._killed else "timeout"
-            return Result(Outcome.UNKNOWN, None, _since(begun), _both(out.tail(), out, err), why, hung=hung)
+            return Result(OperationOutcome.UNKNOWN, None, _since(begun), _both(out.tail(), out, err), why, hung=hung)
         except asyncio.CancelledError:
             self._kill_group()
             await ended(process, REAP_S, ())  # reap it, so that no zombie remains
@@ -189,7 +189,7 @@ class Run:
 
     def _unrun(self, error: OSError, begun: float) -> Result:
         """A script that cannot be run started nothing; whether its service runs, or was stopped, is not known."""
-        outcome = Outcome.FAILED if self._operation == "start" else Outcome.UNKNOWN
+        outcome = OperationOutcome.FAILED if self._operation == "start" else OperationOutcome.UNKNOWN
         return Result(outcome, None, _since(begun), "", errno.errorcode.get(error.errno or 0, "EIO"))
 
 

@@ -21,7 +21,7 @@ from dbus_fast.errors import DBusError
 
 from hbcore.agents import exit_status, orphans
 from hbcore.agents.output import last_words
-from hbcore.model.events import Outcome
+from hbcore.model.events import OperationOutcome
 
 SERVICE = "org.freedesktop.systemd1"
 MANAGER = f"{SERVICE}.Manager"
@@ -44,7 +44,7 @@ RECENT = 64  # ends of jobs kept for whoever has not learned its job's name yet
 NO_PROCESSES = (f"{SERVICE}.NoSuchUnit", "org.freedesktop.DBus.Error.UnknownMethod")
 
 Printed = Callable[..., Awaitable[bytes | None]]  # hbcore.host.process.run.asked
-Said = tuple[Outcome, str, dict[str, str]]  # outcome, code for `words`, its arguments
+Said = tuple[OperationOutcome, str, dict[str, str]]  # outcome, code for `words`, its arguments
 
 
 class Systemd:
@@ -64,13 +64,13 @@ class Systemd:
         act: dict[str, Callable[[str], Awaitable[Said]]] = {
             "start": self._start, "stop": self._stop, "status": self._status,
         }  # fmt: skip
-        unsure = Outcome.FAILED if operation == "start" else Outcome.UNKNOWN
+        unsure = OperationOutcome.FAILED if operation == "start" else OperationOutcome.UNKNOWN
         try:
             async with asyncio.timeout(timeout_s):
                 return await act[operation](unit)
         except TimeoutError:
             args = {"unit": unit, "operation": operation, "seconds": f"{timeout_s:g}"}
-            return Outcome.UNKNOWN, "unit-timeout", args
+            return OperationOutcome.UNKNOWN, "unit-timeout", args
         except DBusError as error:
             return unsure, "unit-refused", {"unit": unit, "operation": operation, "why": str(error.text)}
         except (OSError, EOFError) as error:
@@ -86,19 +86,19 @@ class Systemd:
     async def _start(self, unit: str) -> Said:
         _, code, args = await self._status(unit)
         if code == "unit-hangs":
-            return Outcome.FAILED, code, args
+            return OperationOutcome.FAILED, code, args
         await self._adopt(unit)
         return await self._job("StartUnit", unit, "start")
 
     async def _stop(self, unit: str) -> Said:
         """What counts is the unit's state: after its job it may have been started again, or hang in the kernel."""
         said = await self._job("StopUnit", unit, "stop")
-        if said[0] is not Outcome.OK:
+        if said[0] is not OperationOutcome.OK:
             return said
         outcome, code, args = await self._status(unit)
-        if outcome is Outcome.STOPPED:
+        if outcome is OperationOutcome.STOPPED:
             return said
-        return Outcome.FAILED if outcome is Outcome.RUNNING else outcome, code, args
+        return OperationOutcome.FAILED if outcome is OperationOutcome.RUNNING else outcome, code, args
 
     async def _status(self, unit: str) -> Said:
         (path,) = await self._call(PATH, MANAGER, "LoadUnit", "s", [unit])
@@ -107,14 +107,14 @@ class Systemd:
         )
         said = str(state.value)
         found: Said = (exit_status.of_unit(said), "unit-state", {"unit": unit, "state": said})
-        return await self._unless_hanging(unit, found) if found[0] is Outcome.STOPPED else found
+        return await self._unless_hanging(unit, found) if found[0] is OperationOutcome.STOPPED else found
 
     async def _unless_hanging(self, unit: str, said: Said) -> Said:
         """Systemd calls a unit failed, thus stopped, although what it killed last did not end (TimeoutStopSec=)."""
         if before := await self._asleep(unit):
             await asyncio.sleep(HANGS_S)
             if left := before & await self._asleep(unit):
-                return Outcome.UNKNOWN, "unit-hangs", {"unit": unit, "pids": ", ".join(map(str, sorted(left)))}
+                return OperationOutcome.UNKNOWN, "unit-hangs", {"unit": unit, "pids": ", ".join(map(str, sorted(left)))}
         return said
 
     async def _asleep(self, unit: str) -> set[int]:
@@ -137,9 +137,9 @@ class Systemd:
             self._ends.pop(job, None)
         args = {"unit": unit, "operation": operation, "result": result}
         if result == "done":
-            return Outcome.OK, "unit-job", args
+            return OperationOutcome.OK, "unit-job", args
         said = await self._last_words(unit)
-        return Outcome.FAILED, "unit-failed" if said else "unit-job", {**args, "said": said}
+        return OperationOutcome.FAILED, "unit-failed" if said else "unit-job", {**args, "said": said}
 
     async def _last_words(self, unit: str) -> str:
         """What it wrote to the journal, "" where that cannot be read."""

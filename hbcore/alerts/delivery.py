@@ -30,7 +30,7 @@ from hbcore.config.syntax.lines import Findings
 from hbcore.messages import i18n, say
 from hbcore.messages.i18n import retold
 from hbcore.messages.time_format import clock, span
-from hbcore.model.config import AlertTarget, Problem, Where
+from hbcore.model.config import AlertTarget, Problem, SourceLocation
 
 LIMIT_S = 25.0  # below hbcore.alerts.dispatcher.LIMIT_S
 LEAST = 4  # letters of a word in an address that may be a secret
@@ -66,7 +66,7 @@ def deliver(errand: Errand) -> list[Reached]:
     missing: list[tuple[Address, list[Message]]] = []
     answers: dict[str, str] = {}
     for target in opened(errand.targets):
-        place = placed(target.where)
+        place = placed(target.location)
         try:
             address = understood(target)
         except Unusable as error:
@@ -131,8 +131,8 @@ def understood(target: AlertTarget) -> Address:
     host = f"{scheme}://{veiled.netloc.rpartition('@')[2]}"
     words = {word for word in re.split(r"[/:@?&=#,;+]", f"{target.to} {unquote(target.to)}") if len(word) >= LEAST}
     return Address(
-        placed(target.where),
-        f"{host} ({placed(target.where)})",
+        placed(target.location),
+        f"{host} ({placed(target.location)})",
         tuple(word for word in words if word not in host),
         send,
     )
@@ -147,7 +147,7 @@ def _veils(address: Address) -> bool:
     return _spelt(address.send, privacy=True) != _spelt(address.send, privacy=False)
 
 
-def placed(where: Where) -> str:
+def placed(where: SourceLocation) -> str:
     return f"{where.file}:{where.line}"
 
 
@@ -229,14 +229,14 @@ def problems(targets: Sequence[AlertTarget]) -> tuple[Problem, ...]:
     """For `hbctl check`. Nothing is sent."""
     found: list[Problem] = []
     for target in opened(targets):
-        told = Findings(target.where.file)
+        told = Findings(target.location.file)
         try:
             address = understood(target)
         except Unusable as error:
-            told.warning(target.where.line, "alert-unusable", why=error)
+            told.warning(target.location.line, "alert-unusable", why=error)
         else:
-            if target.where.file == OPTIONAL and _veils(address):
-                told.warning(target.where.line, "alert-token")
+            if target.location.file == OPTIONAL and _veils(address):
+                told.warning(target.location.line, "alert-token")
         found += told.close()
     return tuple(found)
 

@@ -26,7 +26,7 @@ from hbcore.api.schema import Alarm, Event, Status
 from hbcore.host.process.run import told
 from hbcore.messages import say
 from hbcore.model.config import AlertTarget
-from hbcore.model.effects import Note
+from hbcore.model.effects import LogEvent
 
 SENT, END_SENT = "alert-sent", "alert-end-sent"  # events: the other nodes learn by them what was told
 ORDERED_OFF = ("asked-fence", "asked-power-off")
@@ -57,7 +57,7 @@ class Alerts:
 
     def __init__(
         self, targets: tuple[AlertTarget, ...], path: Path, *, status: Callable[[], Status],
-        generation: Callable[[], int], standby: Callable[[str], bool], note: Callable[[Note], None],
+        generation: Callable[[], int], standby: Callable[[str], bool], note: Callable[[LogEvent], None],
     ) -> None:  # fmt: skip
         self._targets, self._path = targets, path
         self._status, self._generation, self._standby, self._note = status, generation, standby, note
@@ -205,11 +205,11 @@ class Alerts:
             return one
         if places and not one.reached:
             cause = next((cause_of(i) for i in self._kept.book.values() if i.about == one.about), one.title)
-            self._note(Note(END_SENT if one.over else SENT, (("cause", cause),), about=one.about))
+            self._note(LogEvent(END_SENT if one.over else SENT, (("cause", cause),), about=one.about))
         return None if whole else replace(one, reached=tuple({*one.reached, *places}), late=True)
 
     def _complain(self, place: str, code: str, **args: str) -> None:
         """Once, until it works again."""
         if place not in self._errors:
-            self._note(Note(code, tuple(args.items()), "warning", "failure"))
+            self._note(LogEvent(code, tuple(args.items()), "warning", "failure"))
         self._errors[place] = args["why"]

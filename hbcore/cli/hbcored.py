@@ -144,7 +144,7 @@ def _be_alone(config: ClusterConfig) -> None:
     """
     end_s = time.monotonic() + RIVAL_S
     while True:
-        links = UdpLinks([link for link in config.links if link.on_network], config.timing, clock)
+        links = UdpLinks([link for link in config.links if link.is_network], config.timing, clock)
         links.open()
         busy = [health.details for health in links.health.values() if health.trouble == "link-port-busy"]
         links.close()
@@ -206,13 +206,13 @@ def _rereader(start: Start) -> Callable[[], tuple[Keyring | None, list[Told]]]:
     def reread() -> tuple[Keyring | None, list[Told]]:
         """SIGHUP: new keys where authkeys is right; other files are compared, not taken."""
         loaded = load(start.config_dir, start.node)
-        wrong = [p for p in loaded.problems if p.where.file == "authkeys" and p.severity is Severity.ERROR]
+        wrong = [p for p in loaded.problems if p.location.file == "authkeys" and p.severity is Severity.ERROR]
         notes = []
         if loaded.keys is None:
             line = render(wrong)[0] if wrong else "authkeys"
             notes.append(Told("keys-kept", (("problem", line),), "error", "config"))
         else:
-            sign = loaded.keys.signer
+            sign = loaded.keys.signing_key
             notes.append(Told("keys-taken", (("id", str(sign.id)), ("method", sign.method.value)), "info", "config"))
         was, now = start.config, loaded.config
         if now is None or (now.digest(), now.respawn) != (was.digest(), was.respawn):

@@ -22,18 +22,18 @@ from hbcore.config.syntax.lines import Findings, nearest
 from hbcore.config.syntax.values import spell
 from hbcore.model import serial_timing
 from hbcore.model.config import (
-    Chosen,
+    AppliedDefault,
     ClusterConfig,
     GroupDef,
-    Guard,
-    Link,
+    GuardMode,
+    LinkConfig,
     Media,
     Problem,
     Resource,
     Severity,
+    SourceLocation,
     Timing,
     Weight,
-    Where,
 )
 from hbcore.model.timing import STANDARD
 
@@ -77,7 +77,7 @@ def drafted(
         members.voting(texts.ha_cf.nodes, witness, texts.ha_cf.links, len(texts.groups), ha)
     for device in texts.yaml.fencing:
         if counted and device.node not in nodes:
-            members.unknown(device.node, nodes, device.where.line, yaml)
+            members.unknown(device.node, nodes, device.location.line, yaml)
     if len(nodes) == members.LEAST_NODES and texts.yaml.majority_line:
         yaml.warning(texts.yaml.majority_line, "majority-of-two", nodes=" and ".join(nodes))
     _pings(texts.ha_cf, ha)
@@ -86,7 +86,7 @@ def drafted(
         texts.yaml.profile_line, *_carried(texts.ha_cf.links, len(texts.groups)),
     )  # fmt: skip
     if texts.ha_cf.auto_failback is None:
-        chosen = (*chosen, Chosen("auto_failback", "on", "legacy", texts.yaml.profile or "standard"))
+        chosen = (*chosen, AppliedDefault("auto_failback", "on", "legacy", texts.yaml.profile or "standard"))
     if len(nodes) >= members.LEAST_NODES and not texts.ha_cf.node_lost:  # else every group would follow from it
         _owners(texts.groups, nodes, witness, res)
     _addresses(texts, res)
@@ -114,7 +114,7 @@ def drafted(
         links=texts.ha_cf.links,
         pings=tuple(p.word for p in texts.ha_cf.pings),
         ping_groups=texts.ha_cf.ping_groups,
-        witness=witness,
+        witnesses=witness,
         majority=texts.yaml.majority_line > 0,
         fencing=texts.yaml.fencing,
         alerts=texts.yaml.alerts,
@@ -125,7 +125,7 @@ def drafted(
         logfile=texts.ha_cf.logfile,
         debugfile=texts.ha_cf.debugfile,
         logfacility=texts.ha_cf.logfacility,
-        chosen=chosen,
+        applied_defaults=chosen,
         respawn=texts.ha_cf.respawn,
     )
     return config, problems
@@ -139,9 +139,17 @@ def _group(
         weight, why, of = tag.weight, "weight-tagged", f"{files[2]}:{tag.weight_line}"
     resources = group.resources if tag is None else _cared(group, tag, found)
     return GroupDef(
-        group.name, prefer, resources, weight, why, of, Where(files[1], group.line), title=tag.title if tag else "",
-        takeover_ns=tag.takeover_ns if tag else 0, failback=tag.failback if tag else None,
-    )  # fmt: skip
+        group.name,
+        prefer,
+        resources,
+        weight,
+        why,
+        of,
+        SourceLocation(files[1], group.line),
+        title=tag.title if tag else "",
+        takeover_delay_ns=tag.takeover_ns if tag else 0,
+        failback=tag.failback if tag else None,
+    )
 
 
 def _cared(group: GroupLine, tag: Tag, found: Findings) -> tuple[Resource, ...]:
@@ -156,7 +164,7 @@ def _cared(group: GroupLine, tag: Tag, found: Findings) -> tuple[Resource, ...]:
         elif resource.address is not None:
             found.error(cared.line, "care-address", resource=cared.resource)
         else:
-            resources[resource.name] = replace(resource, care=cared.care)
+            resources[resource.name] = replace(resource, policy=cared.care)
     return tuple(resources.values())
 
 
@@ -171,31 +179,31 @@ def _own_name(texts: Texts, me: str | None, found: Findings) -> None:
 
 
 def _pings(ha: HaCf, found: Findings) -> None:
-    peers = {link.target: link.where.line for link in ha.links if link.to_peer}
+    peers = {link.target: link.location.line for link in ha.links if link.is_unicast}
     for ping in ha.asked:
         if ping.word in peers:
             found.error(ping.line, "ping-is-peer", word=ping.word, other=peers[ping.word])
 
 
-def _carried(links: Sequence[Link], groups: int) -> tuple[Timing, str]:
+def _carried(links: Sequence[LinkConfig], groups: int) -> tuple[Timing, str]:
     """The times of profile standard, or longer ones that every serial line carries; and what to call them."""
     times, name = STANDARD, "standard"
     for link in links:
-        if link.media is Media.SERIAL and not serial_timing.carries(times, groups, link.baud):
-            least = serial_timing.least_timing(times, groups, link.baud)
+        if link.media is Media.SERIAL and not serial_timing.can_sustain_lease(times, groups, link.baud):
+            least = serial_timing.min_timing(times, groups, link.baud)
             times = replace(times, keepalive_ns=least.keepalive_ns, deadtime_ns=least.deadtime_ns)
             name = f"standard, as slow as {link.device} at {link.baud} baud,"
     return times, name
 
 
-def _serial(links: Sequence[Link], groups: int, times: Timing, found: Findings) -> None:
+def _serial(links: Sequence[LinkConfig], groups: int, times: Timing, found: Findings) -> None:
     """A serial line alone can keep the cluster whole, or it is refused: a peer heard one-way now and then is worse."""
     for link in links:
-        if link.media is not Media.SERIAL or serial_timing.carries(times, groups, link.baud):
+        if link.media is not Media.SERIAL or serial_timing.can_sustain_lease(times, groups, link.baud):
             continue
-        least, faster = serial_timing.least_timing(times, groups, link.baud), serial_timing.least_baud(times, groups)
+        least, faster = serial_timing.min_timing(times, groups, link.baud), serial_timing.min_baud(times, groups)
         found.error(
-            link.where.line, "serial-slow" if faster else "serial-slow-only", device=link.device, baud=link.baud,
+            link.location.line, "serial-slow" if faster else "serial-slow-only", device=link.device, baud=link.baud,
             groups=groups, keepalive=spell(times.keepalive_ns), deadtime=spell(times.deadtime_ns),
             longer=spell(least.keepalive_ns), later=spell(least.deadtime_ns), faster=faster,
         )  # fmt: skip
@@ -222,7 +230,7 @@ def _owners(groups: Sequence[GroupLine], nodes: Sequence[str], witness: Sequence
 def _addresses(texts: Texts, found: Findings) -> None:
     """A virtual address belongs to one resource, and to nothing that must answer from one fixed machine."""
     pings = {p.word: p.line for p in texts.ha_cf.asked}
-    peers = {link.target: link.where.line for link in texts.ha_cf.links if link.to_peer}
+    peers = {link.target: link.location.line for link in texts.ha_cf.links if link.is_unicast}
     seen: dict[str, int] = {}
     for group in texts.groups:
         for resource, line in zip(group.resources, group.places, strict=True):
@@ -277,18 +285,18 @@ def _tags(texts: Texts, found: Findings) -> dict[str, Tag]:
 
 def _guarded(groups: tuple[GroupDef, ...], texts: Texts, tags: dict[str, Tag], found: Findings) -> tuple[GroupDef, ...]:
     """The groups with their guard: the tag's, else the file's where it can hold. One that cannot work is refused."""
-    asked = texts.yaml.guard or Guard.AUTO
+    asked = texts.yaml.guard or GuardMode.AUTO
     lost = texts.haresources_failed or not groups  # then that was told
-    if asked is Guard.REQUIRED and not lost and not any(g.can_be_gated for g in groups):
+    if asked is GuardMode.REQUIRED and not lost and not any(g.can_be_gated for g in groups):
         found.error(texts.yaml.guard_line, "guard-nothing")
     out = []
     for group in groups:
         tag = tags.get(group.name)
         guard = tag.guard if tag is not None and tag.guard is not None else asked
-        if guard is Guard.REQUIRED and not group.can_be_gated:
+        if guard is GuardMode.REQUIRED and not group.can_be_gated:
             if tag is not None and tag.guard is guard:
                 heavy = group.weight is Weight.HEAVY
                 found.error(tag.guard_line, "guard-heavy" if heavy else "guard-no-address", group=group.name)
-            guard = Guard.AUTO
+            guard = GuardMode.AUTO
         out.append(replace(group, guard=guard))
     return tuple(out)

@@ -61,7 +61,7 @@ def load(config_dir: Path, node: str | None = None) -> Loaded:
     )
     draft, crossed = cluster.drafted(texts, node)
     problems += (*ha_problems, *res_problems, *yaml_problems, *crossed)
-    problems.sort(key=lambda p: (p.where.file, p.where.line))
+    problems.sort(key=lambda p: (p.location.file, p.location.line))
     return Loaded(draft if cluster.is_whole(draft, problems) else None, keys, tuple(problems), draft)
 
 

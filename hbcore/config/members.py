@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from hbcore.config.syntax.lines import Findings, Placed, nearest
-from hbcore.model.config import Link, Media
-from hbcore.model.heartbeat import MAX_NODES, most_groups
+from hbcore.model.config import LinkConfig, Media
+from hbcore.model.heartbeat import MAX_NODES, max_groups
 
 LEAST_NODES = 2
 MOST_NODES = MAX_NODES
@@ -73,7 +73,7 @@ def order(
 
 
 def voting(
-    nodes: Sequence[Placed], witness: Sequence[str], links: Sequence[Link], groups: int, found: Findings
+    nodes: Sequence[Placed], witness: Sequence[str], links: Sequence[LinkConfig], groups: int, found: Findings
 ) -> None:
     """What more than two nodes need: ways that reach all of them, room for all groups in their heartbeats, and better
     an odd number of votes.
@@ -81,11 +81,11 @@ def voting(
     count = len(nodes)
     if count <= 2:
         return
-    if groups > (most := most_groups(count)):
+    if groups > (most := max_groups(count)):
         found.error(nodes[-1].line, "group-many-nodes", count=count, groups=groups, limit=most)
     for link in links:
         if link.media is Media.SERIAL:
-            found.error(link.where.line, "serial-many", device=link.device, count=count)
+            found.error(link.location.line, "serial-many", device=link.device, count=count)
     if count % 2 == 0 and count < MAX_NODES:
         found.note(
             nodes[-1].line, "votes-even-witness" if witness else "votes-even", count=count, majority=count // 2 + 1,

@@ -16,8 +16,8 @@ from msgspec.structs import replace
 from hbcore.config.syntax.lines import Findings
 from hbcore.config.syntax.values import show, spell
 from hbcore.engine.membership.peer import MAX_DEADTIME_MS
-from hbcore.model.config import MS, SECOND, Chosen, Timing
-from hbcore.model.timing import PROFILES, STANDARD, lease_of
+from hbcore.model.config import MS, SECOND, AppliedDefault, Timing
+from hbcore.model.timing import PROFILES, STANDARD, compute_lease_timing
 
 MIN_KEEPALIVE_NS = 10 * MS  # half of profile fast; below it the machine does nothing else
 MAX_KEEPALIVE_NS = 600 * SECOND  # five of them fit into the longest deadtime
@@ -54,7 +54,7 @@ def complete(
     profile_line: int = 0,
     standard: Timing = STANDARD,
     name: str = "standard",
-) -> tuple[Timing, tuple[Chosen, ...]]:
+) -> tuple[Timing, tuple[AppliedDefault, ...]]:
     """All times from those given; problems go to the notebook of the file that is to be changed.
 
     Each time is said in one file. A named profile gives keepalive and deadtime, which no file may say otherwise; the
@@ -152,7 +152,7 @@ def _unsafe(h: int, d: int, place: Said, *, alone: bool) -> None:
     place.found.error(place.line, code, **args)
 
 
-def _chosen(timing: Timing, given: Mapping[str, Said], profile: str) -> tuple[Chosen, ...]:
+def _chosen(timing: Timing, given: Mapping[str, Said], profile: str) -> tuple[AppliedDefault, ...]:
     """What the files left out: ours, and what heartbeat would have taken beside what the files do say."""
     deadtime = given["deadtime"].ns if "deadtime" in given else HEARTBEATS_DEADTIME_NS
     values = {
@@ -163,7 +163,7 @@ def _chosen(timing: Timing, given: Mapping[str, Said], profile: str) -> tuple[Ch
         "deadping": (timing.deadping_ns, deadtime),
     }
     return tuple(
-        Chosen(option, show(ours), show(theirs), profile)
+        AppliedDefault(option, show(ours), show(theirs), profile)
         for option, (ours, theirs) in values.items()
         if option not in given
     )
@@ -177,7 +177,7 @@ def _heartbeats_initdead(deadtime: int) -> int:
 
 def _holds(keepalive: int, deadtime: int) -> bool:
     try:
-        lease_of(Timing(keepalive_ns=keepalive, deadtime_ns=deadtime))
+        compute_lease_timing(Timing(keepalive_ns=keepalive, deadtime_ns=deadtime))
     except ValueError:
         return False
     return deadtime > 2 * keepalive

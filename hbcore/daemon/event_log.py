@@ -23,7 +23,7 @@ from hbcore.api.schema import Actor, Event
 from hbcore.host.process import async_writer
 from hbcore.messages import say
 from hbcore.model import events as engine_events
-from hbcore.model.effects import Note
+from hbcore.model.effects import LogEvent
 
 MOST_REPEATS = 10  # of one code about one thing, in PERIOD_S
 MOST_ORDERED_REPEATS = 100  # of those that an operator caused
@@ -38,7 +38,7 @@ MOST_SEEN = 100
 
 class _Run(Struct):
     begun_s: float
-    last: Note
+    last: LogEvent
     count: int = 0
 
 
@@ -48,7 +48,7 @@ class Repeats:
     def __init__(self) -> None:
         self._runs: dict[tuple[str, str], _Run] = {}
 
-    def tells(self, note: Note, now_s: float) -> bool:
+    def tells(self, note: LogEvent, now_s: float) -> bool:
         """Whether this one is to be told."""
         kind = (note.code, note.about) if note.actor is None else ("ordered", str(note.actor.uid))
         if kind not in self._runs and len(self._runs) >= KINDS:
@@ -57,14 +57,14 @@ class Repeats:
         run.last, run.count = note, run.count + 1
         return run.count <= _most(note)
 
-    def over(self, now_s: float) -> list[tuple[Note, int]]:
+    def over(self, now_s: float) -> list[tuple[LogEvent, int]]:
         """Runs that ended: the last note of each, and how many were not told."""
         ended = [kind for kind, run in self._runs.items() if now_s - run.begun_s >= PERIOD_S]
         runs = [self._runs.pop(kind) for kind in ended]
         return [(run.last, run.count - _most(run.last)) for run in runs if run.count > _most(run.last)]
 
 
-def _most(note: Note) -> int:
+def _most(note: LogEvent) -> int:
     return MOST_REPEATS if note.actor is None else MOST_ORDERED_REPEATS
 
 
@@ -87,7 +87,7 @@ class Journal:
         self._next = 1
         self._repeats = Repeats()
 
-    def write(self, note: Note) -> None:
+    def write(self, note: LogEvent) -> None:
         """Make an event of a note, keep it, log it, tell it; what repeats is counted."""
         self.count_repeats()
         if self._repeats.tells(note, time.monotonic()):
@@ -99,7 +99,7 @@ class Journal:
             args = (("count", str(count)), ("seconds", f"{PERIOD_S:g}"), ("last", self._text(last)))
             self._write(replace(last, code="said-again", args=args))
 
-    def _text(self, note: Note) -> str:
+    def _text(self, note: LogEvent) -> str:
         args = {"node": self._node, **dict(note.args)}
         if "why" in args:
             args["why"] = say(f"cause-{args['why']}")
@@ -115,7 +115,7 @@ class Journal:
             while len(self.seen) > MOST_SEEN:
                 del self.seen[next(iter(self.seen))]
 
-    def _write(self, note: Note) -> None:
+    def _write(self, note: LogEvent) -> None:
         now = time.time()
         text = self._text(note)
         actor = shown(note.actor) if note.actor else None

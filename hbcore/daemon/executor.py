@@ -19,10 +19,18 @@ from hbcore.daemon.state_writer import Disk
 from hbcore.host.neighbor.probe import ProbeResult
 from hbcore.host.neighbor.service import ArpBook
 from hbcore.host.net.vip import Addresses
-from hbcore.model.effects import Hold, Note, Persist, Probe, Prove, Run, Say
-from hbcore.model.events import Done, Event, Outcome, Persisted, Probed, Sighting
+from hbcore.model.effects import (
+    LogEvent,
+    PersistState,
+    PublishReport,
+    ReportEvidence,
+    RunOperation,
+    SendProbe,
+    SetLeases,
+)
+from hbcore.model.events import Event, OperationFinished, OperationOutcome, ProbeFinished, ProbeReply, StatePersisted
 
-SAYS_YES = (Outcome.RUNNING, Outcome.UNPROVED)
+SAYS_YES = (OperationOutcome.RUNNING, OperationOutcome.RUNNING_UNVERIFIED)
 NEIGHBOURS = 3  # asked beside the rest where any of them is proof enough
 
 
@@ -36,14 +44,25 @@ class Hands:
     """
 
     def __init__(
-        self, *, runner: Runner, addresses: Addresses, gates: Gatekeeper, shares: Shares, arp: ArpBook, disk: Disk,
-        power: Power, step: Step, spawn: Callable[[Coroutine[Any, Any, None]], None],
+        self,
+        *,
+        runner: Runner,
+        addresses: Addresses,
+        gates: Gatekeeper,
+        shares: Shares,
+        arp: ArpBook,
+        disk: Disk,
+        power: Power,
+        step: Step,
+        spawn: Callable[[Coroutine[Any, Any, None]], None],
         own: Callable[[], Mapping[str, tuple[str, ...]]],
-        tell: Callable[[Say | Hold | Prove], None], note: Callable[[Note], object], leave: Callable[[bool], None],
-    ) -> None:  # fmt: skip
+        tell: Callable[[PublishReport | SetLeases | ReportEvidence], None],
+        note: Callable[[LogEvent], object],
+        leave: Callable[[bool], None],
+    ) -> None:
         self.acting = 0  # starts and stops under way
-        self.tell_pulse = tell
-        self.leave = leave
+        self.send_to_pulse = tell
+        self.shut_down = leave
         self.announce = arp.announce
         self.fence = power.fence
         self._note = note
@@ -51,22 +70,22 @@ class Hands:
         self._arp, self._disk = arp, disk
         self._step, self._spawn, self._own = step, spawn, own
 
-    def note(self, note: Note) -> None:
-        self._note(note)
+    def log_event(self, event: LogEvent) -> None:
+        self._note(event)
 
-    def run_script(self, run: Run) -> None:
+    def run_script(self, run: RunOperation) -> None:
         self._spawn(self._run_script(run))
 
-    def run_addresses(self, runs: Sequence[Run]) -> None:
+    def run_addresses(self, runs: Sequence[RunOperation]) -> None:
         self._spawn(self._run_addresses(runs))
 
-    def probe(self, probes: Sequence[Probe]) -> None:
+    def probe(self, probes: Sequence[SendProbe]) -> None:
         self._spawn(self._probe(probes))
 
-    def persist(self, persist: Persist) -> None:
+    def persist(self, persist: PersistState) -> None:
         self._spawn(self._persist(persist))
 
-    async def _run_script(self, run: Run) -> None:
+    async def _run_script(self, run: RunOperation) -> None:
         self.acting += run.operation != "status"
         done = await self._runner.run(
             run.op, run.resource, run.operation, run.timeout_ns, run.not_after_ns, run.group
@@ -74,39 +93,44 @@ class Hands:
         self.acting -= run.operation != "status"
         self._step(*await self._held_up([run], [done]))
 
-    async def _run_addresses(self, runs: Sequence[Run]) -> None:
+    async def _run_addresses(self, runs: Sequence[RunOperation]) -> None:
         valid_s = {group: self._gates.valid_s(group) for group in {run.group for run in runs}}
         self.acting += runs[0].operation != "status"
         dones = await self._runner.run_addresses(runs, valid_s)
         self.acting -= runs[0].operation != "status"
         self._step(*await self._held_up(runs, dones))
 
-    async def _held_up(self, runs: Sequence[Run], dones: Sequence[Done]) -> list[Done]:
+    async def _held_up(
+        self, runs: Sequence[RunOperation], dones: Sequence[OperationFinished]
+    ) -> list[OperationFinished]:
         """What does not run by its status may only wait for a share."""
         doubtful = {
             done.op: run.group for run, done in zip(runs, dones, strict=True)
             if run.operation == "status" and done.outcome not in SAYS_YES
         }  # fmt: skip
         groups = await self._shares.hold_up(set(doubtful.values()))
-        return [replace(d, outcome=Outcome.HELD_UP) if doubtful.get(d.op) in groups else d for d in dones]
+        return [
+            replace(d, outcome=OperationOutcome.REMOTE_UNRESPONSIVE) if doubtful.get(d.op) in groups else d
+            for d in dones
+        ]
 
-    async def _probe(self, probes: Sequence[Probe]) -> None:
+    async def _probe(self, probes: Sequence[SendProbe]) -> None:
         one = probes[0]
         known = await self._addresses.neighbours(one.device, NEIGHBOURS) if one.neighbours else []
         neighbours = {n.ip for n in known}
         targets = neighbours.union(*(probe.targets for probe in probes))
         own = self._own().get(one.device, ())
-        result = await self._arp.probe(one.device, targets, one.source, one.confirm, one.times, others=own)
+        result = await self._arp.probe(one.device, targets, one.source, one.confirm, one.attempts, others=own)
         self._step(*(_probed(probe, result, neighbours) for probe in probes))
 
-    async def _persist(self, persist: Persist) -> None:
-        self._step(Persisted(persist.number, await self._disk.save(persist.stored)))
+    async def _persist(self, persist: PersistState) -> None:
+        self._step(StatePersisted(persist.seq, await self._disk.save(persist.stored)))
 
 
-def _probed(probe: Probe, result: ProbeResult, neighbours: Collection[str]) -> Probed:
+def _probed(probe: SendProbe, result: ProbeResult, neighbours: Collection[str]) -> ProbeFinished:
     if result.trouble:
-        return Probed(probe.probe, result.begun_ns, result.ended_ns, failed=True)
+        return ProbeFinished(probe.probe, result.begun_ns, result.ended_ns, failed=True)
     targets = set(probe.targets)
-    answers = tuple(Sighting(ip, a.mac, a.confirmed) for ip in sorted(targets) for a in result.answers[ip])
+    answers = tuple(ProbeReply(ip, a.mac, a.confirmed) for ip in sorted(targets) for a in result.answers[ip])
     others = any(result.answers[ip] for ip in neighbours if ip not in targets)
-    return Probed(probe.probe, result.begun_ns, result.ended_ns, answers, others)
+    return ProbeFinished(probe.probe, result.begun_ns, result.ended_ns, answers, others)

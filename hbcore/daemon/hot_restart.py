@@ -13,12 +13,12 @@ from msgspec.structs import replace
 from hbcore.daemon.state_writer import Disk
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.group import Group
-from hbcore.engine.groups.log_buffer import listed
-from hbcore.engine.groups.resource_state import Res
-from hbcore.engine.policy.reconfiguration import refusal
+from hbcore.engine.groups.log_buffer import abbreviate_names
+from hbcore.engine.groups.resource_state import ResourcePhase
+from hbcore.engine.policy.reconfiguration import check_membership_change
 from hbcore.ipc.protocol import Retire
 from hbcore.model.config import SECOND, GroupDef, Resource
-from hbcore.model.effects import Note
+from hbcore.model.effects import LogEvent
 
 TOGETHER_NS = 60 * SECOND  # so long one that has another list of nodes waits for the other nodes
 
@@ -28,21 +28,23 @@ class HandOver:
     with another list of nodes, by which this node is ready to go on, 0 = there are none.
     """
 
-    def __init__(self, engine: Engine, disk: Disk, note: Callable[[Note], object]) -> None:
+    def __init__(self, engine: Engine, disk: Disk, note: Callable[[LogEvent], object]) -> None:
         self.wanted: Retire | None = None
         self.ready_digest = 0
         self._until_ns = 0  # so long the other nodes are waited for
         self._engine, self._disk, self._note = engine, disk, note
 
-    def due(self, now_ns: int) -> tuple[Retire, Note | None] | None:
+    def due(self, now_ns: int) -> tuple[Retire, LogEvent | None] | None:
         """What the one that waits has, where it is to be answered now, and why it is refused, if it is. It is answered
         once. Nodes with different lists do not hear each other, so one with another list waits until all are ready.
         """
         wanted, refused = self.wanted, None
         if wanted is None:
             return None
-        self._engine.world.refresh(now_ns)  # else nodes of which pulse tells nothing, since all goes on, look late
-        if wanted.voters != self._engine.world.config.voters:
+        self._engine.state.extend_steady_state(
+            now_ns
+        )  # else nodes of which pulse tells nothing, since all goes on, look late
+        if wanted.voters != self._engine.state.config.voters:
             refused = self._unsafe(wanted, now_ns)
             if refused is None and (awaited := self._awaited(wanted, now_ns)):
                 if now_ns <= self._until_ns:
@@ -51,13 +53,13 @@ class HandOver:
         self.wanted = None
         return wanted, refused
 
-    def _unsafe(self, wanted: Retire, now_ns: int) -> Note | None:
+    def _unsafe(self, wanted: Retire, now_ns: int) -> LogEvent | None:
         """Why this node may not go on with that list. It is judged once: afterwards others may have the new one
         already, and are not heard.
         """
         if self.ready_digest == wanted.digest:
             return None
-        code, what = refusal(self._engine.world, wanted.voters, wanted.digest, now_ns)
+        code, what = check_membership_change(self._engine.state, wanted.voters, wanted.digest, now_ns)
         if code:
             return _refused(code, what)
         if not self._gone(wanted):  # else it is refused as any other
@@ -68,17 +70,17 @@ class HandOver:
         """The nodes that are heard, and not ready yet."""
         if self.ready_digest != wanted.digest:
             return []
-        peers = self._engine.world.peers
+        peers = self._engine.state.peers
         return [
             name for name, peer in peers.items()
-            if name in wanted.voters.nodes and peer.report.config != wanted.digest and not peer.late(now_ns)
+            if name in wanted.voters.nodes and peer.report.config_digest != wanted.digest and not peer.is_late(now_ns)
         ]  # fmt: skip
 
     def _gone(self, wanted: Retire) -> set[str]:
         """Groups that run here, and are not in the new files."""
-        return set(dict(orphaned(self._engine.world.groups.values(), wanted.groups))) - {g.name for g in wanted.groups}
+        return set(dict(orphaned(self._engine.state.groups.values(), wanted.groups))) - {g.name for g in wanted.groups}
 
-    async def agreed(self, wanted: Retire, acting: Callable[[], int], refused: Note | None = None) -> bool | None:
+    async def agreed(self, wanted: Retire, acting: Callable[[], int], refused: LogEvent | None = None) -> bool | None:
         """Whether this daemon ends now. None: something was begun meanwhile, so ask again when that is done."""
         if refused is not None:
             self._note(refused)
@@ -92,27 +94,29 @@ class HandOver:
         next start; a group that is gone from them has to be stopped first.
         """
         named = {group.name for group in wanted.groups}
-        lost = dict(orphaned(self._engine.world.groups.values(), wanted.groups))
+        lost = dict(orphaned(self._engine.state.groups.values(), wanted.groups))
         if lost and named.issuperset(lost) and await self._keep_definitions(lost):
             for name in lost:
-                self._note(Note("successor-later", (("group", name),), "info", "config", name))
+                self._note(LogEvent("successor-later", (("group", name),), "info", "config", name))
             lost = {}
         if acting():
             self.wanted = wanted if self.wanted is None else self.wanted  # else another one came meanwhile
             return None
         for name, resources in lost.items():
-            args = (("group", name), ("resources", listed(resources)))
-            self._note(Note("successor-orphans", args, "error", "failure", name))
+            args = (("group", name), ("resources", abbreviate_names(resources)))
+            self._note(LogEvent("successor-orphans", args, "error", "failure", name))
         return not lost
 
     async def _keep_definitions(self, names: Collection[str]) -> bool:
         """The next daemon is to run these groups by the definition in use, whatever its files have. False: the disk
         refuses it.
         """
-        groups = self._engine.world.groups
+        groups = self._engine.state.groups
         while True:
-            stored = self._engine.world.stored()
-            kept = tuple(replace(g, used=groups[g.name].definition) if g.name in names else g for g in stored.groups)
+            stored = self._engine.state.to_stored()
+            kept = tuple(
+                replace(g, active_definition=groups[g.name].definition) if g.name in names else g for g in stored.groups
+            )
             stored = replace(stored, groups=kept)
             if await self._disk.save(stored):
                 return False
@@ -120,8 +124,8 @@ class HandOver:
                 return True
 
 
-def _refused(code: str, what: str) -> Note:
-    return Note(code, (("name", what),), "error", "failure")
+def _refused(code: str, what: str) -> LogEvent:
+    return LogEvent(code, (("name", what),), "error", "failure")
 
 
 def orphaned(groups: Iterable[Group], named: Iterable[GroupDef]) -> list[tuple[str, tuple[str, ...]]]:
@@ -132,7 +136,7 @@ def orphaned(groups: Iterable[Group], named: Iterable[GroupDef]) -> list[tuple[s
     found = []
     for group in groups:
         there = known.get(group.name, set())
-        left = [one.resource for one in group.sequence.resources if one.state is not Res.STOPPED]
+        left = [one.resource for one in group.lifecycle.resources if one.state is not ResourcePhase.STOPPED]
         lost = [resource for resource in left if _what(resource) not in there]
         if lost:
             found.append((group.name, tuple(resource.name for resource in lost)))

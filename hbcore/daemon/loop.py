@@ -42,9 +42,9 @@ from hbcore.daemon.monitors.link_state import Ways
 from hbcore.daemon.monitors.network_mounts import Shares
 from hbcore.daemon.state_writer import Disk
 from hbcore.daemon.tasks import Jobs
-from hbcore.engine.effect_dispatch import carry_out
+from hbcore.engine.effect_dispatch import dispatch_effects
 from hbcore.engine.engine import Engine
-from hbcore.engine.policy.two_node_table import Peer
+from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.history.recorder import Recorder
 from hbcore.history.store import Chronicle
 from hbcore.host import clock
@@ -57,8 +57,8 @@ from hbcore.ipc import protocol
 from hbcore.messages import say
 from hbcore.model import events
 from hbcore.model.config import SECOND
-from hbcore.model.effects import Effect, Note
-from hbcore.model.events import Abandoned, Tick
+from hbcore.model.effects import Effect, LogEvent
+from hbcore.model.events import GroupsAbandoned, Tick
 
 EVENTS, ALERTS = "events.json", "alerts.json"  # from a daemon to the next one, in the runtime folder
 FACTS_S = 5.0
@@ -94,15 +94,24 @@ class Manager:
         self._extra.lost = node_state.told() + ([kept] if kept else [])
         now = clock.now_ns()
         self._engine = Engine(
-            config, hello.node, stored, now, born_ns=hello.born_ns, heard_ns=hello.heard_ns, asked_ns=hello.asked_ns,
-            resumed=hello.resumed, version=__version__, votes=hello.votes, heard_of=hello.heard_of,
-        )  # fmt: skip
+            config,
+            hello.node,
+            stored,
+            now,
+            pulse_started_ns=hello.born_ns,
+            peer_heard_ns=hello.heard_ns,
+            ping_sent_ns=hello.asked_ns,
+            resumed=hello.resumed,
+            version=__version__,
+            votes=hello.votes,
+            peer_liveness=hello.heard_of,
+        )
         self._recorder = Recorder(self._engine, folder, now, self._log)
         self._network = Network(self._engine, self._pipe.send, self._sighted, self._log)
         addresses, arp = self._network.addresses, self._network.arp
-        self._shares = Shares(self._engine.world.groups.values)
+        self._shares = Shares(self._engine.state.groups.values)
         self._link_causes = LinkCauses(config.links, addresses)
-        self._ways = [Ways(peer) for peer in self._engine.world.peers.values()]
+        self._ways = [Ways(peer) for peer in self._engine.state.peers.values()]
         self._realtime = ""
         self._called = os.uname().nodename
         self._lookout = Lookout(
@@ -149,7 +158,7 @@ class Manager:
         )  # fmt: skip
         self._alerts = Alerts(
             config.alerts, self._runtime / ALERTS, status=self._status, generation=lambda: self._engine.generation,
-            standby=self._engine.world.standby, note=self._journal.write,
+            standby=self._engine.state.is_standby, note=self._journal.write,
         )  # fmt: skip
         self._server = Server(backend, self._runtime / "hbcore.sock")
         self._hand_over = HandOver(self._engine, self._disk, self._journal.write)
@@ -162,19 +171,19 @@ class Manager:
     async def run(self) -> int:
         if orphans := self._runner.end_orphans():
             self._journal.write(
-                Note("scripts-ended", (("count", str(orphans)),), "warning", "failure", self._hello.node)
+                LogEvent("scripts-ended", (("count", str(orphans)),), "warning", "failure", self._hello.node)
             )
         await self._network.lift_stale()
         await self._disk_lock.begin()
-        released = [Abandoned(tuple(self._hello.released.items()))] if self._hello.released else []
+        released = [GroupsAbandoned(tuple(self._hello.released.items()))] if self._hello.released else []
         await self._lookout.refresh(*released)
         await self._server.start()
         self._loop.add_reader(self._pipe.fileno(), self._readable)
         self._pipe.send(protocol.Ready(protocol.VERSION))
-        self._journal.write(Note("daemon-resumed" if self._hello.resumed else "daemon-started",
+        self._journal.write(LogEvent("daemon-resumed" if self._hello.resumed else "daemon-started",
                                  (("version", __version__),), kind="node", about=self._hello.node))  # fmt: skip
         for kept in self._extra.lost:
-            self._journal.write(Note(kept.code, kept.args, "warning", "failure", self._hello.node))
+            self._journal.write(LogEvent(kept.code, kept.args, "warning", "failure", self._hello.node))
         self._readable()
         for job in (
             self._lookout.watch(),
@@ -215,7 +224,7 @@ class Manager:
         children = False
         while True:
             await next_turn(PUBLISH_S)
-            self._engine.world.refresh(clock.now_ns())
+            self._engine.state.extend_steady_state(clock.now_ns())
             for ways in self._ways:
                 for note in ways.look(self._extra.own, clock.now_ns()):
                     self._journal.write(note)
@@ -223,7 +232,7 @@ class Manager:
             self._runner.trim()
             self._publish(force=True)
             self._chronicle.look(self._engine.generation, self._status)
-            if not children and self._communicating() and not self._engine.world.presence.leaving:
+            if not children and self._communicating() and not self._engine.state.membership.leaving:
                 children = True
                 self._jobs.spawn(self._children.run())
                 self._jobs.spawn(self._others.run(0.0 if self._hello.resumed else OTHERS_S))
@@ -239,8 +248,8 @@ class Manager:
     async def _explain_links(self) -> None:
         """In a job of its own, since the packet filter may take seconds to answer."""
         while True:
-            self._engine.world.refresh(clock.now_ns())
-            self._extra.causes = await self._link_causes.look(self._engine.world, self._extra)
+            self._engine.state.extend_steady_state(clock.now_ns())
+            self._extra.causes = await self._link_causes.look(self._engine.state, self._extra)
             await next_turn(PUBLISH_S)
 
     async def _look_ahead(self) -> None:
@@ -252,10 +261,10 @@ class Manager:
 
     def _communicating(self) -> bool:
         """As heartbeat had it: the other was heard, or initdead has passed."""
-        return any(peer.state(clock.now_ns()) is not Peer.NEVER for peer in self._engine.world.peers.values())
+        return any(peer.state(clock.now_ns()) is not PeerState.NEVER_SEEN for peer in self._engine.state.peers.values())
 
     def _log(self, code: str, args: Mapping[str, str], severity: str) -> None:
-        self._journal.write(Note(code, tuple(args.items()), severity, "other", self._hello.node))
+        self._journal.write(LogEvent(code, tuple(args.items()), severity, "other", self._hello.node))
 
     # -- the engine ----------------------------------------------------------------------------------------------------
 
@@ -282,7 +291,7 @@ class Manager:
                     self._note_namesakes(namesake, beside)
                     self._others.beat_from(beats_from)
                     if any(code == "link-foreign-cluster" for code, _ in refused.values()):
-                        told.append(events.OtherList(clock.now_ns()))
+                        told.append(events.NodeListMismatch(clock.now_ns()))
                 case protocol.Clients(flows):
                     self._network.clients.heard(flows)
                 case protocol.Keys(keys):
@@ -290,19 +299,27 @@ class Manager:
                     self._extra.key_bits = keys.weakest_bits
                     self._others.use(keys)
                 case protocol.Told(code, args, severity, kind):
-                    self._journal.write(Note(code, args, severity, kind, self._hello.node))
+                    self._journal.write(LogEvent(code, args, severity, kind, self._hello.node))
                 case protocol.Asked("leave"):
-                    told.append(events.Leave())
+                    told.append(events.ShutdownRequested())
                 case protocol.Retire():
                     self._hand_over.wanted = message
-                case events.Guarded(trouble):
+                case events.GuardStatus(trouble):
                     self._network.gates.told(trouble)
                     told.append(message)
                 case (
-                    events.Heard() | events.Answered() | events.Elected() | events.Lapsed() | events.Stalled()
-                    | events.Abandoned() | events.Listened() | events.Namesake() | events.Watched()
-                    | events.Calm() | events.Stirred()
-                ):  # fmt: skip
+                    events.HeartbeatReceived()
+                    | events.PingReplied()
+                    | events.ElectionWon()
+                    | events.LeaseExpired()
+                    | events.ProcessStalled()
+                    | events.GroupsAbandoned()
+                    | events.ReceiveQueueDrained()
+                    | events.DuplicateNodeName()
+                    | events.WatchdogStatus()
+                    | events.SteadyStateBegan()
+                    | events.SteadyStateEnded()
+                ):
                     told.append(message)
                 case _:
                     pass
@@ -310,7 +327,7 @@ class Manager:
 
     def _node_reachable(self, node: str) -> None:
         """Another node can be asked: about its files, where it runs by others than this one."""
-        if self._engine.world.files.differ or self._config_files.versioned:
+        if self._engine.state.config_sync.mismatch or self._config_files.versioned:
             self._jobs.spawn(self._config_files.catch_up(node, self._log))
 
     def _on_remote_event(self, event: Event) -> None:
@@ -327,17 +344,17 @@ class Manager:
 
     def _note_namesakes(self, namesake: tuple[bytes, ...], beside: tuple[bytes, ...]) -> None:
         """Write it down once when another machine begins to send heartbeats in a node's name."""
-        told = {node for _, node, _ in namesakes(self._engine.world, self._extra)}
+        told = {node for _, node, _ in namesakes(self._engine.state, self._extra)}
         self._extra.namesake, self._extra.beside = namesake, beside
-        for code, node, macs in namesakes(self._engine.world, self._extra):
+        for code, node, macs in namesakes(self._engine.state, self._extra):
             if node not in told:
-                self._journal.write(Note(code, (("node", node), ("macs", macs)), "error", "failure", node))
+                self._journal.write(LogEvent(code, (("node", node), ("macs", macs)), "error", "failure", node))
 
     def _become_pulse(self) -> None:
         """Pulse is dead: this process turns into the next one, which starts a daemon that adopts what runs. One that
         refused to take part only ends: the next one has to listen for its name again."""
-        self._journal.write(Note("pulse-died", (), "error", "failure", self._hello.node))
-        if self._engine.world.presence.refused:
+        self._journal.write(LogEvent("pulse-died", (), "error", "failure", self._hello.node))
+        if self._engine.state.membership.refused:
             self._jobs.end(1)
             return
         os.environ["HBCORE_RESUME"] = str(protocol.leave_behind(self._hello))
@@ -361,8 +378,8 @@ class Manager:
             self._jobs.fail(error)
             raise
 
-    def _sighted(self, seen: list[events.Seen]) -> None:
-        if news := [one for one in seen if self._engine.concerns(one)]:
+    def _sighted(self, seen: list[events.AddressObserved]) -> None:
+        if news := [one for one in seen if self._engine.is_relevant(one)]:
             self._step(*news)
 
     def _tick(self) -> None:
@@ -370,7 +387,7 @@ class Manager:
         self._step(Tick())
 
     def _carry_out(self, effects: list[Effect]) -> None:
-        carry_out(effects, self._hands)
+        dispatch_effects(effects, self._hands)
         if self._timer is not None:
             self._timer.cancel()
         delay = max(0, self._engine.next_deadline() - clock.now_ns()) / SECOND
@@ -399,12 +416,12 @@ class Manager:
         if self._hands.acting:
             return
         due = self._hand_over.due(clock.now_ns())
-        if self._hand_over.ready_digest != self._engine.world.files.next_digest:
-            self._judge(events.NextFiles(self._hand_over.ready_digest))
+        if self._hand_over.ready_digest != self._engine.state.config_sync.pending_digest:
+            self._judge(events.ConfigPending(self._hand_over.ready_digest))
         if due is not None:
             self._jobs.spawn(self._rest(*due))
 
-    async def _rest(self, wanted: protocol.Retire, refused: Note | None) -> None:
+    async def _rest(self, wanted: protocol.Retire, refused: LogEvent | None) -> None:
         agreed = await self._hand_over.agreed(wanted, lambda: self._hands.acting, refused)
         if agreed is None:
             return
@@ -427,7 +444,7 @@ class Manager:
         self._extra.unreachable = self._others.unreachable
         self._extra.disk_lock = self._disk_lock.trouble
         self._extra.renamed = now if (now := os.uname().nodename) != self._called else ""
-        self._engine.world.refresh(clock.now_ns())
+        self._engine.state.extend_steady_state(clock.now_ns())
         return snapshot(self._engine, self._extra, clock.now_ns())
 
     def _publish(self, *, force: bool = False) -> None:

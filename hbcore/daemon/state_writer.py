@@ -13,7 +13,7 @@ from pathlib import Path
 from hbcore.host.process import threads
 from hbcore.host.storage import node_state
 from hbcore.host.timer_alignment import next_turn
-from hbcore.model.effects import Stored
+from hbcore.model.effects import StoredState
 
 AGAIN_S = 5.0
 CLOSE_S = 2.0  # pulse vouches 5 s for a daemon that is silent
@@ -30,10 +30,10 @@ class Disk:
         self._incarnation = incarnation
         self._told = told
         self._known = False  # the disk has the incarnation: pulse wrote it, unless the disk refused
-        self.newest: Stored | None = None
+        self.newest: StoredState | None = None
         self._thread = threads.started(1, "disk")
 
-    async def save(self, stored: Stored) -> str:
+    async def save(self, stored: StoredState) -> str:
         """Returns when the disk has it, or why it has not."""
         self.newest = stored
         return await self._write()
@@ -62,7 +62,7 @@ class Disk:
             self.error = problem.strerror or str(problem.errno)
         return self.error
 
-    def _put(self, stored: Stored | None) -> None:
+    def _put(self, stored: StoredState | None) -> None:
         if not self._known:
             node_state.keep(self._folder, self._incarnation)
             self._known = True

@@ -1,5 +1,26 @@
-"""The decision engine: `Engine.step(now_ns, *events)` returns the effects to carry out.
+"""The decision engine: `Engine.step(now_ns, *events)` returns the effects to execute.
 
-The engine has no clock, I/O or randomness of its own, so the daemon, the simulator and the model check run the same
-code.
+The engine has no clock, I/O or randomness of its own, so the daemon, the simulator and the model checker run the same
+code, and a recording can be replayed exactly. The caller reports what happened as events (`hbcore.model.events`),
+executes the returned effects (`hbcore.model.effects`) with `effect_dispatch`, and reports their results as further
+events. If nothing happens, it sends a `Tick` at `Engine.next_deadline()`. Times are nanoseconds on the caller's
+monotonic clock unless stated otherwise.
+
+One step, in `engine`, does the following:
+
+1. `event_handlers` applies every event to the `EngineState` (`state`).
+2. `idle_groups` selects the groups whose outcome could have changed.
+3. `policy` decides which node runs each of them: by a decision table with two nodes, by majority vote with more.
+4. Changed state is persisted, and each group's lifecycle starts or stops its resources.
+5. `node_report` builds the report and the leases for pulse, the process that sends heartbeats and renews leases.
+
+`checkpoint` serialises an engine between two steps. The subpackages are:
+
+- `groups`: per-group state, such as ownership, vote, lifecycle and address probe.
+- `membership`: the state of each peer, and this node's connectivity checks.
+- `operator`: overrides, and the planning and execution of operator commands.
+- `policy`: placement, takeover and fencing decisions.
+- `pulse`: the logic of the pulse process, a separate state machine that is also free of I/O.
+
+docs/internals/safety.md, cited as "safety.md" with a section number, specifies the rules that the engine implements.
 """

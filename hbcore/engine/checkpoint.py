@@ -1,7 +1,6 @@
-"""An engine's whole state at one moment, as plain data: what it needs to go on from there, in any process.
+"""Serialise the complete state of an engine as JSON, so that it can be resumed in any process.
 
-Owns its shape, and how it is written and read as JSON. Invariant: reading runs no code but the constructors of these
-types. Must not know what it is for.
+A checkpoint is plain data: decoding runs no code other than the constructors of the types it contains.
 """
 
 from __future__ import annotations
@@ -11,28 +10,40 @@ from typing import Any
 import msgspec
 from msgspec import Struct
 
-from hbcore.engine.operator.overrides import RuleBook
-from hbcore.engine.policy.two_node_table import Peer
-from hbcore.engine.state import World
-from hbcore.model.effects import Hold, Stored
-from hbcore.model.heartbeat import NodeReport, Rule
+from hbcore.engine.operator.overrides import OverrideSet
+from hbcore.engine.policy.two_node_table import PeerState
+from hbcore.engine.state import EngineState
+from hbcore.model.effects import SetLeases, StoredState
+from hbcore.model.heartbeat import NodeReport, Override
 
 
 class Checkpoint(Struct, frozen=True):
-    """Beside the world as in Engine: what the disk was last asked to keep and has, the numbers of operations and
-    probes, what pulse was last told, how other nodes were heard, and when the next step was due.
+    """The state of an engine between two steps. The fields mirror the attributes of `Engine`.
+
+    Attributes:
+        state: The state on which decisions are based.
+        stored: The content of the last PersistState effect.
+        completed_persist_seq: Sequence number of the last state write that finished, successfully or not.
+        operation_seq: Last ID assigned to a resource operation.
+        probe_seq: Last ID assigned to an address probe.
+        last_report: The report last sent to pulse, if any.
+        last_report_ns: When that report was sent.
+        last_leases: The leases last sent to pulse.
+        shutdown_emitted: Whether the Shutdown effect has been emitted.
+        logged_peer_states: The state last logged for each peer, by node name.
+        deadline_ns: When the next step is due.
     """
 
-    world: World
-    stored: Stored
-    persisted: int
-    ops: int
-    probes: int
-    said: NodeReport | None
-    said_ns: int
-    hold: Hold
-    gone: bool
-    peers_were: dict[str, Peer]
+    state: EngineState
+    stored: StoredState
+    completed_persist_seq: int
+    operation_seq: int
+    probe_seq: int
+    last_report: NodeReport | None
+    last_report_ns: int
+    last_leases: SetLeases
+    shutdown_emitted: bool
+    logged_peer_states: dict[str, PeerState]
     deadline_ns: int
 
 
@@ -41,21 +52,25 @@ def encode(checkpoint: Checkpoint) -> bytes:
 
 
 def decode(data: bytes) -> Checkpoint:
-    """Raises ValueError (msgspec's) for what is none, or that of a release with another state."""
+    """Parse a checkpoint written by `encode`.
+
+    Raises:
+        ValueError: The data is not a checkpoint, or comes from a release with an incompatible state layout.
+    """
     return _decoder.decode(data)
 
 
-def _out(book: Any) -> tuple[Rule, ...]:
-    if not isinstance(book, RuleBook):
-        raise NotImplementedError(type(book))
-    return book.all()
+def _encode_overrides(overrides: Any) -> tuple[Override, ...]:
+    if not isinstance(overrides, OverrideSet):
+        raise NotImplementedError(type(overrides))
+    return overrides.all()
 
 
-def _in(kind: type, rules: Any) -> RuleBook:
-    if kind is not RuleBook:
+def _decode_overrides(kind: type, raw: Any) -> OverrideSet:
+    if kind is not OverrideSet:
         raise NotImplementedError(kind)
-    return RuleBook(msgspec.convert(rules, tuple[Rule, ...]))
+    return OverrideSet(msgspec.convert(raw, tuple[Override, ...]))
 
 
-_encoder = msgspec.json.Encoder(enc_hook=_out)
-_decoder = msgspec.json.Decoder(Checkpoint, dec_hook=_in)
+_encoder = msgspec.json.Encoder(enc_hook=_encode_overrides)
+_decoder = msgspec.json.Decoder(Checkpoint, dec_hook=_decode_overrides)

@@ -1,7 +1,7 @@
-"""Carries out what the engine wants done: one interpreter for the daemon, the simulator and the model check.
+"""Dispatch the engine's effects to a handler. Shared by the daemon, the simulator and the model checker.
 
-Owns the order of effects, and which of them are one piece of work. Invariant: nothing is left out, nothing overtakes.
-Must not know how anything is done: that is for the hands.
+Every effect is dispatched, in the order in which the engine emitted it. Adjacent effects that can be executed as one
+job are passed in a single call.
 """
 
 from __future__ import annotations
@@ -10,78 +10,92 @@ import itertools
 from collections.abc import Iterable, Sequence
 from typing import Protocol, assert_never
 
-from hbcore.model.effects import Announce, Effect, Fence, Gone, Hold, Note, Persist, Probe, Prove, Run, Say
+from hbcore.model.effects import (
+    AnnounceAddress,
+    Effect,
+    FenceNode,
+    LogEvent,
+    PersistState,
+    PublishReport,
+    ReportEvidence,
+    RunOperation,
+    SendProbe,
+    SetLeases,
+    Shutdown,
+)
 
 
-class Hands(Protocol):
-    """What does it. No call waits: what takes time tells the engine of its end by an event."""
+class EffectHandler(Protocol):
+    """Executes effects. No method may block: long-running work reports its result to the engine as an event."""
 
-    def tell_pulse(self, message: Say | Hold | Prove) -> None: ...
+    def send_to_pulse(self, message: PublishReport | SetLeases | ReportEvidence) -> None: ...
 
-    def run_script(self, run: Run) -> None: ...
+    def run_script(self, run: RunOperation) -> None: ...
 
-    def run_addresses(self, runs: Sequence[Run]) -> None:
-        """The same operation on all of them."""
+    def run_addresses(self, runs: Sequence[RunOperation]) -> None:
+        """Run the same operation on several address resources."""
 
-    def probe(self, probes: Sequence[Probe]) -> None:
-        """The same questions on one device; each probe has its own answer."""
+    def probe(self, probes: Sequence[SendProbe]) -> None:
+        """Send probes that share an interface and options. Each one gets its own ProbeFinished event."""
 
-    def persist(self, persist: Persist) -> None: ...
+    def persist(self, persist: PersistState) -> None: ...
 
-    def fence(self, fence: Fence) -> None:
-        """The answer is an event, Fenced, also where there is no device."""
+    def fence(self, fence: FenceNode) -> None:
+        """Fence a node. A FenceFinished event always follows, even if the node has no fencing device."""
 
     def announce(self, device: str, ips: Sequence[str]) -> None: ...
 
-    def note(self, note: Note) -> None: ...
+    def log_event(self, event: LogEvent) -> None: ...
 
-    def leave(self, clean: bool) -> None:
-        """All is stopped and released; not `clean`: what could not be."""
+    def shut_down(self, clean: bool) -> None:
+        """End the daemon. `clean` is False if a group could not be stopped and released."""
 
 
-def carry_out(effects: Iterable[Effect], hands: Hands) -> None:
-    for together in alike(effects):
-        match effect := together[0]:
-            case Say() | Hold() | Prove():
-                hands.tell_pulse(effect)
-            case Run() if _is_address(effect):
-                hands.run_addresses([one for one in together if isinstance(one, Run)])
-            case Run():
-                hands.run_script(effect)
-            case Probe():
-                hands.probe([one for one in together if isinstance(one, Probe)])
-            case Persist():
-                hands.persist(effect)
-            case Fence():
-                hands.fence(effect)
-            case Announce(device):
-                hands.announce(device, [one.ip for one in together if isinstance(one, Announce)])
-            case Note():
-                hands.note(effect)
-            case Gone(clean):
-                hands.leave(clean)
+def dispatch_effects(effects: Iterable[Effect], handler: EffectHandler) -> None:
+    for batch in batch_effects(effects):
+        match effect := batch[0]:
+            case PublishReport() | SetLeases() | ReportEvidence():
+                handler.send_to_pulse(effect)
+            case RunOperation() if _is_address_operation(effect):
+                handler.run_addresses([item for item in batch if isinstance(item, RunOperation)])
+            case RunOperation():
+                handler.run_script(effect)
+            case SendProbe():
+                handler.probe([item for item in batch if isinstance(item, SendProbe)])
+            case PersistState():
+                handler.persist(effect)
+            case FenceNode():
+                handler.fence(effect)
+            case AnnounceAddress(device):
+                handler.announce(device, [item.ip for item in batch if isinstance(item, AnnounceAddress)])
+            case LogEvent():
+                handler.log_event(effect)
+            case Shutdown(clean):
+                handler.shut_down(clean)
             case _:
                 assert_never(effect)
 
 
-def alike(effects: Iterable[Effect]) -> list[list[Effect]]:
-    """In the same order, but neighbours that are one piece of work stand together: one operation on many addresses, the
-    same questions about them, and what is announced on one device.
+def batch_effects(effects: Iterable[Effect]) -> list[list[Effect]]:
+    """Group adjacent effects that can be executed as one job, preserving their order.
+
+    A batch is the same operation on several addresses, probes with the same interface and options, or announcements on
+    one interface. Any other effect is a batch of its own.
     """
-    return [list(together) for _, together in itertools.groupby(effects, _work)]
+    return [list(batch) for _, batch in itertools.groupby(effects, _batch_key)]
 
 
-def _work(effect: Effect) -> object:
+def _batch_key(effect: Effect) -> object:
     match effect:
-        case Run(operation=operation, timeout_ns=limit) if _is_address(effect):
-            return Run, operation, limit
-        case Probe():
-            return Probe, effect.device, effect.source, effect.confirm, effect.neighbours, effect.times
-        case Announce(device):
-            return Announce, device
+        case RunOperation(operation=operation, timeout_ns=timeout_ns) if _is_address_operation(effect):
+            return RunOperation, operation, timeout_ns
+        case SendProbe():
+            return SendProbe, effect.device, effect.source, effect.confirm, effect.neighbours, effect.attempts
+        case AnnounceAddress(device):
+            return AnnounceAddress, device
         case _:
-            return object()  # like no other
+            return object()  # equal to no other key, so never batched
 
 
-def _is_address(run: Run) -> bool:
+def _is_address_operation(run: RunOperation) -> bool:
     return run.resource.agent == "address"

@@ -1,8 +1,8 @@
-"""The daemon's engine: step(now_ns, event) -> effects.
+"""The daemon's state machine: `Engine.step()` takes events and returns effects.
 
-Owns the funnel every fact goes through, the persist barrier, and what pulse is told. Decisions live in classic,
-placement and planner. Invariant: the same configuration, stored state and events give the same effects, in any process.
-Must not know clocks, files, sockets, processes or sentences.
+This module sequences a step, orders state writes before the actions that depend on them, schedules address probes and
+keeps pulse up to date. The decisions themselves are made in `hbcore.engine.policy` and `hbcore.engine.operator`. The
+same configuration, stored state and events always produce the same effects, in any process.
 """
 
 from __future__ import annotations
@@ -15,487 +15,648 @@ from msgspec.structs import replace
 from hbcore.engine import event_handlers, idle_groups, node_report
 from hbcore.engine.checkpoint import Checkpoint
 from hbcore.engine.groups.group import Group
-from hbcore.engine.groups.lifecycle import Phase
-from hbcore.engine.membership.peer import Path, PeerView
+from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.membership.peer import PeerLink, PeerView
 from hbcore.engine.operator import planner
-from hbcore.engine.operator.overrides import RuleBook
+from hbcore.engine.operator.overrides import OverrideSet
 from hbcore.engine.policy import delayed_takeover, fencing, majority, two_node
-from hbcore.engine.policy.constraints import Related
-from hbcore.engine.policy.two_node_table import Peer
-from hbcore.engine.state import OwnFiles, PulseTold, World
-from hbcore.model.commands import Order, Plan
+from hbcore.engine.policy.constraints import ConstraintIndex
+from hbcore.engine.policy.two_node_table import PeerState
+from hbcore.engine.state import ConfigSync, EngineState, PulseStatus
+from hbcore.model.commands import Command, CommandPlan
 from hbcore.model.config import SECOND, ClusterConfig, GroupDef
-from hbcore.model.effects import Announce, Effect, Gone, Hold, Note, Persist, Stored, StoredGroup
+from hbcore.model.effects import (
+    AnnounceAddress,
+    Effect,
+    LogEvent,
+    PersistState,
+    SetLeases,
+    Shutdown,
+    StoredGroup,
+    StoredState,
+)
 from hbcore.model.events import (
-    Abandoned,
-    Answered,
-    Asked,
-    Calm,
-    Done,
+    AddressObserved,
+    CommandReceived,
     Event,
-    Heard,
-    Listened,
-    Persisted,
-    Probed,
-    Seen,
-    Stirred,
+    GroupsAbandoned,
+    HeartbeatReceived,
+    OperationFinished,
+    PingReplied,
+    ProbeFinished,
+    ReceiveQueueDrained,
+    StatePersisted,
+    SteadyStateBegan,
+    SteadyStateEnded,
     Tick,
 )
-from hbcore.model.heartbeat import NodeReport, Verdict
-from hbcore.model.timing import lease_of
+from hbcore.model.heartbeat import Connectivity, NodeReport
+from hbcore.model.timing import compute_lease_timing
 
-ROUNDS = 6  # evaluations that may follow from one event before it must have settled
-OWN = (Done, Seen, Probed)  # events that are about some groups only
-ROUTINE = (
-    *OWN,
-    Heard,
-    Answered,
-    Listened,
-    Calm,
-    Stirred,
+MAX_EVALUATION_ROUNDS = 6  # upper bound on the rounds needed to settle in one step
+GROUP_EVENTS = (OperationFinished, AddressObserved, ProbeFinished)  # these concern specific groups only
+# These do not wake idle groups by themselves: any effect on all groups shows in idle_groups.shared_inputs().
+ROUTINE_EVENTS = (
+    *GROUP_EVENTS,
+    HeartbeatReceived,
+    PingReplied,
+    ReceiveQueueDrained,
+    SteadyStateBegan,
+    SteadyStateEnded,
     Tick,
-    Persisted,
-)  # what they bring for all groups stands in rest.scene
-REPEAT_NS = SECOND  # pulse hears the report again so often: it is also this daemon's sign of life
-OWNER_PROBE_NS = 2 * SECOND  # how often an owner asks whether anybody else has its address
-HEALTHY_PROBE_NS = 10 * SECOND  # how often the other one asks whether it could see the owner's address at all
-ASKED_A_SECOND = 10  # addresses, where nothing is wrong
-UNABLE_DEADTIMES = 4  # as seldom asks who may not start it: a question holds a rival back for one
+    StatePersisted,
+)
+REPORT_INTERVAL_NS = SECOND  # the repeated report also tells pulse that the daemon is alive
+OWNER_PROBE_INTERVAL_NS = 2 * SECOND  # the owner checks for address conflicts
+NON_OWNER_PROBE_INTERVAL_NS = 10 * SECOND  # the other node checks that the owner's replies reach it
+ROUTINE_PROBES_PER_SECOND = 10  # addresses probed per second, over all groups, while nothing is wrong
+# A node that cannot start the group probes rarely: each probe delays the peer's claim by one deadtime.
+INELIGIBLE_PROBE_INTERVAL_DEADTIMES = 4
 
 
 class Engine:
-    """`born_ns`: when this node's pulse began to listen; `heard_ns`: when it last heard the peer (0 = never);
-    `asked_ns`: as in pings.Pings.
+    """The decision engine of one node.
 
-    `resumed`: this is a new daemon under a pulse that went on, so a failed start is remembered and nothing is new.
+    Attributes:
+        state: Everything on which decisions are based.
+        pending_commands: Accepted operator commands and their progress, by ID.
+        generation: Incremented whenever something changes that a command plan may depend on, so that a stale plan can
+            be detected.
     """
 
     def __init__(
-        self, config: ClusterConfig, me: str, stored: Stored, now_ns: int, *,
-        born_ns: int = 0, heard_ns: int = 0, asked_ns: Mapping[str, int] | None = None, resumed: bool = False,
-        version: str = "", votes: Mapping[int, int] | None = None,
-        heard_of: Mapping[int, tuple[int, bool]] | None = None,
-    ) -> None:  # fmt: skip
-        lease = lease_of(config.timing)
-        paths = {link.name: Path(link.name, link.media.value) for link in config.links}
+        self,
+        config: ClusterConfig,
+        node_name: str,
+        stored: StoredState,
+        now_ns: int,
+        *,
+        pulse_started_ns: int = 0,
+        peer_heard_ns: int = 0,
+        ping_sent_ns: Mapping[str, int] | None = None,
+        resumed: bool = False,
+        version: str = "",
+        votes: Mapping[int, int] | None = None,
+        peer_liveness: Mapping[int, tuple[int, bool]] | None = None,
+    ) -> None:
+        """Create the engine from the stored state and from what pulse has observed so far.
+
+        Args:
+            config: The cluster configuration.
+            node_name: This node's name.
+            stored: The state persisted by the previous daemon.
+            now_ns: The current time.
+            pulse_started_ns: When pulse started listening; 0 means `now_ns`.
+            peer_heard_ns: When pulse last heard a peer; 0 if never.
+            ping_sent_ns: By ping target, the send time of the last request that it answered.
+            resumed: Only the daemon restarted, while pulse kept running. Start failures then remain in force, and
+                running groups keep the definition with which they were started.
+            version: The product version to report in heartbeats.
+            votes: The votes that pulse is sending, by the group's wire ID, encoded as by `EngineState.encode_vote`.
+            peer_liveness: By node index, the time from which the peer's silence counts and whether it has left.
+        """
+        lease = compute_lease_timing(config.timing)
+        links = {link.name: PeerLink(link.name, link.media.value) for link in config.links}
         peers = {
-            name: PeerView(name, config.timing, lease, born_ns or now_ns, deepcopy(paths), heard_ns, began_ns=now_ns)
-            for name in config.others_of(me)
+            name: PeerView(
+                name,
+                config.timing,
+                lease,
+                pulse_started_ns or now_ns,
+                deepcopy(links),
+                peer_heard_ns,
+                created_ns=now_ns,
+            )
+            for name in config.peers_of(node_name)
         }
-        for number, (silent_from_ns, left) in (heard_of or {}).items():
-            peers[config.name_of(number)].resume(silent_from_ns, left=left)
-        if not config.quorate:
-            peers[config.peer_of(me)].remember(stored.peer_macs, stored.peer_bases)
-        kept = {one.name: one for one in stored.groups}
+        for node_index, (silent_since_ns, left) in (peer_liveness or {}).items():
+            peers[config.name_of(node_index)].resume(silent_since_ns, left=left)
+        if not config.uses_majority:
+            peers[config.peer_of(node_name)].restore_addresses(stored.peer_macs, stored.peer_base_ips)
+        stored_groups = {stored_group.name: stored_group for stored_group in stored.groups}
         groups = {}
         for definition in config.groups:
-            group = Group.of(definition, lease.deadtime_ns)
-            group.restore(kept.get(definition.name, StoredGroup(definition.name)), resumed=resumed)
-            group.cleared = max(
-                (r.version for r in stored.rules if (r.kind, r.subject) == ("clear", group.name)), default=0
+            group = Group.from_definition(definition, lease.deadtime_ns)
+            group.restore(stored_groups.get(definition.name, StoredGroup(definition.name)), resumed=resumed)
+            group.cleared_version = max(
+                (
+                    override.version
+                    for override in stored.overrides
+                    if (override.kind, override.subject) == ("clear", group.name)
+                ),
+                default=0,
             )
             groups[definition.name] = group
-        self.world = World(
-            me, config, lease, peers, groups, RuleBook(stored.rules), OwnFiles(config.digest()),
-            Related.of(config.groups), PulseTold(answered=dict(asked_ns or {})), former_macs=stored.own_macs,
+        self.state = EngineState(
+            node_name,
+            config,
+            lease,
+            peers,
+            groups,
+            OverrideSet(stored.overrides),
+            ConfigSync(config.digest()),
+            ConstraintIndex.from_groups(config.groups),
+            PulseStatus(initial_ping_sent_ns=dict(ping_sent_ns or {})),
+            former_macs=stored.own_macs,
             version=version,
-        )  # fmt: skip
+        )
         for name in config.pings:
-            self.world.ask(name, now_ns)
-        self.tickets: dict[int, planner.Ticket] = {}
+            self.state.add_connectivity_check(name, now_ns)
+        self.pending_commands: dict[int, planner.PendingCommand] = {}
         self.generation = 0
         self._stored = stored
-        self._persisted = 0  # number of the last Persist that was carried out
-        self._ops = 0
-        self._probes = 0
-        self._said: NodeReport | None = None
-        self._said_ns = 0
-        self._hold = Hold(())
-        self._gone = False
+        self._completed_persist_seq = 0  # last state write that finished, successfully or not
+        self._operation_seq = 0
+        self._probe_seq = 0
+        self._last_report: NodeReport | None = None
+        self._last_report_ns = 0
+        self._last_leases = SetLeases(())
+        self._shutdown_emitted = False
         for group in groups.values():
-            group.ballot.forget_unlisted(config.nodes)
-        self._peers_were = {name: peer.state(now_ns) for name, peer in peers.items()}
-        if config.quorate:
-            self._adopt(votes or {}, now_ns, resumed=resumed)
+            group.ballot.withdraw_if_unlisted(config.nodes)
+        self._logged_peer_states = {name: peer.state(now_ns) for name, peer in peers.items()}
+        if config.uses_majority:
+            self._restore_votes(votes or {}, now_ns, resumed=resumed)
         self._deadline_ns = now_ns
-        self._look_anew()
+        self._reset_caches()
 
-    def _look_anew(self) -> None:
-        """What is only kept to spare looks. The next step looks at every group."""
-        self._scene: object = None
-        self._shape: object = None
-        self._shapes: dict[str, object] = {}
-        self._views: dict[str, node_report.View] = {}
+    def _reset_caches(self) -> None:
+        """Clear the values kept only to avoid re-evaluation, so that the next step evaluates every group."""
+        self._shared_inputs: object = None
+        self._cluster_fingerprint: object = None
+        self._group_fingerprints: dict[str, object] = {}
+        self._snapshots: dict[str, node_report.GroupSnapshot] = {}
 
     def checkpoint(self) -> Checkpoint:
-        """All that it decides by, so that another engine can go on from here. Both look at every group then. To be
-        written down at once: it changes with the next step.
+        """Capture the state from which `resume` can build an equivalent engine.
+
+        Encode the result immediately: it shares mutable objects with this engine. Both engines wake every group in
+        their next step, so that they stay identical.
         """
-        self._scene = None
+        self._shared_inputs = None
         return Checkpoint(
-            self.world, self._stored, self._persisted, self._ops, self._probes, self._said, self._said_ns, self._hold,
-            self._gone, self._peers_were, self._deadline_ns,
-        )  # fmt: skip
+            self.state,
+            self._stored,
+            self._completed_persist_seq,
+            self._operation_seq,
+            self._probe_seq,
+            self._last_report,
+            self._last_report_ns,
+            self._last_leases,
+            self._shutdown_emitted,
+            self._logged_peer_states,
+            self._deadline_ns,
+        )
 
     @classmethod
-    def resume(cls, kept: Checkpoint) -> Engine:
-        """It decides as the one that the checkpoint is of."""
+    def resume(cls, checkpoint: Checkpoint) -> Engine:
+        """Build an engine that makes the same decisions as the one that produced the checkpoint."""
         engine = cls.__new__(cls)
-        engine.world = kept.world
-        for group in engine.world.groups.values():
-            group.sequence.notes = group.notes
-        engine.tickets, engine.generation = {}, 0
-        engine._stored, engine._persisted = kept.stored, kept.persisted
-        engine._ops, engine._probes = kept.ops, kept.probes
-        engine._said, engine._said_ns, engine._hold = kept.said, kept.said_ns, kept.hold
-        engine._gone, engine._peers_were, engine._deadline_ns = kept.gone, kept.peers_were, kept.deadline_ns
-        engine._look_anew()
+        engine.state = checkpoint.state
+        for group in engine.state.groups.values():
+            group.lifecycle.log = group.log
+        engine.pending_commands, engine.generation = {}, 0
+        engine._stored, engine._completed_persist_seq = checkpoint.stored, checkpoint.completed_persist_seq
+        engine._operation_seq, engine._probe_seq = checkpoint.operation_seq, checkpoint.probe_seq
+        engine._last_report, engine._last_report_ns, engine._last_leases = (
+            checkpoint.last_report,
+            checkpoint.last_report_ns,
+            checkpoint.last_leases,
+        )
+        engine._shutdown_emitted, engine._logged_peer_states, engine._deadline_ns = (
+            checkpoint.shutdown_emitted,
+            checkpoint.logged_peer_states,
+            checkpoint.deadline_ns,
+        )
+        engine._reset_caches()
         return engine
 
-    def _adopt(self, votes: Mapping[int, int], now_ns: int, *, resumed: bool) -> None:
-        """Go on with the votes that pulse says all the time. An earlier life of pulse may have given others."""
-        world = self.world
-        world.presence.mute_until_ns = min(peer.born_ns for peer in world.peers.values()) + world.lease.deadtime_ns
-        for group in world.groups.values():
-            if vote := votes.get(group.number):
-                group.ballot.give(world.config.name_of(vote - 1), now_ns - 1)  # it predates every event of this engine
-            # A server that was reconfigured as a witness may still run the groups that it held.
-            if world.is_witness and not group.right.mine and group.ballot.vote != world.me:
-                group.sequence.skip_probe()
-            if not resumed and not group.light:  # ownership ends with hbcored: the node may have been fenced since
-                group.right.lose(group.right.epoch)
+    def _restore_votes(self, votes: Mapping[int, int], now_ns: int, *, resumed: bool) -> None:
+        """Adopt the votes that pulse is already sending.
 
-    # -- the funnel ----------------------------------------------------------------------------------------------------
+        A previous pulse process may have cast other votes, so no new vote is cast until a deadtime after pulse started.
+        """
+        state = self.state
+        state.membership.abstain_until_ns = (
+            min(peer.pulse_started_ns for peer in state.peers.values()) + state.lease.deadtime_ns
+        )
+        for group in state.groups.values():
+            if vote := votes.get(group.wire_id):
+                # Backdated, because the vote predates every event of this engine.
+                group.ballot.vote_for(state.config.name_of(vote - 1), now_ns - 1)
+            # A server that was reconfigured as a witness may still run the groups that it held.
+            if state.is_witness and not group.ownership.assigned and group.ballot.vote != state.node_name:
+                group.lifecycle.skip_probe()
+            if not resumed and not group.light:  # ownership ends with hbcored: the node may have been fenced since
+                group.ownership.lose(group.ownership.epoch)
+
+    # -- Event processing ----------------------------------------------------------------------------------------------
 
     def step(self, now_ns: int, *events: Event) -> list[Effect]:
-        """Take what happened; return what is to be done, in order.
+        """Apply the events and return the effects to execute, in order.
 
-        All that waits is given at once: nobody is judged before everything queued was read, or a daemon that
-        was stopped for a while would call a peer lost on the oldest of its beats.
+        Pass all queued events in one call. Otherwise a daemon that was suspended for a while would declare a peer lost
+        on the basis of the oldest heartbeat in its queue.
         """
-        out: list[Effect] = []
-        self.world.refresh(now_ns)
-        if now_ns - self._deadline_ns > self.world.lease.deadtime_ns // 2:  # this daemon was stopped, and not told yet
-            event_handlers.lengthen(self.world, self._deadline_ns, now_ns)
-        named: set[str] = set()
+        effects: list[Effect] = []
+        self.state.extend_steady_state(now_ns)
+        # A badly missed deadline means that this daemon stalled, even if no event has reported it yet.
+        if now_ns - self._deadline_ns > self.state.lease.deadtime_ns // 2:
+            event_handlers.extend_timeouts(self.state, self._deadline_ns, now_ns)
+        affected: set[str] = set()
         for event in events:
-            named |= self._named(event)
-            self._take(now_ns, event, out)
-        awake, concerned = self._to_look_at(events, named, now_ns)
-        if self.world.pulse.stands_still(now_ns, self.world.lease.lease_ns):
-            event_handlers.lengthen(self.world, self.world.pulse.listened_ns, now_ns)
+            affected |= self._affected_groups(event)
+            self._apply_event(now_ns, event, effects)
+        awake, to_evaluate = self._select_groups(events, affected, now_ns)
+        if self.state.pulse.is_stalled(now_ns, self.state.lease.lease_ns):
+            event_handlers.extend_timeouts(self.state, self.state.pulse.drained_ns, now_ns)
         else:
-            self._judge(awake, concerned, now_ns, out)
-            out += fencing.orders(self.world, now_ns)
-        self._tell_pulse(awake, now_ns, out)
-        self._leave(now_ns, out)
-        self._note_peers(now_ns)
-        self._notes(out)
-        planner.settle(self.world, self.tickets, now_ns)
-        self._publish(awake, now_ns)
-        self._deadline_ns = self._next(now_ns)
-        return out
+            self._evaluate_groups(awake, to_evaluate, now_ns, effects)
+            effects += fencing.request_due_fences(self.state, now_ns)
+        self._update_pulse(awake, now_ns, effects)
+        self._finish_shutdown(now_ns, effects)
+        self._log_peer_changes(now_ns)
+        self._flush_log(effects)
+        planner.update_pending_commands(self.state, self.pending_commands, now_ns)
+        self._update_generation(awake, now_ns)
+        self._deadline_ns = self._compute_deadline(now_ns)
+        return effects
 
-    def _to_look_at(self, events: Sequence[Event], named: set[str], now_ns: int) -> tuple[list[Group], list[Group]]:
-        """The groups that are not at rest, or that an event names; and those of them about which something has to be
-        decided now. The result of one group's own operation is news for that group alone.
+    def _select_groups(
+        self, events: Sequence[Event], affected: set[str], now_ns: int
+    ) -> tuple[list[Group], list[Group]]:
+        """Return the awake groups, and the subset of them that must be evaluated in this step.
 
-        Where the scene of all groups changed, or something else than the routine happened, no group rests any more.
+        A group is awake if it is not idle or an event affects it. A change in the shared inputs, or a non-routine
+        event, wakes every group. If the step has only group events, only the affected groups are evaluated.
         """
-        scene = idle_groups.scene(self.world, now_ns)
-        if scene != self._scene or not all(isinstance(event, ROUTINE) for event in events):
-            self._scene = scene
-            planner.obey_clears(self.world, now_ns)
-            for group in self.world.groups.values():
-                group.rests_until_ns = 0
-        awake = self._awake(named, now_ns)
-        if all(isinstance(event, OWN) for event in events):
-            return awake, [group for group in awake if group.name in named]
+        shared_inputs = idle_groups.shared_inputs(self.state, now_ns)
+        if shared_inputs != self._shared_inputs or not all(isinstance(event, ROUTINE_EVENTS) for event in events):
+            self._shared_inputs = shared_inputs
+            planner.apply_clear_overrides(self.state, now_ns)
+            for group in self.state.groups.values():
+                group.idle_until_ns = 0
+        awake = self._awake_groups(affected, now_ns)
+        if all(isinstance(event, GROUP_EVENTS) for event in events):
+            return awake, [group for group in awake if group.name in affected]
         return awake, awake
 
-    def _awake(self, named: set[str], now_ns: int) -> list[Group]:
-        return [g for name, g in self.world.groups.items() if name in named or now_ns >= g.rests_until_ns]
+    def _awake_groups(self, affected: set[str], now_ns: int) -> list[Group]:
+        return [group for name, group in self.state.groups.items() if name in affected or now_ns >= group.idle_until_ns]
 
-    def _judge(self, awake: list[Group], concerned: list[Group], now_ns: int, out: list[Effect]) -> None:
-        """Decide about the groups that something is news for, until nothing follows from it any more."""
-        rounds = ROUNDS if awake or not self.world.groups else 0  # a node without groups has its rules to keep, too
+    def _evaluate_groups(self, awake: list[Group], to_evaluate: list[Group], now_ns: int, out: list[Effect]) -> None:
+        """Run the policy and the lifecycles until nothing changes, then schedule probes and idle periods."""
+        # A node without groups must still persist its overrides.
+        rounds = MAX_EVALUATION_ROUNDS if awake or not self.state.groups else 0
         for _ in range(rounds):
-            before = _signature(awake)
-            for group in concerned:
-                delayed_takeover.watch(self.world, group, now_ns)
-                (majority if self.world.quorate else two_node).evaluate(self.world, group, now_ns)
-            self._persist(now_ns, out)
-            self._advance(awake, now_ns, out)
-            if _signature(awake) == before:
+            before = _progress_fingerprint(awake)
+            for group in to_evaluate:
+                delayed_takeover.update_reservation(self.state, group, now_ns)
+                (majority if self.state.uses_majority else two_node).evaluate_group(self.state, group, now_ns)
+            self._persist_changes(now_ns, out)
+            self._advance_lifecycles(awake, now_ns, out)
+            if _progress_fingerprint(awake) == before:
                 break
-        turn_ns = len(self.world.addresses) * SECOND // ASKED_A_SECOND if awake else 0
-        probes_due = {group.name: self._probe(group, turn_ns, now_ns, out) for group in awake}
-        for group in concerned:  # an owner that cannot renew asks nothing: it would hold the other node back
-            self._rest(group, now_ns, probes_due[group.name])
+        cycle_ns = len(self.state.addresses) * SECOND // ROUTINE_PROBES_PER_SECOND if awake else 0
+        probes_due = {group.name: self._schedule_probe(group, cycle_ns, now_ns, out) for group in awake}
+        for group in to_evaluate:
+            self._update_idle_deadline(group, now_ns, probes_due[group.name])
 
-    def _rest(self, group: Group, now_ns: int, probe_due_ns: int) -> None:
-        group.rests_until_ns = idle_groups.until_ns(self.world, group, now_ns, probe_due_ns)
+    def _update_idle_deadline(self, group: Group, now_ns: int, probe_due_ns: int) -> None:
+        group.idle_until_ns = idle_groups.idle_until_ns(self.state, group, now_ns, probe_due_ns)
 
-    def _named(self, event: Event) -> set[str]:
-        """The groups that an event is about: the results of one operation or probe are news for its own only, and what
-        somebody says of an address for those that have it.
-        """
-        groups = self.world.groups
+    def _affected_groups(self, event: Event) -> set[str]:
+        """Return the names of the groups that a group event concerns; empty for any other event."""
+        groups = self.state.groups
         match event:
-            case Done(op):
-                return {name for name, g in groups.items() if any(one.op == op for one in g.sequence.resources)}
-            case Seen(_, ip):
-                return {name for name, g in groups.items() if ip in g.probing.ips}
-            case Probed(probe):
-                return {name for name, g in groups.items() if g.probing.asked == probe}
+            case OperationFinished(op):
+                return {
+                    name
+                    for name, group in groups.items()
+                    if any(resource.op == op for resource in group.lifecycle.resources)
+                }
+            case AddressObserved(_, ip):
+                return {name for name, group in groups.items() if ip in group.address_probe.ips}
+            case ProbeFinished(probe):
+                return {name for name, group in groups.items() if group.address_probe.pending_id == probe}
             case _:
                 return set()
 
     @property
     def definitions(self) -> tuple[GroupDef, ...]:
-        """What the groups run by here now; the host is looked at, guarded and refreshed by these. None of a witness."""
-        return () if self.world.is_witness else tuple(group.definition for group in self.world.groups.values())
+        """The group definitions in effect, which determine what is monitored and guarded. Empty on a witness."""
+        return () if self.state.is_witness else tuple(group.definition for group in self.state.groups.values())
 
     def next_deadline(self) -> int:
-        """When to send a Tick at the latest (ns)."""
+        """Return the time in nanoseconds by which `step` must be called again, with a Tick if nothing happens."""
         return self._deadline_ns
 
-    def concerns(self, seen: Seen) -> bool:
-        """Who need not know of it need not be woken."""
-        return event_handlers.concerns(self.world, seen)
+    def is_relevant(self, event: AddressObserved) -> bool:
+        """True if the observation could affect a group. The caller can drop it otherwise, and save a step."""
+        return event_handlers.is_relevant(self.state, event)
 
-    def plan(self, now_ns: int, order: Order) -> Plan:
-        """What an order would do now; nothing changes."""
-        self.world.refresh(now_ns)
-        return planner.plan(self.world, order, now_ns)
+    def plan(self, now_ns: int, command: Command) -> CommandPlan:
+        """Return what the command would do now, without executing it."""
+        self.state.extend_steady_state(now_ns)
+        return planner.plan_command(self.state, command, now_ns)
 
-    def _take(self, now_ns: int, event: Event, out: list[Effect]) -> None:
+    def _apply_event(self, now_ns: int, event: Event, out: list[Effect]) -> None:
         match event:
-            case Persisted(number, error):
-                self._persisted = max(self._persisted, number)
+            case StatePersisted(seq, error):
+                self._completed_persist_seq = max(self._completed_persist_seq, seq)
                 if not error:
-                    self.world.kept = max(self.world.kept, number)
+                    self.state.durable_seq = max(self.state.durable_seq, seq)
                 if error:
-                    self.world.notes.append(Note("persist-failed", (("error", error),), "error", "failure"))
-            case Abandoned():
-                self._hold = Hold(())  # pulse dropped all leases: what this node holds has to be said again
-                out.extend(event_handlers.record(self.world, event, now_ns))
-            case Asked():
-                planner.run(self.world, self.tickets, event, now_ns)
+                    self.state.log.append(LogEvent("persist-failed", (("error", error),), "error", "failure"))
+            case GroupsAbandoned():
+                self._last_leases = SetLeases(())  # pulse has dropped all leases, so they must be sent again
+                out.extend(event_handlers.apply_event(self.state, event, now_ns))
+            case CommandReceived():
+                planner.execute_plan(self.state, self.pending_commands, event, now_ns)
             case _:
-                out.extend(event_handlers.record(self.world, event, now_ns))
+                out.extend(event_handlers.apply_event(self.state, event, now_ns))
 
-    # -- effects -------------------------------------------------------------------------------------------------------
+    # -- Effects -------------------------------------------------------------------------------------------------------
 
-    def _persist(self, now_ns: int, out: list[Effect]) -> None:
-        """Write what changed; whoever waits for the disk waits for this number."""
-        world, stored = self.world, self.world.stored()
-        rights = [group.right for group in world.groups.values()]
-        waits = [max(r.start_after, r.release_after) for r in rights] + [g.ballot.after for g in world.groups.values()]
-        if stored != self._stored or max(waits, default=0) > world.persists:
+    def _persist_changes(self, now_ns: int, out: list[Effect]) -> None:
+        """Request a state write if the stored state has changed, or a start, release or vote waits for one."""
+        state, stored = self.state, self.state.to_stored()
+        ownerships = [group.ownership for group in state.groups.values()]
+        awaited_seqs = [max(ownership.start_after_seq, ownership.release_after_seq) for ownership in ownerships] + [
+            group.ballot.after_seq for group in state.groups.values()
+        ]
+        if stored != self._stored or max(awaited_seqs, default=0) > state.persist_seq:
             self._stored = stored
-            world.persists += 1
-            out.append(Persist(world.persists, stored))
-        for right in rights:
-            right.may_tell(self._persisted, now_ns)
+            state.persist_seq += 1
+            out.append(PersistState(state.persist_seq, stored))
+        for ownership in ownerships:
+            ownership.unblock_release(self._completed_persist_seq, now_ns)
 
-    def _advance(self, awake: list[Group], now_ns: int, out: list[Effect]) -> None:
-        not_after_ns = now_ns + self.world.lease.lease_ns
+    def _advance_lifecycles(self, awake: list[Group], now_ns: int, out: list[Effect]) -> None:
+        not_after_ns = now_ns + self.state.lease.lease_ns
         for group in awake:
-            may_start = group.right.may_start(self._persisted, now_ns)
-            runs = group.sequence.advance(now_ns, self._ops + 1, may_start=may_start, not_after_ns=not_after_ns)
-            self._ops += len(runs)
-            out.extend(runs)
-            if group.name in self.world.announce:
-                self.world.announce.discard(group.name)
-                out.extend(Announce(group.facts.device, ip) for ip in group.probing.ips)
+            may_start = group.ownership.can_start(self._completed_persist_seq, now_ns)
+            operations = group.lifecycle.advance(
+                now_ns, self._operation_seq + 1, may_start=may_start, not_after_ns=not_after_ns
+            )
+            self._operation_seq += len(operations)
+            out.extend(operations)
+            if group.name in self.state.pending_announcements:
+                self.state.pending_announcements.discard(group.name)
+                out.extend(AnnounceAddress(group.environment.device, ip) for ip in group.address_probe.ips)
 
-    def _probe(self, group: Group, turn_ns: int, now_ns: int, out: list[Effect]) -> int:
-        """Ask who has its addresses while the peer is not heard in time; now and then while it is, to know that probing
-        works. When it is due next, 0 = that depends on others. `turn_ns`: how long it takes to ask for all addresses of
-        all groups, where nothing is wrong.
+    def _schedule_probe(self, group: Group, cycle_ns: int, now_ns: int, out: list[Effect]) -> int:
+        """Emit an address probe for the group if one is due.
+
+        In two-node mode, probes are frequent while the peer's heartbeats are late or missing. Otherwise an occasional
+        probe verifies that probing works.
+
+        Args:
+            group: The group whose addresses are probed.
+            cycle_ns: The time needed to probe the addresses of all groups at the routine rate.
+            now_ns: The current time.
+            out: The effects of this step, to which the probe is appended.
+
+        Returns:
+            When the next probe is due, or 0 if none is scheduled.
         """
-        world, lease, probing = self.world, self.world.lease, group.probing
-        if world.quorate:
-            return self._look_for_strangers(group, turn_ns, now_ns, out)
-        if self._mute(group, now_ns):
+        state, lease, address_probe = self.state, self.state.lease, group.address_probe
+        if state.uses_majority:
+            return self._schedule_conflict_probe(group, cycle_ns, now_ns, out)
+        if self._is_probing_suppressed(group, now_ns):
             return 0
-        suspect = world.peer.state(now_ns) is not Peer.TWO_WAY or world.peer.late(now_ns)
-        at_work = group.owner and group.phase is not Phase.IDLE
-        unable = not group.holding and not two_node.may_start(world, group, now_ns)
-        calm = self._proved(group, now_ns) if at_work else unable or not suspect
-        pace_ns = OWNER_PROBE_NS if group.owner else HEALTHY_PROBE_NS
-        if unable:  # it would hold back a claim of the other with each question
-            pace_ns = max(pace_ns, UNABLE_DEADTIMES * lease.deadtime_ns)
-        if calm:  # each question goes to all machines of the network
-            pace_ns = max(pace_ns, turn_ns)
-        if not calm and not suspect:
-            pace_ns = lease.lease_ns // 2  # a spare proof for the lease, should a beat or two get lost
-        due_ns = probing.round_begun_ns + pace_ns
-        due_ns -= due_ns % SECOND if calm else 0  # along with all else that is done now and then
-        if (calm or not suspect) and now_ns < due_ns:
+        peer_suspect = state.peer.state(now_ns) is not PeerState.TWO_WAY or state.peer.is_late(now_ns)
+        active_owner = group.is_owner and group.phase is not GroupPhase.IDLE
+        ineligible = not group.holds_lease and not two_node.can_start(state, group, now_ns)
+        routine = self._is_network_verified(group, now_ns) if active_owner else ineligible or not peer_suspect
+        interval_ns = OWNER_PROBE_INTERVAL_NS if group.is_owner else NON_OWNER_PROBE_INTERVAL_NS
+        if ineligible:  # each probe would delay a claim by the peer
+            interval_ns = max(interval_ns, INELIGIBLE_PROBE_INTERVAL_DEADTIMES * lease.deadtime_ns)
+        if routine:  # limit the rate, since every host on the network receives each probe
+            interval_ns = max(interval_ns, cycle_ns)
+        if not routine and not peer_suspect:
+            interval_ns = lease.lease_ns // 2  # extra evidence for the lease, in case heartbeats are lost
+        due_ns = address_probe.round_start_ns + interval_ns
+        due_ns -= due_ns % SECOND if routine else 0  # align with other periodic work
+        if (routine or not peer_suspect) and now_ns < due_ns:
             return due_ns
-        probe = probing.request(
-            now_ns, self._probes + 1, group.facts.device, group.facts.source, world.peer_bases, world.cluster_macs,
-            neighbours=not self._proved(group, now_ns), calm=calm and group.owner,
-        )  # fmt: skip
+        probe = address_probe.request_round(
+            now_ns,
+            self._probe_seq + 1,
+            group.environment.device,
+            group.environment.source,
+            state.peer_base_ips,
+            state.cluster_macs,
+            neighbours=not self._is_network_verified(group, now_ns),
+            single_attempt=routine and group.is_owner,
+        )
         if probe is not None:
-            self._probes += 1
+            self._probe_seq += 1
             out.append(probe)
-        return probing.due_ns
+        return address_probe.due_ns
 
-    def _look_for_strangers(self, group: Group, turn_ns: int, now_ns: int, out: list[Effect]) -> int:
-        """Where a majority decides, an owner asks now and then whether a foreign machine has its addresses."""
-        world, probing = self.world, group.probing
-        if not group.owner or group.phase is not Phase.RUNNING:
+    def _schedule_conflict_probe(self, group: Group, cycle_ns: int, now_ns: int, out: list[Effect]) -> int:
+        """Like `_schedule_probe`, for majority mode: only the owner probes, to detect address conflicts."""
+        state, address_probe = self.state, group.address_probe
+        if not group.is_owner or group.phase is not GroupPhase.RUNNING:
             return 0
-        due_ns = probing.round_begun_ns + max(OWNER_PROBE_NS, turn_ns)
+        due_ns = address_probe.round_start_ns + max(OWNER_PROBE_INTERVAL_NS, cycle_ns)
         if now_ns < due_ns:
             return due_ns
-        facts = group.facts
-        if probe := probing.request(
-            now_ns, self._probes + 1, facts.device, facts.source, (), world.cluster_macs, neighbours=False, calm=True
+        facts = group.environment
+        if probe := address_probe.request_round(
+            now_ns,
+            self._probe_seq + 1,
+            facts.device,
+            facts.source,
+            (),
+            state.cluster_macs,
+            neighbours=False,
+            single_attempt=True,
         ):
-            self._probes += 1
+            self._probe_seq += 1
             out.append(probe)
-        return probing.due_ns
+        return address_probe.due_ns
 
-    def _mute(self, group: Group, now_ns: int) -> bool:
-        """It may not claim: it just released, or its control has not answered for long. A silence would prove nothing,
-        and who asks looks like a rival.
+    def _is_probing_suppressed(self, group: Group, now_ns: int) -> bool:
+        """True if this node may not claim the group: it has just released it, or has long had no connectivity.
+
+        An unanswered probe would then prove nothing, and the peer would take the probe for a competing claim.
         """
-        if group.owner or group.holding:
+        if group.is_owner or group.holds_lease:
             return False
-        if now_ns < group.right.left_until_ns:
+        if now_ns < group.ownership.hold_off_until_ns:
             return True
-        control = self.world.controls.get(group.facts.control)
-        if control is None or control.verdict(now_ns) is not Verdict.NO:
+        check = self.state.connectivity.get(group.environment.ping_target)
+        if check is None or check.connectivity(now_ns) is not Connectivity.FAILED:
             return False
-        return now_ns - control.silent_from_ns >= 2 * self.world.lease.deadtime_ns
+        return now_ns - check.silent_since_ns >= 2 * self.state.lease.deadtime_ns
 
-    def _proved(self, group: Group, now_ns: int) -> bool:
-        """A control that answers is proof enough; with one answer late, others are asked in time."""
-        control = self.world.controls.get(group.facts.control)
-        return control is None or now_ns < control.late_at_ns(heard=not self.world.peer.late(now_ns))
+    def _is_network_verified(self, group: Group, now_ns: int) -> bool:
+        """True unless a reply from the group's ping target is overdue.
 
-    def _tell_pulse(self, awake: list[Group], now_ns: int, out: list[Effect]) -> None:
-        world = self.world
+        One late reply is enough to start probing neighbours, so that their evidence arrives before the lease expires.
+        """
+        check = self.state.connectivity.get(group.environment.ping_target)
+        return check is None or now_ns < check.overdue_at_ns(peer_heard=not self.state.peer.is_late(now_ns))
+
+    def _update_pulse(self, awake: list[Group], now_ns: int, out: list[Effect]) -> None:
+        """Send pulse the leases if they have changed, and the report if it has changed or is due."""
+        state = self.state
         for group in awake:
-            self._views[group.name] = node_report.view(world, group, now_ns)
-        due = now_ns >= self._say_again_ns()
-        if not awake and not due and world.groups:
+            self._snapshots[group.name] = node_report.snapshot_group(state, group, now_ns)
+        due = now_ns >= self._next_report_ns()
+        if not awake and not due and state.groups:
             return
-        hold = node_report.hold(self._views.values())
-        if hold != self._hold:
-            self._hold = hold
-            out.append(hold)
-        say, said = node_report.say(world, self._views.values(), now_ns), self._said
-        if due or say.report != said:
-            urgent = said is None or node_report.weighty(say.report) != node_report.weighty(said)
-            self._said, self._said_ns = say.report, now_ns
-            out.append(replace(say, urgent=urgent))
+        leases = node_report.build_leases(self._snapshots.values())
+        if leases != self._last_leases:
+            self._last_leases = leases
+            out.append(leases)
+        message, previous = node_report.build_report(state, self._snapshots.values(), now_ns), self._last_report
+        if due or message.report != previous:
+            urgent = previous is None or node_report.urgent_fields(message.report) != node_report.urgent_fields(
+                previous
+            )
+            self._last_report, self._last_report_ns = message.report, now_ns
+            out.append(replace(message, urgent=urgent))
 
-    def _say_again_ns(self) -> int:
-        """At full seconds, as all that is done now and then (hbcore/host/timer_alignment.py)."""
-        return (self._said_ns // REPEAT_NS + 1) * REPEAT_NS
+    def _next_report_ns(self) -> int:
+        """Return when the report is next due: on a full second, like all periodic work.
 
-    def _leave(self, now_ns: int, out: list[Effect]) -> None:
-        world = self.world
-        if not world.presence.leaving or self._gone:
+        See hbcore/host/timer_alignment.py.
+        """
+        return (self._last_report_ns // REPORT_INTERVAL_NS + 1) * REPORT_INTERVAL_NS
+
+    def _finish_shutdown(self, now_ns: int, out: list[Effect]) -> None:
+        """Emit Shutdown once every group is either stopped and released, or blocked. The latter is unclean."""
+        state = self.state
+        if not state.membership.leaving or self._shutdown_emitted:
             return
-        groups = [g for g in world.groups.values() if g.phase is not Phase.BLOCKED]
-        if any(g.phase is not Phase.IDLE or g.sequence.busy or g.right.release_after or g.owner for g in groups):
+        groups = [group for group in state.groups.values() if group.phase is not GroupPhase.BLOCKED]
+        if any(
+            group.phase is not GroupPhase.IDLE
+            or group.lifecycle.busy
+            or group.ownership.release_after_seq
+            or group.is_owner
+            for group in groups
+        ):
             return
-        self._gone = True
-        clean = len(groups) == len(world.groups)
-        world.presence.left = clean
-        self._tell_pulse(list(world.groups.values()), now_ns, out)
-        out.append(Gone(clean))
+        self._shutdown_emitted = True
+        clean = len(groups) == len(state.groups)
+        state.membership.left = clean
+        self._update_pulse(list(state.groups.values()), now_ns, out)
+        out.append(Shutdown(clean))
 
-    def _note_peers(self, now_ns: int) -> None:
-        """Say it when another node is heard otherwise than before."""
-        for name, peer in self.world.peers.items():
-            state = peer.state(now_ns)
-            if state is self._peers_were[name] or (state is Peer.ONE_WAY and not peer.does_not_hear_us(now_ns)):
+    def _log_peer_changes(self, now_ns: int) -> None:
+        """Log changes in the state of each peer. One-way contact is logged only if it persists."""
+        for name, peer in self.state.peers.items():
+            peer_state = peer.state(now_ns)
+            if peer_state is self._logged_peer_states[name] or (
+                peer_state is PeerState.ONE_WAY and not peer.does_not_hear_us(now_ns)
+            ):
                 continue
-            code, severity = PEER_NOTES[state]
-            if state is Peer.LOST and not peer.heard_ns:
-                code = "peer-not-met-of-many" if self.world.quorate else "peer-not-met"
-            self.world.notes.append(Note(code, (("node", name),), severity, "node", name))
-            self._peers_were[name] = state
+            code, severity = PEER_LOG_CODES[peer_state]
+            if peer_state is PeerState.LOST and not peer.heard_ns:
+                code = "peer-not-met-of-many" if self.state.uses_majority else "peer-not-met"
+            self.state.log.append(LogEvent(code, (("node", name),), severity, "node", name))
+            self._logged_peer_states[name] = peer_state
 
-    def _notes(self, out: list[Effect]) -> None:
-        out.extend(self.world.notes)
-        self.world.notes.clear()
-        for group in self.world.groups.values():
-            if group.notes.waiting:
-                out.extend(group.notes.taken())
+    def _flush_log(self, out: list[Effect]) -> None:
+        out.extend(self.state.log)
+        self.state.log.clear()
+        for group in self.state.groups.values():
+            if group.log.pending:
+                out.extend(group.log.drain())
 
-    # -- when and what changed -----------------------------------------------------------------------------------------
+    # -- Generation and next deadline ----------------------------------------------------------------------------------
 
-    def _publish(self, awake: list[Group], now_ns: int) -> None:
-        """The generation moves when anything a plan could depend on moved."""
-        world = self.world
-        shape = (
-            [(peer.state(now_ns), peer.report.mode) for peer in world.peers.values()],
-            world.mode(), world.book.digest(), world.files.differ,
-        )  # fmt: skip
-        shapes = {g.name: _shape(world, g, now_ns) for g in awake}
-        if shape != self._shape or any(self._shapes.get(name) != one for name, one in shapes.items()):
-            self._shape = shape
-            self._shapes |= shapes
+    def _update_generation(self, awake: list[Group], now_ns: int) -> None:
+        """Increment `generation` if anything that a command plan may depend on has changed."""
+        state = self.state
+        cluster_fingerprint = (
+            [(peer.state(now_ns), peer.report.mode) for peer in state.peers.values()],
+            state.mode(),
+            state.overrides.digest(),
+            state.config_sync.mismatch,
+        )
+        group_fingerprints = {group.name: _plan_fingerprint(state, group, now_ns) for group in awake}
+        if cluster_fingerprint != self._cluster_fingerprint or any(
+            self._group_fingerprints.get(name) != fingerprint for name, fingerprint in group_fingerprints.items()
+        ):
+            self._cluster_fingerprint = cluster_fingerprint
+            self._group_fingerprints |= group_fingerprints
             self.generation += 1
 
-    def _next(self, now_ns: int) -> int:
-        """Silence makes the next decision, or a group that is not at rest, or one whose rest is over."""
-        world, lease = self.world, self.world.lease
-        calm_nodes, calm_pings = world.calm_about(now_ns)
-        peers = [peer for name, peer in world.peers.items() if name not in calm_nodes]
-        heard = all(not peer.late(now_ns) for peer in peers)
-        times = [
-            at for peer in peers
-            for at in (peer.lost_at_ns(), peer.heard_ns + 2 * lease.keepalive_ns, peer.two_way_ns + lease.lease_ns)
-        ]  # fmt: skip
-        times += [
-            at
-            for one in world.controls.values()
-            if one.name not in calm_pings
-            for at in (one.late_at_ns(heard=heard), one.asked_ns + lease.lease_ns + 1)
+    def _compute_deadline(self, now_ns: int) -> int:
+        """Return when the next step is due if no event arrives, at least 1 ms from now.
+
+        This is the earliest of the peer and ping timeouts, the next report, and each group's timers or end of idling.
+        """
+        state, lease = self.state, self.state.lease
+        steady_nodes, steady_pings = state.steady_sources(now_ns)
+        peers = [peer for name, peer in state.peers.items() if name not in steady_nodes]
+        peers_on_time = all(not peer.is_late(now_ns) for peer in peers)
+        deadlines = [
+            at_ns
+            for peer in peers
+            for at_ns in (peer.lost_at_ns(), peer.heard_ns + 2 * lease.keepalive_ns, peer.two_way_ns + lease.lease_ns)
         ]
-        times.append(self._say_again_ns())
-        if world.pulse.calm is not None:
-            times.append(world.pulse.calm_until_ns)
-        for group in world.groups.values():
-            if group.rests_until_ns > now_ns:
-                times.append(group.rests_until_ns)
+        deadlines += [
+            at_ns
+            for check in state.connectivity.values()
+            if check.name not in steady_pings
+            for at_ns in (check.overdue_at_ns(peer_heard=peers_on_time), check.last_success_ns + lease.lease_ns + 1)
+        ]
+        deadlines.append(self._next_report_ns())
+        if state.pulse.steady_state is not None:
+            deadlines.append(state.pulse.steady_until_ns)
+        for group in state.groups.values():
+            if group.idle_until_ns > now_ns:
+                deadlines.append(group.idle_until_ns)
                 continue
-            times.append(now_ns + lease.keepalive_ns)
-            if group.phase is Phase.CLAIMING:
-                times.append(group.claim.begun_ns + lease.claim_ns)
-            times += (group.sequence.next_ns(), group.probing.next_ns)
-        return max(min(at for at in times if at > now_ns), now_ns + 1_000_000)
+            deadlines.append(now_ns + lease.keepalive_ns)
+            if group.phase is GroupPhase.CLAIMING:
+                deadlines.append(group.claim.started_ns + lease.claim_ns)
+            deadlines += (group.lifecycle.next_due_ns(), group.address_probe.next_round_ns)
+        return max(min(at_ns for at_ns in deadlines if at_ns > now_ns), now_ns + 1_000_000)
 
 
-def _signature(groups: list[Group]) -> object:
+def _progress_fingerprint(groups: list[Group]) -> object:
+    """Return a comparable value that changes whenever an evaluation round makes progress."""
     return [
-        (g.phase, g.right.epoch, g.right.mine, g.right.confirmed, g.right.release_after, g.right.start_after,
-         g.right.released, g.ballot.vote, g.ballot.since_ns, [(one.op, one.state) for one in g.sequence.resources])
-        for g in groups
-    ]  # fmt: skip
+        (
+            group.phase,
+            group.ownership.epoch,
+            group.ownership.assigned,
+            group.ownership.confirmed,
+            group.ownership.release_after_seq,
+            group.ownership.start_after_seq,
+            group.ownership.released,
+            group.ballot.vote,
+            group.ballot.since_ns,
+            [(resource.op, resource.state) for resource in group.lifecycle.resources],
+        )
+        for group in groups
+    ]
 
 
-def _shape(world: World, group: Group, now_ns: int) -> object:
-    """What a plan about the group could depend on."""
+def _plan_fingerprint(state: EngineState, group: Group, now_ns: int) -> object:
+    """Return a comparable summary of the group state that a command plan may depend on."""
     return (
-        group.phase, group.owner, group.right.epoch, group.sequence.failed, group.failback.manual, group.row,
-        [world.cannot(node, group, now_ns) for node in world.peers],
-    )  # fmt: skip
+        group.phase,
+        group.is_owner,
+        group.ownership.epoch,
+        group.lifecycle.failed,
+        group.failback.manual,
+        group.decision,
+        [state.find_blocker(node, group, now_ns) for node in state.peers],
+    )
 
 
-PEER_NOTES = {
-    Peer.TWO_WAY: ("peer-two-way", "info"),
-    Peer.ONE_WAY: ("peer-one-way", "warning"),
-    Peer.LOST: ("peer-lost", "error"),
-    Peer.BYE: ("peer-left-cleanly", "info"),
-    Peer.NEVER: ("peer-never", "info"),
+PEER_LOG_CODES = {
+    PeerState.TWO_WAY: ("peer-two-way", "info"),
+    PeerState.ONE_WAY: ("peer-one-way", "warning"),
+    PeerState.LOST: ("peer-lost", "error"),
+    PeerState.LEFT: ("peer-left-cleanly", "info"),
+    PeerState.NEVER_SEEN: ("peer-never", "info"),
 }

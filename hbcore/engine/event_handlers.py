@@ -1,115 +1,117 @@
-"""What each fact changes in the world: a beat, an answer, a probe's end, a stall, a card, what the kernel saw.
+"""Apply observed events to the engine state: heartbeats, ping replies, probe results, stalls and interface changes.
 
-Owns that it is written down before anybody judges by it. Invariant: own trouble only ever lengthens what is waited for.
-Must not know placement, nor orders and the disk, which are the engine's own.
+All events of a step are applied before any group is evaluated. A local fault, such as a stall, only ever extends a
+timeout. Operator commands and the results of state writes are handled by `Engine` itself.
 """
 
 from __future__ import annotations
 
 from typing import assert_never
 
-from hbcore.engine.groups.lifecycle import Phase
+from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.policy import fencing, majority, ownership_transfer, two_node
-from hbcore.engine.policy.two_node_table import Peer
-from hbcore.engine.state import World
-from hbcore.model.effects import Effect, Note, Prove
+from hbcore.engine.policy.two_node_table import PeerState
+from hbcore.engine.state import EngineState
+from hbcore.model.effects import Effect, LogEvent, ReportEvidence
 from hbcore.model.events import (
-    Abandoned,
-    AddressGone,
-    Answered,
-    Calm,
-    Carrier,
-    Done,
-    Elected,
-    Facts,
-    Fenced,
-    Guarded,
-    Heard,
-    Lapsed,
-    Leave,
-    Listened,
-    Namesake,
-    NextFiles,
-    OtherList,
-    Probed,
-    Seen,
-    Sensed,
-    Stalled,
-    Stirred,
+    AddressObserved,
+    AddressRemoved,
+    CarrierChanged,
+    ConfigPending,
+    DuplicateNodeName,
+    ElectionWon,
+    FenceFinished,
+    GroupsAbandoned,
+    GuardStatus,
+    HeartbeatReceived,
+    InterfacesRead,
+    LeaseExpired,
+    NodeListMismatch,
+    ObservedEvent,
+    OperationFinished,
+    PingReplied,
+    ProbeFinished,
+    ProcessStalled,
+    ReceiveQueueDrained,
+    ShutdownRequested,
+    SteadyStateBegan,
+    SteadyStateEnded,
     Tick,
-    Wall,
-    Watched,
-)  # fmt: skip
-from hbcore.model.heartbeat import AGE_MAX_MS, Stand, State
+    WallClockRead,
+    WatchdogStatus,
+)
+from hbcore.model.heartbeat import AGE_MAX_MS, GroupRunState, OwnershipState
 
 
-def record(world: World, event: Sensed, now_ns: int) -> list[Effect]:
-    """Write down what happened. Effects: what an answer proves to pulse."""
+def apply_event(state: EngineState, event: ObservedEvent, now_ns: int) -> list[Effect]:
+    """Update the state from one event. Return any lease evidence for pulse that a finished probe provides."""
     match event:
-        case Heard():
-            _heard(world, event, now_ns)
-        case Answered(ping, sent_ns, at_ns):
-            world.pulse.listened(at_ns)
-            if control := world.controls.get(ping):
-                control.answered(sent_ns, at_ns)
-        case Probed():
-            return _probed(world, event, now_ns)
-        case Done():
-            for group in world.groups.values():
-                if group.done(now_ns, event):
+        case HeartbeatReceived():
+            _on_heartbeat(state, event, now_ns)
+        case PingReplied(ping, sent_ns, at_ns):
+            state.pulse.mark_drained(at_ns)
+            if check := state.connectivity.get(ping):
+                check.record_reply(sent_ns, at_ns)
+        case ProbeFinished():
+            return _on_probe_finished(state, event, now_ns)
+        case OperationFinished():
+            for group in state.groups.values():
+                if group.record_result(now_ns, event):
                     break
-        case Calm():
-            world.pulse.calm = event
-            world.refresh(now_ns)
-        case Stirred():
-            world.stirred(event)
-        case Listened(at_ns):
-            world.pulse.listened(at_ns)
-        case Stalled(from_ns, to_ns):
-            world.pulse.listened(to_ns)
-            _stalled(world, from_ns, to_ns)
-        case Lapsed(name, at_ns, refused):
-            if held := world.groups.get(name):
-                ownership_transfer.lapse(world, held, at_ns, now_ns, refused=refused)
-        case Elected(number, at_ns):
-            for group in world.groups.values():
-                if group.number == number and group.ballot.vote == world.me:
-                    group.ballot.elected(at_ns)
-        case Guarded(trouble):
-            _guarded(world, trouble)
-        case Namesake(at_ns, refused):
-            world.presence.namesake_ns = max(world.presence.namesake_ns, at_ns)
-            world.presence.refused = world.presence.refused or refused
-        case AddressGone(ip, _):
-            for group in world.groups.values():
-                running = group.phase is Phase.RUNNING  # one that is shut was taken off by pulse
-                if group.sequence.address_gone(ip, now_ns) and running:
-                    group.notes.add("address-gone", "warning", "failure", ip=ip)
-        case Abandoned(released):
+        case SteadyStateBegan():
+            state.pulse.steady_state = event
+            state.extend_steady_state(now_ns)
+        case SteadyStateEnded():
+            state.end_steady_state(event)
+        case ReceiveQueueDrained(at_ns):
+            state.pulse.mark_drained(at_ns)
+        case ProcessStalled(from_ns, to_ns):
+            state.pulse.mark_drained(to_ns)
+            _on_stall(state, from_ns, to_ns)
+        case LeaseExpired(name, at_ns, refused):
+            if expired_group := state.groups.get(name):
+                ownership_transfer.on_lease_expired(state, expired_group, at_ns, now_ns, refused=refused)
+        case ElectionWon(wire_id, at_ns):
+            for group in state.groups.values():
+                if group.wire_id == wire_id and group.ballot.vote == state.node_name:
+                    group.ballot.record_majority(at_ns)
+        case GuardStatus(error):
+            _on_guard_status(state, error)
+        case DuplicateNodeName(at_ns, refused):
+            state.membership.duplicate_seen_ns = max(state.membership.duplicate_seen_ns, at_ns)
+            state.membership.refused = state.membership.refused or refused
+        case AddressRemoved(ip, _):
+            for group in state.groups.values():
+                running = group.phase is GroupPhase.RUNNING  # if suspended, pulse removed the address on purpose
+                if group.lifecycle.record_address_loss(ip, now_ns) and running:
+                    group.log.add("address-gone", "warning", "failure", ip=ip)
+        case GroupsAbandoned(released):
             for name, epoch in released:
-                if lost := world.groups.get(name):
-                    (majority if world.quorate else ownership_transfer).abandoned(world, lost, epoch, now_ns)
-        case Seen():
-            _seen(world, event, now_ns)
-        case Carrier():
-            _carrier(world, event, now_ns)
-        case Facts():
-            _facts(world, event, now_ns)
-        case Wall(unix_ns):
-            world.wall_ns = unix_ns - now_ns
-            world.book.expire(world.unix_s(now_ns), by=world.me)
-        case Watched(trouble):
-            _watched(world, trouble)
-        case Fenced():
-            fencing.ended(world, event, now_ns)
-        case OtherList(at_ns):
-            world.files.other_list_ns = at_ns
-        case NextFiles(digest):
-            world.files.next_digest = digest
-        case Leave():
-            if not world.presence.leaving:
-                world.presence.leaving = True
-                world.notes.append(Note("leaving", kind="node", about=world.me))
+                if abandoned_group := state.groups.get(name):
+                    (majority if state.uses_majority else ownership_transfer).on_abandoned(
+                        state, abandoned_group, epoch, now_ns
+                    )
+        case AddressObserved():
+            _on_address_observed(state, event, now_ns)
+        case CarrierChanged():
+            _on_carrier_changed(state, event, now_ns)
+        case InterfacesRead():
+            _on_interfaces_read(state, event, now_ns)
+        case WallClockRead(unix_ns):
+            state.wall_offset_ns = unix_ns - now_ns
+            state.overrides.expire(state.unix_s(now_ns), by=state.node_name)
+        case WatchdogStatus(error):
+            _on_watchdog_status(state, error)
+        case FenceFinished():
+            fencing.on_fence_result(state, event, now_ns)
+        case NodeListMismatch(at_ns):
+            state.config_sync.node_list_mismatch_ns = at_ns
+        case ConfigPending(digest):
+            state.config_sync.pending_digest = digest
+        case ShutdownRequested():
+            if not state.membership.leaving:
+                state.membership.leaving = True
+                state.log.append(LogEvent("leaving", kind="node", about=state.node_name))
         case Tick():
             pass
         case _:
@@ -117,158 +119,179 @@ def record(world: World, event: Sensed, now_ns: int) -> list[Effect]:
     return []
 
 
-def _watched(world: World, trouble: str) -> None:
-    if trouble != world.pulse.watchdog and trouble not in ("none", "not yet"):
-        note = Note("watchdog-none", (("error", trouble),), "warning", "failure", world.me)
-        world.notes.append(note if trouble else Note("watchdog-runs", about=world.me))
-    world.pulse.watchdog = trouble
+def _on_watchdog_status(state: EngineState, error: str) -> None:
+    if error != state.pulse.watchdog_error and error not in ("none", "not yet"):
+        log_event = LogEvent("watchdog-none", (("error", error),), "warning", "failure", state.node_name)
+        state.log.append(log_event if error else LogEvent("watchdog-runs", about=state.node_name))
+    state.pulse.watchdog_error = error
 
 
-def _heard(world: World, event: Heard, now_ns: int) -> None:
-    peer = world.peers[world.config.name_of(event.beat.frame.node)]
-    world.pulse.listened(event.at_ns)
-    before, news = peer.state(now_ns), peer.news
-    if peer.hear(event):
-        world.notes.append(Note("peer-restarted", (("node", peer.name),), kind="node", about=peer.name))
-    if before is not Peer.TWO_WAY and peer.state(now_ns) is Peer.TWO_WAY:
-        for group in world.groups.values():
-            group.probing.heard_again()
-    if event.repeat or (world.quorate and peer.news == news):  # the clocks below are those of two nodes alone
+def _on_heartbeat(state: EngineState, event: HeartbeatReceived, now_ns: int) -> None:
+    peer = state.peers[state.config.name_of(event.heartbeat.header.node)]
+    state.pulse.mark_drained(event.at_ns)
+    previous_state, previous_change_count = peer.state(now_ns), peer.change_count
+    if peer.record_heartbeat(event):
+        state.log.append(LogEvent("peer-restarted", (("node", peer.name),), kind="node", about=peer.name))
+    if previous_state is not PeerState.TWO_WAY and peer.state(now_ns) is PeerState.TWO_WAY:
+        for group in state.groups.values():
+            group.address_probe.clear_veto()
+    # Only two-node mode needs the per-heartbeat history below, so majority mode skips an unchanged report.
+    if event.duplicate or (state.uses_majority and peer.change_count == previous_change_count):
         return
-    report = event.beat.report
-    if any(rule.by not in world.config.nodes for rule in world.book.merge(report.rules)):  # a person gave it
-        world.notes.append(Note("rules-changed", (("node", peer.name),), kind="config"))
-    differs = any(
-        other.report.config not in (0, world.files.digest, world.files.next_digest) for other in world.peers.values()
+    report = event.heartbeat.report
+    # Log only overrides set by an operator, not those that a node set automatically.
+    if any(override.by not in state.config.nodes for override in state.overrides.merge(report.overrides)):
+        state.log.append(LogEvent("rules-changed", (("node", peer.name),), kind="config"))
+    mismatch = any(
+        other.report.config_digest not in (0, state.config_sync.digest, state.config_sync.pending_digest)
+        for other in state.peers.values()
     )
-    if differs is not world.files.differ:
-        world.files.differ = differs
-        code = "config-differs-now" if differs else "config-agrees"
-        world.notes.append(Note(code, (("node", peer.name),), "info", "config"))
-    ages_ms = dict(zip((theirs.group for theirs in report.groups), event.beat.control_ages_ms, strict=False))
-    for group in world.groups.values():
-        theirs = peer.says_of(group.number)
-        control = world.controls.get(group.facts.control)
-        if theirs is not None and theirs.digest == group.digest and group.agreed != group.written:
-            group.agreed = group.written
-        age_ms = ages_ms.get(group.number, AGE_MAX_MS)
-        peer.rival(group.number).hear(theirs, age_ms, event.at_ns, control, world.lease)
+    if mismatch is not state.config_sync.mismatch:
+        state.config_sync.mismatch = mismatch
+        code = "config-differs-now" if mismatch else "config-agrees"
+        state.log.append(LogEvent(code, (("node", peer.name),), "info", "config"))
+    ages_ms = dict(
+        zip((peer_report.group for peer_report in report.groups), event.heartbeat.ping_ages_ms, strict=False)
+    )
+    for group in state.groups.values():
+        peer_report = peer.group_report(group.wire_id)
+        check = state.connectivity.get(group.environment.ping_target)
+        if peer_report is not None and peer_report.digest == group.digest and group.last_shared != group.configured:
+            group.last_shared = group.configured
+        age_ms = ages_ms.get(group.wire_id, AGE_MAX_MS)
+        peer.group_history(group.wire_id).record_heartbeat(peer_report, age_ms, event.at_ns, check, state.lease)
 
 
-def _probed(world: World, event: Probed, now_ns: int) -> list[Effect]:
-    if world.quorate:
-        return _looked_for_strangers(world, event, now_ns)
-    proofs: list[Effect] = []
-    two_way = world.peer.state(now_ns) is Peer.TWO_WAY
-    veto = event.begun_ns >= world.peer.lost_at_ns()  # before it is LOST, an owner that answers is as it should be
-    for group in world.groups.values():
-        probing = group.probing
-        if not event.probe or probing.asked != event.probe:
+def _on_probe_finished(state: EngineState, event: ProbeFinished, now_ns: int) -> list[Effect]:
+    """Record a probe round, and return the evidence with which pulse can renew the group's lease."""
+    if state.uses_majority:
+        return _on_conflict_probe_finished(state, event, now_ns)
+    evidence: list[Effect] = []
+    two_way = state.peer.state(now_ns) is PeerState.TWO_WAY
+    # A reply from the peer vetoes a takeover only once the peer is lost. Until then, the owner is expected to reply.
+    veto = event.started_ns >= state.peer.lost_at_ns()
+    for group in state.groups.values():
+        address_probe = group.address_probe
+        if not event.probe or address_probe.pending_id != event.probe:
             continue
         if event.failed:
-            probing.failed(event.ended_ns)
+            address_probe.record_send_failure(event.ended_ns)
             continue
-        theirs = world.peer.says_of(group.number)
-        runs_there = theirs is not None and theirs.stand is Stand.HOLDS and theirs.state is State.STARTED
-        expected = runs_there and two_way and event.begun_ns > group.sequence.since_ns
-        probing.take(event, world.cluster_macs, world.own_macs, veto=veto, expected=expected)
-        probing.slow_down()
-        if probing.machine and group.holding:
-            proofs.append(Prove(group.name, "base", event.begun_ns))
-        if event.neighbours and group.holding:
-            proofs.append(Prove(group.name, "neighbour", event.begun_ns))
-        if group.owner:
-            two_node.looked_as_owner(world, group, now_ns)
-    return proofs
+        peer_report = state.peer.group_report(group.wire_id)
+        runs_on_peer = (
+            peer_report is not None
+            and peer_report.ownership is OwnershipState.HOLDS
+            and peer_report.state is GroupRunState.STARTED
+        )
+        expected = runs_on_peer and two_way and event.started_ns > group.lifecycle.since_ns
+        address_probe.record_round(event, state.cluster_macs, state.own_macs, veto=veto, expected=expected)
+        address_probe.throttle_if_vetoed()
+        if address_probe.peer_host_answered and group.holds_lease:
+            evidence.append(ReportEvidence(group.name, "base", event.started_ns))
+        if event.neighbours and group.holds_lease:
+            evidence.append(ReportEvidence(group.name, "neighbour", event.started_ns))
+        if group.is_owner:
+            two_node.on_owner_probe_result(state, group, now_ns)
+    return evidence
 
 
-def _looked_for_strangers(world: World, event: Probed, now_ns: int) -> list[Effect]:
-    """Where a majority decides, addresses are asked for only to find a foreign machine that has one."""
-    for group in world.groups.values():
-        if event.probe and group.probing.asked == event.probe:
+def _on_conflict_probe_finished(state: EngineState, event: ProbeFinished, now_ns: int) -> list[Effect]:
+    """Record a probe round in majority mode, where probes only serve to detect address conflicts."""
+    for group in state.groups.values():
+        if event.probe and group.address_probe.pending_id == event.probe:
             if event.failed:
-                group.probing.failed(event.ended_ns)
+                group.address_probe.record_send_failure(event.ended_ns)
                 continue
-            group.probing.take(event, world.cluster_macs, world.own_macs, veto=False, expected=False)
-            if group.owner and group.probing.foreign_macs:
-                group.conflicts(now_ns, group.probing.foreign_macs[0])
+            group.address_probe.record_round(event, state.cluster_macs, state.own_macs, veto=False, expected=False)
+            if group.is_owner and group.address_probe.foreign_macs:
+                group.record_conflict(now_ns, group.address_probe.foreign_macs[0])
     return []
 
 
-def lengthen(world: World, from_ns: int, to_ns: int) -> None:
-    """Own trouble only ever lengthens: silence, control and probes start over."""
-    for peer in world.peers.values():
-        peer.stalled(from_ns, to_ns)
-    for control in world.controls.values():
-        control.broken(to_ns)
-    for group in world.groups.values():
-        group.probing.forget()
+def extend_timeouts(state: EngineState, from_ns: int, to_ns: int) -> None:
+    """Account for a local stall from `from_ns` to `to_ns`, during which silence proves nothing.
+
+    Peer timeouts are extended, connectivity must prove stable again, and probe results are discarded.
+    """
+    for peer in state.peers.values():
+        peer.record_local_stall(from_ns, to_ns)
+    for check in state.connectivity.values():
+        check.reset_steady_period(to_ns)
+    for group in state.groups.values():
+        group.address_probe.discard_results()
 
 
-def _stalled(world: World, from_ns: int, to_ns: int) -> None:
-    lengthen(world, from_ns, to_ns)
-    if to_ns - from_ns > world.lease.keepalive_ns:  # shorter: pulse could not read all that came, and says so often
+def _on_stall(state: EngineState, from_ns: int, to_ns: int) -> None:
+    extend_timeouts(state, from_ns, to_ns)
+    # Shorter stalls are not logged: pulse reports one whenever it cannot drain its receive queue.
+    if to_ns - from_ns > state.lease.keepalive_ns:
         args = (("ms", str((to_ns - from_ns) // 1_000_000)),)
-        world.notes.append(Note("stalled", args, "warning", "node", world.me))
+        state.log.append(LogEvent("stalled", args, "warning", "node", state.node_name))
 
 
-def _guarded(world: World, trouble: str) -> None:
-    if trouble == "lost":
-        world.notes.append(Note("guard-lost", (), "error", "failure", world.me))
-    elif trouble:
-        world.notes.append(Note("guard-none", (("error", trouble),), "warning", "failure", world.me))
-    elif world.pulse.guard not in ("", "unknown"):
-        world.notes.append(Note("guard-restored", (), "info", "other", world.me))
-    world.pulse.guard = trouble
+def _on_guard_status(state: EngineState, error: str) -> None:
+    if error == "lost":
+        state.log.append(LogEvent("guard-lost", (), "error", "failure", state.node_name))
+    elif error:
+        state.log.append(LogEvent("guard-none", (("error", error),), "warning", "failure", state.node_name))
+    elif state.pulse.guard_error not in ("", "unknown"):
+        state.log.append(LogEvent("guard-restored", (), "info", "other", state.node_name))
+    state.pulse.guard_error = error
 
 
-def concerns(world: World, event: Seen) -> bool:
-    """Whether anything could follow from it now. Every client of the network asks for the addresses."""
-    groups = (group for group in world.groups.values() if event.ip in group.probing.ips)
-    return any(group.phase is Phase.CLAIMING or (event.kind == "announce" and group.holding) for group in groups)
+def is_relevant(state: EngineState, event: AddressObserved) -> bool:
+    """True if an observed ARP or NDP packet could affect a group now.
+
+    Most cannot, because every client on the network sends requests for the virtual IP addresses.
+    """
+    groups = (group for group in state.groups.values() if event.ip in group.address_probe.ips)
+    return any(
+        group.phase is GroupPhase.CLAIMING or (event.kind == "announce" and group.holds_lease) for group in groups
+    )
 
 
-def _seen(world: World, event: Seen, now_ns: int) -> None:
-    deadtime_ns = world.lease.deadtime_ns
-    for group in world.groups.values():
-        if event.ip not in group.probing.ips or event.mac in world.own_macs:
+def _on_address_observed(state: EngineState, event: AddressObserved, now_ns: int) -> None:
+    deadtime_ns = state.lease.deadtime_ns
+    for group in state.groups.values():
+        if event.ip not in group.address_probe.ips or event.mac in state.own_macs:
             continue
-        known = event.mac in world.cluster_macs
-        if event.kind == "announce" and group.holding:
-            if event.mac not in world.peer_macs:
-                group.conflicts(now_ns, event.mac)
-        elif group.phase is not Phase.CLAIMING:
+        from_cluster = event.mac in state.cluster_macs
+        if event.kind == "announce" and group.holds_lease:
+            if event.mac not in state.peer_macs:
+                group.record_conflict(now_ns, event.mac)
+        elif group.phase is not GroupPhase.CLAIMING:
             continue
         elif event.kind == "announce":
-            if known:
-                group.claim.begin(now_ns)  # the other node has it: look again
-            elif not world.cluster_macs and group.claim.give_way(now_ns, now_ns, deadtime_ns):  # never heard: it may be
-                group.claim.begin(now_ns)  # the other node
-        elif (known or event.kind == "probe") and not world.preferred(group):
-            group.claim.give_way(now_ns + deadtime_ns, now_ns, deadtime_ns)
+            if from_cluster:
+                group.claim.begin(now_ns)  # the peer has the address: restart the claim
+            elif not state.cluster_macs and group.claim.back_off(now_ns, now_ns, deadtime_ns):
+                group.claim.begin(now_ns)  # the peer's MAC addresses are unknown, so this may be the peer
+        elif (from_cluster or event.kind == "probe") and not state.is_preferred(group):
+            group.claim.back_off(now_ns + deadtime_ns, now_ns, deadtime_ns)
 
 
-def _carrier(world: World, event: Carrier, now_ns: int) -> None:
+def _on_carrier_changed(state: EngineState, event: CarrierChanged, now_ns: int) -> None:
     device, up = event.device, event.up
-    code = "mac-changed" if event.other_mac else "carrier-up" if up else "carrier-down"
+    code = "mac-changed" if event.mac_changed else "carrier-up" if up else "carrier-down"
     args = (("device", device),)
-    world.notes.append(Note(code, args, "info" if up else "warning", "link", device))
-    for group in world.groups.values():
-        if group.facts.device == device:
-            if up and group.phase is Phase.RUNNING:
-                world.announce.add(group.name)
-            group.probing.forget()
-            if control := world.controls.get(group.facts.control):
-                control.broken(now_ns)
+    state.log.append(LogEvent(code, args, "info" if up else "warning", "link", device))
+    for group in state.groups.values():
+        if group.environment.device == device:
+            if up and group.phase is GroupPhase.RUNNING:
+                state.pending_announcements.add(group.name)
+            group.address_probe.discard_results()
+            if check := state.connectivity.get(group.environment.ping_target):
+                check.reset_steady_period(now_ns)
 
 
-def _facts(world: World, event: Facts, now_ns: int) -> None:
-    world.services = event.services
+def _on_interfaces_read(state: EngineState, event: InterfacesRead, now_ns: int) -> None:
+    state.interfaces = event.interfaces
     for facts in event.groups:
-        if group := world.groups.get(facts.group):
-            group.facts = facts
-            if facts.control and facts.control not in world.controls:
-                world.ask(facts.control, now_ns)
-    used = {*world.config.pings, *(group.facts.control for group in world.groups.values())}
-    world.controls = {name: one for name, one in world.controls.items() if name in used}  # a gateway may be replaced
-    world.pulse.answered.clear()  # of one that is found later it is old news
+        if group := state.groups.get(facts.group):
+            group.environment = facts
+            if facts.ping_target and facts.ping_target not in state.connectivity:
+                state.add_connectivity_check(facts.ping_target, now_ns)
+    targets = {*state.config.pings, *(group.environment.ping_target for group in state.groups.values())}
+    # Drop checks that are no longer used, for example after the gateway has changed.
+    state.connectivity = {name: check for name, check in state.connectivity.items() if name in targets}
+    state.pulse.initial_ping_sent_ns.clear()  # would be stale for a target discovered later

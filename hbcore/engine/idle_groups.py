@@ -1,88 +1,114 @@
-"""When a group is at rest: nothing but news can change what is decided of it, so nobody has to look at it.
+"""Identify idle groups, which the engine can skip until one of their inputs changes.
 
-Owns what "at rest" means, and which facts are news for all groups (`scene`). Invariant: a look at a group at rest would
-decide nothing; tests/sim/test_idle_groups.py holds this against engines that look at everything. Whatever is not listed
-here as calm is looked at with every event. Must not decide.
+A group is idle when evaluating it would decide nothing. This is unrelated to `GroupPhase.IDLE`: a running group can be
+idle too. The conditions are conservative, and a group that fails any of them is evaluated at every step that can affect
+it. tests/sim/test_idle_groups.py compares the outcome with that of an engine that never skips a group.
 """
 
 from __future__ import annotations
 
 from hbcore.engine.groups.group import Group
-from hbcore.engine.groups.lifecycle import Phase
-from hbcore.engine.policy.placement import place
-from hbcore.engine.policy.two_node_table import Peer
-from hbcore.engine.state import World
+from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.policy.placement import choose_placement
+from hbcore.engine.policy.two_node_table import PeerState
+from hbcore.engine.state import EngineState
 from hbcore.model.config import SECOND
-from hbcore.model.heartbeat import Stand, State, Verdict
+from hbcore.model.heartbeat import Connectivity, GroupRunState, OwnershipState
 
-LOOK_NS = 2 * SECOND  # groups at rest are looked at all the same, all together, at each multiple of this
-_CALM = (Verdict.OK, Verdict.NONE)
+# Idle groups are still evaluated, all in the same step, at every multiple of this interval.
+RECHECK_INTERVAL_NS = 2 * SECOND
+_HEALTHY_CONNECTIVITY = (Connectivity.OK, Connectivity.NONE)
 
 
-def scene(world: World, now_ns: int) -> object:
-    """What all groups are judged by. Where it is another one than before, all are looked at."""
-    heard = all(not peer.late(now_ns) for peer in world.peers.values())
-    peers = [(peer.state(now_ns), peer.late(now_ns), peer.news) for peer in world.peers.values()]
-    controls = [
-        (one.verdict(now_ns), one.steady(now_ns), now_ns < one.late_at_ns(heard=heard))
-        for one in world.controls.values()
+def shared_inputs(state: EngineState, now_ns: int) -> object:
+    """Return a comparable summary of the inputs common to all groups. Any change to it wakes every group."""
+    peers_on_time = all(not peer.is_late(now_ns) for peer in state.peers.values())
+    peers = [(peer.state(now_ns), peer.is_late(now_ns), peer.change_count) for peer in state.peers.values()]
+    checks = [
+        (check.connectivity(now_ns), check.is_steady(now_ns), now_ns < check.overdue_at_ns(peer_heard=peers_on_time))
+        for check in state.connectivity.values()
     ]
-    related = [world.node_of(name, now_ns) for name in world.related.named]
+    running_nodes = [state.running_node(name, now_ns) for name in state.constraint_index.referenced]
     return (
-        peers, related, world.book.digest(), world.presence.leaving, world.presence.refused,
-        world.pulse.guard, world.files.differ, controls,
-    )  # fmt: skip
+        peers,
+        running_nodes,
+        state.overrides.digest(),
+        state.membership.leaving,
+        state.membership.refused,
+        state.pulse.guard_error,
+        state.config_sync.mismatch,
+        checks,
+    )
 
 
-def until_ns(world: World, group: Group, now_ns: int, probe_due_ns: int) -> int:
-    """Up to when this group rests, 0 = it does not. `probe_due_ns`: when its addresses are to be asked for next."""
-    if not _rests(world, group, now_ns):
+def idle_until_ns(state: EngineState, group: Group, now_ns: int, probe_due_ns: int) -> int:
+    """Return the time until which the group can be skipped, or 0 if it is not idle.
+
+    `probe_due_ns` is when its next address probe is due, or 0 if none is scheduled.
+    """
+    if not _is_idle(state, group, now_ns):
         return 0
-    due = [at for at in (group.sequence.next_ns(), probe_due_ns) if at]
-    return min([(now_ns // LOOK_NS + 1) * LOOK_NS, *due])
+    due_times = [due_ns for due_ns in (group.lifecycle.next_due_ns(), probe_due_ns) if due_ns]
+    return min([(now_ns // RECHECK_INTERVAL_NS + 1) * RECHECK_INTERVAL_NS, *due_times])
 
 
-def _rests_by_votes(world: World, group: Group, now_ns: int) -> bool:
-    """Where a majority decides."""
-    ballot, sequence, presence = group.ballot, group.sequence, world.presence
-    if presence.leaving or sequence.busy or sequence.ailing:
+def _is_idle_with_majority(state: EngineState, group: Group, now_ns: int) -> bool:
+    ballot, lifecycle, membership = group.ballot, group.lifecycle, state.membership
+    if membership.leaving or lifecycle.busy or lifecycle.needs_recovery:
         return False
-    if now_ns < max(presence.mute_until_ns, ballot.rest_until_ns):
+    if now_ns < max(membership.abstain_until_ns, ballot.hold_off_until_ns):
         return False
-    if ballot.after > world.kept:
-        return False  # nobody was told of the vote yet
-    heard = [peer for peer in world.peers.values() if peer.state(now_ns) is Peer.TWO_WAY]
-    if any(peer.report.rules_digest != world.book.digest() for peer in heard):
+    if ballot.after_seq > state.durable_seq:
+        return False  # the vote is not on disk yet, so it has not been announced
+    two_way_peers = [peer for peer in state.peers.values() if peer.state(now_ns) is PeerState.TWO_WAY]
+    if any(peer.report.overrides_digest != state.overrides.digest() for peer in two_way_peers):
         return False
-    if ballot.vote == world.me:
-        if world.verdict(group, now_ns) is Verdict.NO:
-            return False  # another node may reach its network
-        calm = group.owner and sequence.phase is Phase.RUNNING
-        return calm and place(world, group, now_ns).code != "failback-waits"
-    return bool(ballot.vote) and sequence.phase is Phase.IDLE and world.peers[ballot.vote].state(now_ns) is Peer.TWO_WAY
+    if ballot.vote == state.node_name:
+        if state.group_connectivity(group, now_ns) is Connectivity.FAILED:
+            return False  # another node may have connectivity and should take over
+        running_here = group.is_owner and lifecycle.phase is GroupPhase.RUNNING
+        return running_here and choose_placement(state, group, now_ns).code != "failback-waits"
+    return (
+        bool(ballot.vote)
+        and lifecycle.phase is GroupPhase.IDLE
+        and state.peers[ballot.vote].state(now_ns) is PeerState.TWO_WAY
+    )
 
 
-def _rests(world: World, group: Group, now_ns: int) -> bool:
-    if world.quorate:
-        return _rests_by_votes(world, group, now_ns)
-    peer, right, sequence = world.peer, group.right, group.sequence
-    theirs = peer.says_of(group.number)
-    control = world.controls.get(group.facts.control)
-    if peer.two_way_for_ns(now_ns) <= 0 or theirs is None or world.presence.leaving or group.probing.vetoed:
+def _is_idle(state: EngineState, group: Group, now_ns: int) -> bool:
+    if state.uses_majority:
+        return _is_idle_with_majority(state, group, now_ns)
+    peer, ownership, lifecycle = state.peer, group.ownership, group.lifecycle
+    peer_report = peer.group_report(group.wire_id)
+    check = state.connectivity.get(group.environment.ping_target)
+    if (
+        peer.two_way_for_ns(now_ns) <= 0
+        or peer_report is None
+        or state.membership.leaving
+        or group.address_probe.vetoed
+    ):
         return False
-    if peer.report.rules_digest != world.book.digest():
+    if peer.report.overrides_digest != state.overrides.digest():
         return False
-    if world.presence.has_namesake(now_ns, world.lease.deadtime_ns):
+    if state.membership.has_duplicate_name(now_ns, state.lease.deadtime_ns):
         return False
-    if theirs.control not in _CALM or (control is not None and not control.steady(now_ns)):
+    if peer_report.connectivity not in _HEALTHY_CONNECTIVITY or (check is not None and not check.is_steady(now_ns)):
         return False
-    if sequence.phase not in (Phase.IDLE, Phase.RUNNING) or sequence.busy or sequence.ailing:
+    if lifecycle.phase not in (GroupPhase.IDLE, GroupPhase.RUNNING) or lifecycle.busy or lifecycle.needs_recovery:
         return False
-    if right.contested or right.released or right.release_after or right.mine is not right.confirmed:
+    if (
+        ownership.contested
+        or ownership.released
+        or ownership.release_after_seq
+        or ownership.assigned is not ownership.confirmed
+    ):
         return False
-    there = theirs.stand is Stand.HOLDS and theirs.state is not State.UNKNOWN
-    if there is right.owner or (theirs.stand is not Stand.NONE and not there):
+    peer_holds = peer_report.ownership is OwnershipState.HOLDS and peer_report.state is not GroupRunState.UNKNOWN
+    if peer_holds is ownership.is_owner or (peer_report.ownership is not OwnershipState.NONE and not peer_holds):
         return False
-    if max(right.left_until_ns, right.passed_ns + 2 * world.lease.deadtime_ns) > now_ns or group.isolated_ns:
+    if (
+        max(ownership.hold_off_until_ns, ownership.passed_on_ns + 2 * state.lease.deadtime_ns) > now_ns
+        or group.isolated_since_ns
+    ):
         return False
-    return not right.owner or place(world, group, now_ns).code != "failback-waits"
+    return not ownership.is_owner or choose_placement(state, group, now_ns).code != "failback-waits"

@@ -1,7 +1,7 @@
-"""What this node says: its report for the heartbeats, and the leases that pulse is to keep.
+"""Build what the engine sends to pulse: the node report for heartbeats, and the leases to renew.
 
-Owns the translation of the world into NodeReport and Held. Invariant: pure; a report says no more than the disk has
-confirmed (Group.stand). Must not know when anything is sent.
+The functions are pure; the engine decides when their results are sent. A release of ownership or a vote appears in a
+report only once it no longer waits for a state write (see `Group.ownership_state` and `Ballot.after_seq`).
 """
 
 from __future__ import annotations
@@ -10,102 +10,139 @@ from collections.abc import Iterable
 
 from msgspec import Struct
 
-from hbcore.engine.groups.blockers import RELATIONS
+from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS
 from hbcore.engine.groups.group import Group
-from hbcore.engine.groups.lifecycle import Phase
-from hbcore.engine.state import World
-from hbcore.model.effects import Held, Hold, Say
+from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.state import EngineState
+from hbcore.model.effects import HeldLease, PublishReport, SetLeases
 from hbcore.model.heartbeat import GroupReport, NodeReport
 
-READY = (Phase.IDLE, Phase.CLAIMING, Phase.STARTING, Phase.RUNNING, Phase.MENDING, Phase.FOUND)
+READY_PHASES = (
+    GroupPhase.IDLE,
+    GroupPhase.CLAIMING,
+    GroupPhase.STARTING,
+    GroupPhase.RUNNING,
+    GroupPhase.RECOVERING,
+    GroupPhase.FOUND,
+)
 
 
-class View(Struct, frozen=True):
-    """One group as others are told of it. `held`: its lease, None where none runs. `unsure`: it is still asked whether
-    the group runs here. `at_risk`: as in effects.Hold.
+class GroupSnapshot(Struct, frozen=True):
+    """One group's contribution to the report and the leases. The engine caches it while the group is idle.
+
+    Attributes:
+        group: The group's name.
+        report: Its entry in the node report.
+        ping_target: The ping node or gateway that verifies its network; "" if there is none.
+        lease: The lease for pulse to renew, if any.
+        unprobed: It is not yet known whether the group runs on this node.
+        at_risk: The group is exclusive and some of its resources may be running on this node.
     """
 
     group: str
     report: GroupReport
-    control: str
-    held: Held | None
-    unsure: bool
+    ping_target: str
+    lease: HeldLease | None
+    unprobed: bool
     at_risk: bool
 
 
-def view(world: World, group: Group, now_ns: int) -> View:
-    running = group.holding and not group.sequence.lapsed_ns  # mine or found running, and not lapsed
-    return View(
+def snapshot_group(state: EngineState, group: Group, now_ns: int) -> GroupSnapshot:
+    has_lease = group.holds_lease and not group.lifecycle.expired_ns  # owned or found running, and not expired
+    return GroupSnapshot(
         group.name,
-        _report(world, group, now_ns),
-        group.facts.control,
-        _held(world, group) if running else None,
-        group.phase is Phase.PROBING,
-        not group.light and not (group.sequence.known and group.sequence.stopped),
+        _build_group_report(state, group, now_ns),
+        group.environment.ping_target,
+        _build_lease(state, group) if has_lease else None,
+        group.phase is GroupPhase.PROBING,
+        not group.light and not (group.lifecycle.fully_probed and group.lifecycle.stopped),
     )
 
 
-def say(world: World, views: Iterable[View], now_ns: int) -> Say:
-    """The engine's half of the next heartbeats. The rules go along where the other node has not got them all."""
-    views = tuple(views)
-    differ = any(peer.report.rules_digest != world.book.digest() for peer in world.peers.values())
+def build_report(state: EngineState, snapshots: Iterable[GroupSnapshot], now_ns: int) -> PublishReport:
+    """Build the engine's part of the next heartbeats.
+
+    Overrides are included only while a peer's digest of them differs from this node's.
+    """
+    snapshots = tuple(snapshots)
+    overrides_differ = any(peer.report.overrides_digest != state.overrides.digest() for peer in state.peers.values())
     report = NodeReport(
-        mode=world.mode(),
-        config=world.files.next_digest or world.files.digest,
-        deadtime_ms=world.lease.deadtime_ns // 1_000_000,
-        groups=tuple(one.report for one in views),
-        services=world.services,
-        rules_digest=world.book.digest(),
-        rules=world.book.share(now_ns // world.lease.keepalive_ns) if differ else (),
-        release=world.version,
+        mode=state.mode(),
+        config_digest=state.config_sync.pending_digest or state.config_sync.digest,
+        deadtime_ms=state.lease.deadtime_ns // 1_000_000,
+        groups=tuple(snapshot.report for snapshot in snapshots),
+        interfaces=state.interfaces,
+        overrides_digest=state.overrides.digest(),
+        overrides=state.overrides.select_batch(now_ns // state.lease.keepalive_ns) if overrides_differ else (),
+        release=state.version,
     )
-    return Say(report, controls=tuple(one.control for one in views))
+    return PublishReport(report, ping_targets=tuple(snapshot.ping_target for snapshot in snapshots))
 
 
-def hold(views: Iterable[View]) -> Hold:
-    """The leases that run."""
-    views = tuple(views)
-    held = tuple(one.held for one in views if one.held is not None)
-    unsure = tuple(one.group for one in views if one.unsure)
-    return Hold(held, unsure, tuple(one.group for one in views if one.at_risk))
+def build_leases(snapshots: Iterable[GroupSnapshot]) -> SetLeases:
+    """Build the complete set of leases that pulse should renew."""
+    snapshots = tuple(snapshots)
+    leases = tuple(snapshot.lease for snapshot in snapshots if snapshot.lease is not None)
+    unprobed = tuple(snapshot.group for snapshot in snapshots if snapshot.unprobed)
+    return SetLeases(leases, unprobed, tuple(snapshot.group for snapshot in snapshots if snapshot.at_risk))
 
 
-def weighty(said: NodeReport) -> object:
-    """The part of a report that the other node should hear at once when it changes."""
-    groups = [(w.group, w.stand, w.epoch, w.failed, w.state, w.ready, w.vote) for w in said.groups]
-    return said.mode, groups, said.rules_digest, said.config
+def urgent_fields(report: NodeReport) -> object:
+    """Return the fields of a report whose change warrants an immediate heartbeat."""
+    groups = [
+        (entry.group, entry.ownership, entry.epoch, entry.failed, entry.state, entry.ready, entry.vote)
+        for entry in report.groups
+    ]
+    return report.mode, groups, report.overrides_digest, report.config_digest
 
 
-def _report(world: World, group: Group, now_ns: int) -> GroupReport:
+def _build_group_report(state: EngineState, group: Group, now_ns: int) -> GroupReport:
     return GroupReport(
-        group=group.number,
-        stand=group.stand,
-        epoch=group.right.shown_epoch,
+        group=group.wire_id,
+        ownership=group.ownership_state,
+        epoch=group.ownership.advertised_epoch,
         digest=group.digest,
-        failed=group.sequence.failed or (group.sequence.doubted and group.phase is Phase.IDLE),
-        state=group.sequence.state,
-        ready=group.phase in READY and not world.cannot_here(group, now_ns, but=RELATIONS),
-        control=world.verdict(group, now_ns),
-        vote=world.vote_for(group.ballot.vote if group.ballot.after <= world.kept else ""),
-        armed=_armed(world, group),
+        failed=group.lifecycle.failed or (group.lifecycle.failed_before_restart and group.phase is GroupPhase.IDLE),
+        state=group.lifecycle.run_state,
+        ready=group.phase in READY_PHASES and not state.find_local_blocker(group, now_ns, ignore=CONSTRAINT_BLOCKERS),
+        connectivity=state.group_connectivity(group, now_ns),
+        vote=state.encode_vote(group.ballot.vote if group.ballot.after_seq <= state.durable_seq else ""),
+        armed=_is_armed(state, group),
     )
 
 
-def _armed(world: World, group: Group) -> bool:
-    if not world.quorate:
+def _is_armed(state: EngineState, group: Group) -> bool:
+    """True if the group ends with its lease even when hbcored hangs. Only reported in majority mode.
+
+    The kernel guard enforces this for a non-exclusive group, and the watchdog for an exclusive one.
+    """
+    if not state.uses_majority:
         return False
-    return group.gated and not world.pulse.guard if group.light else not world.pulse.watchdog
+    return group.gated and not state.pulse.guard_error if group.light else not state.pulse.watchdog_error
 
 
-def _held(world: World, group: Group) -> Held | None:
-    """None where nothing follows from a lease: without a watchdog a heavy group goes on, majority or not."""
-    if world.quorate and not group.light and not world.config.watchdog:
+def _build_lease(state: EngineState, group: Group) -> HeldLease | None:
+    """Return the group's lease, or None if its expiry would have no effect.
+
+    That is the case for an exclusive group in majority mode without a watchdog: it keeps running without a majority.
+    """
+    if state.uses_majority and not group.light and not state.config.watchdog:
         return None
-    opened_ns = 0 if group.phase in (Phase.FOUND, Phase.CLAIMING) else group.sequence.opened_ns
+    opened_ns = 0 if group.phase in (GroupPhase.FOUND, GroupPhase.CLAIMING) else group.lifecycle.opened_ns
     removable = group.definition.can_be_gated
-    if world.quorate:
-        return Held(group.name, group.number, "", False, removable, group.gated, opened_ns,
-                    voted=group.light or not world.pulse.watchdog)  # fmt: skip
-    control = world.controls.get(group.facts.control)
-    alone = group.settled or world.peer.left or (control is not None and control.suspended)
-    return Held(group.name, group.number, group.facts.control, alone, removable, group.gated, opened_ns)
+    if state.uses_majority:
+        return HeldLease(
+            group.name,
+            group.wire_id,
+            "",
+            False,
+            removable,
+            group.gated,
+            opened_ns,
+            needs_majority=group.light or not state.pulse.watchdog_error,
+        )
+    check = state.connectivity.get(group.environment.ping_target)
+    neighbour_suffices = group.settled or state.peer.left or (check is not None and check.suspended)
+    return HeldLease(
+        group.name, group.wire_id, group.environment.ping_target, neighbour_suffices, removable, group.gated, opened_ns
+    )

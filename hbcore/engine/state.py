@@ -1,8 +1,8 @@
 """State of one node's engine: configuration, peers, connectivity, groups and operator overrides.
 
-`World` holds the state and answers questions about it, such as whether this node or a peer may run a group, and what
-the inputs of the decision table are. Queries never change the state, and decisions are made in `hbcore.engine.policy`.
-The small records before it are its parts that describe this node.
+`EngineState` holds the state and answers queries about it, such as whether a node may run a group and what the inputs
+of the decision table are. Decisions are made in `hbcore.engine.policy`. `ConfigSync`, `LocalMembership` and
+`PulseStatus` are the parts of the state that describe the local node.
 """
 
 from __future__ import annotations
@@ -15,119 +15,155 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.engine.groups.blockers import Obstacle
+from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
-from hbcore.engine.groups.lifecycle import Phase
-from hbcore.engine.membership.connectivity import Control
-from hbcore.engine.membership.peer import PeerView, Rival
-from hbcore.engine.operator.overrides import RuleBook
+from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.membership.connectivity import ConnectivityCheck
+from hbcore.engine.membership.peer import PeerGroupHistory, PeerView
+from hbcore.engine.operator.overrides import OverrideSet
 from hbcore.engine.policy import constraints
-from hbcore.engine.policy.constraints import Related
-from hbcore.engine.policy.two_node_table import Inputs, Peer, Vip
+from hbcore.engine.policy.constraints import ConstraintIndex
+from hbcore.engine.policy.two_node_table import DecisionInputs, PeerState, VipStatus
 from hbcore.model.config import MS, SECOND, ClusterConfig, GroupDef
-from hbcore.model.effects import Note, Stored
-from hbcore.model.events import Calm, Stirred
-from hbcore.model.heartbeat import GroupReport, Mode, Service, Stand, State, Verdict
-from hbcore.model.timing import RESET_NS, LeaseTiming
+from hbcore.model.effects import LogEvent, StoredState
+from hbcore.model.events import SteadyStateBegan, SteadyStateEnded
+from hbcore.model.heartbeat import Connectivity, GroupReport, GroupRunState, InterfaceInfo, NodeMode, OwnershipState
+from hbcore.model.timing import WATCHDOG_RESET_NS, LeaseTiming
 
-OTHER_LIST_NS = 5 * SECOND
+NODE_LIST_MISMATCH_TTL_NS = 5 * SECOND  # how long a mismatch counts after it was last seen
+STEADY_STATE_TTL_NS = 1500 * MS  # how long SteadyStateBegan is valid; pulse repeats it every second
+NEIGHBOUR_FRESH_NS = 400 * MS  # four probe rounds
+MAX_STORED_MACS = 16  # how many of this node's MAC addresses are remembered across restarts
 
-CALM_NS = 1500 * MS  # so long Calm is believed; pulse says it again each second
-
-NEIGHBOUR_FRESH_NS = 400 * MS  # four rounds
-CARDS_KEPT = 16  # of this node, remembered over restarts
-
-HEARD = (Peer.TWO_WAY, Peer.ONE_WAY)
-ACTIVE_STATES = (State.STARTING, State.STARTED, State.STOPPING, State.BLOCKED)
-UNHEARD = {Peer.BYE: Obstacle.PEER_LEFT, Peer.LOST: Obstacle.PEER_LOST}
+REACHABLE_STATES = (PeerState.TWO_WAY, PeerState.ONE_WAY)
+ACTIVE_STATES = (GroupRunState.STARTING, GroupRunState.STARTED, GroupRunState.STOPPING, GroupRunState.BLOCKED)
+ABSENT_PEER_BLOCKERS = {PeerState.LEFT: Blocker.PEER_LEFT, PeerState.LOST: Blocker.PEER_LOST}
 
 
-class OwnFiles(Struct):
-    """`digest`: of those in use; `next_digest`: of those by which this node is ready to go on, 0 = there are none.
-    `differ`: another node uses others. `other_list_ns`: when a machine with our key, and another list of nodes, was
-    last heard of.
+class ConfigSync(Struct):
+    """Whether this node's configuration matches that of its peers.
+
+    Attributes:
+        digest: Digest of the configuration in use.
+        pending_digest: Digest of a new configuration that this node is ready to switch to; 0 if there is none.
+        mismatch: A peer uses a configuration that matches neither digest.
+        node_list_mismatch_ns: When a host with the cluster's key but a different node list was last heard; 0 if never.
     """
 
     digest: int
-    next_digest: int = 0
-    differ: bool = False
-    other_list_ns: int = 0
+    pending_digest: int = 0
+    mismatch: bool = False
+    node_list_mismatch_ns: int = 0
 
-    def other_list(self, now_ns: int) -> bool:
-        return self.other_list_ns > 0 and now_ns - self.other_list_ns <= OTHER_LIST_NS
+    def has_node_list_mismatch(self, now_ns: int) -> bool:
+        return self.node_list_mismatch_ns > 0 and now_ns - self.node_list_mismatch_ns <= NODE_LIST_MISMATCH_TTL_NS
 
 
-class Presence(Struct):
-    """`leaving`: hbcored was told to end; `left`: all has stopped. `namesake_ns`: when another machine of this node's
-    name last took part; `refused`: that one was there before this one (events.Namesake). `mute_until_ns`: so long this
-    node gives no vote, since an earlier life of it may have given one.
+class LocalMembership(Struct):
+    """This node's own participation in the cluster.
+
+    Attributes:
+        leaving: hbcored has been asked to shut down.
+        left: Every group has been stopped and released.
+        refused: A host with the same node name joined first, so this one takes no part (see `DuplicateNodeName`).
+        duplicate_seen_ns: When another host with this node's name was last seen; 0 if never.
+        abstain_until_ns: This node casts no vote until then, because a vote of its previous incarnation may still
+            count.
     """
 
     leaving: bool = False
     left: bool = False
     refused: bool = False
-    namesake_ns: int = 0
-    mute_until_ns: int = 0
+    duplicate_seen_ns: int = 0
+    abstain_until_ns: int = 0
 
-    def has_namesake(self, now_ns: int, deadtime_ns: int) -> bool:
-        return self.refused or (bool(self.namesake_ns) and now_ns - self.namesake_ns <= deadtime_ns)
+    def has_duplicate_name(self, now_ns: int, deadtime_ns: int) -> bool:
+        return self.refused or (bool(self.duplicate_seen_ns) and now_ns - self.duplicate_seen_ns <= deadtime_ns)
 
 
-class PulseTold(Struct):
-    """`guard`: why the kernel does not guard the addresses here, "" where it does (events.Guarded); `watchdog`: why the
-    machine's watchdog does not run, likewise. `listened_ns`: up to when it is known to have listened, 0 where it never
-    said. `calm`: it tells no heartbeat, since all goes on. `answered`: when it sent the newest request that each ping
-    node answered, as it was when this daemon came (pings.Pings).
+class PulseStatus(Struct):
+    """What the pulse process has reported about itself.
+
+    Attributes:
+        guard_error: Why the kernel guard is not active; "" if it is, "unknown" before the first report.
+        watchdog_error: Why the watchdog is not running; "" if it is, "none" if none is configured.
+        drained_ns: Pulse is known to have processed all packets up to this time; 0 before the first report.
+        steady_state: Set while pulse withholds routine heartbeats and ping replies because nothing changes.
+        initial_ping_sent_ns: By ping target, the send time of the last request that had been answered when this daemon
+            started.
     """
 
-    guard: str = "unknown"
-    watchdog: str = "none"
-    listened_ns: int = 0
-    calm: Calm | None = None
-    answered: dict[str, int] = msgspec.field(default_factory=dict)
+    guard_error: str = "unknown"
+    watchdog_error: str = "none"
+    drained_ns: int = 0
+    steady_state: SteadyStateBegan | None = None
+    initial_ping_sent_ns: dict[str, int] = msgspec.field(default_factory=dict)
 
-    def listened(self, at_ns: int) -> None:
-        self.listened_ns = max(self.listened_ns, at_ns)
+    def mark_drained(self, at_ns: int) -> None:
+        self.drained_ns = max(self.drained_ns, at_ns)
 
-    def stands_still(self, now_ns: int, lease_ns: int) -> bool:
-        """Silence says nothing then, and no lease is kept for what would be begun."""
-        return self.listened_ns > 0 and now_ns - self.listened_ns > lease_ns
+    def is_stalled(self, now_ns: int, lease_ns: int) -> bool:
+        """True if pulse has not reported for longer than a lease.
+
+        A peer's silence then proves nothing, and the lease of a newly started group would not be renewed.
+        """
+        return self.drained_ns > 0 and now_ns - self.drained_ns > lease_ns
 
     @property
-    def calm_until_ns(self) -> int:
-        """0 where it tells all."""
-        return 0 if self.calm is None else self.calm.at_ns + CALM_NS
+    def steady_until_ns(self) -> int:
+        """When the steady state expires unless pulse confirms it; 0 outside steady state."""
+        return 0 if self.steady_state is None else self.steady_state.at_ns + STEADY_STATE_TTL_NS
 
 
 @dataclass(slots=True)
-class World:
-    """`wall_ns`: what to add to the engine's time to get unix time. `former_macs`: this node's cards in earlier lives,
-    as stored. `persists`: number of the last Persist that was asked for; `kept`: of the last one that the disk took.
+class EngineState:
+    """Everything on which one node bases its decisions.
+
+    Attributes:
+        node_name: This node's name.
+        config: The cluster configuration in use.
+        lease: Lease timing derived from the configuration.
+        peers: Every other node, by name.
+        groups: Every resource group, by name.
+        overrides: Replicated overrides, such as standby or a pinned group.
+        config_sync: Whether the peers use the same configuration.
+        constraint_index: Lookup tables for the constraints between groups.
+        pulse: Status of the pulse process.
+        membership: This node's participation in the cluster.
+        connectivity: Connectivity checks, by ping target (a ping node or gateway).
+        interfaces: This node's service interfaces.
+        former_macs: MAC addresses that earlier incarnations of this node stored.
+        wall_offset_ns: Added to engine time to get Unix time.
+        pending_announcements: Names of the groups whose addresses must be announced again.
+        log: Node-level log events to emit at the end of the step.
+        version: The product version reported in heartbeats.
+        persist_seq: Sequence number of the last state write requested.
+        durable_seq: Sequence number of the last state write that succeeded.
     """
 
-    me: str
+    node_name: str
     config: ClusterConfig
     lease: LeaseTiming
-    peers: dict[str, PeerView]  # every other node, by name
+    peers: dict[str, PeerView]
     groups: dict[str, Group]
-    book: RuleBook
-    files: OwnFiles
-    related: Related
-    pulse: PulseTold
-    presence: Presence = field(default_factory=Presence)
-    controls: dict[str, Control] = field(default_factory=dict)
-    services: tuple[Service, ...] = ()
+    overrides: OverrideSet
+    config_sync: ConfigSync
+    constraint_index: ConstraintIndex
+    pulse: PulseStatus
+    membership: LocalMembership = field(default_factory=LocalMembership)
+    connectivity: dict[str, ConnectivityCheck] = field(default_factory=dict)
+    interfaces: tuple[InterfaceInfo, ...] = ()
     former_macs: tuple[bytes, ...] = ()
-    wall_ns: int = 0
-    announce: set[str] = field(default_factory=set)
-    notes: list[Note] = field(default_factory=list)
+    wall_offset_ns: int = 0
+    pending_announcements: set[str] = field(default_factory=set)
+    log: list[LogEvent] = field(default_factory=list)
     version: str = ""
-    persists: int = 0
-    kept: int = 0
+    persist_seq: int = 0
+    durable_seq: int = 0
 
     @property
     def peer(self) -> PeerView:
-        """The other node of a pair."""
+        """The other node of a two-node cluster. Raises ValueError for any other cluster size."""
         (peer,) = self.peers.values()
         return peer
 
@@ -136,60 +172,66 @@ class World:
         return tuple(mac for peer in self.peers.values() for mac in peer.macs)
 
     @property
-    def peer_bases(self) -> tuple[str, ...]:
-        return tuple(ip for peer in self.peers.values() for ip in peer.bases)
+    def peer_base_ips(self) -> tuple[str, ...]:
+        return tuple(ip for peer in self.peers.values() for ip in peer.base_ips)
 
     @property
-    def quorate(self) -> bool:
-        return self.config.quorate
+    def uses_majority(self) -> bool:
+        """True if ownership is decided by vote. This does not say whether the cluster has quorum now."""
+        return self.config.uses_majority
 
     @property
     def is_witness(self) -> bool:
-        return self.me in self.config.witness
+        return self.node_name in self.config.witnesses
 
     @property
     def majority(self) -> int:
-        """Votes that are more than half of all."""
+        """The smallest number of votes that is more than half of all nodes."""
         return len(self.config.nodes) // 2 + 1
 
-    def vote_for(self, node: str) -> int:
-        """As heartbeats say it; 0 = for nobody."""
+    def encode_vote(self, node: str) -> int:
+        """Encode a vote as in heartbeats: the node's 1-based position in the sorted node list, or 0 for ""."""
         return sorted(self.config.nodes).index(node) + 1 if node else 0
 
-    def rank(self, group: Group) -> list[str]:
-        """The nodes that may run the group, the best placed first; every node has the same list."""
-        pinned = self.pin(group.name)
+    def rank_nodes(self, group: Group) -> list[str]:
+        """Return the nodes that may run the group in order of preference, a pinned node first.
+
+        Every node computes the same list.
+        """
+        pinned = self.pinned_node(group.name)
         return sorted(group.definition.prefer, key=lambda node: node != pinned)
 
     @property
-    def ranked(self) -> list[GroupDef]:
-        """All groups, `prefer` as in `rank`."""
-        return [replace(group.definition, prefer=tuple(self.rank(group))) for group in self.groups.values()]
+    def ranked_definitions(self) -> list[GroupDef]:
+        """The definitions of all groups, with `prefer` ordered by `rank_nodes`."""
+        return [replace(group.definition, prefer=tuple(self.rank_nodes(group))) for group in self.groups.values()]
 
-    def is_before(self, group: Group, node: str) -> bool:
-        """That one is better placed than this node."""
-        rank = self.rank(group)
-        return node in rank and (self.me not in rank or rank.index(node) < rank.index(self.me))
+    def is_ranked_higher(self, group: Group, node: str) -> bool:
+        """True if `node` ranks above this node for the group."""
+        ranking = self.rank_nodes(group)
+        return node in ranking and (
+            self.node_name not in ranking or ranking.index(node) < ranking.index(self.node_name)
+        )
 
-    def is_off(self, peer: PeerView, life: int = 0) -> bool:
-        """It was proved that this life of its machine is over, and the one that was heard last."""
-        proof = self.book.value("off", peer.name)
-        return proof.isdecimal() and int(proof) >= max(life, peer.incarnation, 1)
+    def is_confirmed_off(self, peer: PeerView, incarnation: int = 0) -> bool:
+        """True if the peer is confirmed off, and the confirmation covers `incarnation` and the last one heard."""
+        confirmed_incarnation = self.overrides.value("off", peer.name)
+        return confirmed_incarnation.isdecimal() and int(confirmed_incarnation) >= max(incarnation, peer.incarnation, 1)
 
-    def is_down(self, peer: PeerView, group: Group, now_ns: int, life: int = 0) -> bool:
+    def is_down(self, peer: PeerView, group: Group, now_ns: int, incarnation: int = 0) -> bool:
         """True if a silent node cannot be running the exclusive group: it is fenced, or its watchdog has reset it."""
-        if peer.state(now_ns) not in (Peer.LOST, Peer.NEVER):
+        if peer.state(now_ns) not in (PeerState.LOST, PeerState.NEVER_SEEN):
             return False
-        theirs = peer.says_of(group.number)
-        reset = theirs is not None and theirs.armed and now_ns - peer.lost_at_ns() >= RESET_NS
-        return reset or self.is_off(peer, life)
+        peer_report = peer.group_report(group.wire_id)
+        reset = peer_report is not None and peer_report.armed and now_ns - peer.lost_at_ns() >= WATCHDOG_RESET_NS
+        return reset or self.is_confirmed_off(peer, incarnation)
 
     def active_nodes(self, group: Group, now_ns: int) -> list[str]:
         """Return the other nodes whose last report shows resources of the group as active, and that are not down."""
         return [
             name
-            for name, theirs in self.said_of(group).items()
-            if theirs.state in ACTIVE_STATES and not self.is_down(self.peers[name], group, now_ns)
+            for name, peer_report in self.peer_reports(group).items()
+            if peer_report.state in ACTIVE_STATES and not self.is_down(self.peers[name], group, now_ns)
         ]
 
     def unprobed_nodes(self, group: Group, now_ns: int) -> list[str]:
@@ -200,11 +242,11 @@ class World:
         """
         nodes = []
         for name, peer in self.peers.items():
-            theirs = peer.says_of(group.number)
-            if theirs is not None:
-                unknown = theirs.state is State.UNKNOWN
+            peer_report = peer.group_report(group.wire_id)
+            if peer_report is not None:
+                unknown = peer_report.state is GroupRunState.UNKNOWN
             else:
-                unknown = peer.state(now_ns) not in UNHEARD and name not in self.config.witness
+                unknown = peer.state(now_ns) not in ABSENT_PEER_BLOCKERS and name not in self.config.witnesses
             if unknown and not self.is_down(peer, group, now_ns):
                 nodes.append(name)
         return nodes
@@ -213,345 +255,403 @@ class World:
         """Return the other nodes on which an exclusive group is not known to be stopped; none for other groups."""
         return [] if group.light else [*self.active_nodes(group, now_ns), *self.unprobed_nodes(group, now_ns)]
 
-    def present_life(self, peer: PeerView, now_ns: int) -> int:
-        """What a proof that this machine is off now has to name. A node that started since it was lost knows of its
-        lives only what votes say, and that each one is numbered by the time at which it began.
-        """
-        voted = [group.ballot.life for group in self.groups.values() if group.ballot.vote == peer.name]
-        return max(peer.incarnation or self.unix_s(now_ns), *voted, 1)
+    def current_incarnation(self, peer: PeerView, now_ns: int) -> int:
+        """Return the incarnation that a confirmation must name to show that the peer is off now.
 
-    def missed(self, peer: PeerView, now_ns: int) -> bool:
-        """A majority of the nodes does not hear it, this one included."""
-        others = [one for one in self.peers.values() if one is not peer and one.state(now_ns) is Peer.TWO_WAY]
-        number = self.vote_for(peer.name) - 1
-        deaf = sum(one.hears_ns(number) >= self.lease.deadtime_ns for one in others)
-        return peer.state(now_ns) is Peer.LOST and 1 + deaf >= self.majority
+        If this node started after the peer was lost, it knows the peer's incarnations only from votes. The current Unix
+        time then stands in, because incarnations are numbered by their start time.
+        """
+        voted_incarnations = [
+            group.ballot.incarnation for group in self.groups.values() if group.ballot.vote == peer.name
+        ]
+        return max(peer.incarnation or self.unix_s(now_ns), *voted_incarnations, 1)
+
+    def is_lost_to_majority(self, peer: PeerView, now_ns: int) -> bool:
+        """True if a majority of the nodes, including this one, has not heard the peer for a deadtime."""
+        others = [
+            other for other in self.peers.values() if other is not peer and other.state(now_ns) is PeerState.TWO_WAY
+        ]
+        node_index = self.encode_vote(peer.name) - 1
+        not_hearing = sum(other.echo_age_ns(node_index) >= self.lease.deadtime_ns for other in others)
+        return peer.state(now_ns) is PeerState.LOST and 1 + not_hearing >= self.majority
 
     def next_epoch(self, group: Group) -> int:
-        """Above all that any node knows."""
-        known = [theirs.epoch for theirs in self.said_of(group).values()]
-        return max(known, default=0) + 1 if max(known, default=0) >= group.right.epoch else group.right.epoch + 1
+        """Return an epoch higher than this node's and than any that a peer has reported."""
+        peer_epochs = [peer_report.epoch for peer_report in self.peer_reports(group).values()]
+        return (
+            max(peer_epochs, default=0) + 1
+            if max(peer_epochs, default=0) >= group.ownership.epoch
+            else group.ownership.epoch + 1
+        )
 
-    def said_of(self, group: Group) -> dict[str, GroupReport]:
-        """What each other node said of it last, by node; without those that said nothing."""
-        said = {name: peer.says_of(group.number) for name, peer in self.peers.items()}
-        return {name: theirs for name, theirs in said.items() if theirs is not None}
+    def peer_reports(self, group: Group) -> dict[str, GroupReport]:
+        """Return each peer's latest report on the group, by node name. Peers without one are omitted."""
+        reports = {name: peer.group_report(group.wire_id) for name, peer in self.peers.items()}
+        return {name: peer_report for name, peer_report in reports.items() if peer_report is not None}
 
-    def doubted(self, node: str, group: Group) -> bool:
-        """A start failed there before that node was restarted: it may take over, but no group returns by itself."""
-        if node == self.me:
-            return group.sequence.doubted
-        theirs = self.peers[node].says_of(group.number)
-        return theirs is not None and theirs.doubted
+    def has_failed_before_restart(self, node: str, group: Group) -> bool:
+        """True if the group failed to start on `node` before that node restarted.
 
-    def rival(self, group: Group) -> Rival:
-        """What the other node of a pair says of the group, over time."""
-        return self.peer.rival(group.number)
+        Such a node may take the group over, but the group does not fail back to it automatically.
+        """
+        if node == self.node_name:
+            return group.lifecycle.failed_before_restart
+        peer_report = self.peers[node].group_report(group.wire_id)
+        return peer_report is not None and peer_report.failed_before_restart
+
+    def peer_history(self, group: Group) -> PeerGroupHistory:
+        """Return what the peer has reported about the group over time. Two-node mode only."""
+        return self.peer.group_history(group.wire_id)
 
     @property
-    def next_persist(self) -> int:
-        """Number of the Persist that has what changes in this step."""
-        return self.persists + 1
+    def next_persist_seq(self) -> int:
+        """Sequence number of the state write that will contain the changes being made now."""
+        return self.persist_seq + 1
 
-    # -- what pulse does not tell, since all goes on -------------------------------------------------------------------
+    # -- Steady state --------------------------------------------------------------------------------------------------
 
-    def refresh(self, now_ns: int) -> None:
-        """Who is heard in time was heard just now, as far as this can matter."""
-        calm = self.pulse.calm
-        if calm is None:
+    def extend_steady_state(self, now_ns: int) -> None:
+        """In steady state, treat the peers and ping targets that it covers as heard just now.
+
+        This is safe because pulse ends the steady state as soon as one of them is late.
+        """
+        steady_state = self.pulse.steady_state
+        if steady_state is None:
             return
-        at_ns = min(now_ns, self.pulse.calm_until_ns)
-        self.pulse.listened(at_ns)
-        for node, link in calm.links:
-            self.peers[self.config.name_of(node)].goes_on(link, at_ns)
-        for ping in calm.pings:
-            if control := self.controls.get(ping):
-                control.goes_on(at_ns)
+        at_ns = min(now_ns, self.pulse.steady_until_ns)
+        self.pulse.mark_drained(at_ns)
+        for node, link in steady_state.links:
+            self.peers[self.config.name_of(node)].assume_heartbeat(link, at_ns)
+        for ping in steady_state.pings:
+            if check := self.connectivity.get(ping):
+                check.assume_reply(at_ns)
 
-    def stirred(self, truth: Stirred) -> None:
-        """It is over: from now on the true times count."""
-        self.pulse.calm = None
-        for node, heard_ns, echo_ns in truth.heard:
-            self.peers[self.config.name_of(node)].was_heard(heard_ns, echo_ns)
-        for ping, asked_ns in truth.asked:
-            if control := self.controls.get(ping):
-                control.asked_ns = asked_ns
+    def end_steady_state(self, event: SteadyStateEnded) -> None:
+        """Leave the steady state, replacing the assumed timestamps with the actual ones."""
+        self.pulse.steady_state = None
+        for node, heard_ns, echo_ns in event.last_heartbeats:
+            self.peers[self.config.name_of(node)].correct_last_heard(heard_ns, echo_ns)
+        for ping, sent_ns in event.last_pings:
+            if check := self.connectivity.get(ping):
+                check.last_success_ns = sent_ns
 
-    def calm_about(self, now_ns: int) -> tuple[frozenset[str], frozenset[str]]:
-        """The nodes and ping nodes of which pulse would tell it if they fell silent."""
-        calm = self.pulse.calm
-        if calm is None or now_ns >= self.pulse.calm_until_ns:
+    def steady_sources(self, now_ns: int) -> tuple[frozenset[str], frozenset[str]]:
+        """Return the peers and the ping targets whose silence pulse would report by ending the steady state."""
+        steady_state = self.pulse.steady_state
+        if steady_state is None or now_ns >= self.pulse.steady_until_ns:
             return frozenset(), frozenset()
-        return frozenset(self.config.name_of(node) for node, _ in calm.links), frozenset(calm.pings)
+        return frozenset(self.config.name_of(node) for node, _ in steady_state.links), frozenset(steady_state.pings)
+
+    # -- Local node, overrides and connectivity ------------------------------------------------------------------------
 
     def unix_s(self, now_ns: int) -> int:
-        return (now_ns + self.wall_ns) // SECOND
+        return (now_ns + self.wall_offset_ns) // SECOND
 
     @property
     def addresses(self) -> list[str]:
-        """Of all groups."""
-        return [ip for group in self.groups.values() for ip in group.probing.ips]
+        """The virtual IP addresses of all groups."""
+        return [ip for group in self.groups.values() for ip in group.address_probe.ips]
 
     @property
     def own_macs(self) -> tuple[bytes, ...]:
-        return tuple(s.mac for s in self.services)
+        return tuple(interface.mac for interface in self.interfaces)
 
     @property
     def cluster_macs(self) -> tuple[bytes, ...]:
-        """Whoever answers from one of these is of this cluster; () = the peer's were never learned. A card that was
-        this node's in an earlier life and answers now is in the machine that this one is a copy of (decision 14).
+        """The MAC addresses whose replies count as coming from another cluster node; empty if no peer's is known.
+
+        This includes former addresses of this node: if one of them replies, it belongs to the machine from which this
+        one was cloned (docs/decisions/0014).
         """
-        own = self.own_macs
-        gone = tuple(mac for mac in self.former_macs if mac not in own)
-        return (*self.peer_macs, *gone) if self.peer_macs else ()
+        current = self.own_macs
+        former = tuple(mac for mac in self.former_macs if mac not in current)
+        return (*self.peer_macs, *former) if self.peer_macs else ()
 
-    def mode(self) -> Mode:
-        if self.presence.refused:
-            return Mode.REFUSED
-        if self.presence.left:
-            return Mode.BYE
-        if self.presence.leaving:
-            return Mode.LEAVING
-        if all(g.phase is Phase.PROBING for g in self.groups.values()):
-            return Mode.JOINING  # later, what is not known says so group by group
-        return Mode.STANDBY if self.standby(self.me) else Mode.ONLINE
+    def mode(self) -> NodeMode:
+        """Return the mode that this node reports in its heartbeats."""
+        if self.membership.refused:
+            return NodeMode.REFUSED
+        if self.membership.left:
+            return NodeMode.BYE
+        if self.membership.leaving:
+            return NodeMode.LEAVING
+        if all(group.phase is GroupPhase.PROBING for group in self.groups.values()):
+            return NodeMode.JOINING  # after this, an unknown state is reported per group
+        return NodeMode.STANDBY if self.is_standby(self.node_name) else NodeMode.ONLINE
 
-    def standby(self, node: str) -> bool:
-        return self.book.value("mode", node) == "standby"
+    def is_standby(self, node: str) -> bool:
+        return self.overrides.value("mode", node) == "standby"
 
-    def wanted(self, group: str) -> bool:
-        return self.book.value("run", group) != "stopped"
+    def is_enabled(self, group: str) -> bool:
+        """True unless an operator has stopped the group."""
+        return self.overrides.value("run", group) != "stopped"
 
-    def pin(self, group: str) -> str:
-        return self.book.value("pin", group)
+    def pinned_node(self, group: str) -> str:
+        """Return the node to which the group is pinned; "" if there is none."""
+        return self.overrides.value("pin", group)
 
-    def home(self, group: Group) -> str:
+    def preferred_node(self, group: Group) -> str:
         return group.definition.prefer[0]
 
-    def preferred(self, group: Group) -> bool:
-        return self.home(group) == self.me
+    def is_preferred(self, group: Group) -> bool:
+        return self.preferred_node(group) == self.node_name
 
-    def ask(self, name: str, now_ns: int) -> None:
-        """Begin to ask this control. Its last answer is known from pulse; that it is steady has yet to be seen."""
-        asked_ns = self.pulse.answered.get(name, 0)
-        self.controls[name] = Control(name, self.lease, now_ns, asked_ns, steady_from_ns=now_ns)
+    def add_connectivity_check(self, name: str, now_ns: int) -> None:
+        """Start tracking a ping target. Its last reply is taken from pulse, but it must first prove stable."""
+        sent_ns = self.pulse.initial_ping_sent_ns.get(name, 0)
+        self.connectivity[name] = ConnectivityCheck(name, self.lease, now_ns, sent_ns, steady_since_ns=now_ns)
 
-    def verdict(self, group: Group, now_ns: int) -> Verdict:
-        control = self.controls.get(group.facts.control)
-        return Verdict.NONE if control is None else control.verdict(now_ns)
+    def group_connectivity(self, group: Group, now_ns: int) -> Connectivity:
+        check = self.connectivity.get(group.environment.ping_target)
+        return Connectivity.NONE if check is None else check.connectivity(now_ns)
 
-    def mismatch(self, group: Group) -> bool:
-        """Another node's definition of the group is another one (or it has none)."""
-        return any(differs(peer, group) for peer in self.peers.values())
+    def has_definition_mismatch(self, group: Group) -> bool:
+        """True if any peer defines the group differently or not at all."""
+        return any(definition_differs(peer, group) for peer in self.peers.values())
 
-    # -- who could run it ----------------------------------------------------------------------------------------------
+    # -- Eligibility to run a group ------------------------------------------------------------------------------------
 
-    def cannot(self, node: str, group: Group, now_ns: int, but: Container[str] = ()) -> str:
-        """Code of what keeps the group from running on that node, "" = nothing. `but`: these do not count."""
-        found = chain(self._obstacles(node, group, now_ns), self._related(node, group, now_ns))
-        return next((code for code in found if code not in but), "")
+    def find_blocker(self, node: str, group: Group, now_ns: int, ignore: Container[str] = ()) -> str:
+        """Return the code of the first reason why the group cannot run on `node`; "" if it can.
 
-    def cannot_here(self, group: Group, now_ns: int, but: Container[str] = ()) -> str:
-        return self.cannot(self.me, group, now_ns, but)
+        Codes in `ignore` are skipped.
+        """
+        blockers = chain(self._node_blockers(node, group, now_ns), self._constraint_blockers(node, group, now_ns))
+        return next((code for code in blockers if code not in ignore), "")
 
-    def cannot_peer(self, group: Group, now_ns: int, but: Container[str] = ()) -> str:
-        """Of a pair: the other node."""
-        return self.cannot(self.peer.name, group, now_ns, but)
+    def find_local_blocker(self, group: Group, now_ns: int, ignore: Container[str] = ()) -> str:
+        return self.find_blocker(self.node_name, group, now_ns, ignore)
 
-    def _obstacles(self, node: str, group: Group, now_ns: int) -> Iterator[str]:
-        """All but relations to other groups."""
-        here = node == self.me
-        return self._obstacles_here(group, now_ns) if here else self._obstacles_there(self.peers[node], group, now_ns)
+    def find_peer_blocker(self, group: Group, now_ns: int, ignore: Container[str] = ()) -> str:
+        """Like `find_blocker`, for the peer. Two-node mode only."""
+        return self.find_blocker(self.peer.name, group, now_ns, ignore)
 
-    def _related(self, node: str, group: Group, now_ns: int) -> Iterator[str]:
-        """What relations to other groups say against that node."""
-        return constraints.obstacles(
-            group.definition, node, lambda name: self.node_of(name, now_ns),
-            lambda one: not any(self._obstacles(one, group, now_ns)),
-        )  # fmt: skip
+    def _node_blockers(self, node: str, group: Group, now_ns: int) -> Iterator[str]:
+        """Yield all blockers except those caused by constraints between groups."""
+        is_local = node == self.node_name
+        return self._local_blockers(group, now_ns) if is_local else self._peer_blockers(self.peers[node], group, now_ns)
 
-    def free_first(self, nodes: list[str], group: Group, now_ns: int) -> list[str]:
-        """The same nodes; those come last where a group runs that keeps apart from this one, or it from that."""
-        taken = {self.node_of(other, now_ns) for other in self.related.apart.get(group.name, ())}
-        return sorted(nodes, key=lambda node: node in taken)
+    def _constraint_blockers(self, node: str, group: Group, now_ns: int) -> Iterator[str]:
+        """Yield the blockers caused by constraints between groups."""
+        return constraints.find_blockers(
+            group.definition,
+            node,
+            lambda name: self.running_node(name, now_ns),
+            lambda candidate: not any(self._node_blockers(candidate, group, now_ns)),
+        )
 
-    def ahead(self, group: Group, now_ns: int) -> list[str]:
-        """The nodes that are to have this group rather than this one, the best placed first."""
-        order = self.free_first(self.rank(group), group, now_ns)
-        return list(takewhile(lambda node: node != self.me, order))
+    def sort_by_anti_affinity(self, nodes: list[str], group: Group, now_ns: int) -> list[str]:
+        """Sort `nodes` stably so that those running a group with an `apart` constraint come last.
 
-    def node_of(self, name: str, now_ns: int) -> str:
-        """Return the heard node that has started this group; "" if there is none.
+        The constraint counts whichever of the two groups declares it.
+        """
+        occupied = {self.running_node(other, now_ns) for other in self.constraint_index.apart.get(group.name, ())}
+        return sorted(nodes, key=lambda node: node in occupied)
 
-        A node can hold a group without having started it: `planner.whereabouts` tells who holds it.
+    def nodes_ahead(self, group: Group, now_ns: int) -> list[str]:
+        """Return the nodes that take precedence over this one for the group, best first."""
+        ranking = self.sort_by_anti_affinity(self.rank_nodes(group), group, now_ns)
+        return list(takewhile(lambda node: node != self.node_name, ranking))
+
+    def running_node(self, name: str, now_ns: int) -> str:
+        """Return the node, this one or a reachable peer, that has started the named group; "" if there is none.
+
+        A node can hold a group without having started it: `planner.locate_group` returns the holder.
         """
         group = self.groups[name]
-        if group.phase in (Phase.RUNNING, Phase.MENDING):
-            return self.me
-        for node, theirs in self.said_of(group).items():
-            runs = theirs.stand is Stand.HOLDS and theirs.state is State.STARTED
-            if runs and self.peers[node].state(now_ns) in HEARD:
+        if group.phase in (GroupPhase.RUNNING, GroupPhase.RECOVERING):
+            return self.node_name
+        for node, peer_report in self.peer_reports(group).items():
+            started = peer_report.ownership is OwnershipState.HOLDS and peer_report.state is GroupRunState.STARTED
+            if started and self.peers[node].state(now_ns) in REACHABLE_STATES:
                 return node
         return ""
 
-    def _obstacles_here(self, group: Group, now_ns: int) -> Iterator[str]:
-        if self.me not in group.definition.prefer:
-            yield Obstacle.WITNESS
-        if self.presence.has_namesake(now_ns, self.lease.deadtime_ns):
-            yield Obstacle.NAMESAKE
-        if self.presence.leaving:
-            yield Obstacle.LEAVING
-        if not self.wanted(group.name):
-            yield Obstacle.STOPPED
-        if self.standby(self.me):
-            yield Obstacle.STANDBY_HERE
-        if group.sequence.failed:
-            yield Obstacle.FAILED_HERE
-        if group.facts.problem:
-            yield group.facts.problem
-        if group.waits:
-            yield Obstacle.RESERVED
-        if group.ballot.unlisted:
-            yield Obstacle.UNLISTED
-        if self.mismatch(group) and group.agreed is None:
-            yield Obstacle.DIFFERS
-        if self.quorate and self._cut_off(group, now_ns):
-            yield Obstacle.CUT_OFF
-        if self.quorate and not group.light and not group.owner:
+    def _local_blockers(self, group: Group, now_ns: int) -> Iterator[str]:
+        if self.node_name not in group.definition.prefer:
+            yield Blocker.WITNESS
+        if self.membership.has_duplicate_name(now_ns, self.lease.deadtime_ns):
+            yield Blocker.DUPLICATE_NAME
+        if self.membership.leaving:
+            yield Blocker.LEAVING
+        if not self.is_enabled(group.name):
+            yield Blocker.STOPPED
+        if self.is_standby(self.node_name):
+            yield Blocker.STANDBY_HERE
+        if group.lifecycle.failed:
+            yield Blocker.FAILED_HERE
+        if group.environment.problem:
+            yield group.environment.problem
+        if group.takeover_delayed:
+            yield Blocker.TAKEOVER_DELAYED
+        if group.ballot.unlisted_node:
+            yield Blocker.UNLISTED
+        if self.has_definition_mismatch(group) and group.last_shared is None:
+            yield Blocker.CONFIG_DIFFERS
+        if self.uses_majority and self._is_cut_off(group, now_ns):
+            yield Blocker.CUT_OFF
+        if self.uses_majority and not group.light and not group.is_owner:
             vote = group.ballot.vote  # that node is the expected owner, which stops the group before a move
             if any(node != vote for node in self.unprobed_nodes(group, now_ns)):
-                yield Obstacle.UNPROBED
+                yield Blocker.UNPROBED
             if vote and any(node != vote for node in self.active_nodes(group, now_ns)):
-                yield Obstacle.ACTIVE_ELSEWHERE
+                yield Blocker.ACTIVE_ELSEWHERE
 
-    def _cut_off(self, group: Group, now_ns: int) -> bool:
-        """Another node that could run the group reaches its ping node or gateway, and this one does not."""
-        control = self.controls.get(group.facts.control)
-        return control is not None and control.peer_alone(now_ns) and any(
-            theirs.control is Verdict.OK and not any(self._obstacles(name, group, now_ns))
-            for name, theirs in self.said_of(group).items()
-        )  # fmt: skip
-
-    def _obstacles_there(self, peer: PeerView, group: Group, now_ns: int) -> Iterator[str]:
-        state = peer.state(now_ns)
-        if state is not Peer.TWO_WAY:
-            yield UNHEARD.get(state, Obstacle.PEER_ONE_WAY)
-        standby = self.standby(peer.name) or peer.report.mode is Mode.STANDBY
-        if standby:
-            yield Obstacle.PEER_STANDBY
-        elif peer.report.mode is not Mode.ONLINE:
-            yield Obstacle.PEER_NOT_READY
-        theirs = peer.says_of(group.number)
-        if theirs is None or differs(peer, group):
-            yield Obstacle.DIFFERS
-        if theirs is None:
-            return
-        if theirs.refuses:
-            yield Obstacle.PEER_FAILED
-        elif not theirs.ready and not standby:
-            yield Obstacle.PEER_NOT_READY
-        control = self.controls.get(group.facts.control)
-        if theirs.control is Verdict.NO and control is not None and (control.ok(now_ns) or control.peer_alone(now_ns)):
-            yield Obstacle.PEER_ISOLATED
-
-    # -- the table's inputs --------------------------------------------------------------------------------------------
-
-    def _vip(self, group: Group, now_ns: int) -> Vip:
-        """Who has the address and is no node of ours may be one by a newer list: then it is no intruder to be driven
-        out (docs/decisions/0022).
-        """
-        listed = self.files.other_list(now_ns)
-        return Vip.FOREIGN if listed and group.probing.foreign_from_ns else group.probing.vip(now_ns)
-
-    def inputs(self, group: Group, now_ns: int) -> Inputs:
-        state = self.peer.state(now_ns)
-        machine = self._machine(group, now_ns)
-        if self.peer.left_long_ago(now_ns) and not group.owner:
-            state = Peer.LOST  # then its addresses are asked first; its machine may well answer, but runs nothing
-            machine = machine if not group.definition.addresses else False
-        theirs = self.peer.says_of(group.number)
-        stand = theirs.stand if theirs is not None else Stand.NONE
-        epoch = theirs.epoch if theirs is not None else 0
-        control = self.controls.get(group.facts.control)
-        steady = control is None or control.steady(now_ns)
-        return Inputs(
-            peer=state,
-            control=self.verdict(group, now_ns),
-            vip=self._vip(group, now_ns),
-            machine=machine,
-            light=group.light,
-            right=group.right.mine,
-            released=self.released(group, now_ns),
-            control_steady=steady,
-            peer_holds=stand is Stand.HOLDS,
-            peer_claims=stand is Stand.CLAIMS,
-            claim_knows=epoch >= group.right.epoch,
-            peer_outranks=(epoch, not self.preferred(group)) > (group.right.epoch, self.preferred(group)),
-            peer_control_beats=self.rival(group).control_beats,
-            peer_ready=theirs is not None and theirs.ready and not theirs.refuses,
-            base_answers=now_ns - group.probing.machine_asked_ns <= self.lease.lease_ns
-            and group.probing.machine_asked_ns > 0,
-            neighbour=self.neighbour(group, now_ns),
-            settled=group.settled,
-            one_way_steady=self.peer.not_two_way_ns(now_ns) >= max(self.lease.deadtime_ns, self.peer.deadtime_ns),
-            fenced=self.peer.fenced and state is Peer.LOST,
-            fencing=not group.light
-            and self.peer.state(now_ns) is Peer.LOST
-            and self.peer.name in self.config.fenceable,
-            peer_known=bool(self.peer_macs),
-            just_released=now_ns < group.right.left_until_ns,
-        )
-
-    def network_proved_ns(self, group: Group, now_ns: int) -> int:
-        """When it was last asked what proves that the group's network is heard here: control, or in suspension a
-        neighbour. A control that may still count as ok (for L) may have been dead since the address fell silent."""
-        control = self.controls.get(group.facts.control)
-        if control is None:
-            return now_ns  # nothing can be asked (H3)
-        return max(control.asked_ns, group.probing.neighbour_asked_ns if control.suspended else 0)
-
-    def neighbour(self, group: Group, now_ns: int) -> bool:
-        asked = group.probing.neighbour_asked_ns
-        return asked > 0 and now_ns - asked <= NEIGHBOUR_FRESH_NS
-
-    def _machine(self, group: Group, now_ns: int) -> bool | None:
-        """M. Where a machine cannot be asked (nothing learned of it, no interface) it counts as alive: that only
-        withholds. One that answered is alive until it was silent for D, as after a veto.
-        """
-        probing = group.probing
-        if not self.peer_bases or not group.facts.device:
-            return True
-        if probing.machine_asked_ns and now_ns - probing.machine_asked_ns <= self.lease.deadtime_ns:
-            return True
-        return probing.machine if probing.fresh(now_ns) else None
-
-    def released(self, group: Group, now_ns: int) -> bool:
-        """S2: the peer gave it up with a higher epoch than I know, or left cleanly just now.
-
-        A release is taken where it is surely younger than D: so long its giver does not claim it back
-        (ownership.hold_off). One from a slow wire, or that waited while I stood still, is none.
-        """
-        state = self.peer.state(now_ns)
-        if state is Peer.BYE:
-            return not group.owner and not self.peer.left_long_ago(now_ns)
-        theirs, mine_ns = self.peer.says_of(group.number), self.lease.deadtime_ns
+    def _is_cut_off(self, group: Group, now_ns: int) -> bool:
+        """True if the group's ping target answers a peer that could run the group, but not this node."""
+        check = self.connectivity.get(group.environment.ping_target)
         return (
-            state in (Peer.TWO_WAY, Peer.ONE_WAY)
-            and now_ns - self.peer.said_after_ns <= min(mine_ns, self.peer.deadtime_ns or mine_ns)
-            and theirs is not None
-            and theirs.stand is Stand.RELEASED
-            and theirs.epoch > group.right.epoch
+            check is not None
+            and check.answers_peer_only(now_ns)
+            and any(
+                peer_report.connectivity is Connectivity.OK and not any(self._node_blockers(name, group, now_ns))
+                for name, peer_report in self.peer_reports(group).items()
+            )
         )
 
-    def stored(self) -> Stored:
-        own = tuple(dict.fromkeys((*self.own_macs, *self.former_macs)))[:CARDS_KEPT]
-        groups = tuple(group.stored() for group in self.groups.values())
-        return Stored(groups, self.book.all(), self.peer_macs, self.peer_bases, own)
+    def _peer_blockers(self, peer: PeerView, group: Group, now_ns: int) -> Iterator[str]:
+        peer_state = peer.state(now_ns)
+        if peer_state is not PeerState.TWO_WAY:
+            yield ABSENT_PEER_BLOCKERS.get(peer_state, Blocker.PEER_ONE_WAY)
+        standby = self.is_standby(peer.name) or peer.report.mode is NodeMode.STANDBY
+        if standby:
+            yield Blocker.PEER_STANDBY
+        elif peer.report.mode is not NodeMode.ONLINE:
+            yield Blocker.PEER_NOT_READY
+        peer_report = peer.group_report(group.wire_id)
+        if peer_report is None or definition_differs(peer, group):
+            yield Blocker.CONFIG_DIFFERS
+        if peer_report is None:
+            return
+        if peer_report.refuses_start:
+            yield Blocker.PEER_FAILED
+        elif not peer_report.ready and not standby:
+            yield Blocker.PEER_NOT_READY
+        check = self.connectivity.get(group.environment.ping_target)
+        if (
+            peer_report.connectivity is Connectivity.FAILED
+            and check is not None
+            and (check.is_ok(now_ns) or check.answers_peer_only(now_ns))
+        ):
+            yield Blocker.PEER_ISOLATED
+
+    # -- Inputs of the two-node decision table -------------------------------------------------------------------------
+
+    def _address_status(self, group: Group, now_ns: int) -> VipStatus:
+        """Return who answers for the group's addresses.
+
+        While node lists differ, a foreign holder may be a member according to a newer list. It then remains FOREIGN
+        indefinitely, so that the address is not taken from it (docs/decisions/0022).
+        """
+        node_lists_differ = self.config_sync.has_node_list_mismatch(now_ns)
+        return (
+            VipStatus.FOREIGN
+            if node_lists_differ and group.address_probe.foreign_since_ns
+            else group.address_probe.address_status(now_ns)
+        )
+
+    def decision_inputs(self, group: Group, now_ns: int) -> DecisionInputs:
+        """Collect the inputs of the two-node decision table (safety.md 4) for the group."""
+        peer_state = self.peer.state(now_ns)
+        host_alive = self._is_peer_host_alive(group, now_ns)
+        if self.peer.is_departure_stale(now_ns) and not group.is_owner:
+            # Treat the peer as lost, so that the addresses are probed before a takeover. Its host may still
+            # reply, but runs no resources.
+            peer_state = PeerState.LOST
+            host_alive = host_alive if not group.definition.addresses else False
+        peer_report = self.peer.group_report(group.wire_id)
+        peer_ownership = peer_report.ownership if peer_report is not None else OwnershipState.NONE
+        peer_epoch = peer_report.epoch if peer_report is not None else 0
+        check = self.connectivity.get(group.environment.ping_target)
+        stable = check is None or check.is_steady(now_ns)
+        return DecisionInputs(
+            peer=peer_state,
+            connectivity=self.group_connectivity(group, now_ns),
+            vip=self._address_status(group, now_ns),
+            peer_host_alive=host_alive,
+            light=group.light,
+            has_ownership=group.ownership.assigned,
+            peer_released=self.is_released_by_peer(group, now_ns),
+            connectivity_stable=stable,
+            peer_holds=peer_ownership is OwnershipState.HOLDS,
+            peer_claims=peer_ownership is OwnershipState.CLAIMS,
+            peer_knows_epoch=peer_epoch >= group.ownership.epoch,
+            peer_outranks=(peer_epoch, not self.is_preferred(group))
+            > (group.ownership.epoch, self.is_preferred(group)),
+            peer_only_ping_replies=self.peer_history(group).peer_only_replies,
+            peer_ready=peer_report is not None and peer_report.ready and not peer_report.refuses_start,
+            peer_host_reachable=now_ns - group.address_probe.peer_host_seen_ns <= self.lease.lease_ns
+            and group.address_probe.peer_host_seen_ns > 0,
+            neighbour_reachable=self.has_recent_neighbour_reply(group, now_ns),
+            peer_loss_settled=group.settled,
+            one_way_for_deadtime=self.peer.not_two_way_ns(now_ns) >= max(self.lease.deadtime_ns, self.peer.deadtime_ns),
+            fenced=self.peer.fenced and peer_state is PeerState.LOST,
+            needs_fencing=not group.light
+            and self.peer.state(now_ns) is PeerState.LOST
+            and self.peer.name in self.config.fenceable_nodes,
+            peer_mac_known=bool(self.peer_macs),
+            in_hold_off=now_ns < group.ownership.hold_off_until_ns,
+        )
+
+    def network_verified_ns(self, group: Group, now_ns: int) -> int:
+        """Return the send time of the last answered request that proves the group's network works here.
+
+        The proof is a reply from the ping target or, while that check is suspended, from a neighbour. The status alone
+        is not enough: a check stays OK for a lease after its last reply, so the network may have been down ever since
+        the address fell silent.
+        """
+        check = self.connectivity.get(group.environment.ping_target)
+        if check is None:
+            return now_ns  # there is no ping target to verify it with (protection gap H3)
+        return max(check.last_success_ns, group.address_probe.neighbour_seen_ns if check.suspended else 0)
+
+    def has_recent_neighbour_reply(self, group: Group, now_ns: int) -> bool:
+        seen_ns = group.address_probe.neighbour_seen_ns
+        return seen_ns > 0 and now_ns - seen_ns <= NEIGHBOUR_FRESH_NS
+
+    def _is_peer_host_alive(self, group: Group, now_ns: int) -> bool | None:
+        """Return whether the peer's host answers on its base address, or None without a recent probe result.
+
+        A host that cannot be probed (no known address, or no local interface) counts as alive, which can only prevent a
+        takeover. As with a veto, a host that has replied counts as alive until it is silent for a deadtime.
+        """
+        address_probe = group.address_probe
+        if not self.peer_base_ips or not group.environment.device:
+            return True
+        if address_probe.peer_host_seen_ns and now_ns - address_probe.peer_host_seen_ns <= self.lease.deadtime_ns:
+            return True
+        return address_probe.peer_host_answered if address_probe.is_fresh(now_ns) else None
+
+    def is_released_by_peer(self, group: Group, now_ns: int) -> bool:
+        """True if the peer has released the group with a higher epoch, or has just left cleanly (row S2).
+
+        A release counts only if it is certainly no older than a deadtime, the period in which the peer will not claim
+        the group back. This excludes a release delayed by a slow link or by a local stall.
+        """
+        peer_state = self.peer.state(now_ns)
+        if peer_state is PeerState.LEFT:
+            return not group.is_owner and not self.peer.is_departure_stale(now_ns)
+        peer_report, deadtime_ns = self.peer.group_report(group.wire_id), self.lease.deadtime_ns
+        return (
+            peer_state in (PeerState.TWO_WAY, PeerState.ONE_WAY)
+            and now_ns - self.peer.report_as_of_ns <= min(deadtime_ns, self.peer.deadtime_ns or deadtime_ns)
+            and peer_report is not None
+            and peer_report.ownership is OwnershipState.RELEASED
+            and peer_report.epoch > group.ownership.epoch
+        )
+
+    # -- Persistence ---------------------------------------------------------------------------------------------------
+
+    def to_stored(self) -> StoredState:
+        """Return the part of the state that is persisted across restarts."""
+        macs = tuple(dict.fromkeys((*self.own_macs, *self.former_macs)))[:MAX_STORED_MACS]
+        groups = tuple(group.to_stored() for group in self.groups.values())
+        return StoredState(groups, self.overrides.all(), self.peer_macs, self.peer_base_ips, macs)
 
 
-def differs(peer: PeerView, group: Group) -> bool:
-    """That node's definition of the group is another one (or it has none)."""
-    if not peer.report.groups and not peer.report.config:
+def definition_differs(peer: PeerView, group: Group) -> bool:
+    """True if the peer defines the group differently or not at all. False until it has sent a report."""
+    if not peer.report.groups and not peer.report.config_digest:
         return False
-    theirs = peer.says_of(group.number)
-    return theirs is None or theirs.digest != group.digest
+    peer_report = peer.group_report(group.wire_id)
+    return peer_report is None or peer_report.digest != group.digest

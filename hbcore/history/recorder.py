@@ -26,7 +26,7 @@ from hbcore.history.recording_format import Beginning, Step, Writer
 from hbcore.host import clock
 from hbcore.host.process import threads
 from hbcore.model.config import SECOND
-from hbcore.model.effects import Effect, Note, Run
+from hbcore.model.effects import Effect, LogEvent, RunOperation
 from hbcore.model.events import Event
 
 REST_S = 60.0  # so seldom it is written while nothing is decided
@@ -99,7 +99,7 @@ class Recorder:
         self._begun_ns = now_ns
         self._tape.full = False
         state = msgspec.Raw(checkpoint.encode(self._engine.checkpoint()))
-        self._waiting.append(Beginning(__version__, self._engine.world.me, clock.unix_ns() - now_ns, state))
+        self._waiting.append(Beginning(__version__, self._engine.state.node_name, clock.unix_ns() - now_ns, state))
 
     def _write(self, now_ns: int) -> None:
         if self.idle():
@@ -173,10 +173,10 @@ def files(items: Sequence[Beginning | Step]) -> Iterator[Sequence[Beginning | St
 
 def _tells(effect: Effect) -> bool:
     """A person may want to know of it soon."""
-    return isinstance(effect, Note) or (isinstance(effect, Run) and effect.operation != "status")
+    return isinstance(effect, LogEvent) or (isinstance(effect, RunOperation) and effect.operation != "status")
 
 
 def _incident(step: Step) -> bool:
     """Something went wrong, or a service starts or stops."""
     told = [one for one in step.effects if _tells(one)]
-    return bool(step.failure) or any(not isinstance(one, Note) or one.severity == "error" for one in told)
+    return bool(step.failure) or any(not isinstance(one, LogEvent) or one.severity == "error" for one in told)

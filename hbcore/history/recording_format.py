@@ -20,7 +20,7 @@ from typing import Any, BinaryIO
 import msgspec
 from msgspec import Struct
 
-from hbcore.model.effects import Effect, Persist, Run
+from hbcore.model.effects import Effect, PersistState, RunOperation
 from hbcore.model.events import Event
 
 FORMAT = 1
@@ -102,7 +102,8 @@ class Writer:
         if isinstance(item, Beginning):
             return self._without_secrets(item)
         effects = [
-            msgspec.Raw(self._without_secrets(one)) if isinstance(one, Run | Persist) else one for one in item.effects
+            msgspec.Raw(self._without_secrets(one)) if isinstance(one, RunOperation | PersistState) else one
+            for one in item.effects
         ]
         line = {"at_ns": item.at_ns, "events": item.events, "effects": effects}
         return _encoder.encode(line | {"failure": item.failure} if item.failure else line)

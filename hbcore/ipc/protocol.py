@@ -18,24 +18,24 @@ from msgspec import Struct, field
 
 from hbcore.engine.pulse.core import PulseState
 from hbcore.model.config import ClusterConfig, GroupDef, Voters
-from hbcore.model.effects import Hold, Prove, Say
+from hbcore.model.effects import PublishReport, ReportEvidence, SetLeases
 from hbcore.model.events import (
-    Abandoned,
-    Answered,
-    Calm,
-    Elected,
-    Guarded,
-    Heard,
-    Lapsed,
-    Listened,
-    Namesake,
-    Stalled,
-    Stirred,
-    Watched,
+    DuplicateNodeName,
+    ElectionWon,
+    GroupsAbandoned,
+    GuardStatus,
+    HeartbeatReceived,
+    LeaseExpired,
+    PingReplied,
+    ProcessStalled,
+    ReceiveQueueDrained,
+    SteadyStateBegan,
+    SteadyStateEnded,
+    WatchdogStatus,
 )
-from hbcore.model.heartbeat import Beat, Frame, NodeReport
+from hbcore.model.heartbeat import Heartbeat, HeartbeatHeader, NodeReport
 from hbcore.model.keys import Keyring
-from hbcore.model.tcp_flows import Flows
+from hbcore.model.tcp_flows import FlowsByAddress
 
 VERSION = 1
 MAX_PACKET = 1 << 20  # the files of 2,000 resources; it has to fit into half of what a socket holds
@@ -111,7 +111,7 @@ class Watch(Struct, frozen=True, tag="add-ping-targets"):
 class Clients(Struct, frozen=True, tag="client-connections"):
     """Connections of clients: this node's on their way to the other, or the other's as it told them."""
 
-    flows: Flows
+    flows: FlowsByAddress
 
 
 class Quit(Struct, frozen=True, tag="daemon-exiting"):
@@ -176,7 +176,7 @@ class FormerPulse(Struct, frozen=True, tag="handover-state"):
 
 
 class Told(Struct, frozen=True, tag="pulse-log-event"):
-    """Something pulse has to say to a person: a code for words, as hbcore.model.effects.Note."""
+    """Something pulse has to say to a person: a code for words, as hbcore.model.effects.LogEvent."""
 
     code: str
     args: tuple[tuple[str, str], ...] = ()
@@ -210,10 +210,27 @@ class Counts(Struct, frozen=True, tag="link-statistics"):
 
 
 FromPulse = (
-    Hello | Heard | Answered | Lapsed | Stalled | Abandoned | Elected | Guarded | Listened | Namesake | Asked | Retire
-    | Told | Keys | Counts | Clients | Watched | Calm | Stirred
-)  # fmt: skip
-FromDaemon = Ready | Say | Hold | Prove | Places | Lifted | Watch | Clients | Retired | Quit
+    Hello
+    | HeartbeatReceived
+    | PingReplied
+    | LeaseExpired
+    | ProcessStalled
+    | GroupsAbandoned
+    | ElectionWon
+    | GuardStatus
+    | ReceiveQueueDrained
+    | DuplicateNodeName
+    | Asked
+    | Retire
+    | Told
+    | Keys
+    | Counts
+    | Clients
+    | WatchdogStatus
+    | SteadyStateBegan
+    | SteadyStateEnded
+)
+FromDaemon = Ready | PublishReport | SetLeases | ReportEvidence | Places | Lifted | Watch | Clients | Retired | Quit
 Message = FromPulse | FromDaemon | Successor | FormerPulse
 
 
@@ -230,12 +247,12 @@ _decoders: dict[str, msgspec.msgpack.Decoder[Any]] = {}  # built on first use, t
 
 
 class _Beat(Struct, frozen=True):
-    frame: Frame
+    frame: HeartbeatHeader
     report: msgspec.Raw
     control_ages_ms: tuple[int, ...] = ()
 
 
-class _Heard(Struct, frozen=True, tag=Heard.__struct_config__.tag):
+class _Heard(Struct, frozen=True, tag=HeartbeatReceived.__struct_config__.tag):
     """A Heard, byte for byte. Its report is the long part and seldom new: it is written and read only then."""
 
     link: str
@@ -246,7 +263,7 @@ class _Heard(Struct, frozen=True, tag=Heard.__struct_config__.tag):
     rtt_ns: int = 0
 
 
-_TYPES = {kind.__struct_config__.tag: _Heard if kind is Heard else kind for kind in get_args(Message)}
+_TYPES = {kind.__struct_config__.tag: _Heard if kind is HeartbeatReceived else kind for kind in get_args(Message)}
 
 
 @lru_cache(REPORTS_KEPT)
@@ -259,20 +276,20 @@ def _report_in(data: bytes) -> NodeReport:
     return _report.decode(data)
 
 
-def _heard_out(event: Heard) -> _Heard:
-    beat = event.beat
-    told = _Beat(beat.frame, _report_out(beat.report), beat.control_ages_ms)
-    return _Heard(event.link, event.at_ns, told, event.echo_sent_ns, event.repeat, event.rtt_ns)
+def _heard_out(event: HeartbeatReceived) -> _Heard:
+    beat = event.heartbeat
+    told = _Beat(beat.header, _report_out(beat.report), beat.ping_ages_ms)
+    return _Heard(event.link, event.at_ns, told, event.echo_sent_ns, event.duplicate, event.rtt_ns)
 
 
-def _heard_in(told: _Heard) -> Heard:
-    beat = Beat(told.beat.frame, _report_in(bytes(told.beat.report)), told.beat.control_ages_ms)
-    return Heard(told.link, told.at_ns, beat, told.echo_sent_ns, told.repeat, told.rtt_ns)
+def _heard_in(told: _Heard) -> HeartbeatReceived:
+    beat = Heartbeat(told.beat.frame, _report_in(bytes(told.beat.report)), told.beat.control_ages_ms)
+    return HeartbeatReceived(told.link, told.at_ns, beat, told.echo_sent_ns, told.repeat, told.rtt_ns)
 
 
 def encode(message: Message) -> bytes:
     """Encode a message as one packet."""
-    return _encoder.encode(_heard_out(message) if isinstance(message, Heard) else message)
+    return _encoder.encode(_heard_out(message) if isinstance(message, HeartbeatReceived) else message)
 
 
 def decode(packet: bytes) -> Message:

@@ -18,9 +18,9 @@ from hbcore.links.sockets import Clock
 from hbcore.links.stats import Datagram, Health
 from hbcore.links.udp import Beside, UdpLinks, at_once
 from hbcore.model.config import SECOND, ClusterConfig
-from hbcore.model.heartbeat import Beat, LifeKey
-from hbcore.model.keys import Key, Keyring
-from hbcore.model.tcp_flows import Flows, Page
+from hbcore.model.heartbeat import Heartbeat, IncarnationKey
+from hbcore.model.keys import AuthKey, Keyring
+from hbcore.model.tcp_flows import FlowPage, FlowsByAddress
 
 LATELY_NS = 3 * SECOND  # how long it is told what a link brought that was no beat
 
@@ -30,7 +30,7 @@ class Received(Struct, frozen=True):
 
     link: str
     at_ns: int
-    beat: Beat | Page | Reject
+    beat: Heartbeat | FlowPage | Reject
     source: str
 
 
@@ -39,10 +39,10 @@ class Carriers:
 
     def __init__(self, config: ClusterConfig, clock: Clock, beside: Beside = at_once) -> None:
         self._cluster, self._nodes = config.cluster_id, len(config.nodes)
-        self._udp = UdpLinks([link for link in config.links if link.on_network], config.timing, clock, beside=beside)
+        self._udp = UdpLinks([link for link in config.links if link.is_network], config.timing, clock, beside=beside)
         self._serial = SerialLines(config.links, clock)
         self.health: dict[str, Health] = {
-            link.name: (self._udp if link.on_network else self._serial).health[link.name] for link in config.links
+            link.name: (self._udp if link.is_network else self._serial).health[link.name] for link in config.links
         }
         self._clock = clock
         self._strangers = Strangers()
@@ -70,12 +70,12 @@ class Carriers:
         self._udp.close()
         self._serial.close()
 
-    def send(self, beat: Beat, key: Key) -> None:
+    def send(self, beat: Heartbeat, key: AuthKey) -> None:
         """Send one heartbeat on every link. Send errors are counted in `health`."""
         self._udp.send(envelope.encode(beat, key))
         self._serial.send(lambda rich: serial_payload.encode(beat, key, rich=rich))
 
-    def send_flows(self, node: int, life: LifeKey, flows: Flows, key: Key) -> None:
+    def send_flows(self, node: int, life: IncarnationKey, flows: FlowsByAddress, key: AuthKey) -> None:
         """A list of connections, on the network links only: it is for convenience, and serial lines are narrow."""
         for datagram in tcp_flows.encode(node, life, self._clock.now_ns(), flows, self._cluster, key):
             self._udp.send(datagram)
@@ -119,7 +119,7 @@ class Carriers:
         }
 
 
-def read(data: bytes, keys: Keyring, cluster: bytes, nodes: int) -> Beat | Page | Reject:
+def read(data: bytes, keys: Keyring, cluster: bytes, nodes: int) -> Heartbeat | FlowPage | Reject:
     """What a datagram is; `nodes`: how many the configuration has."""
     decode = tcp_flows.decode if data.startswith(tcp_flows.MAGIC) else envelope.decode
     return decode(data, keys, cluster, nodes)

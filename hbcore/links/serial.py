@@ -20,8 +20,8 @@ from hbcore.links.codec import cobs
 from hbcore.links.codec.serial_payload import MAX_FRAME
 from hbcore.links.sockets import CHECK_NS, Clock, LinkError, reason
 from hbcore.links.stats import Datagram, Health
-from hbcore.model.config import Link, Media
-from hbcore.model.serial_timing import wire_ns
+from hbcore.model.config import LinkConfig, Media
+from hbcore.model.serial_timing import transmit_time_ns
 
 RICH = 8  # every so many frames say what need not be said all the time
 CHUNK = 4096  # what a terminal's queue holds
@@ -47,7 +47,7 @@ _OPEN_CODES = {
 class SerialLines:
     """All serial lines of this node. `fileno()` is readable while any line has something to read."""
 
-    def __init__(self, links: Iterable[Link], clock: Clock) -> None:
+    def __init__(self, links: Iterable[LinkConfig], clock: Clock) -> None:
         self.dry = True
         self._clock = clock
         self._check_ns = 0
@@ -95,7 +95,7 @@ class _Line:
     are urgent do not wait for the rhythm.
     """
 
-    def __init__(self, link: Link, poll: select.epoll) -> None:
+    def __init__(self, link: LinkConfig, poll: select.epoll) -> None:
         self.link = link
         self.health = Health()
         self._poll = poll
@@ -153,7 +153,7 @@ class _Line:
             self.health.unsent += 1
             return
         data = cobs.frame(frame(self._frames % RICH == 0))
-        cost_ns = 2 * wire_ns(len(data), self.link.baud)
+        cost_ns = 2 * transmit_time_ns(len(data), self.link.baud)
         if self._free_ns - now_ns > cost_ns:
             return
         try:

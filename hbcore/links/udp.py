@@ -32,7 +32,7 @@ from hbcore.links.sockets import (
     stamp,
 )
 from hbcore.links.stats import Datagram, Health
-from hbcore.model.config import Link, Media, Timing
+from hbcore.model.config import LinkConfig, Media, Timing
 from hbcore.model.heartbeat import MAX_BYTES
 
 BATCH = 64  # datagrams read from one socket before the others have their turn
@@ -74,12 +74,12 @@ class UdpLinks:
     """
 
     def __init__(
-        self, links: Iterable[Link], timing: Timing, clock: Clock, peers: int = 1, beside: Beside = at_once
+        self, links: Iterable[LinkConfig], timing: Timing, clock: Clock, peers: int = 1, beside: Beside = at_once
     ) -> None:
         """`clock`: the host's clock module. `peers`: how many other nodes send here. `beside`: does a named job soon,
         for which a heartbeat must not wait.
         """
-        paths: dict[tuple[object, ...], list[Link]] = {}
+        paths: dict[tuple[object, ...], list[LinkConfig]] = {}
         for link in links:
             paths.setdefault(_path(link), []).append(link)
         self.health = {link.name: Health() for lines in paths.values() for link in lines}
@@ -90,7 +90,7 @@ class UdpLinks:
         self._beside = beside
         self._seen: Seen | None = None  # news of this machine's addresses
         self._poll = select.epoll()
-        mcast_ports = {lines[0].port for lines in paths.values() if lines[0].to_group}
+        mcast_ports = {lines[0].port for lines in paths.values() if lines[0].is_multicast}
         self._sockets = [
             _Socket(lines, lines[0].port in mcast_ports, _buffer(timing, peers * len(lines)), self.health, self._poll)
             for lines in paths.values()
@@ -167,14 +167,14 @@ class UdpLinks:
         return out
 
 
-def _path(link: Link) -> tuple[object, ...]:
+def _path(link: LinkConfig) -> tuple[object, ...]:
     """Links of one path share a socket: a multicast group, or all other lines of one family, device and port. Of two
     sockets on one port each packet for this machine comes to one only.
     """
-    return _six(link), link.device, link.port, link.target if link.to_group else ""
+    return _six(link), link.device, link.port, link.target if link.is_multicast else ""
 
 
-def _six(link: Link) -> bool:
+def _six(link: LinkConfig) -> bool:
     return link.media in (Media.MCAST6, Media.UCAST6)
 
 
@@ -187,7 +187,7 @@ class _Socket:
     """One socket and the links on it: one multicast link, or the unicast and broadcast lines of one device and port."""
 
     def __init__(
-        self, links: list[Link], shared: bool, buffer: int, health: dict[str, Health], poll: select.epoll
+        self, links: list[LinkConfig], shared: bool, buffer: int, health: dict[str, Health], poll: select.epoll
     ) -> None:
         self.floor_ns = 0  # a time when the socket was empty: what is read next came later
         self._links = links
@@ -200,7 +200,7 @@ class _Socket:
         self._ifindex = 0
         self._dropped = 0
         self._family: Family = Ipv6() if _six(links[0]) else Ipv4()
-        self._by_source = {link.target: link.name for link in links if link.to_peer}
+        self._by_source = {link.target: link.name for link in links if link.is_unicast}
         self._broadcast = next((link.name for link in links if link.media is Media.BCAST), None)
         self._broadcast_ip = ""
 
@@ -227,7 +227,7 @@ class _Socket:
             flood_filter.sift(sock, self._known)
         return self._troubled(None)
 
-    def _prepare(self, sock: socket.socket, link: Link) -> None:
+    def _prepare(self, sock: socket.socket, link: LinkConfig) -> None:
         """Options before the bind, so that nothing unstamped or from elsewhere is ever queued."""
         stamp(sock)
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_PRIORITY, TC_PRIO_INTERACTIVE)
@@ -240,7 +240,7 @@ class _Socket:
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, link.device.encode())
         except PermissionError:  # before Linux 5.7, without the right: the packet's own note must do
             self._family.steer(sock, self._ifindex)
-        if not link.to_group:
+        if not link.is_multicast:
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, self._shared)
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST, self._broadcast is not None)
             sock.bind(("", link.port))
@@ -249,7 +249,7 @@ class _Socket:
         sock.bind(self._family.place(link.target, link.port, self._ifindex))
         self._family.join(sock, link.target, self._ifindex, link.ttl, link.loop)
 
-    def _open_error(self, error: OSError, link: Link) -> LinkError:
+    def _open_error(self, error: OSError, link: LinkConfig) -> LinkError:
         # if_nametoindex reports a missing device as ENODEV, or as an error without a number
         if error.errno is None or error.errno in _GONE:
             return LinkError("link-no-device", device=link.device)
@@ -352,7 +352,7 @@ class _Socket:
         """
         if note.ifindex != self._ifindex:
             return None
-        if self._links[0].to_group:
+        if self._links[0].is_multicast:
             return self._links[0].name if note.destination == self._family.packed(self._links[0].target) else None
         if note.destination != note.local:  # not for this machine alone
             to_all = self._broadcast_ip and note.destination == self._family.packed(self._broadcast_ip)

@@ -60,5 +60,5 @@ class Source:
         return True
 
     def _said(self, problem: Problem) -> Said:
-        place = f"{self.file}:{problem.where.line}" if problem.where.line else str(self.file)
+        place = f"{self.file}:{problem.location.line}" if problem.location.line else str(self.file)
         return Said(code=problem.code, text=f"{place}: {say(problem.code, **dict(problem.args))}")

@@ -16,7 +16,7 @@ from pathlib import Path
 
 from hbcore.api.schema import Said
 from hbcore.config.lvs.model import Director, Place, Virtual, placed
-from hbcore.engine.groups.log_buffer import listed
+from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.host.netlink.ipvs import Entry, Service, Table
 from hbcore.lvs import desired_table
 from hbcore.lvs.checks.base import Answer, Check
@@ -152,7 +152,7 @@ class Work:
             why = said_of(health.last) if health.last and not health.up else ""
             found.setdefault((bool(health.up), why), {})[placed(check.ip, check.port)] = None
         for (up, why), servers in found.items():
-            args = {"servers": listed(list(servers)), "said": why}
+            args = {"servers": abbreviate_names(list(servers)), "said": why}
             self._told("lvs-came" if up else "lvs-went", args, "info" if up else "warning")
         self._moved.clear()
 

@@ -1,1 +1,19 @@
-"""Data types shared by all layers: configuration, heartbeats, events, effects, commands and timing. No I/O."""
+"""Data types shared by all layers. Nothing in this package performs I/O.
+
+The engine is a state machine. It is built from a `config.ClusterConfig`, consumes `events` and returns `effects`,
+which the daemon executes. Nodes exchange their state in `heartbeat` messages, signed with the `keys` from authkeys.
+
+    config          Validated cluster configuration, and the digests by which nodes compare it
+    events          Inputs of the engine
+    effects         Outputs of the engine, and the state that is stored on disk
+    commands        Operator commands and their plans
+    heartbeat       Contents and size limits of a heartbeat
+    keys            Authentication keys
+    timing          Timing profiles and lease arithmetic
+    serial_timing   Capacity of serial links
+    tcp_flows       Client TCP connections, replicated for use after a takeover
+
+Names that end in `_ns`, `_us`, `_ms` or `_s` give the unit. Timestamps are monotonic unless they are described as Unix
+time. A message code and its arguments are turned into text by `hbcore.messages`. "safety.md" refers to
+docs/internals/safety.md.
+"""

@@ -1,7 +1,4 @@
-"""What an operator can order, and the plan that shows what an order would do: plain data.
-
-Owns these shapes. Must not know how a plan is made, nor sentences.
-"""
+"""Operator commands, and the plans that preview them. Plans are built by `hbcore.engine.operator`."""
 
 from __future__ import annotations
 
@@ -9,11 +6,11 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-Args = tuple[tuple[str, str], ...]  # of a code for `words`
+MessageArgs = tuple[tuple[str, str], ...]  # (name, value) pairs for the placeholders of a message
 
 
-class Verb(StrEnum):
-    """As the control API spells them."""
+class CommandVerb(StrEnum):
+    """The type of a command. The values are those of the control API."""
 
     STANDBY = "standby"
     ONLINE = "online"
@@ -29,16 +26,20 @@ class Verb(StrEnum):
     SHUTDOWN = "shutdown"  # preview only: the impact of stopping hbcored on this node
 
 
-PREVIEW_ONLY = (Verb.IF_OFF, Verb.SHUTDOWN)
+PREVIEW_ONLY = (CommandVerb.IF_OFF, CommandVerb.SHUTDOWN)
 
 
-class Order(Struct, frozen=True):
-    """`scope`: all | local | foreign | failback, as heartbeat's hb_takeover had it. `other`: of INHERIT, the group that
-    had another name, "" for none. `device`: of FENCE, its device switches it off; else the operator says that it is.
-    `also`: of IF_OFF, further nodes.
+class Command(Struct, frozen=True):
+    """A request from an operator.
+
+    Attributes:
+        scope: The groups affected: "all", "local", "foreign" or "failback", as in heartbeat's hb_takeover.
+        other: For INHERIT, the group's former name, or "" if there is none.
+        device: For FENCE, True to use the node's fence device, False if the operator confirms that the node is off.
+        also: For IF_OFF, further nodes that fail at the same time.
     """
 
-    verb: Verb
+    verb: CommandVerb
     node: str = ""
     group: str = ""
     scope: str = "all"
@@ -47,28 +48,37 @@ class Order(Struct, frozen=True):
     also: tuple[str, ...] = ()
 
 
-class Line(Struct, frozen=True):
-    """One effect: kind stop | start | move | keep | rule | mode | blocked."""
+class PlanStep(Struct, frozen=True):
+    """One expected consequence of a command."""
 
-    kind: str
-    subject: str
+    kind: str  # stop | start | move | keep | rule | mode | blocked
+    subject: str  # name of a group, resource or node
     node: str = ""
-    to: str = ""
-    outage_ns: int = -1
-    code: str = ""
-    args: Args = ()
+    to: str = ""  # destination node of a move
+    outage_ns: int = -1  # estimated downtime; -1 if unknown
+    code: str = ""  # message code of an explanation, if any
+    args: MessageArgs = ()
 
 
-class Plan(Struct, frozen=True):
-    """`sets`: (kind, subject, value, expires_s) of the rules it writes; `expect`: where each group should come to
-    run.
+class CommandPlan(Struct, frozen=True):
+    """What a command would do in the current state, or why it is refused.
+
+    Attributes:
+        order: The command that was planned.
+        lines: Its expected consequences.
+        warnings: (message code, arguments) of each warning.
+        refused: Message code of the reason for refusal, or "" if the command is allowed.
+        level: The confirmation required; see `hbcore.api.schema.Plan`.
+        undo: The hbctl commands that revert it, or "".
+        sets: (kind, subject, value, expires_s) of each override that the command writes.
+        expect: (group, node) placements that are expected once the command has completed.
     """
 
-    order: Order
-    lines: tuple[Line, ...] = ()
-    warnings: tuple[tuple[str, Args], ...] = ()
+    order: Command
+    lines: tuple[PlanStep, ...] = ()
+    warnings: tuple[tuple[str, MessageArgs], ...] = ()
     refused: str = ""
-    refused_args: Args = ()
+    refused_args: MessageArgs = ()
     level: int = 2
     undo: str = ""
     sets: tuple[tuple[str, str, str, int], ...] = ()

@@ -1,8 +1,7 @@
-"""The typed configuration: what every part of a node agrees on.
+"""The validated cluster configuration.
 
-Owns the shapes that `formats` produces and the engine, the links and the agents consume.
-Invariant: a `ClusterConfig` that exists is valid; problems are found before it is built.
-Must not know files, sockets or sentences.
+`hbcore.config` parses the configuration files into these types. It reports all errors before it builds a
+`ClusterConfig`, so consumers can assume that every instance is valid.
 """
 
 from __future__ import annotations
@@ -14,24 +13,24 @@ from msgspec import Struct, msgpack
 
 MS = 1_000_000
 SECOND = 1_000_000_000
-NEVER = 1 << 62  # later than any time
+NEVER = 1 << 62  # later than any timestamp
 
 
-DIRECTORS = ("ldirectord", "ipvsadm")
+DIRECTOR_AGENTS = ("ldirectord", "ipvsadm")
 
 
 class Weight(StrEnum):
-    """Whether a group may run twice for a moment (safety.md 1)."""
+    """Whether a group may briefly run on two nodes: LIGHT is non-exclusive, HEAVY is exclusive (safety.md 1)."""
 
     LIGHT = "light"
     HEAVY = "heavy"
 
 
-class Guard(StrEnum):
-    """Whether the kernel gates a group's addresses (safety.md 6)."""
+class GuardMode(StrEnum):
+    """Whether the kernel guard blocks a group's addresses when its lease expires (safety.md 6)."""
 
-    AUTO = "auto"  # where the kernel can, and says so where it cannot
-    REQUIRED = "required"  # hbcored does not start where the kernel cannot
+    AUTO = "auto"  # use the guard if the kernel supports it, otherwise warn
+    REQUIRED = "required"  # hbcored refuses to start without kernel support
     OFF = "off"
 
 
@@ -41,26 +40,27 @@ class Severity(StrEnum):
     NOTE = "note"
 
 
-class Where(Struct, frozen=True):
-    """A place in a file a person edits; line 0 means the file as a whole."""
+class SourceLocation(Struct, frozen=True):
+    """A position in a configuration file. Line 0 refers to the whole file."""
 
     file: str
     line: int = 0
 
 
 class Problem(Struct, frozen=True):
-    """One thing wrong with what a person wrote; `words` turns the code into a sentence."""
+    """A diagnostic about the configuration, as a message code with its arguments."""
 
-    where: Where
+    location: SourceLocation
     severity: Severity
     code: str
     args: tuple[tuple[str, str], ...] = ()
 
 
 class Timing(Struct, frozen=True):
-    """Nanoseconds; left as they are: profile standard. What follows from them is `lease`'s alone.
+    """The configured timers. The defaults are the "standard" profile.
 
-    The last three are the profile's share in the lease: W, the least slack, and the longest L (0: 0.6 D).
+    The first five fields correspond to the ha.cf directives. The last three come from the timing profile and are inputs
+    to `hbcore.model.timing.compute_lease_timing`.
     """
 
     keepalive_ns: int = 100 * MS
@@ -68,17 +68,17 @@ class Timing(Struct, frozen=True):
     deadtime_ns: int = 500 * MS
     initdead_ns: int = 12 * SECOND
     deadping_ns: int = 500 * MS
-    ticket_ns: int = 50 * MS
-    slack_ns: int = 50 * MS
-    longest_ns: int = 0
+    token_ns: int = 50 * MS  # lifetime of a renewal token
+    slack_ns: int = 50 * MS  # minimum safety margin between lease expiry and takeover
+    max_lease_ns: int = 0  # upper limit of the lease; 0 means 60% of the deadtime
 
 
-class Chosen(Struct, frozen=True):
-    """A value the files left out: what applies here and by which profile, and what heartbeat would have used."""
+class AppliedDefault(Struct, frozen=True):
+    """An option that the configuration omits, with the value that its profile supplies and heartbeat's default."""
 
     option: str
-    ours: str
-    heartbeats: str
+    value: str
+    heartbeat_default: str
     profile: str = "standard"
 
 
@@ -91,13 +91,18 @@ class Media(StrEnum):
     SERIAL = "serial"
 
 
-class Link(Struct, frozen=True):
-    """One path for beats. `name` is unique, e.g. "eth0" or "eth0.2" for a second one on eth0.
+class LinkConfig(Struct, frozen=True):
+    """One heartbeat link.
 
-    MCAST, MCAST6: `target` is the group, `ttl` and `loop` apply. UCAST, UCAST6: `target` is the peer's address;
-    a ucast line naming one of my own addresses is harmless (ha.cf may be the same on all nodes). BCAST: to the
-    broadcast address of the device, `target` is empty.
-    SERIAL: `device` is a path, `baud` its speed; the other fields are empty.
+    Attributes:
+        name: Unique name, e.g. "eth0", or "eth0.2" for a second link on eth0.
+        device: The network interface, or the path of a serial port.
+        target: The multicast group or the peer's unicast address; empty for broadcast and serial links. A unicast
+            link to one of this node's own addresses is harmless, so ha.cf can be identical on all nodes.
+        port: The UDP port. Unused for serial links.
+        ttl: Time to live. Multicast only.
+        loop: Whether packets are looped back to the sending host. Multicast only.
+        baud: The line speed. Serial only.
     """
 
     name: str
@@ -107,29 +112,27 @@ class Link(Struct, frozen=True):
     port: int
     ttl: int = 1
     loop: bool = False
-    where: Where = Where("")
+    location: SourceLocation = SourceLocation("")
     baud: int = 0
 
     @property
-    def on_network(self) -> bool:
-        """`device` is a network device."""
+    def is_network(self) -> bool:
         return self.media is not Media.SERIAL
 
     @property
-    def to_peer(self) -> bool:
-        """`target` is one machine's address."""
+    def is_unicast(self) -> bool:
         return self.media in (Media.UCAST, Media.UCAST6)
 
     @property
-    def to_group(self) -> bool:
-        """`target` is a multicast group."""
+    def is_multicast(self) -> bool:
         return self.media in (Media.MCAST, Media.MCAST6)
 
 
 class Address(Struct, frozen=True):
-    """An address resource as written; None means: found from the subnet's interface.
+    """A virtual IP address as configured. Fields that are None are derived from the interface on its subnet.
 
-    `ip`: IPv4, or IPv6 in its canonical form, which has no broadcast; a link-local one comes with its device.
+    `ip` is an IPv4 address or an IPv6 address in canonical form. IPv6 addresses have no `broadcast`, and link-local
+    ones always have a `device`.
     """
 
     ip: str
@@ -139,38 +142,41 @@ class Address(Struct, frozen=True):
 
 
 class OnFail(StrEnum):
-    """What follows when a resource fails by itself while it runs."""
+    """The action to take when a running resource fails."""
 
-    RESTART = "restart"  # here; on the other node once it failed too often
-    MOVE = "move"  # to the other node at once
-    IGNORE = "ignore"  # it is told, and nothing else
+    RESTART = "restart"  # restart in place; move the group after too many failures
+    MOVE = "move"  # move the group to another node immediately
+    IGNORE = "ignore"  # only report the failure
 
 
-class Care(Struct, frozen=True):
-    """How a resource is looked after, in nanoseconds. `monitor_ns`: how often its status is asked while it runs, 0 =
-    never. `restarts`: so many failures within `forget_ns` are mended in place; one more moves the group.
+class ResourcePolicy(Struct, frozen=True):
+    """Monitoring, timeouts and failure handling of a resource.
+
+    Each field is named after its option in hbcore.yaml; the parser relies on that.
     """
 
-    monitor_ns: int = 10 * SECOND
-    start_ns: int = 60 * SECOND
-    stop_ns: int = 60 * SECOND
-    status_ns: int = 20 * SECOND
-    restarts: int = 3
-    forget_ns: int = 600 * SECOND
+    monitor_ns: int = 10 * SECOND  # interval between status checks while running; 0 disables them
+    start_ns: int = 60 * SECOND  # timeout of the start operation
+    stop_ns: int = 60 * SECOND  # timeout of the stop operation
+    status_ns: int = 20 * SECOND  # timeout of the status operation
+    restarts: int = 3  # in-place restarts allowed within `forget_ns`; the next failure moves the group
+    forget_ns: int = 600 * SECOND  # how long a failure counts
     on_fail: OnFail = OnFail.RESTART
 
 
-CARE = Care()
-BY_ORDER = -1  # GroupDef.takeover_ns
-NOTIFIERS = frozenset({"AudibleAlarm", "MailTo", "SysInfo", "WinPopup"})  # agents that tell somebody, and run nothing
+DEFAULT_RESOURCE_POLICY = ResourcePolicy()
+MANUAL_TAKEOVER = -1  # value of GroupDef.takeover_delay_ns that disables automatic takeover
+NOTIFIER_AGENTS = frozenset({"AudibleAlarm", "MailTo", "SysInfo", "WinPopup"})
 
 
 class Resource(Struct, frozen=True):
     """One resource of a group.
 
-    `agent`: "address" (built in: bare IP, IPaddr, IPaddr2), "script" (heartbeat's resource.d, then init.d), "ocf",
-    "systemd" or "lsb".
-    `kind` is the word in the file ("httpd", "IPaddr", "Filesystem"); `args` the `::` arguments, in order.
+    Attributes:
+        agent: The agent class: "address" (built in; a bare IP address, IPaddr or IPaddr2), "script" (looked up in
+            heartbeat's resource.d, then in init.d), "ocf", "systemd" or "lsb".
+        kind: The resource type as written in haresources, e.g. "httpd", "IPaddr" or "Filesystem".
+        args: The arguments separated by `::`, in order.
     """
 
     name: str
@@ -178,25 +184,32 @@ class Resource(Struct, frozen=True):
     kind: str
     args: tuple[str, ...] = ()
     address: Address | None = None
-    care: Care = CARE
+    policy: ResourcePolicy = DEFAULT_RESOURCE_POLICY
 
     @property
-    def notifies(self) -> bool:
-        """It only tells somebody: a group runs whether that works or not."""
-        return self.kind.rpartition(":")[2] in NOTIFIERS
+    def is_notifier(self) -> bool:
+        """True if the agent only sends a notification. Its failure does not prevent the group from running."""
+        return self.kind.rpartition(":")[2] in NOTIFIER_AGENTS
 
 
-RELATIONS = ("together", "apart", "after")  # of GroupDef; see hbcore/engine/policy/constraints.py
+RELATIONS = ("together", "apart", "after")  # the constraint fields of GroupDef
 
 
 class GroupDef(Struct, frozen=True):
-    """A resource group: starts left to right, stops right to left, lives on one node.
+    """The definition of a resource group. Its resources run on one node, start in order and stop in reverse order.
 
-    `weight_why` is a code for `words`: "weight-known-light" | "weight-unknown-agent" | "weight-tagged" with `weight_of`
-    naming the resource (or file) that decided. `title`: what people call it, "" where it has no name but that of its
-    first resource. `takeover_ns`: how long its owner is lost before another node takes it; BY_ORDER: not by itself.
-    `failback`: whether it goes home by itself, None: as ClusterConfig.auto_failback. `together`, `apart`, `after`:
-    other groups (hbcore/engine/policy/constraints.py).
+    Attributes:
+        prefer: The preferred nodes, best first.
+        weight_why: Message code that explains `weight`: "weight-known-light", "weight-unknown-agent" or
+            "weight-tagged".
+        weight_of: The resource or file that determined `weight`.
+        title: The display name, or "" if the group is only named after its first resource.
+        takeover_delay_ns: How long the owner must be lost before another node takes over, or MANUAL_TAKEOVER.
+        failback: Whether the group returns to its preferred node automatically. None inherits
+            `ClusterConfig.auto_failback`.
+        together: Groups that it must run with (see `hbcore.engine.policy.constraints`).
+        apart: Groups whose node it avoids.
+        after: Groups that must be running before it starts.
     """
 
     name: str
@@ -205,38 +218,38 @@ class GroupDef(Struct, frozen=True):
     weight: Weight = Weight.HEAVY
     weight_why: str = "weight-unknown-agent"
     weight_of: str = ""
-    where: Where = Where("")
-    guard: Guard = Guard.AUTO
+    location: SourceLocation = SourceLocation("")
+    guard: GuardMode = GuardMode.AUTO
     title: str = ""
-    takeover_ns: int = 0
+    takeover_delay_ns: int = 0
     failback: bool | None = None
     together: tuple[str, ...] = ()
     apart: tuple[str, ...] = ()
     after: tuple[str, ...] = ()
 
     @property
-    def related(self) -> tuple[str, ...]:
-        """All groups that have a say in where this one runs."""
+    def related_groups(self) -> tuple[str, ...]:
+        """The groups named in this group's constraints."""
         return (*self.together, *self.apart, *self.after)
 
     @property
     def addresses(self) -> tuple[Address, ...]:
-        return tuple(r.address for r in self.resources if r.address is not None)
+        return tuple(resource.address for resource in self.resources if resource.address is not None)
 
     @property
     def can_be_gated(self) -> bool:
-        """safety.md 6: a heavy group is not gated without a watchdog, one without an address has nothing to gate."""
+        """True for a non-exclusive group with an address. The guard never blocks exclusive groups (safety.md 6)."""
         return self.weight is Weight.LIGHT and bool(self.addresses)
 
     @property
-    def gated(self) -> bool:
-        """The kernel's guard has its addresses, where the kernel can."""
-        return self.can_be_gated and self.guard is not Guard.OFF
+    def is_gated(self) -> bool:
+        """True if the guard protects the group's addresses, provided that the kernel supports it."""
+        return self.can_be_gated and self.guard is not GuardMode.OFF
 
     @property
-    def director(self) -> bool:
-        """An LVS director: its packets must pass to real servers that have the address too (safety.md 6)."""
-        return any(r.kind in DIRECTORS for r in self.resources)
+    def is_director(self) -> bool:
+        """True for an LVS director, whose packets must pass to real servers with the same address (safety.md 6)."""
+        return any(resource.kind in DIRECTOR_AGENTS for resource in self.resources)
 
     def digest(self) -> int:
         """Return a 32-bit digest of the group's definition, by which nodes compare it. See `_digest`."""
@@ -248,7 +261,7 @@ class GroupDef(Struct, frozen=True):
                 "resources": [_resource_settings(resource) for resource in self.resources],
                 "exclusive": self.weight is Weight.HEAVY,
                 "guard": self.guard.value,
-                "takeover-delay-ns": self.takeover_ns,
+                "takeover-delay-ns": self.takeover_delay_ns,
                 "failback": self.failback,
                 "together": self.together,
                 "apart": self.apart,
@@ -258,7 +271,7 @@ class GroupDef(Struct, frozen=True):
 
 
 def _resource_settings(resource: Resource) -> dict[str, object]:
-    address, policy = resource.address, resource.care
+    address, policy = resource.address, resource.policy
     return {
         "name": resource.name,
         "agent": resource.agent,
@@ -285,28 +298,34 @@ def _digest(settings: dict[str, object]) -> int:
 
 
 class PingGroup(Struct, frozen=True):
-    """Machines that are asked as one: it is up while any of them answers."""
+    """Several ping nodes that count as one, which is up while any member replies."""
 
     name: str
     members: tuple[str, ...]
 
 
 class Respawn(Struct, frozen=True):
-    """A program kept running beside the resources, as `user`. `argv`: its whole path first."""
+    """A program that runs as `user` and is restarted when it exits. `argv[0]` is an absolute path."""
 
     user: str
     argv: tuple[str, ...]
-    where: Where = Where("")
+    location: SourceLocation = SourceLocation("")
 
 
-LOCKS = ("fence_scsi", "fence_mpath")
-RESETS = ("fence_sbd",)
+STORAGE_FENCE_AGENTS = ("fence_scsi", "fence_mpath")
+RESET_ONLY_FENCE_AGENTS = ("fence_sbd",)
 
 
-class Device(Struct, frozen=True):
-    """What switches one node off and on: a fence agent (ClusterLabs, "Fence Agent API") and its options. `secrets`: by
-    option, the file that has its value. `reboot`: on again after that. The next device of a node is tried where the one
-    before failed; those with one number in `together` (0: none) have to be off at the same time.
+class FenceDevice(Struct, frozen=True):
+    """A fence agent (ClusterLabs "Fence Agent API") and its options for one node.
+
+    A node's devices are tried in order until one succeeds.
+
+    Attributes:
+        node: The node that the device fences.
+        secrets: (option, path) pairs for options whose value is read from a file.
+        reboot: Power the node on again after fencing it.
+        batch: Devices with the same non-zero number must all be off at the same time, e.g. redundant power supplies.
     """
 
     node: str
@@ -315,90 +334,92 @@ class Device(Struct, frozen=True):
     secrets: tuple[tuple[str, str], ...] = ()
     timeout_ns: int = 60 * SECOND
     reboot: bool = True
-    together: int = 0
-    where: Where = Where("")
+    batch: int = 0
+    location: SourceLocation = SourceLocation("")
 
     @property
-    def locks(self) -> bool:
-        """It locks the node out of shared disks, and the machine runs on."""
-        return self.agent in LOCKS
+    def is_storage_fence(self) -> bool:
+        """True if the agent revokes access to shared disks and leaves the machine running."""
+        return self.agent in STORAGE_FENCE_AGENTS
 
     @property
-    def resets(self) -> bool:
-        """It has the node restart, and cannot keep it off."""
-        return self.agent in RESETS
+    def is_reset_only(self) -> bool:
+        """True if the agent reboots the node and cannot keep it powered off."""
+        return self.agent in RESET_ONLY_FENCE_AGENTS
 
 
 class AlertTarget(Struct, frozen=True):
-    """Where messages go: an address as apprise has it, or a file with such addresses."""
+    """A destination for alerts: an Apprise URL, or a file that contains such URLs."""
 
     to: str
-    where: Where = Where("")
+    location: SourceLocation = SourceLocation("")
 
 
 class Voters(Struct, frozen=True):
-    """`nodes`: their names, sorted: heartbeats and votes name their places. `quorate`: a majority of them decides."""
+    """The voting nodes, and whether ownership is decided by vote."""
 
-    nodes: tuple[str, ...]
-    quorate: bool
+    nodes: tuple[str, ...]  # sorted by name; heartbeats and votes refer to a node by its index
+    uses_majority: bool
 
 
 class ClusterConfig(Struct, frozen=True):
-    """One node's whole configuration, without the keys (keys.py). `pings`: addresses, and names of groups."""
+    """The complete configuration of one node, except for the authentication keys (see `keys.Keyring`)."""
 
     cluster: str
     nodes: tuple[str, ...]
-    links: tuple[Link, ...]
-    pings: tuple[str, ...]
+    links: tuple[LinkConfig, ...]
+    pings: tuple[str, ...]  # addresses of ping nodes and names of ping groups
     groups: tuple[GroupDef, ...]
     timing: Timing = Timing()
     auto_failback: bool = True
     logfile: str | None = None
     debugfile: str | None = None
     logfacility: str | None = None
-    chosen: tuple[Chosen, ...] = ()
-    respawn: tuple[Respawn, ...] = ()  # each node's own affair: no part of the digest
+    applied_defaults: tuple[AppliedDefault, ...] = ()
+    respawn: tuple[Respawn, ...] = ()  # node-local; not part of the digest
     ping_groups: tuple[PingGroup, ...] = ()
-    witness: tuple[str, ...] = ()  # nodes that vote, and never run a group
-    fencing: tuple[Device, ...] = ()
-    watchdog: str = ""  # the device, each node's own affair
-    majority: bool = False  # it decides with two nodes, too, so both have to agree
-    alerts: tuple[AlertTarget, ...] = ()  # each node's own affair
+    witnesses: tuple[str, ...] = ()  # nodes that vote but never run a group
+    fencing: tuple[FenceDevice, ...] = ()
+    watchdog: str = ""  # path of the watchdog device; node-local
+    majority: bool = False  # decide by vote even with two nodes, so that both must agree
+    alerts: tuple[AlertTarget, ...] = ()  # node-local
 
     @property
-    def quorate(self) -> bool:
-        """A majority of the votes decides who runs a group; two nodes alone go by the decision table."""
+    def uses_majority(self) -> bool:
+        """True if ownership is decided by vote rather than by the two-node decision table.
+
+        This does not say whether the cluster currently has quorum.
+        """
         return self.majority or len(self.nodes) > 2
 
     @property
     def voters(self) -> Voters:
-        """Who votes, in the order of their numbers."""
-        return Voters(tuple(sorted(self.nodes)), self.quorate)
+        return Voters(tuple(sorted(self.nodes)), self.uses_majority)
 
     @property
-    def fenceable(self) -> tuple[str, ...]:
-        """The nodes that can be switched off."""
+    def fenceable_nodes(self) -> tuple[str, ...]:
+        """The nodes that have a fence device."""
         return tuple(dict.fromkeys(device.node for device in self.fencing))
 
     @property
-    def runners(self) -> tuple[str, ...]:
-        """The nodes that may run groups."""
-        return tuple(node for node in self.nodes if node not in self.witness)
+    def resource_nodes(self) -> tuple[str, ...]:
+        """The nodes that may run groups: all except witnesses."""
+        return tuple(node for node in self.nodes if node not in self.witnesses)
 
-    def goes_home(self, group: GroupDef) -> bool:
-        """By itself, once its home can run it again."""
+    def has_auto_failback(self, group: GroupDef) -> bool:
+        """Return whether the group moves back automatically once its preferred node can run it again."""
         return self.auto_failback if group.failback is None else group.failback
 
-    def others_of(self, node: str) -> tuple[str, ...]:
-        return tuple(one for one in self.nodes if one != node)
+    def peers_of(self, node: str) -> tuple[str, ...]:
+        return tuple(name for name in self.nodes if name != node)
 
-    def asked(self, ping: str) -> tuple[str, ...]:
-        """The addresses behind one of `pings`, or that of a gateway."""
+    def ping_addresses(self, ping: str) -> tuple[str, ...]:
+        """Return the members of the ping group `ping`, or `ping` itself if it is a ping node or gateway."""
         return next((group.members for group in self.ping_groups if group.name == ping), (ping,))
 
     @property
     def cluster_id(self) -> bytes:
-        """8 bytes that tell this cluster from another on the same wire with the same key."""
+        """An 8-byte ID that distinguishes this cluster from others on the same network with the same key."""
         return hashlib.sha256("\0".join((self.cluster, *sorted(self.nodes))).encode()).digest()[:8]
 
     def digest(self) -> int:
@@ -407,27 +428,27 @@ class ClusterConfig(Struct, frozen=True):
         return _digest(
             {
                 "nodes": sorted(self.nodes),
-                "witnesses": sorted(self.witness),
+                "witnesses": sorted(self.witnesses),
                 "majority": self.majority,
                 "auto-failback": self.auto_failback,
                 "groups": [group.digest() for group in self.groups],
-                "fencing": [(device.node, device.agent, device.options, device.together) for device in self.fencing],
+                "fencing": [(device.node, device.agent, device.options, device.batch) for device in self.fencing],
                 "keepalive-ns": timing.keepalive_ns,
                 "warntime-ns": timing.warntime_ns,
                 "deadtime-ns": timing.deadtime_ns,
                 "initdead-ns": timing.initdead_ns,
                 "deadping-ns": timing.deadping_ns,
-                "lease-renewal-ns": timing.ticket_ns,
+                "lease-renewal-ns": timing.token_ns,
                 "lease-slack-ns": timing.slack_ns,
-                "lease-max-ns": timing.longest_ns,
+                "lease-max-ns": timing.max_lease_ns,
             }
         )
 
     def name_of(self, number: int) -> str:
-        """The node that a heartbeat's number means: its place in the sorted list of names."""
+        """Return the name for a node number from a heartbeat, which is an index into the sorted node names."""
         return sorted(self.nodes)[number]
 
     def peer_of(self, node: str) -> str:
-        """The other node; exactly two in classic mode."""
-        (peer,) = [n for n in self.nodes if n != node]
+        """Return the other node of a two-node cluster. Raise ValueError unless there is exactly one."""
+        (peer,) = [name for name in self.nodes if name != node]
         return peer

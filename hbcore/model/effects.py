@@ -1,7 +1,9 @@
-"""What the engine wants done: one closed union, executed in order by the daemon.
+"""Effects: the outputs of the engine, which the daemon executes in order.
 
-Invariant: `Persist` is a barrier kept by the engine itself: what depends on it is emitted after `Persisted`.
-Each `tag` names the effect in IPC and recordings, and must not change when the class is renamed.
+The daemon does not wait for `PersistState` to complete. The engine itself withholds effects that depend on the write
+until it receives `StatePersisted`.
+
+Each `tag` identifies the effect in IPC and recordings, and must not change when the class is renamed.
 """
 
 from __future__ import annotations
@@ -10,131 +12,145 @@ from msgspec import Struct
 
 from hbcore.model.config import GroupDef, Resource
 from hbcore.model.events import Actor
-from hbcore.model.heartbeat import NodeReport, Rule
+from hbcore.model.heartbeat import NodeReport, Override
 
 
-class Say(Struct, frozen=True, tag="publish-report"):
-    """The daemon's half of the next heartbeats; `urgent`: send one now on every link.
+class PublishReport(Struct, frozen=True, tag="publish-report"):
+    """Give pulse the node report to send in subsequent heartbeats.
 
-    `controls`: for each group of the report the name of the ping node or gateway that proves its network, "" = none;
-    pulse knows best how old its last answer is.
+    Attributes:
+        urgent: Send a heartbeat on every link immediately.
+        ping_targets: For each group in the report, the ping node or gateway that checks its network, or "". Pulse adds
+            the age of the last reply, because it has the most recent value.
     """
 
     report: NodeReport
     urgent: bool = False
-    controls: tuple[str, ...] = ()
+    ping_targets: tuple[str, ...] = ()
 
 
-class Held(Struct, frozen=True):
-    """A group whose lease pulse keeps. `control`: the ping node that proves its network, "" = none configured.
+class HeldLease(Struct, frozen=True):
+    """A lease that pulse renews for one group.
 
-    `alone`: any neighbour is proof enough (settled, suspended, or the peer left). `number`: the group's in beats.
-    `light`: it serves by its addresses alone, and pulse takes them off when nobody manages them any more.
-    `gated`: the kernel's guard has them.
-    `opened_ns`: when the right to open the gate was last given; 0 = never here (found running): then it is only kept.
+    Attributes:
+        wire_id: The group's ID in heartbeats.
+        ping_target: The ping node or gateway that checks the group's network, or "" if there is none.
+        alone: A reply from any neighbour suffices for renewal, because the peer has been lost for long enough or has
+            left, or the connectivity check is suspended.
+        light: The group is non-exclusive. Pulse removes its addresses if no daemon manages them any more.
+        gated: The kernel guard protects the group's addresses.
+        opened_ns: When opening the gate was last authorized. 0 if the group was found running, in which case the gate
+            may be kept open but not opened.
+        needs_majority: Only a majority of votes renews the lease.
     """
 
     group: str
-    number: int
-    control: str
+    wire_id: int
+    ping_target: str
     alone: bool
     light: bool
     gated: bool = False
     opened_ns: int = 0
-    voted: bool = False  # only a majority of the votes prolongs it
+    needs_majority: bool = False  # only a majority of the votes prolongs it
 
 
-class Hold(Struct, frozen=True, tag="set-leases"):
-    """All leases that run. `unsure`: groups of which a new daemon does not know yet whether they run here; a lease that
-    pulse has for them goes on. `at_risk`: heavy groups of which something may run here, with a lease or without.
+class SetLeases(Struct, frozen=True, tag="set-leases"):
+    """Replace the set of leases that pulse renews.
+
+    Attributes:
+        held: All current leases.
+        undetermined: Groups whose local state a restarted daemon does not know yet. Pulse keeps their existing leases.
+        at_risk: Exclusive groups that may have a resource running on this node, with or without a lease.
     """
 
-    held: tuple[Held, ...]
-    unsure: tuple[str, ...] = ()
+    held: tuple[HeldLease, ...]
+    undetermined: tuple[str, ...] = ()
     at_risk: tuple[str, ...] = ()
 
 
-class Prove(Struct, frozen=True, tag="report-evidence"):
-    """Evidence the daemon found, for pulse's lease: kind "base" (peer's base address) | "neighbour"."""
+class ReportEvidence(Struct, frozen=True, tag="report-evidence"):
+    """Pass a probe reply to pulse as evidence for renewing a group's lease."""
 
     group: str
-    kind: str
-    asked_ns: int
+    kind: str  # who replied: "base" (the peer's base address) | "neighbour"
+    sent_ns: int  # when the probe round started
 
 
 class StoredGroup(Struct, frozen=True):
+    """The persistent state of one group."""
+
     name: str
     epoch: int = 0
-    mine: bool = False
-    failed: bool = False
-    failbacks: tuple[int, ...] = ()  # unix seconds of failbacks after an unplanned loss
-    manual: bool = False  # damped: failback waits for the operator
-    agreed: GroupDef | None = None  # definition both nodes had last
-    used: GroupDef | None = None  # what it runs by, None: this node's files
-    vote: str = ""  # of a heavy group, where a majority decides: it outlives this node's restart
-    vote_life: int = 0  # the incarnation of that node which it was given to
-    doubted: bool = False  # as in Sequence
+    assigned: bool = False  # ownership is assigned to this node
+    failed: bool = False  # a start failed on this node and has not been cleared
+    failbacks: tuple[int, ...] = ()  # Unix times, in seconds, of failbacks after an unplanned loss
+    manual_failback: bool = False  # failback was too frequent and now requires the operator
+    last_shared: GroupDef | None = None  # the last definition that both nodes agreed on
+    active_definition: GroupDef | None = None  # the definition in use; None if it is the configured one
+    vote: str = ""  # the node voted for; stored for exclusive groups, whose votes must survive a restart
+    vote_incarnation: int = 0  # the incarnation of that node which received the vote
+    failed_before_restart: bool = False  # see GroupLifecycle.failed_before_restart
 
 
-class Stored(Struct, frozen=True):
-    """All that survives a restart of the daemon."""
+class StoredState(Struct, frozen=True):
+    """The engine state that survives a restart of the daemon."""
 
     groups: tuple[StoredGroup, ...] = ()
-    rules: tuple[Rule, ...] = ()
+    overrides: tuple[Override, ...] = ()
     peer_macs: tuple[bytes, ...] = ()
-    peer_bases: tuple[str, ...] = ()
-    own_macs: tuple[bytes, ...] = ()  # newest first, also of cards that are no more
+    peer_base_ips: tuple[str, ...] = ()
+    own_macs: tuple[bytes, ...] = ()  # newest first; includes interfaces that no longer exist
 
 
-class Persist(Struct, frozen=True, tag="persist-state"):
-    number: int
-    stored: Stored
+class PersistState(Struct, frozen=True, tag="persist-state"):
+    """Write the state to disk. Answered by `StatePersisted` with the same `seq`."""
+
+    seq: int
+    stored: StoredState
 
 
-class Run(Struct, frozen=True, tag="run-operation"):
-    """Run an agent. `operation`: start | stop | status. Not begun after `not_after_ns` (0 = any time)."""
+class RunOperation(Struct, frozen=True, tag="run-operation"):
+    """Run a resource agent. Answered by `OperationFinished` with the same `op`."""
 
-    op: int
+    op: int  # operation ID
     group: str
     resource: Resource
-    operation: str
+    operation: str  # start | stop | status
     timeout_ns: int
-    not_after_ns: int = 0
+    not_after_ns: int = 0  # do not begin after this time; 0 means no deadline
 
 
-class Probe(Struct, frozen=True, tag="send-probe"):
-    """One round of ARP probes on a device. `confirm`: MACs to ask again by unicast; `neighbours`: ask some too.
-    `times`: how often each is asked, 30 ms apart.
-    """
+class SendProbe(Struct, frozen=True, tag="send-probe"):
+    """Send one round of ARP or NDP probes on an interface. Answered by `ProbeFinished` with the same `probe`."""
 
-    probe: int
+    probe: int  # probe ID
     device: str
-    source: str
+    source: str  # sender IP address
     targets: tuple[str, ...]
-    confirm: tuple[bytes, ...] = ()
-    neighbours: bool = False
-    times: int = 3
+    confirm: tuple[bytes, ...] = ()  # replies from these MAC addresses are verified by unicast
+    neighbours: bool = False  # also probe some neighbours
+    attempts: int = 3  # requests per target, 30 ms apart
 
 
-class Fence(Struct, frozen=True, tag="fence-node"):
-    """Switch a node's machine off. `life`: the incarnation of it that this ends. `look`: only ask whether it is off."""
+class FenceNode(Struct, frozen=True, tag="fence-node"):
+    """Fence a node. Answered by `FenceFinished`."""
 
     node: str
-    life: int
-    look: bool = False
+    incarnation: int  # the incarnation of the node that fencing ends
+    status_only: bool = False  # only query whether the node is off
 
 
-class Announce(Struct, frozen=True, tag="announce-address"):
-    """Send gratuitous ARP for an address of ours again."""
+class AnnounceAddress(Struct, frozen=True, tag="announce-address"):
+    """Repeat the gratuitous ARP for a virtual IP address of this node."""
 
     device: str
     ip: str
 
 
-class Note(Struct, frozen=True, tag="log-event"):
-    """Something a person should be able to read later. `kind` as in the control API's Event."""
+class LogEvent(Struct, frozen=True, tag="log-event"):
+    """Add an entry to the event log. `severity` and `kind` are as in `hbcore.api.schema.Event`."""
 
-    code: str
+    code: str  # message code
     args: tuple[tuple[str, str], ...] = ()
     severity: str = "info"
     kind: str = "other"
@@ -142,10 +158,21 @@ class Note(Struct, frozen=True, tag="log-event"):
     actor: Actor | None = None
 
 
-class Gone(Struct, frozen=True, tag="shutdown"):
-    """Everything is stopped and released (clean) or could not be (not clean): the daemon may end."""
+class Shutdown(Struct, frozen=True, tag="shutdown"):
+    """Allow the daemon to exit."""
 
-    clean: bool
+    clean: bool  # False if some group could not be stopped and released
 
 
-Effect = Say | Hold | Prove | Persist | Run | Probe | Fence | Announce | Note | Gone
+Effect = (
+    PublishReport
+    | SetLeases
+    | ReportEvidence
+    | PersistState
+    | RunOperation
+    | SendProbe
+    | FenceNode
+    | AnnounceAddress
+    | LogEvent
+    | Shutdown
+)

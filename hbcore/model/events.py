@@ -1,7 +1,8 @@
-"""What can happen to the daemon's engine: one closed union of facts.
+"""Events: the inputs of the engine.
 
-Invariant: an event is a fact about the past with its own time; it never says what to do.
-Each `tag` names the event in IPC and recordings, and must not change when the class is renamed.
+An event reports something that has already happened; the engine decides how to react.
+
+Each `tag` identifies the event in IPC and recordings, and must not change when the class is renamed.
 """
 
 from __future__ import annotations
@@ -10,110 +11,115 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-from hbcore.model.commands import Plan
-from hbcore.model.heartbeat import Beat, Service
+from hbcore.model.commands import CommandPlan
+from hbcore.model.heartbeat import Heartbeat, InterfaceInfo
 
 
-class Outcome(StrEnum):
-    """What an agent's operation came to; UNKNOWN is never read as stopped."""
+class OperationOutcome(StrEnum):
+    """The result of a resource operation. UNKNOWN must never be treated as STOPPED."""
 
     OK = "ok"
     FAILED = "failed"
     RUNNING = "running"
-    UNPROVED = "unproved"  # its status says yes, as a script says to everything that has no status
+    RUNNING_UNVERIFIED = "unproved"  # status succeeded, but so would a script that does not implement it
     STOPPED = "stopped"
     UNKNOWN = "unknown"
-    HELD_UP = "held-up"  # of a status: what it looks at is on another machine, which does not answer
-    LATE = "late"  # not begun: its not_after had passed
-    UNREADY = "unready"  # not begun: this host lacks what it needs: a device, its subnet, a script
+    REMOTE_UNRESPONSIVE = "held-up"  # status depends on another machine, which does not respond
+    LATE = "late"  # not run: `not_after_ns` had passed
+    NOT_READY = "unready"  # not run: this host lacks a required device, subnet or script
 
 
 class Actor(Struct, frozen=True):
-    """Who asked: kernel's word (uid, login uid), then the tool's."""
+    """Who issued a command. `uid`, `login` and `name` are based on kernel credentials; the client supplies the rest."""
 
-    uid: int = -1
-    login: int = -1
+    uid: int = -1  # -1 if unknown
+    login: int = -1  # login UID; -1 if unknown
     name: str = ""
     ssh: str = ""
     tool: str = ""
     reason: str = ""
 
 
-class GroupFacts(Struct, frozen=True):
-    """What the host says of a group: where its addresses live and what vouches for that network.
+class GroupEnvironment(Struct, frozen=True):
+    """What this host provides for a group.
 
-    `device` and `source` ("" where no address or no such interface); `control`: the name of the ping node or gateway on
-    that network, "" where there is none; `problem`: code of what keeps it from starting here, "" where nothing does.
+    Attributes:
+        device: The interface for the group's addresses (a heartbeat interface if it has none), or "" if none is found.
+        source: This node's own address on that interface, or "".
+        ping_target: The ping node or gateway on that network, or "".
+        problem: Message code of the reason why the group cannot start here, or "".
     """
 
     group: str
     device: str = ""
     source: str = ""
-    control: str = ""
+    ping_target: str = ""
     problem: str = ""
 
 
-class Facts(Struct, frozen=True, tag="interfaces-read"):
-    """The host's interfaces as they are now."""
+class InterfacesRead(Struct, frozen=True, tag="interfaces-read"):
+    """The current state of the host's network interfaces."""
 
-    services: tuple[Service, ...]
-    groups: tuple[GroupFacts, ...]
+    interfaces: tuple[InterfaceInfo, ...]
+    groups: tuple[GroupEnvironment, ...]
 
 
-class Wall(Struct, frozen=True, tag="wall-clock-read"):
-    """The wall clock, for dates shown and expiries only."""
+class WallClockRead(Struct, frozen=True, tag="wall-clock-read"):
+    """The current wall-clock time. It is used only for displayed dates and expiry times."""
 
     unix_ns: int
 
 
-class Heard(Struct, frozen=True, tag="heartbeat-received"):
-    """An accepted beat of the peer. `echo_sent_ns`: when I sent the beat it echoes (0 = it echoes none of mine).
+class HeartbeatReceived(Struct, frozen=True, tag="heartbeat-received"):
+    """A heartbeat from a peer was accepted.
 
-    `repeat`: the same beat by another link; it proves the link, its words were taken already. `rtt_ns`: how long both
-    were on their way.
+    Attributes:
+        echo_sent_ns: When this node sent the heartbeat that is echoed, or 0 if none is.
+        duplicate: The same heartbeat has already arrived on another link. This copy only shows that `link` works.
+        rtt_ns: Round-trip time, excluding the time that the echo waited on the peer.
     """
 
     link: str
     at_ns: int
-    beat: Beat
+    heartbeat: Heartbeat
     echo_sent_ns: int = 0
-    repeat: bool = False
+    duplicate: bool = False
     rtt_ns: int = 0
 
 
-class Answered(Struct, frozen=True, tag="ping-replied"):
-    """A ping node answered the request sent at `sent_ns`."""
+class PingReplied(Struct, frozen=True, tag="ping-replied"):
+    """A ping node replied at `at_ns` to the request sent at `sent_ns`."""
 
     ping: str
     sent_ns: int
     at_ns: int
 
 
-class Sighting(Struct, frozen=True):
-    """`mac` answered for `ip`; confirmed: also when asked by unicast."""
+class ProbeReply(Struct, frozen=True):
+    """The host with address `mac` replied to a probe for `ip`."""
 
     ip: str
     mac: bytes
-    confirmed: bool
+    confirmed: bool  # it also replied to a unicast probe
 
 
-class Probed(Struct, frozen=True, tag="probe-finished"):
-    """A probe round on one device is over. `neighbours`: at least one neighbour answered.
-
-    `failed`: a frame did not leave, so the round says nothing, least of all by its silence.
-    """
+class ProbeFinished(Struct, frozen=True, tag="probe-finished"):
+    """A round of probes requested by `SendProbe` has ended."""
 
     probe: int
-    begun_ns: int
+    started_ns: int
     ended_ns: int
-    answers: tuple[Sighting, ...] = ()
-    neighbours: bool = False
-    failed: bool = False
+    replies: tuple[ProbeReply, ...] = ()
+    neighbours: bool = False  # at least one neighbour replied
+    failed: bool = False  # a frame could not be sent, so the round is inconclusive, and silence proves nothing
 
 
-class Seen(Struct, frozen=True, tag="address-observed"):
-    """Somebody else's ARP or NDP about a virtual IP of ours. kind: "announce" (says it has it) | "probe" (asks as nodes
-    of this cluster do) | "question" (asks as anybody does).
+class AddressObserved(Struct, frozen=True, tag="address-observed"):
+    """Another host sent an ARP or NDP packet about one of the cluster's virtual IP addresses.
+
+    Attributes:
+        kind: "announce" (the sender has the address), "probe" (a request of the form that cluster nodes send) or
+            "question" (an ordinary request).
     """
 
     device: str
@@ -123,148 +129,180 @@ class Seen(Struct, frozen=True, tag="address-observed"):
     at_ns: int
 
 
-class Done(Struct, frozen=True, tag="operation-finished"):
-    """An agent's operation ended. `detail`: its last words, already bounded and clean. `sure`: it answers by an exit
-    code or a state; else by what it prints, and some of these never say that they run.
+class OperationFinished(Struct, frozen=True, tag="operation-finished"):
+    """A resource operation requested by `RunOperation` has ended.
+
+    Attributes:
+        detail: The end of the agent's output, already truncated and sanitized.
+        reliable: The outcome comes from an exit code or a reported state. If False, it was inferred from the output,
+            and some such scripts never report that they are running.
     """
 
     op: int
-    outcome: Outcome
+    outcome: OperationOutcome
     detail: str = ""
-    took_ns: int = 0
-    sure: bool = True
+    duration_ns: int = 0
+    reliable: bool = True
 
 
-class Persisted(Struct, frozen=True, tag="state-persisted"):
-    number: int
-    error: str = ""  # errno name where the disk refused
+class StatePersisted(Struct, frozen=True, tag="state-persisted"):
+    """The write requested by `PersistState` has ended."""
+
+    seq: int
+    error: str = ""  # errno name if the write failed
 
 
-class Stalled(Struct, frozen=True, tag="process-stalled"):
-    """This node did not run between the two times (pulse or daemon paused, or the machine slept)."""
+class ProcessStalled(Struct, frozen=True, tag="process-stalled"):
+    """This node did not run during the interval: pulse or the daemon was paused, or the machine was suspended."""
 
     from_ns: int
     to_ns: int
 
 
-class Listened(Struct, frozen=True, tag="receive-queue-drained"):
-    """Pulse had read all there was, and nobody had said anything: it does not stand still."""
+class ReceiveQueueDrained(Struct, frozen=True, tag="receive-queue-drained"):
+    """Pulse found no heartbeats waiting. This shows that the silence is not caused by a stall of pulse."""
 
     at_ns: int
 
 
-class Calm(Struct, frozen=True, tag="steady-state-began"):
-    """All goes on as it was told last, and will until pulse says otherwise (hbcore/engine/pulse/steady_state.py): by
-    these links other nodes are heard in time, by their numbers, and these ping nodes answer.
+class SteadyStateBegan(Struct, frozen=True, tag="steady-state-began"):
+    """Pulse stops forwarding routine heartbeats and ping replies (see `hbcore.engine.pulse.steady_state`).
+
+    Until `SteadyStateEnded`, the engine may assume that they arrive on time and that the peers' reports are unchanged.
     """
 
     at_ns: int
-    links: tuple[tuple[int, str], ...]
-    pings: tuple[str, ...]
+    links: tuple[tuple[int, str], ...]  # (node number, link name) of each working link
+    pings: tuple[str, ...]  # ping nodes that reply
 
 
-class Stirred(Struct, frozen=True, tag="steady-state-ended"):
-    """It does not any more. `heard`: node, arrival of its newest heartbeat, and when the one was sent that it echoes.
-    `asked`: when each ping node was asked what it answered last.
+class SteadyStateEnded(Struct, frozen=True, tag="steady-state-ended"):
+    """Pulse forwards every heartbeat again. Carries the latest timestamps that it had withheld.
+
+    Attributes:
+        last_heartbeats: (node number, arrival time of its latest heartbeat, send time of the heartbeat it echoed).
+        last_pings: (ping node, send time of the latest request that it answered).
     """
 
-    heard: tuple[tuple[int, int, int], ...]
-    asked: tuple[tuple[str, int], ...]
+    last_heartbeats: tuple[tuple[int, int, int], ...]
+    last_pings: tuple[tuple[str, int], ...]
 
 
-class Lapsed(Struct, frozen=True, tag="lease-expired"):
-    """Pulse could not renew the lease of a group in time. `refused`: by the kernel, so pulse was late, not alone."""
+class LeaseExpired(Struct, frozen=True, tag="lease-expired"):
+    """Pulse could not renew a group's lease in time."""
 
     group: str
     at_ns: int
-    refused: bool = False
+    refused: bool = False  # the kernel rejected the renewal: pulse was late, rather than isolated
 
 
-class Elected(Struct, frozen=True, tag="election-won"):
-    """A majority of the voters votes for this node to run a group. `group`: its number in heartbeats."""
+class ElectionWon(Struct, frozen=True, tag="election-won"):
+    """A majority has voted for this node to run a group."""
 
-    group: int
+    group: int  # the group's ID in heartbeats
     at_ns: int
 
 
-class Guarded(Struct, frozen=True, tag="guard-status"):
-    """The kernel's guard: "" it stands, "lost": somebody removed it, else an errno's name: this kernel gives none."""
+class GuardStatus(Struct, frozen=True, tag="guard-status"):
+    """The state of the kernel guard."""
 
-    trouble: str
-
-
-class Abandoned(Struct, frozen=True, tag="groups-abandoned"):
-    """Pulse vouched no longer for this daemon and gave these groups away: (group, epoch of that release)."""
-
-    released: tuple[tuple[str, int], ...]
+    error: str  # "" if installed, "lost" if removed externally, or an errno name if the kernel cannot provide it
 
 
-class AddressGone(Struct, frozen=True, tag="address-removed"):
-    """An address of ours is no longer on the host, and we did not take it off."""
+class GroupsAbandoned(Struct, frozen=True, tag="groups-abandoned"):
+    """Pulse released these groups because the daemon was dead or unresponsive for too long (safety.md 7)."""
+
+    released: tuple[tuple[str, int], ...]  # (group, epoch of the release)
+
+
+class AddressRemoved(Struct, frozen=True, tag="address-removed"):
+    """A virtual IP address was removed from this host by something other than hbcored."""
 
     ip: str
     at_ns: int
 
 
-class Namesake(Struct, frozen=True, tag="duplicate-node-name"):
-    """Another live machine has this node's name. `refused`: this one came later, and takes no part from now on."""
+class DuplicateNodeName(Struct, frozen=True, tag="duplicate-node-name"):
+    """Another live machine uses this node's name."""
 
     at_ns: int
-    refused: bool
+    refused: bool  # this machine came later and no longer takes part in the cluster
 
 
-class Carrier(Struct, frozen=True, tag="carrier-changed"):
-    """`other_mac`: it had a link before, and has got another hardware address."""
+class CarrierChanged(Struct, frozen=True, tag="carrier-changed"):
+    """The link state of a network interface changed."""
 
     device: str
     up: bool
-    other_mac: bool = False
+    mac_changed: bool = False  # the interface already had a carrier, and its MAC address changed
 
 
-class Asked(Struct, frozen=True, tag="command-received"):
-    """An operator's order, allowed by role. The plan was made by this engine just now, and is not refused."""
+class CommandReceived(Struct, frozen=True, tag="command-received"):
+    """An operator issued an authorized command. This engine has just built `plan` and did not refuse it."""
 
-    ticket: int
-    plan: Plan
+    ticket: int  # ID by which the client waits for completion
+    plan: CommandPlan
     actor: Actor
 
 
-class Watched(Struct, frozen=True, tag="watchdog-status"):
-    """`trouble`: why this machine's watchdog does not run, "" where it does."""
+class WatchdogStatus(Struct, frozen=True, tag="watchdog-status"):
+    """The state of this machine's watchdog."""
 
-    trouble: str
+    error: str  # why it is not running; "" if it is
 
 
-class Fenced(Struct, frozen=True, tag="fence-finished"):
-    """A machine was switched off, as its device confirms; or, with `error`, it was not. `life`: as in effects.Fence."""
+class FenceFinished(Struct, frozen=True, tag="fence-finished"):
+    """A fencing attempt requested by `FenceNode` has ended."""
 
     node: str
-    life: int
-    error: str = ""
+    incarnation: int  # copied from the request
+    error: str = ""  # "" if the device confirmed that the node is off
 
 
-class OtherList(Struct, frozen=True, tag="node-list-mismatch"):
-    """A machine with our key sends heartbeats by another list of nodes."""
+class NodeListMismatch(Struct, frozen=True, tag="node-list-mismatch"):
+    """A machine with this cluster's key sends heartbeats based on a different node list."""
 
     at_ns: int
 
 
-class NextFiles(Struct, frozen=True, tag="config-pending"):
-    """This node is ready to go on by other files (ClusterConfig.digest()); 0: it is not any more."""
+class ConfigPending(Struct, frozen=True, tag="config-pending"):
+    """This node is ready to switch to a new configuration."""
 
-    digest: int
+    digest: int  # its ClusterConfig.digest(); 0 if no change is pending any more
 
 
-class Leave(Struct, frozen=True, tag="shutdown-requested"):
-    """SIGTERM: release everything and hand over."""
+class ShutdownRequested(Struct, frozen=True, tag="shutdown-requested"):
+    """The daemon received SIGTERM and must stop and hand over all groups."""
 
 
 class Tick(Struct, frozen=True, tag="tick"):
-    """A deadline of the engine may have passed."""
+    """One of the engine's deadlines may have passed."""
 
 
-Sensed = (
-    Wall | Facts | Heard | Answered | Probed | Seen | Done | Stalled | Lapsed | AddressGone | Carrier | Abandoned
-    | Elected | Guarded | Listened | Calm | Stirred | Namesake | OtherList | NextFiles | Fenced | Watched | Leave | Tick
-)  # fmt: skip
-Event = Sensed | Persisted | Asked
+ObservedEvent = (
+    WallClockRead
+    | InterfacesRead
+    | HeartbeatReceived
+    | PingReplied
+    | ProbeFinished
+    | AddressObserved
+    | OperationFinished
+    | ProcessStalled
+    | LeaseExpired
+    | AddressRemoved
+    | CarrierChanged
+    | GroupsAbandoned
+    | ElectionWon
+    | GuardStatus
+    | ReceiveQueueDrained
+    | SteadyStateBegan
+    | SteadyStateEnded
+    | DuplicateNodeName
+    | NodeListMismatch
+    | ConfigPending
+    | FenceFinished
+    | WatchdogStatus
+    | ShutdownRequested
+    | Tick
+)
+Event = ObservedEvent | StatePersisted | CommandReceived

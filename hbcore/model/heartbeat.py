@@ -1,8 +1,9 @@
-"""What a beat says (safety.md 3). Shapes and bounds; the bytes are links', the meaning is the engine's.
+"""The contents and size limits of a heartbeat (safety.md 3).
 
-Invariant: every field has a bound, and a Beat outside the bounds is never built from the wire.
-A beat is made of two halves: `Frame` is pulse's (who, order, freshness), `NodeReport` is the engine's (what I hold and
-want).
+A heartbeat has two parts. Pulse writes the `HeartbeatHeader`, which establishes the sender, ordering and freshness.
+The engine writes the `NodeReport`, which says what the node owns and claims.
+
+Every field is bounded. The decoders in `hbcore.links.codec` reject heartbeats that exceed the bounds.
 """
 
 from __future__ import annotations
@@ -16,49 +17,54 @@ from msgspec import Struct
 VERSION = 2  # wire version of UDP heartbeats; any other version is rejected
 MAX_NODES = 32
 MAX_GROUPS = 64
-MAX_RULES = 16
+MAX_OVERRIDES = 16
 MAX_MACS = 8
 MAX_NAME = 64
 MAX_REASON = 120
 AGE_MAX_MS = 65535
-MAX_BYTES = 1400  # one Ethernet frame with room for the signature
+MAX_BYTES = 1400  # fits in one Ethernet frame with room for the signature
 
 
-# What a terminal must never be sent: control, line separators, direction overrides, invisible, surrogates.
-HIDDEN = "\x00-\x1f\x7f-\x9f\xad\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff\ud800-\udfff\ufff9-\ufffb"
-NAME = rf"\A[^\s{HIDDEN}]*\Z"
-_name = re.compile(NAME)
+# Characters that must never reach a terminal: control characters, line separators, bidirectional overrides, invisible
+# characters and surrogates.
+UNSAFE_CHARS = "\x00-\x1f\x7f-\x9f\xad\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff\ud800-\udfff\ufff9-\ufffb"
+NAME_PATTERN = rf"\A[^\s{UNSAFE_CHARS}]*\Z"
+_NAME_RE = re.compile(NAME_PATTERN)
 
 
-def is_name(text: str) -> bool:
-    """Whether it can be the name of a node or group in a heartbeat."""
-    return 0 < len(text) <= MAX_NAME and _name.match(text) is not None
+def is_valid_name(text: str) -> bool:
+    """Return whether `text` is allowed as a node or group name in a heartbeat."""
+    return 0 < len(text) <= MAX_NAME and _NAME_RE.match(text) is not None
 
 
-def most_groups(nodes: int) -> int:
-    """So many groups of so many nodes fit into a heartbeat: an echo has 15 bytes, a group 18, all else 190 at most."""
+def max_groups(nodes: int) -> int:
+    """Return how many groups fit in a heartbeat of a cluster with `nodes` nodes.
+
+    Each echo takes 15 bytes, each group 18, and everything else at most 190.
+    """
     return min(MAX_GROUPS, (MAX_BYTES - 190 - 15 * (nodes - 1)) // 18)
 
 
 def age_ms(at_ns: int, now_ns: int) -> int:
-    """How old something is, as a heartbeat says it: whole milliseconds, AGE_MAX_MS at most."""
+    """Return the age of `at_ns` as sent in heartbeats: whole milliseconds, clamped to 0..AGE_MAX_MS."""
     return min(AGE_MAX_MS, max(0, now_ns - at_ns) // 1_000_000)
 
 
-LifeKey = tuple[int, int, int]  # incarnation, generation, nonce: two lives of one second differ in the last
+# (incarnation, generation, nonce). The nonce distinguishes two starts within the same second.
+IncarnationKey = tuple[int, int, int]
 
 
-class Stand(IntEnum):
-    """What a node says of one group. NONE: not mine, and I gave nothing away; RELEASED: I stopped it, take it."""
+class OwnershipState(IntEnum):
+    """The sender's ownership of a group."""
 
-    NONE = 0
+    NONE = 0  # neither owned nor released
     HOLDS = 1
-    CLAIMS = 2
-    RELEASED = 3
+    CLAIMS = 2  # the sender intends to take over
+    RELEASED = 3  # the sender has stopped the group, and the peer may take it
 
 
-class State(IntEnum):
-    """How far a group is on the sender; the names are those of the control API."""
+class GroupRunState(IntEnum):
+    """The state of a group on the sender. The names match those of the control API."""
 
     STOPPED = 0
     STARTING = 1
@@ -69,158 +75,181 @@ class State(IntEnum):
     UNKNOWN = 6
 
 
-class Verdict(IntEnum):
-    """Control of a network (safety.md 1): does my own network work?"""
+class Connectivity(IntEnum):
+    """The result of a node's connectivity check for one network (safety.md 1)."""
 
-    NONE = 0  # no control configured
+    NONE = 0  # no ping target is configured
     OK = 1
-    NO = 2
-    SUSPENDED = 3
+    FAILED = 2
+    SUSPENDED = 3  # the target answers neither node, so its silence proves nothing
 
 
-class Mode(IntEnum):
-    """What a node as a whole says of itself."""
+class NodeMode(IntEnum):
+    """The overall state of the sender."""
 
-    JOINING = 0  # booted, resources not probed yet
+    JOINING = 0  # started, but resources have not been probed yet
     ONLINE = 1
     STANDBY = 2
-    LEAVING = 3  # releasing everything, BYE follows
-    BYE = 4  # clean leave: all stopped and released
-    UNMANAGED = 5  # my daemon is gone; a heavy group goes on without a manager
-    REFUSED = 6  # another machine has my name: I take no part, and say only which cards I have
+    LEAVING = 3  # releasing all groups; BYE follows
+    BYE = 4  # left cleanly: all groups are stopped and released
+    UNMANAGED = 5  # the daemon is gone; an exclusive group keeps running unmanaged
+    REFUSED = 6  # duplicate node name: the sender takes no part and only reports its interfaces
 
 
 class GroupReport(Struct, frozen=True):
-    """One group as the sender sees it. `digest`: GroupDef.digest(), so that nodes can compare definitions.
+    """The sender's view of one group.
 
-    `epoch` < 2**63. `failed`: my start of it failed and nobody cleared that; with the state STOPPED that was in an
-    earlier life of this node, and it would be tried again. `state`: how far it is here.
-    `control`: my verdict on the network of its address. `vote`: whom I want to run it, by its number and 1; 0 = nobody.
-    `armed`: it ends with its lease, even if hbcored is frozen: the kernel silences the address of a light group, and
-    the watchdog restarts the machine of a heavy one.
+    Attributes:
+        group: The group's ID, which is the CRC-32 of its name.
+        epoch: The ownership epoch, less than 2**63.
+        digest: `GroupDef.digest()`, by which nodes compare definitions.
+        failed: A start failed on the sender and has not been cleared. See also `failed_before_restart`.
+        ready: The sender has probed the group and is allowed and able to run it.
+        connectivity: The sender's connectivity check for the network of the group's address.
+        vote: The number of the node that the sender votes for, plus 1. 0 means no vote.
+        armed: Lease expiry is enforced even if hbcored is frozen: the guard blocks the addresses of a non-exclusive
+            group, and the watchdog reboots the owner of an exclusive one.
     """
 
-    group: int  # digest of the group's name: crc32
-    stand: Stand
+    group: int
+    ownership: OwnershipState
     epoch: int
     digest: int = 0
     failed: bool = False
-    state: State = State.UNKNOWN
-    ready: bool = False  # probed, allowed and able to run it
-    control: Verdict = Verdict.NONE
+    state: GroupRunState = GroupRunState.UNKNOWN
+    ready: bool = False
+    connectivity: Connectivity = Connectivity.NONE
     vote: int = 0
     armed: bool = False
 
     @property
-    def refuses(self) -> bool:
-        """A start failed there, and it is not tried again before somebody cleared that."""
-        return self.failed and not self.doubted
+    def refuses_start(self) -> bool:
+        """True if a start failed on the sender, which will not retry until the failure is cleared."""
+        return self.failed and not self.failed_before_restart
 
     @property
-    def doubted(self) -> bool:
-        """A start failed there before that node was restarted: it would try again."""
-        return self.failed and self.state is State.STOPPED
+    def failed_before_restart(self) -> bool:
+        """True if a start failed before the sender was last restarted, so that it is willing to retry."""
+        return self.failed and self.state is GroupRunState.STOPPED
 
 
-class Rule(Struct, frozen=True):
-    """An operator's word, replicated by the beats until the peer has this `version` (Lamport clock; ties: by name).
+class Override(Struct, frozen=True):
+    """A setting that overrides automatic placement, usually made by an operator.
 
-    kind "mode": subject a node, value "online" | "standby". kind "run": subject a group, value "started" | "stopped".
-    kind "pin": subject a group, value a node or "". kind "clear": subject a group, value "cleared"; each new version
-    makes both nodes forget what they hold against the group. kind "off": subject a node, value the incarnation of its
-    machine that is proved to be over. kind "reserved": subject a group, value the node that alone may run it for now.
-    `expires_s`, `at_s`: unix seconds, 0 = never.
+    Heartbeats repeat an override until the peer has its `version`.
+
+        kind      subject  value
+        mode      node     "online" or "standby"
+        run       group    "stopped", or "" to let it run
+        pin       group    the node that it is pinned to, or ""
+        clear     group    "cleared"; each new version clears the group's failures on all nodes
+        off       node     the incarnation that is confirmed to have ended
+        reserved  group    the only node that may currently run it
     """
 
     kind: str
     subject: str
     value: str
-    version: int
-    at_s: int = 0
-    expires_s: int = 0
+    version: int  # Lamport clock; ties are broken by `value`, then `by`
+    at_s: int = 0  # Unix time when it was set
+    expires_s: int = 0  # Unix time; 0 means never
     by: str = ""
     reason: str = ""
 
 
-class Service(Struct, frozen=True):
-    """A service interface of the sender: its MAC and base address, so that address answers can be told apart."""
+class InterfaceInfo(Struct, frozen=True):
+    """A service interface of the sender. Peers use it to recognize the sender's replies to address probes."""
 
     mac: bytes  # 6 bytes
-    ip: str  # IPv4, or where the interface has none IPv6, or ""
+    ip: str  # base address: IPv4 if the interface has one, else IPv6, else ""
 
 
 class NodeReport(Struct, frozen=True, cache_hash=True):
-    """The engine's half of a beat. Nothing in it changes without news: how old things are stands in Frame and Beat."""
+    """The engine's part of a heartbeat.
 
-    mode: Mode = Mode.JOINING
-    config: int = 0  # ClusterConfig.digest()
+    It changes only when the node's state does. Ages, which change constantly, are in `HeartbeatHeader` and `Heartbeat`.
+    """
+
+    mode: NodeMode = NodeMode.JOINING
+    config_digest: int = 0  # ClusterConfig.digest()
     groups: tuple[GroupReport, ...] = ()
-    services: tuple[Service, ...] = ()
-    rules_digest: int = 0  # 32 bits, of all rules I have; unequal ones are sent until they agree
-    rules: tuple[Rule, ...] = ()  # those the peer lacks
-    release: str = ""  # product version, for a mixed cluster
-    deadtime_ms: int = 0  # the deadtime the sender's leases are made for, 0..2**32-1
+    interfaces: tuple[InterfaceInfo, ...] = ()
+    overrides_digest: int = 0  # 32-bit digest of all overrides; they are resent until the digests match
+    overrides: tuple[Override, ...] = ()  # those that the peer lacks
+    release: str = ""  # product version, for clusters with mixed versions
+    deadtime_ms: int = 0  # the deadtime on which the sender's leases are based, 0..2**32-1
 
     @property
     def macs(self) -> tuple[bytes, ...]:
-        """Of the sender's service interfaces."""
-        return tuple(service.mac for service in self.services)
+        """The MAC addresses of the sender's service interfaces."""
+        return tuple(interface.mac for interface in self.interfaces)
 
 
 class Echo(Struct, frozen=True):
-    """What the sender last heard of another node: the nonce of its present life, its highest seq, and how long ago that
-    came (0..2**32-1, capped).
-    """
+    """An acknowledgement of the latest heartbeat that the sender received from another node."""
 
     node: int
-    nonce: int
-    seq: int
-    age_us: int = 0
+    nonce: int  # nonce of that node's current incarnation
+    seq: int  # highest sequence number received
+    age_us: int = 0  # time since it arrived, capped at 2**32-1
 
 
-# An echo as bytes: node, nonce, the last 32 bits of its highest seq, its age in ms (half precision: three digits, 65 s
-# at most).
-ECHO = struct.Struct(">BQIe")
+# Wire format of an echo: node, nonce, low 32 bits of seq, and age in milliseconds as a half-precision float (three
+# significant digits, at most 65 s).
+PACKED_ECHO = struct.Struct(">BQIe")
 
 
-class Frame(Struct, frozen=True):
-    """Pulse's half. (incarnation, generation, seq) is monotone for a node.
+class HeartbeatHeader(Struct, frozen=True):
+    """Pulse's part of a heartbeat. (incarnation, generation, seq) increases monotonically for each node.
 
-    `nonce`: mine, drawn when my pulse started. `echoes`: one for each other node that was heard. `reads`: the newest
-    VERSION that my pulse reads. `many`: echoes in the form of ECHO, instead of `echoes`: thirty nodes send ten thousand
-    of them a second, and one of each heartbeat is read.
+    Attributes:
+        cluster: `ClusterConfig.cluster_id`, 8 bytes.
+        node: The sender's index in the sorted list of node names.
+        nonce: A random number chosen when the sender's pulse started.
+        echoes: One echo for each node that the sender has received heartbeats from.
+        max_version: The highest wire version that the sender can decode.
+        packed_echoes: The echoes in PACKED_ECHO format, used instead of `echoes`. They are decoded on demand, because
+            30 nodes send about 10,000 echoes per second and a receiver needs only one from each heartbeat.
     """
 
-    cluster: bytes  # 8 bytes, ClusterConfig.cluster_id
-    node: int  # index of the sender in the sorted list of node names
+    cluster: bytes
+    node: int
     incarnation: int
     generation: int
     seq: int
     nonce: int
     echoes: tuple[Echo, ...] = ()
-    reads: int = VERSION
-    many: bytes = b""
+    max_version: int = VERSION
+    packed_echoes: bytes = b""
 
     @property
-    def life(self) -> LifeKey:
+    def incarnation_key(self) -> IncarnationKey:
         return self.incarnation, self.generation, self.nonce
 
-    def echo(self, node: int) -> Echo | None:
-        """What it says of that one."""
-        if self.many:
-            at = self.many[:: ECHO.size].find(node)
-            return None if at < 0 else echo_in(*ECHO.unpack_from(self.many, at * ECHO.size))
+    def find_echo(self, node: int) -> Echo | None:
+        """Return the echo for node number `node`, or None if there is none."""
+        if self.packed_echoes:
+            index = self.packed_echoes[:: PACKED_ECHO.size].find(node)
+            return (
+                None
+                if index < 0
+                else decode_echo(*PACKED_ECHO.unpack_from(self.packed_echoes, index * PACKED_ECHO.size))
+            )
         return next((echo for echo in self.echoes if echo.node == node), None)
 
 
-def echo_in(node: int, nonce: int, seq: int, age_ms: float) -> Echo:
-    """What these numbers of ECHO say."""
+def decode_echo(node: int, nonce: int, seq: int, age_ms: float) -> Echo:
+    """Build an `Echo` from the unpacked fields of PACKED_ECHO."""
     return Echo(node, nonce, seq, round(age_ms * 1000))
 
 
-class Beat(Struct, frozen=True):
-    """`control_ages_ms`: for each group of the report the age of its control's last answer, 0..AGE_MAX_MS."""
+class Heartbeat(Struct, frozen=True):
+    """A complete heartbeat.
 
-    frame: Frame
+    Attributes:
+        ping_ages_ms: For each group in the report, the age of the last reply from its ping target, 0..AGE_MAX_MS.
+    """
+
+    header: HeartbeatHeader
     report: NodeReport
-    control_ages_ms: tuple[int, ...] = ()
+    ping_ages_ms: tuple[int, ...] = ()

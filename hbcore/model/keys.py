@@ -1,7 +1,6 @@
-"""The keys that sign beats: as authkeys lists them.
+"""The keys that authenticate heartbeats, as listed in authkeys.
 
-Owns the shapes only; reading the file is formats', signing is links'.
-Invariant: a secret never shows in a repr, a log or an error.
+A secret must never appear in a repr, a log or an error message.
 """
 
 from __future__ import annotations
@@ -10,11 +9,14 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-STRONG_BITS = 128  # safety.md 4, H7: below it, heartbeats can be forged
+MIN_STRONG_KEY_BITS = 128  # shorter keys allow forged heartbeats (safety.md 4, protection gap H7)
 
 
-class Method(StrEnum):
-    """`crc` has no key and no security; md5 and sha1 are HMACs as heartbeat's; sha256 is ours."""
+class AuthMethod(StrEnum):
+    """A signature algorithm.
+
+    CRC has no key and provides no security. MD5 and SHA1 are HMACs, as in heartbeat. SHA256 is an hbcore extension.
+    """
 
     CRC = "crc"
     MD5 = "md5"
@@ -22,43 +24,43 @@ class Method(StrEnum):
     SHA256 = "sha256"
 
 
-class Key(Struct, frozen=True):
-    """One line of authkeys. `secret` is empty for crc."""
+class AuthKey(Struct, frozen=True):
+    """One key from authkeys. `secret` is empty for CRC."""
 
     id: int
-    method: Method
+    method: AuthMethod
     secret: bytes = b""
 
     def __repr__(self) -> str:
-        return f"Key(id={self.id}, method={self.method!r})"
+        return f"AuthKey(id={self.id}, method={self.method!r})"
 
     def __rich_repr__(self) -> list[tuple[str, object]]:
-        """msgspec's own shows all fields."""
+        """Hide the secret, which msgspec's default implementation would show."""
         return [("id", self.id), ("method", self.method)]
 
     @property
     def bits(self) -> int:
-        """Strength by safety.md 4 H7: 4 bits a character where all are hex, else 6; crc has none."""
-        hexadecimal = all(c in b"0123456789abcdefABCDEF" for c in self.secret)
+        """The estimated strength: 4 bits per character for a hexadecimal secret, otherwise 6. CRC has 0."""
+        hexadecimal = all(char in b"0123456789abcdefABCDEF" for char in self.secret)
         return len(self.secret) * (4 if hexadecimal else 6)
 
 
 class Keyring(Struct, frozen=True):
-    """All listed keys verify; `sign` is the id that signs (the `auth` line)."""
+    """All keys from authkeys. Each is accepted for verification; the `auth` line selects the one that signs."""
 
-    sign: int
-    keys: tuple[Key, ...]
+    signing_key_id: int
+    keys: tuple[AuthKey, ...]
 
-    def find(self, key_id: int) -> Key | None:
-        return next((k for k in self.keys if k.id == key_id), None)
+    def find(self, key_id: int) -> AuthKey | None:
+        return next((key for key in self.keys if key.id == key_id), None)
 
     @property
-    def signer(self) -> Key:
-        key = self.find(self.sign)
+    def signing_key(self) -> AuthKey:
+        key = self.find(self.signing_key_id)
         assert key is not None, "a Keyring's signer is listed"
         return key
 
     @property
     def weakest_bits(self) -> int:
-        """The hole H7 is that of the weakest key that still verifies."""
-        return min(k.bits for k in self.keys)
+        """The strength of the weakest accepted key, which determines whether protection gap H7 applies."""
+        return min(key.bits for key in self.keys)

@@ -1,71 +1,76 @@
-"""What a serial line carries: how long a beat is under way, how often one may go, and whether a lease can rest on it.
+"""Capacity calculations for serial heartbeat links.
 
-Owns that arithmetic, for the link that keeps to it and for `check` that says where it cannot hold. Nanoseconds.
-Invariant: over any longer time at most half of a line's capacity is used, so what noise or a stall left behind is soon
-behind us. Must not know bytes of a frame beyond their number, nor devices.
+The serial link uses them to pace its heartbeats, and the configuration check to reject timings that a line cannot
+sustain. On average at most half of the line's capacity is used, so a backlog caused by noise or a stall clears quickly.
 """
 
 from __future__ import annotations
 
 from hbcore.model.config import MS, SECOND, Timing
-from hbcore.model.timing import lease_of
+from hbcore.model.timing import compute_lease_timing
 
-BAUDS = (9600, 19200, 38400, 57600, 115200, 230400, 460800)
-DEFAULT_BAUD = 19200  # heartbeat's own
-BITS = 10  # of a byte on the line: start, 8 data, stop
-JITTER_NS = 2 * MS  # a beat waits for its process, and so does the one that answers it
-# A frame of hbcore.links.codec.serial_payload after years of service; tests/integration/links/test_serial.py holds the
-# codec to it.
+BAUD_RATES = (9600, 19200, 38400, 57600, 115200, 230400, 460800)
+DEFAULT_BAUD = 19200  # same as heartbeat
+BITS_PER_BYTE = 10  # start bit, 8 data bits, stop bit
+JITTER_NS = 2 * MS  # allowance for scheduling delays on both nodes
+# Size of a hbcore.links.codec.serial_payload frame once its counters have grown for years.
+# tests/integration/links/test_serial.py checks the codec against these values.
 FRAME_BYTES = 68
 GROUP_BYTES = 15
 
 
 def frame_bytes(groups: int) -> int:
+    """Return the size on the wire of a heartbeat that reports `groups` groups."""
     size = FRAME_BYTES + GROUP_BYTES * groups
-    return size + size // 254  # framing (hbcore.links.codec.cobs)
+    return size + size // 254  # COBS overhead (hbcore.links.codec.cobs)
 
 
-def wire_ns(size: int, baud: int) -> int:
-    """How long so many bytes are under way."""
-    return size * BITS * SECOND // baud
+def transmit_time_ns(size: int, baud: int) -> int:
+    """Return the time needed to transmit `size` bytes."""
+    return size * BITS_PER_BYTE * SECOND // baud
 
 
-def pace_ns(size: int, baud: int, keepalive_ns: int) -> int:
-    """From one beat on the line to the next: as few keepalives as leave half of its capacity unused."""
-    return keepalive_ns * -(-2 * wire_ns(size, baud) // keepalive_ns)
+def send_interval_ns(size: int, baud: int, keepalive_ns: int) -> int:
+    """Return the smallest multiple of the heartbeat interval that leaves half of the line's capacity unused."""
+    return keepalive_ns * -(-2 * transmit_time_ns(size, baud) // keepalive_ns)
 
 
-def carries(timing: Timing, groups: int, baud: int) -> bool:
-    """Whether a peer heard by this line alone is heard two-way all the time (safety.md 1 and 6).
+def can_sustain_lease(timing: Timing, groups: int, baud: int) -> bool:
+    """Return whether this line alone keeps contact with the peer two-way at all times (safety.md 1 and 6).
 
-    The newest echo is oldest just before the next one comes: a beat was under way, waited for the peer's next, came
-    back with it, and a whole pace has passed since. All that must stay within L.
+    An echo is oldest just before the next one arrives. By then a heartbeat has been transmitted, has waited up to one
+    send interval on the peer, has been echoed back, and another interval has passed. The total must fit in the lease.
+
+    Raises:
+        ValueError: `timing` allows no safe lease.
     """
     size = frame_bytes(groups)
-    turn = 2 * wire_ns(size, baud) + 2 * pace_ns(size, baud, timing.keepalive_ns)
-    return turn + JITTER_NS <= lease_of(timing).lease_ns
+    max_echo_age_ns = 2 * transmit_time_ns(size, baud) + 2 * send_interval_ns(size, baud, timing.keepalive_ns)
+    return max_echo_age_ns + JITTER_NS <= compute_lease_timing(timing).lease_ns
 
 
-def least_baud(timing: Timing, groups: int) -> int | None:
-    """The slowest line that carries this, None where none does."""
-    return next((baud for baud in BAUDS if carries(timing, groups, baud)), None)
+def min_baud(timing: Timing, groups: int) -> int | None:
+    """Return the lowest baud rate that sustains the lease, or None if none does."""
+    return next((baud for baud in BAUD_RATES if can_sustain_lease(timing, groups, baud)), None)
 
 
-def least_timing(timing: Timing, groups: int, baud: int) -> Timing:
-    """The smallest keepalive, in steps of 10 ms, that the line carries, with the deadtime that goes with it: as given
-    where that will do, else five times the keepalive.
+def min_timing(timing: Timing, groups: int, baud: int) -> Timing:
+    """Return the timing with the shortest heartbeat interval, in steps of 10 ms, that the line sustains.
+
+    The deadtime is the configured one or five heartbeat intervals, whichever is longer. All other fields have their
+    default values.
     """
     step = 10 * MS
     keepalive = step
     while True:
         deadtime = max(timing.deadtime_ns, 5 * keepalive)
-        if _safe(wanted := Timing(keepalive_ns=keepalive, deadtime_ns=deadtime), groups, baud):
-            return wanted
+        if _is_usable(candidate := Timing(keepalive_ns=keepalive, deadtime_ns=deadtime), groups, baud):
+            return candidate
         keepalive += step
 
 
-def _safe(timing: Timing, groups: int, baud: int) -> bool:
+def _is_usable(timing: Timing, groups: int, baud: int) -> bool:
     try:
-        return carries(timing, groups, baud)
-    except ValueError:  # no lease at all
+        return can_sustain_lease(timing, groups, baud)
+    except ValueError:  # the timing allows no safe lease
         return False

@@ -1,7 +1,6 @@
-"""Clients' TCP connections, as the owner of an address tells the other node of them: shapes, bounds, and when.
+"""Lists of client TCP connections, which the owner of a virtual IP address sends to its peer.
 
-Owns which connections are told (the newest), and when a list is told again. Invariant: however many there are, no more
-than MAX_FLOWS are kept. Must not know sockets, nor what the list is for (docs/decisions/0013-old-connections.md).
+See docs/decisions/0013-old-connections.md for how they are used after a takeover.
 """
 
 from __future__ import annotations
@@ -12,64 +11,74 @@ from typing import NamedTuple
 from msgspec import Struct, field
 
 from hbcore.model.config import SECOND
-from hbcore.model.heartbeat import LifeKey
+from hbcore.model.heartbeat import IncarnationKey
 
-MAX_FLOWS = 1000  # of a node: the newest
-MAX_PAGES = 64  # of a list: 1,000 connections over IPv6 have 17 with the longest signature, and each address costs some
-AGAIN_NS = 5 * SECOND  # a list that did not change is told again: one may have been lost, or the other node come
+MAX_FLOWS = 1000  # per node; the newest are kept
+MAX_PAGES = 64  # per list; 1,000 IPv6 connections need 17 with the longest signature, plus overhead per address
+# An unchanged list is resent because a datagram may have been lost or the peer may have just joined.
+RESEND_INTERVAL_NS = 5 * SECOND
 
 
 class Flow(NamedTuple):
-    """One connection to an address of ours. `client`: packed, 4 or 16 bytes, as many as that address has."""
+    """One TCP connection to a virtual IP address."""
 
-    port: int
-    client: bytes
+    port: int  # server port
+    client: bytes  # packed address of the same family: 4 or 16 bytes
     client_port: int
 
 
-def is_host(packed: bytes) -> bool:
-    """Of one machine, and not this one: neither multicast, loopback nor unspecified, nor IPv4 spelled as IPv6."""
+def is_remote_unicast(packed: bytes) -> bool:
+    """Return whether a packed IP address can belong to a single remote host.
+
+    Multicast, loopback, unspecified and IPv4-mapped addresses cannot.
+    """
     if len(packed) == 4:
         return 0 < packed[0] < 224 and packed[0] != 127
     return packed[0] != 0xFF and any(packed[:10])
 
 
-Flows = tuple[tuple[str, tuple[Flow, ...]], ...]  # by address (text): all its connections; one without any is named too
+# (virtual IP address, its connections). Addresses without connections are included.
+FlowsByAddress = tuple[tuple[str, tuple[Flow, ...]], ...]
 
 
-class Page(Struct, frozen=True):
-    """One datagram's share of a list. `number`: of the list, later ones have higher; `part` of `parts`, from 0."""
+class FlowPage(Struct, frozen=True):
+    """The part of a connection list that fits in one datagram."""
 
     node: int
-    life: LifeKey
-    number: int
-    part: int
-    parts: int
-    flows: Flows
+    incarnation_key: IncarnationKey
+    seq: int  # sequence number of the list
+    part: int  # index of this page, from 0
+    parts: int  # number of pages in the list
+    flows: FlowsByAddress
 
 
-class Roll(Struct):
-    """The owner's side: what it sees at each look becomes the list that is told."""
+class FlowTracker(Struct):
+    """Track the newest MAX_FLOWS connections on the owner, and decide when to send the list."""
 
-    flows: Flows = ()
-    _known: dict[tuple[str, Flow], None] = field(default_factory=dict)  # in the order in which they were first seen
-    _told: Flows = ()
-    _told_ns: int = 0
+    flows: FlowsByAddress = ()
+    _known: dict[tuple[str, Flow], None] = field(default_factory=dict)  # ordered set, oldest first
+    _last_sent: FlowsByAddress = ()
+    _last_sent_ns: int = 0
 
-    def look(self, seen: Mapping[str, Iterable[Flow]], now_ns: int) -> bool:
-        """`seen`: by address that is held here, all its connections. Whether `flows` is to be told now: it changed, or
-        names connections and was not told for a while. An address that is gone is not named, and that tells nothing:
-        the other node keeps what it knew of it.
+    def update(self, observed: Mapping[str, Iterable[Flow]], now_ns: int) -> bool:
+        """Update `flows` and return whether it should be sent now.
+
+        The list is sent if it has changed, or if it contains connections and RESEND_INTERVAL_NS has passed. An address
+        that this node no longer holds is omitted, so the peer keeps the connections it last received for it.
+
+        Args:
+            observed: All current connections, for each address that this node holds.
+            now_ns: The current time.
         """
-        there = {(ip, flow): None for ip, flows in seen.items() for flow in flows}
-        kept = {key: None for key in self._known if key in there}
-        self._known = dict(list((kept | there).items())[-MAX_FLOWS:])
-        lists: dict[str, list[Flow]] = {ip: [] for ip in sorted(seen)}
+        current = {(ip, flow): None for ip, flows in observed.items() for flow in flows}
+        still_open = {key: None for key in self._known if key in current}
+        self._known = dict(list((still_open | current).items())[-MAX_FLOWS:])
+        by_address: dict[str, list[Flow]] = {ip: [] for ip in sorted(observed)}
         for ip, flow in self._known:
-            lists[ip].append(flow)
-        self.flows = tuple((ip, tuple(flows)) for ip, flows in lists.items())
-        due = bool(self._known) and now_ns - self._told_ns >= AGAIN_NS
-        if not self.flows or (self.flows == self._told and not due):
+            by_address[ip].append(flow)
+        self.flows = tuple((ip, tuple(flows)) for ip, flows in by_address.items())
+        resend_due = bool(self._known) and now_ns - self._last_sent_ns >= RESEND_INTERVAL_NS
+        if not self.flows or (self.flows == self._last_sent and not resend_due):
             return False
-        self._told, self._told_ns = self.flows, now_ns
+        self._last_sent, self._last_sent_ns = self.flows, now_ns
         return True

@@ -1,9 +1,12 @@
-"""Lease arithmetic: the only place that knows how L, W, h, slack and D relate (safety.md 1 and 6).
+"""Timing profiles and lease arithmetic (safety.md 1 and 6).
 
-Owns the profiles, the bounds, the rule that says up to when a holder may go on, and what the guard in the kernel gets
-of it. Nanoseconds throughout, unless the kernel counts otherwise.
-Invariant: L + W + h + slack <= D, so an owner that stops renewing is out before anybody may presume it, however its
-clock and the peer's drift (docs/decisions/0005-timing.md). Must not know groups' contents, sockets or clocks.
+The formulas use D for the deadtime, L for the lease, W for the lifetime of a renewal token and h for the heartbeat
+interval. This module is the only place that relates them, and it guarantees
+
+    L + W + h + slack <= D
+
+An owner that stops renewing its lease is therefore silent before a peer may take over, even if their clocks drift
+(docs/decisions/0005-timing.md).
 """
 
 from __future__ import annotations
@@ -12,10 +15,10 @@ from msgspec import Struct
 
 from hbcore.model.config import MS, SECOND, Timing
 
-SILENT_NS = 5000 * MS  # how long pulse vouches for a daemon that died or shows no life (safety.md 7)
-WATCHDOG_NS = 10 * SECOND  # so long after it was fed last the watchdog restarts the machine
-RESET_NS = WATCHDOG_NS + 2 * SECOND  # the kernel counts in seconds, and clocks differ
-DRIFT_SHARE = 500  # slack is at least D / 500: 500 ppm of D for each clock, and as much again for all else
+DAEMON_GRACE_NS = 5000 * MS  # how long pulse reports a dead or hung daemon as alive (safety.md 7)
+WATCHDOG_NS = 10 * SECOND  # the watchdog reboots the machine this long after it was last fed
+WATCHDOG_RESET_NS = WATCHDOG_NS + 2 * SECOND  # with a margin for the kernel's whole seconds and for clock drift
+DRIFT_DIVISOR = 500  # slack >= D / 500: 500 ppm for each of two clocks, doubled as a margin
 
 STANDARD = Timing()
 PROFILES = {  # safety.md 1
@@ -27,89 +30,96 @@ PROFILES = {  # safety.md 1
 
 
 class LeaseTiming(Struct, frozen=True):
-    """L, W, h, slack and D of one cluster."""
+    """The lease parameters derived from a `Timing`."""
 
-    lease_ns: int
-    ticket_ns: int
-    keepalive_ns: int
+    lease_ns: int  # L
+    token_ns: int  # W
+    keepalive_ns: int  # h
     slack_ns: int
-    deadtime_ns: int
+    deadtime_ns: int  # D
 
     @property
     def claim_ns(self) -> int:
-        """How long intent is announced before a claim: two beats."""
+        """How long a node announces its claim before it takes over: two heartbeats."""
         return 2 * self.keepalive_ns
 
     @property
     def settled_ns(self) -> int:
-        """Silence after which a lone owner needs no further proof (table, O7)."""
+        """How long the peer must be silent before the owner counts as alone (safety.md 4, row O7)."""
         return self.deadtime_ns + self.claim_ns + 2 * self.keepalive_ns
 
 
-def lease_of(timing: Timing) -> LeaseTiming:
-    """L = min(0.6 D, D - h - W - slack); standard 100/500 ms gives 300 ms, fast is held to 50 ms.
+def compute_lease_timing(timing: Timing) -> LeaseTiming:
+    """Derive the lease: L = min(0.6 D, D - h - W - slack).
 
-    Raises ValueError("lease") where L < h + W: such a timing cannot be held safely.
+    `timing.max_lease_ns`, if set, replaces 0.6 D. L is 300 ms in the standard profile and 50 ms in the fast one.
+
+    Raises:
+        ValueError: L < h + W, so the lease cannot be held safely.
     """
-    deadtime, keepalive, ticket = timing.deadtime_ns, timing.keepalive_ns, timing.ticket_ns
-    slack = max(timing.slack_ns, -(-deadtime // DRIFT_SHARE))
-    length = min(timing.longest_ns or deadtime * 6 // 10, deadtime - keepalive - ticket - slack)
-    if length < keepalive + ticket:
+    deadtime, keepalive, token = timing.deadtime_ns, timing.keepalive_ns, timing.token_ns
+    slack = max(timing.slack_ns, -(-deadtime // DRIFT_DIVISOR))
+    length = min(timing.max_lease_ns or deadtime * 6 // 10, deadtime - keepalive - token - slack)
+    if length < keepalive + token:
         raise ValueError("lease")
-    return LeaseTiming(length, ticket, keepalive, slack, deadtime)
+    return LeaseTiming(length, token, keepalive, slack, deadtime)
 
 
-def real_time(timing: Timing) -> bool:
-    """Tickets or slack shorter than an ordinary scheduler keeps: real-time scheduling is required (safety.md 1)."""
-    return timing.ticket_ns < STANDARD.ticket_ns or timing.slack_ns < STANDARD.slack_ns
+def needs_realtime(timing: Timing) -> bool:
+    """Return whether the token lifetime or the slack is too short to be met without real-time scheduling."""
+    return timing.token_ns < STANDARD.token_ns or timing.slack_ns < STANDARD.slack_ns
 
 
-# -- what the guard in the kernel gets of it (safety.md 6) -------------------------------------------------------------
+def timeout_ms(remaining_ns: int) -> int:
+    """Convert a remaining time to the timeout of a gate or token, in the whole milliseconds that nftables sets use.
 
-
-def timeout_ms(left_ns: int) -> int:
-    """The timeout of a gate or ticket: what is left in whole milliseconds (nft sets count in them).
-
-    0 means that nothing is left and nothing may be renewed: the kernel takes a timeout of 0 as "for ever".
+    If the result is 0, the caller must not renew: the kernel treats a timeout of 0 as infinite.
     """
-    return max(0, left_ns) // MS
+    return max(0, remaining_ns) // MS
 
 
-def valid_s(lease: LeaseTiming) -> int:
-    """Whole seconds that the slow second layer gives an address (valid_lft): 4 D, and at least what a hung daemon gets,
-    so that it never goes before the gate has long been shut.
+def address_lifetime_s(lease: LeaseTiming) -> int:
+    """Return the `valid_lft` of a virtual IP address, which serves as a slow backstop for the guard.
+
+    It is 4 D but at least DAEMON_GRACE_NS, rounded up, so an address expires only well after its gate has closed.
     """
-    return -(-max(SILENT_NS, 4 * lease.deadtime_ns) // SECOND)
+    return -(-max(DAEMON_GRACE_NS, 4 * lease.deadtime_ns) // SECOND)
 
 
-def refresh_ns(lease: LeaseTiming) -> int:
-    """How often that is to be given anew: so that one time may fail, by the seconds in which the kernel counts."""
-    return (valid_s(lease) - 1) * SECOND // 2
+def address_refresh_ns(lease: LeaseTiming) -> int:
+    """Return the interval for refreshing `valid_lft`, allowing for one failed refresh and one second of rounding."""
+    return (address_lifetime_s(lease) - 1) * SECOND // 2
 
 
-class Evidence(Struct, frozen=True):
-    """When each kind of proof of my own place in the world was last *asked for* (0 = never).
+class LeaseEvidence(Struct, frozen=True):
+    """Evidence that this node is still connected.
 
-    `echo_ns`: send time of my newest beat that the peer echoed. `control_ns`: send time of the newest answered request
-    to the control of the group's network. `base_ns`: ... to the peer's base address there. `neighbour_ns`: ... to any
-    neighbour.
+    Each field is when the latest answered request was sent (not when the reply arrived), or 0 if there is none.
     """
 
-    echo_ns: int = 0
-    control_ns: int = 0
-    base_ns: int = 0
-    neighbour_ns: int = 0
+    echo_ns: int = 0  # heartbeat that the peer echoed
+    ping_ns: int = 0  # ping to the ping target on the group's network
+    base_ns: int = 0  # probe of the peer's base address on that network
+    neighbour_ns: int = 0  # probe of any neighbour
 
 
-def renewed_until(now_ns: int, length_ns: int, evidence: Evidence, *, alone: bool, controlled: bool) -> int:
-    """Until when a classic holder may go on, from what it can prove now (safety.md 6, "Lease renewal needs").
+def compute_lease_expiry(
+    now_ns: int, length_ns: int, evidence: LeaseEvidence, *, alone: bool, has_ping_target: bool
+) -> int:
+    """Return when the owner's lease expires in two-node mode, given the current evidence (safety.md 6, rule 2).
 
-    `alone`: settled, suspended or the peer said BYE, so that any neighbour is proof enough; `controlled`: a control is
-    configured for the group's network (without one nothing can be asked: hole H3, the holder goes on).
+    Args:
+        now_ns: The current time.
+        length_ns: The length of the lease.
+        evidence: The latest evidence of connectivity.
+        alone: Accept a reply from any neighbour, because the peer has been lost for `settled_ns` or has left, or the
+            connectivity check is suspended.
+        has_ping_target: The group's network has a ping target. Without one, connectivity cannot be checked and the
+            lease is always renewed (protection gap H3).
     """
-    if not controlled:
+    if not has_ping_target:
         return now_ns + length_ns
-    newest = max(evidence.echo_ns, evidence.control_ns, evidence.base_ns)
+    newest = max(evidence.echo_ns, evidence.ping_ns, evidence.base_ns)
     if alone:
         newest = max(newest, evidence.neighbour_ns)
     return newest + length_ns

@@ -31,9 +31,9 @@ class Counts:
     def told(self, links: Carriers, realtime: str, core: PulseCore, now_ns: int) -> protocol.Counts:
         troubles = {name: (h.trouble, dict(h.details)) for name, h in links.health.items()}
         own = tuple(name for name, h in links.health.items() if h.own)
-        name = core.name
-        named = name.namesake[1] if name.refused else self._recent(name.namesake, now_ns)
-        beside = self._recent(max(other.beside for other in core.others.values()), now_ns)
+        name = core.duplicate_detector
+        named = name.last_duplicate[1] if name.refused else self._recent(name.last_duplicate, now_ns)
+        beside = self._recent(max(other.last_duplicate for other in core.peers.values()), now_ns)
         return protocol.Counts(
             dict(self._classes), troubles, own, realtime, links.refused, named, beside, dict(self._sources)
         )

@@ -7,12 +7,12 @@ whole and once, and only one of the peer's present life, so a recording brings n
 from __future__ import annotations
 
 from hbcore.engine.pulse.core import PulseCore
-from hbcore.engine.pulse.flow_reassembly import Gathering
-from hbcore.engine.pulse.peer_session import Class
+from hbcore.engine.pulse.flow_reassembly import FlowReassembler
+from hbcore.engine.pulse.peer_session import HeartbeatClass
 from hbcore.ipc.protocol import Clients, Pipe
 from hbcore.links.link_set import Carriers
-from hbcore.model.keys import Key
-from hbcore.model.tcp_flows import Flows, Page
+from hbcore.model.keys import AuthKey
+from hbcore.model.tcp_flows import FlowPage, FlowsByAddress
 
 
 class Lists:
@@ -20,18 +20,18 @@ class Lists:
         self._me = me
         self._core = core
         self._links = links
-        self._gathering = Gathering()
-        self._peers: Flows = ()
+        self._gathering = FlowReassembler()
+        self._peers: FlowsByAddress = ()
 
-    def send(self, clients: Clients, key: Key) -> None:
-        self._links.send_flows(self._me, self._core.life, clients.flows, key)
+    def send(self, clients: Clients, key: AuthKey) -> None:
+        self._links.send_flows(self._me, self._core.incarnation_key, clients.flows, key)
 
-    def hear(self, page: Page, daemon: Pipe | None) -> Class:
+    def hear(self, page: FlowPage, daemon: Pipe | None) -> HeartbeatClass:
         """What it counts as; a list that it completes is told."""
-        kind = self._core.whose(page)
-        if kind is Class.LISTED:
-            kind = self._gathering.take(page)
-        if kind is Class.LISTED and (flows := self._gathering.whole()) is not None:
+        kind = self._core.classify_flow_page(page)
+        if kind is HeartbeatClass.FLOW_PAGE:
+            kind = self._gathering.add_page(page)
+        if kind is HeartbeatClass.FLOW_PAGE and (flows := self._gathering.assemble_flows()) is not None:
             self._peers = flows
             self.tell(daemon)
         return kind

@@ -10,8 +10,8 @@ import contextlib
 import socket
 from collections.abc import Callable, Iterable, Sequence
 
-from hbcore.engine.pulse.effects import Renew
-from hbcore.engine.pulse.leases import Answer, Answers, Steps, Swap, renewals
+from hbcore.engine.pulse.effects import LeaseRenewal
+from hbcore.engine.pulse.leases import GateUpdate, RenewalResult, RenewalResults, RenewalSteps, run_renewals
 from hbcore.host import clock
 from hbcore.host.firewall.guard import Gate, Guard, LeasedAddresses
 from hbcore.host.netlink import rtnetlink
@@ -36,7 +36,7 @@ class Gates:
         self._beside = beside
         self._places: dict[str, list[Place]] = {}
         self._leases: dict[str, LeasedAddresses] = {}  # by group, until its places or what was lifted changes
-        self._renewed: dict[Renew, LeasedAddresses] = {}  # what the last renewals were of
+        self._renewed: dict[LeaseRenewal, LeasedAddresses] = {}  # what the last renewals were of
         self._looked_ns = 0
         self._installed: set[str] = set()  # addresses whose gates this process looks after
         self._lifted: set[str] = set()  # ... whose gates the daemon took away, until there is a new right to them
@@ -74,19 +74,21 @@ class Gates:
 
     # -- renewals ------------------------------------------------------------------------------------------------------
 
-    def renew(self, renews: Sequence[Renew], ticket_ns: int) -> Answers:
+    def renew(self, renews: Sequence[LeaseRenewal], ticket_ns: int) -> RenewalResults:
         """Tickets, clock, swaps: one transaction for all tickets, one for all swaps. FAILED where no address of the
         group has a place here, or all gates were lifted.
         """
         for renew in renews:
-            if renew.fresh and self._lifted:
+            if renew.open_gate and self._lifted:
                 self._lifted -= {place.ip for place in self._places.get(renew.group, ())}
                 self._leases.pop(renew.group, None)
         leases = self._renewed = {renew: self._lease(renew.group) for renew in renews}
         missing = [renew.group for renew, ips in leases.items() if not self._installed.issuperset(ips)]
         self._install(place for group in missing for place in self._gated(group))
-        answers: Answers = {renew: Answer.LOST if ips else Answer.FAILED for renew, ips in leases.items()}
-        under_way = renewals([r for r, ips in leases.items() if ips and self._installed.issuperset(ips)], ticket_ns)
+        answers: RenewalResults = {
+            renew: RenewalResult.GUARD_MISSING if ips else RenewalResult.FAILED for renew, ips in leases.items()
+        }
+        under_way = run_renewals([r for r, ips in leases.items() if ips and self._installed.issuperset(ips)], ticket_ns)
         try:
             steps = next(under_way)
             while True:
@@ -95,10 +97,10 @@ class Gates:
             answers.update(done.value)
         return answers
 
-    def _carried_out(self, steps: Steps, ticket_ns: int) -> Answers:
+    def _carried_out(self, steps: RenewalSteps, ticket_ns: int) -> RenewalResults:
         """All are tickets, or all are swaps: they go step by step together."""
         leases = {renew: self._renewed[renew] for renew in steps}
-        swaps = {leases[renew]: step for renew, step in steps.items() if isinstance(step, Swap)}
+        swaps = {leases[renew]: step for renew, step in steps.items() if isinstance(step, GateUpdate)}
         if not swaps:
             answer = self._guard.ticket(leases.values(), ticket_ns)
             self._looked_ns = clock.now_ns() if self._guard.alone else 0  # not alone: look soon
@@ -106,7 +108,7 @@ class Gates:
         said = self._guard.swap(swaps)
         return {renew: said[lease] for renew, lease in leases.items()}
 
-    def is_other(self, renew: Renew) -> bool:
+    def is_other(self, renew: LeaseRenewal) -> bool:
         """Whether an address of it was lifted since: what the kernel refused then says nothing of the rest."""
         return self._renewed[renew] != self._lease(renew.group)
 

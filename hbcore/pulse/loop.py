@@ -21,20 +21,20 @@ from msgspec.structs import replace
 
 from hbcore.engine.pulse.core import PulseCore
 from hbcore.engine.pulse.effects import (
-    AskPing,
+    CloseGates,
+    ForwardEvent,
+    LeaseRenewal,
     PulseEffect,
-    Rebuild,
-    Refresh,
-    Renew,
-    RenewAll,
-    Send,
-    Shut,
-    TakeOff,
-    Tell,
+    RebuildGuard,
+    RefreshAddresses,
+    RemoveAddresses,
+    RenewLeases,
+    SendHeartbeat,
+    SendPing,
 )
-from hbcore.engine.pulse.leases import Answer, Answers
-from hbcore.engine.pulse.peer_session import Class
-from hbcore.engine.pulse.renumbering import translated
+from hbcore.engine.pulse.leases import RenewalResult, RenewalResults
+from hbcore.engine.pulse.peer_session import HeartbeatClass
+from hbcore.engine.pulse.renumbering import renumber_state
 from hbcore.host import clock
 from hbcore.host.process import realtime
 from hbcore.host.process.worker_thread import Beside
@@ -46,10 +46,10 @@ from hbcore.links.link_set import Carriers
 from hbcore.links.ping import Pingers
 from hbcore.messages import say
 from hbcore.model.config import SECOND, ClusterConfig
-from hbcore.model.effects import Hold, Prove, Say
-from hbcore.model.events import Answered, Guarded, Namesake, Stalled, Watched
+from hbcore.model.effects import PublishReport, ReportEvidence, SetLeases
+from hbcore.model.events import DuplicateNodeName, GuardStatus, PingReplied, ProcessStalled, WatchdogStatus
 from hbcore.model.keys import Keyring
-from hbcore.model.tcp_flows import Page
+from hbcore.model.tcp_flows import FlowPage
 from hbcore.pulse.counters import Counts
 from hbcore.pulse.flow_relay import Lists
 from hbcore.pulse.guard_renewal import Gates
@@ -107,24 +107,24 @@ class Pulse:
         self._gates = Gates(beside)
         self._nodes = sorted(config.nodes)
         self._core = PulseCore(
-            me=self._nodes.index(start.node),
+            node_index=self._nodes.index(start.node),
             cluster=config.cluster_id,
             incarnation=start.incarnation,
             generation=start.generation,
             nonce=int.from_bytes(os.urandom(8), "big") or 1,
             timing=config.timing,
-            pings=config.pings,
+            ping_targets=config.pings,
             now_ns=now,
             resumed=start.generation > 0,
-            guard=self._gates.trouble,
-            nodes=len(self._nodes),
-            majority=config.majority,
-            quiet=True,
+            guard_error=self._gates.trouble,
+            node_count=len(self._nodes),
+            force_majority=config.majority,
+            filter_steady_state=True,
         )
         self._born_ns = now
         self._links = Carriers(config, clock, beside)
         self._lists = Lists(self._nodes.index(start.node), self._core, self._links)
-        six = any(":" in ip for name in config.pings for ip in config.asked(name))
+        six = any(":" in ip for name in config.pings for ip in config.ping_addresses(name))
         self._pinger = Pingers({group.name: group.members for group in config.ping_groups}, clock, six=six)
         self._child = child or Child(arguments(start))
         self._counts = Counts(config.timing.deadtime_ns)
@@ -145,7 +145,7 @@ class Pulse:
         self._watched = ""  # what the daemon was told of it
         self._gather_ns = 0  # until the next multiple of this nothing is read, and then all in one go; 0: at once
         self._together_ns = start.config.timing.keepalive_ns // (8 if len(start.config.nodes) <= FEW_NODES else 4)
-        self._calm: list[Tell] = []  # to be told along with the next of our own heartbeats
+        self._calm: list[ForwardEvent] = []  # to be told along with the next of our own heartbeats
         self._ready = False  # this daemon was, once
         self._succession: Succession | None = None
         if former is not None:
@@ -180,16 +180,16 @@ class Pulse:
             time.sleep(min(self._gather_ns - now % self._gather_ns, max(0, deadline - now)) / SECOND)
             self._gather_ns, now = 0, clock.now_ns()
         # as long as all is in time, answers of ping nodes are read along with heartbeats, and wake nobody
-        self._poll.register(self._pinger.fileno(), 0 if self._core.may_wait(now) else select.POLLIN)
+        self._poll.register(self._pinger.fileno(), 0 if self._core.can_defer_ping_replies(now) else select.POLLIN)
         ready = {fd for fd, _ in self._poll.poll(max(0, -(-(deadline - now) // 1_000_000)))}
         now = clock.now_ns()
         stalled = now - deadline > STALL_NS  # then more may have come since the kernel was asked
         beats = self._links.fileno() in ready
-        answers = self._pinger.drain() if stalled or beats or not self._core.may_wait(now) else ()
+        answers = self._pinger.drain() if stalled or beats or not self._core.can_defer_ping_replies(now) else ()
         if stalled or beats:
             self._hear()
         for answer in answers:  # told right after the heartbeat, so that the daemon has to wake up only once for both
-            if (tell := self._core.answered(Answered(answer.target, answer.sent_ns, answer.at_ns))) is not None:
+            if (tell := self._core.on_ping_reply(PingReplied(answer.target, answer.sent_ns, answer.at_ns))) is not None:
                 self._tell(tell)
         if self._child.pipe is not None and (stalled or self._child.pipe.fileno() in ready):
             self._obey(self._child.pipe)
@@ -197,16 +197,16 @@ class Pulse:
             self._hear_successor(self._succession)
         now = clock.now_ns()
         if self._gates.gone(now) and self._missing():
-            self._carry_out(self._core.leases.lost(now))
+            self._carry_out(self._core.leases.on_guard_lost(now))
         if self._pending or self._signals in ready:
             self._handle_signals(now)
-        self._carry_out(self._core.timer(now))
+        self._carry_out(self._core.on_timer(now))
         self._look_after_child(now)
-        if self._exit is None and self._core.fit(now):
+        if self._exit is None and self._core.can_feed_watchdog(now):
             self._watchdog.feed(now)
         if self._child.pipe is not None and self._watched != self._watchdog.trouble:
             self._watched = self._watchdog.trouble
-            self._child.pipe.send(Watched(self._watched))
+            self._child.pipe.send(WatchdogStatus(self._watched))
         if now // SECOND > self._counted:
             self._counted = now // SECOND
             if self._child.pipe is not None:
@@ -224,23 +224,34 @@ class Pulse:
                 self._child.due_ns = now + SECOND
                 return
         else:
-            self._core.daemon_changed(now)
+            self._core.on_daemon_changed(now)
         self._poll.register(child.fileno(), select.POLLIN)
         self._daemon_seen_ns = now
         start = self._start
         child.send(
             protocol.Hello(
-                protocol.VERSION, start.node, start.config, str(start.config_dir), self._born_ns,
-                self._core.silence_ns, dict(self._core.pings.asked_ns), self._resumed, start.incarnation,
-                start.generation, self._keys, dict(self._core.released), self._core.votes, self._core.heard_of,
+                protocol.VERSION,
+                start.node,
+                start.config,
+                str(start.config_dir),
+                self._born_ns,
+                self._core.silent_since_ns,
+                dict(self._core.pings.last_answered_ns),
+                self._resumed,
+                start.incarnation,
+                start.generation,
+                self._keys,
+                dict(self._core.released_epochs),
+                self._core.votes,
+                self._core.peer_silence,
             )
-        )  # fmt: skip
+        )
         self._resumed = True
-        child.send(Guarded(self._core.leases.guard))
+        child.send(GuardStatus(self._core.leases.guard_error))
         self._watched = self._watchdog.trouble
-        child.send(Watched(self._watched))
-        if self._core.name.refused:
-            child.send(Namesake(now, refused=True))
+        child.send(WatchdogStatus(self._watched))
+        if self._core.duplicate_detector.refused:
+            child.send(DuplicateNodeName(now, refused=True))
         self._lists.tell(child)
         if self._leaving_ns:
             child.send(protocol.Asked("leave"))
@@ -294,7 +305,7 @@ class Pulse:
         """The daemon is gone: all that is left to do is to end. The links go first, their ports are the successor's."""
         self._links.close()
         places, installed, lifted = self._gates.export()
-        state = self._core.export()
+        state = self._core.export_state()
         former = protocol.FormerPulse(
             state, places, installed, lifted, self._born_ns, succession.managed, self._start.config.voters
         )
@@ -307,8 +318,8 @@ class Pulse:
     def _go_on_from(self, former: protocol.FormerPulse, now: int) -> None:
         self._gates.adopt(former.places, former.installed, former.lifted)
         config = self._start.config
-        state = translated(former.state, self._start.node, former.voters, config.voters)
-        self._core.adopt(state, now)
+        state = renumber_state(former.state, self._start.node, former.voters, config.voters)
+        self._core.restore_state(state, now)
         self._start = replace(self._start, incarnation=state.incarnation, generation=state.generation)
         self._born_ns = former.born_ns
         self._resumed = True
@@ -329,51 +340,53 @@ class Pulse:
                     self._gather_ns = GATHER_NS
                     self._counts.add(beat.value)
                     continue
-                if isinstance(beat, Page):
+                if isinstance(beat, FlowPage):
                     self._counts.add(self._lists.hear(beat, self._child.pipe).value)
                     continue
-                kind, tell = self._core.hear(received.link, received.at_ns, beat)
+                kind, tell = self._core.receive_heartbeat(received.link, received.at_ns, beat)
                 self._counts.add(kind.value)
                 if tell is not None:
                     self._tell(tell)
-                elif len(self._nodes) > 2 and self._core.calm:  # what others send may be read along with the next one
+                elif (
+                    len(self._nodes) > 2 and self._core.in_steady_state
+                ):  # what others send may be read along with the next one
                     self._gather_ns = self._gather_ns or self._together_ns
-                if kind is Class.ACCEPTED:
-                    self._counts.heard(self._nodes[beat.frame.node], received.link, received.source)
-                if kind is not Class.OWN:
-                    self._links.judged(received, counts=kind in (Class.ACCEPTED, Class.REPEAT))
+                if kind is HeartbeatClass.ACCEPTED:
+                    self._counts.heard(self._nodes[beat.header.node], received.link, received.source)
+                if kind is not HeartbeatClass.OWN:
+                    self._links.judged(received, counts=kind in (HeartbeatClass.ACCEPTED, HeartbeatClass.REPEAT))
             if self._links.dry:
                 break
             now = clock.now_ns()
             if now - begun >= self._start.config.timing.keepalive_ns // 2:  # beats and leases must go on
-                self._tell(Tell(Stalled(begun, now)))
+                self._tell(ForwardEvent(ProcessStalled(begun, now)))
                 break
 
     def _obey(self, child: protocol.Pipe) -> None:
         messages = child.drain()
         if child.alive:
             child.alive = False
-            self._core.daemon_changed(clock.now_ns())
+            self._core.on_daemon_changed(clock.now_ns())
         for message in messages:
             now = clock.now_ns()
             self._daemon_seen_ns = now
             match message:
                 case protocol.Ready():
-                    self._core.daemon_changed(now)
+                    self._core.on_daemon_changed(now)
                     self._ready = True
                     self._service_manager.ready()
-                case Say() | Hold() | Prove():
-                    self._carry_out(self._core.obey(now, message))
+                case PublishReport() | SetLeases() | ReportEvidence():
+                    self._carry_out(self._core.handle_daemon_message(now, message))
                 case protocol.Places(places):
                     self._gates.put(places)
                 case protocol.Lifted(ips, back=True):
-                    self._core.leases.reopen(self._gates.back(ips))
+                    self._core.leases.mark_for_reopen(self._gates.back(ips))
                 case protocol.Lifted(ips):
                     self._gates.lifted(ips)
                 case protocol.Watch(pings):
-                    self._core.pings.watch(pings, now)
+                    self._core.pings.set_discovered_targets(pings, now)
                 case protocol.Clients():
-                    self._lists.send(message, self._keys.signer)
+                    self._lists.send(message, self._keys.signing_key)
                 case protocol.Retired(lacking, pid) if self._succession is not None and pid == self._succession.pid:
                     self._succession.agreed = not lacking
                     if lacking:
@@ -387,7 +400,7 @@ class Pulse:
             now = clock.now_ns()
             self._poll.unregister(child.fileno())
             self._ready = False
-            self._core.daemon_changed(now)
+            self._core.on_daemon_changed(now)
             self._child.ended(now)
 
     # -- doing ---------------------------------------------------------------------------------------------------------
@@ -395,36 +408,38 @@ class Pulse:
     def _carry_out(self, effects: list[PulseEffect]) -> None:
         for effect in effects:
             match effect:
-                case Send(beat):
-                    self._links.send(beat, self._keys.signer)
+                case SendHeartbeat(beat):
+                    self._links.send(beat, self._keys.signing_key)
                     self._tell_calm()
-                case AskPing(ping):
+                case SendPing(ping):
                     self._pinger.send(ping, clock.now_ns())
-                case Tell():
+                case ForwardEvent():
                     self._tell(effect)
-                case RenewAll(renews):
+                case RenewLeases(renews):
                     answers = self._renewed(renews)
-                    self._carry_out(self._core.gated(clock.now_ns(), answers))
-                case Rebuild():
+                    self._carry_out(self._core.on_renewal_results(clock.now_ns(), answers))
+                case RebuildGuard():
                     trouble = self._gates.rebuild()
-                    self._carry_out(self._core.leases.rebuilt(clock.now_ns(), trouble))
-                case Refresh(groups):
+                    self._carry_out(self._core.leases.on_guard_rebuilt(clock.now_ns(), trouble))
+                case RefreshAddresses(groups):
                     self._gates.refresh(groups)
-                case Shut(groups):
+                case CloseGates(groups):
                     self._gates.shut(groups)
-                case TakeOff(groups):
+                case RemoveAddresses(groups):
                     self._gates.take_off(groups)
                     print(say("pulse-abandons", groups=", ".join(groups) or "-"), file=sys.stderr)
 
-    def _renewed(self, renews: tuple[Renew, ...]) -> Answers:
+    def _renewed(self, renews: tuple[LeaseRenewal, ...]) -> RenewalResults:
         """Gates that the daemon lifted meanwhile are not lost, and the rest of their group did not lapse."""
-        answers = self._gates.renew(renews, self._core.lease.ticket_ns)
-        if {Answer.LOST, Answer.LAPSED}.isdisjoint(answers.values()):
+        answers = self._gates.renew(renews, self._core.lease_timing.token_ns)
+        if {RenewalResult.GUARD_MISSING, RenewalResult.EXPIRED}.isdisjoint(answers.values()):
             return answers
         missing = self._missing()
         for renew, answer in answers.items():
-            if (answer is Answer.LOST and not missing) or (answer is Answer.LAPSED and self._gates.is_other(renew)):
-                answers[renew] = Answer.FAILED
+            if (answer is RenewalResult.GUARD_MISSING and not missing) or (
+                answer is RenewalResult.EXPIRED and self._gates.is_other(renew)
+            ):
+                answers[renew] = RenewalResult.FAILED
         return answers
 
     def _missing(self) -> bool:
@@ -433,15 +448,15 @@ class Pulse:
             self._obey(self._child.pipe)
         return not self._gates.stands()
 
-    def _tell(self, tell: Tell) -> None:
-        if tell.calm:
+    def _tell(self, tell: ForwardEvent) -> None:
+        if tell.deferrable:
             self._calm.append(tell)
             self._gather_ns = self._gather_ns or self._together_ns
             return
         self._tell_calm()
         if self._child.pipe is not None:
-            if tell.first is not None:
-                self._child.pipe.send(tell.first)
+            if tell.preceded_by is not None:
+                self._child.pipe.send(tell.preceded_by)
             self._child.pipe.send(tell.event)
 
     def _tell_calm(self) -> None:
@@ -453,7 +468,7 @@ class Pulse:
     def _bye(self) -> None:
         """The last words again, in case a copy is lost."""
         for _ in range(BYES):
-            self._carry_out(self._core.say_bye(clock.now_ns()))
+            self._carry_out(self._core.send_goodbye(clock.now_ns()))
             select.select([], [], [], BYE_GAP_S)
 
     def _finish(self, status: int) -> None:

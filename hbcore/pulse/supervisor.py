@@ -11,7 +11,7 @@ import os
 import signal
 
 from hbcore import command
-from hbcore.engine.pulse.daemon_liveness import Lives
+from hbcore.engine.pulse.daemon_liveness import RestartThrottle
 from hbcore.host.process.spawn import spawn
 from hbcore.ipc.protocol import LIFE_SIGN, Pipe, pair
 
@@ -23,7 +23,7 @@ class Child:
 
     def __init__(self, arguments: list[str]) -> None:
         self._arguments = arguments
-        self._lives = Lives()
+        self._lives = RestartThrottle()
         self.pid = 0
         self.pipe: Pipe | None = None
         self.due_ns = 0
@@ -40,7 +40,7 @@ class Child:
             raise
         finally:
             theirs.close()
-        self._lives.born(now_ns)
+        self._lives.record_start(now_ns)
         self.pipe = Pipe(ours)
         return self.pipe
 
@@ -60,7 +60,7 @@ class Child:
         if self.pipe is not None:
             self.pipe.close()
         self.pipe = None
-        self.due_ns = self._lives.next_ns(now_ns)
+        self.due_ns = self._lives.next_start_ns(now_ns)
         self.reap()
 
     def kill(self) -> None:

@@ -12,8 +12,8 @@ from functools import partial
 from msgspec.structs import replace
 
 from hbcore.model.config import MS, SECOND
-from hbcore.model.effects import Stored
-from hbcore.model.events import Wall
+from hbcore.model.effects import StoredState
+from hbcore.model.events import WallClockRead
 from hbcore.sim import network_faults
 from hbcore.sim.cluster.daemon import UNIX, Agent, Edge
 from hbcore.sim.cluster.machine import Machine
@@ -124,7 +124,7 @@ def _renew_pause(world: World, machine: Machine, fault: Fault) -> None:
 
 def _wall(world: World, machine: Machine, fault: Fault) -> None:
     """The wall clock jumps by `amount` s."""
-    machine.tell(Wall(UNIX + machine.now + fault.amount * SECOND))
+    machine.tell(WallClockRead(UNIX + machine.now + fault.amount * SECOND))
 
 
 # -- machines ----------------------------------------------------------------------------------------------------------
@@ -140,7 +140,7 @@ def _power(world: World, machine: Machine, fault: Fault) -> Undo:
         if machine.powered:
             return
         if fault.detail == "wiped":
-            machine.kernel.stored, machine.kernel.incarnation = Stored(), 0
+            machine.kernel.stored, machine.kernel.incarnation = StoredState(), 0
         elif fault.detail == "stale":
             machine.kernel.stored = world.first_stored.get(machine.number, old)
         machine.boot()

@@ -16,14 +16,14 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.model.config import (
-    BY_ORDER,
+    MANUAL_TAKEOVER,
     RELATIONS,
     SECOND,
     Address,
     ClusterConfig,
-    Device,
+    FenceDevice,
     GroupDef,
-    Link,
+    LinkConfig,
     Media,
     Resource,
     Timing,
@@ -71,8 +71,8 @@ def cluster(nodes: int, groups: int = 1, witnesses: int = 0, heavy: int = 0) -> 
         light = number < groups - heavy
         script, weight = ("httpd", Weight.LIGHT) if light else ("mysqld", Weight.HEAVY)
         made.append(GroupDef(f"{script}{number}", prefer, (vip, Resource(script, "script", script)), weight))
-    link = Link(DEVICE, Media.MCAST, DEVICE, "225.100.0.1", 694)
-    return ClusterConfig("sim", names, (link,), (), tuple(made), Timing(), True, witness=witness)
+    link = LinkConfig(DEVICE, Media.MCAST, DEVICE, "225.100.0.1", 694)
+    return ClusterConfig("sim", names, (link,), (), tuple(made), Timing(), True, witnesses=witness)
 
 
 def controlled(config: ClusterConfig) -> ClusterConfig:
@@ -80,9 +80,9 @@ def controlled(config: ClusterConfig) -> ClusterConfig:
     return replace(config, pings=(PING,))
 
 
-def waiting(config: ClusterConfig, takeover_ns: int = BY_ORDER) -> ClusterConfig:
+def waiting(config: ClusterConfig, takeover_ns: int = MANUAL_TAKEOVER) -> ClusterConfig:
     """The same, and each group waits for its lost owner."""
-    return replace(config, groups=tuple(replace(group, takeover_ns=takeover_ns) for group in config.groups))
+    return replace(config, groups=tuple(replace(group, takeover_delay_ns=takeover_ns) for group in config.groups))
 
 
 def watched(config: ClusterConfig) -> ClusterConfig:
@@ -92,7 +92,7 @@ def watched(config: ClusterConfig) -> ClusterConfig:
 
 def fenceable(config: ClusterConfig) -> ClusterConfig:
     """The same, and each node can be switched off."""
-    return replace(config, fencing=tuple(Device(node, "fence_lab") for node in config.nodes))
+    return replace(config, fencing=tuple(FenceDevice(node, "fence_lab") for node in config.nodes))
 
 
 def related(config: ClusterConfig, kind: str) -> ClusterConfig:

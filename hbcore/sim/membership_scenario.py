@@ -30,8 +30,8 @@ def among(config: ClusterConfig, nodes: Sequence[str], *, majority: bool = False
     groups = tuple(
         replace(group, prefer=tuple(node for node in group.prefer if node in nodes)) for group in config.groups
     )
-    witness = tuple(node for node in config.witness if node in nodes)
-    return replace(config, nodes=tuple(nodes), groups=groups, witness=witness, majority=majority)
+    witness = tuple(node for node in config.witnesses if node in nodes)
+    return replace(config, nodes=tuple(nodes), groups=groups, witnesses=witness, majority=majority)
 
 
 def way(s: Stream, nodes: Sequence[str], runners: Sequence[str]) -> list[tuple[tuple[str, ...], bool]]:
@@ -126,7 +126,7 @@ def play(seed: int, watch: Callable[[World], None] | None = None) -> Played:
     s = Stream(seed, "changes")
     count = int(s.between(3, 7))
     whole = cluster(count, int(s.between(1, 3)), 1 if s.chance(0.4) else 0, 1 if s.chance(0.4) else 0)
-    steps = [among(whole, nodes, majority=strict) for nodes, strict in way(s, whole.nodes, whole.runners)]
+    steps = [among(whole, nodes, majority=strict) for nodes, strict in way(s, whole.nodes, whole.resource_nodes)]
     judge = Majority()
     ppm = tuple(s.between(-500, 500) for _ in whole.nodes)
     world = World(whole, judge, seed=seed, ppm=ppm, configs=(steps[0],) * count)
@@ -149,7 +149,7 @@ def play(seed: int, watch: Callable[[World], None] | None = None) -> Played:
 
 def _strike(change: Change, s: Stream) -> None:
     """Two nodes alone go by presumption, and have their own plays."""
-    classic = [m for m in change.world.machines if m.pulse is not None and not m.config.quorate]
+    classic = [m for m in change.world.machines if m.pulse is not None and not m.config.uses_majority]
     if len(classic) < 2:
         strike(change.world, s)
 

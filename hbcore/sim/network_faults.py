@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from hbcore.model.config import MS
-from hbcore.model.events import Carrier
+from hbcore.model.events import CarrierChanged
 from hbcore.model.heartbeat import Echo
 from hbcore.sim.cluster.machine import Machine
 from hbcore.sim.cluster.world import Noise, World
@@ -43,14 +43,14 @@ def _card(world: World, machine: Machine, fault: Fault) -> Undo:
     """detail: down | silent | no-tx | no-rx."""
     world.network.cards[machine.number, fault.device] = fault.detail
     if fault.detail == "down":
-        machine.tell(Carrier(fault.device, False))
+        machine.tell(CarrierChanged(fault.device, False))
     return lambda: card_up(world, machine, fault.device)
 
 
 def card_up(world: World, machine: Machine, device: str) -> None:
     was = world.network.cards.pop((machine.number, device), "")
     if was == "down":
-        machine.tell(Carrier(device, True))
+        machine.tell(CarrierChanged(device, True))
 
 
 def _flap(world: World, machine: Machine, fault: Fault) -> Undo:
@@ -127,9 +127,9 @@ def _replay(world: World, machine: Machine, fault: Fault) -> None:
         return
     for link, beat in list(pulse.taken):
         echo = Echo(machine.number, pulse.heart.nonce ^ 1, 1)
-        stranger = replace(beat, frame=replace(beat.frame, seq=1 << 40, echoes=(echo,), nonce=1))
+        stranger = replace(beat, header=replace(beat.header, seq=1 << 40, echoes=(echo,), nonce=1))
         for one in (beat, stranger):
-            _, tell = pulse.heart.hear(link, machine.now, one)
+            _, tell = pulse.heart.receive_heartbeat(link, machine.now, one)
             world.judge.replayed(machine, tell is not None)
     pulse.timer()
 

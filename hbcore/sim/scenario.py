@@ -15,7 +15,7 @@ from hbcore.model.config import (
     Address,
     ClusterConfig,
     GroupDef,
-    Link,
+    LinkConfig,
     Media,
     Resource,
     Timing,
@@ -118,7 +118,7 @@ def _config(s: Stream) -> ClusterConfig:
                         (("bare",), 0.8), (("plain",), 0.4)])  # fmt: skip
     groups = tuple(group(n, kind, tuple(s.pick((NAMES, NAMES[::-1])))) for n, kind in enumerate(kinds))
     wires = s.weighted([((SERVICE,), 3.5), ((SERVICE, WIRE), 4.5), ((WIRE,), 2.0)])
-    links = tuple(Link(device, Media.MCAST, device, "225.100.0.1", 694) for device in wires)
+    links = tuple(LinkConfig(device, Media.MCAST, device, "225.100.0.1", 694) for device in wires)
     timing = s.weighted(
         [(PROFILES["standard"], 7.5), (PROFILES["vm"], 1.5),
          (Timing(50 * MS, 150 * MS, 400 * MS, 5 * SECOND, 400 * MS), 1.0)]
@@ -176,7 +176,7 @@ _EFFECTS = (
 def _felt(config: ClusterConfig, capable: tuple[bool, bool]) -> dict[str, float]:
     """Without the kinds that nothing in this cluster would notice: they would count as tried."""
     addressed = any(g.addresses for g in config.groups)
-    gated = any(g.gated for g in config.groups) and any(capable)
+    gated = any(g.is_gated for g in config.groups) and any(capable)
     scripts = any(r.agent == "script" for g in config.groups for r in g.resources)
     there = {
         "ping": bool(config.pings), "foreign": addressed, "address": addressed, "agent": scripts, "service": scripts,

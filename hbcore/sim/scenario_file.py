@@ -21,7 +21,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from hbcore.model.config import MS, SECOND, ClusterConfig, Link, Media, Timing
+from hbcore.model.config import MS, SECOND, ClusterConfig, LinkConfig, Media, Timing
 from hbcore.sim import faults, scenario
 from hbcore.sim.cluster.daemon import Agent
 from hbcore.sim.cluster.world import Happened, World
@@ -68,7 +68,7 @@ def parse(text: str) -> tuple[Plan, float]:
         except (ValueError, KeyError, IndexError) as wrong:
             raise Unreadable(number, line) from wrong
     groups = tuple(scenario.group(n, kind, NAMES) for n, kind in enumerate(kinds))
-    links = tuple(Link(device, Media.MCAST, device, "225.100.0.1", 694) for device in devices)
+    links = tuple(LinkConfig(device, Media.MCAST, device, "225.100.0.1", 694) for device in devices)
     pings = () if "ping" in without else (scenario.PING,)
     config = ClusterConfig("story", NAMES, links, pings, groups, Timing(), "failback" not in without)
     guards = ("guard" not in without,) * 2

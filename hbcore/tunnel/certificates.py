@@ -17,7 +17,7 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from msgspec import Struct
 
-from hbcore.model.keys import Key, Keyring
+from hbcore.model.keys import AuthKey, Keyring
 
 PURPOSE = b"hbcore channel 1"
 # The clocks of nodes may be wrong: their certificates are valid at any time.
@@ -33,7 +33,7 @@ class Authority(Struct, frozen=True):
     certificate: bytes
 
 
-def authority(key: Key, cluster: bytes) -> Authority:
+def authority(key: AuthKey, cluster: bytes) -> Authority:
     """`cluster`: ClusterConfig.cluster_id, so that two clusters with one key stay apart."""
     seed = HKDF(SHA256(), 32, cluster, PURPOSE).derive(key.secret)
     private = Ed25519PrivateKey.from_private_bytes(seed)
@@ -45,7 +45,7 @@ def issued(node: str, cluster: bytes, keys: Keyring) -> tuple[bytes, tuple[bytes
     """This node's new private key and certificate (PEM), and the certificates of all whom it trusts (DER). `keys` has a
     signer that is not crc.
     """
-    signer = authority(keys.signer, cluster)
+    signer = authority(keys.signing_key, cluster)
     private = Ed25519PrivateKey.generate()
     secret = private.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
     own = secret + _signed(node, signer.name, private, signer.key, ca=False).public_bytes(Encoding.PEM)

@@ -28,7 +28,7 @@ from hbcore.api.schema import HelloParams, Role
 from hbcore.api.server.auth import peer_pid
 from hbcore.api.server.listener import NAME, accept, listen
 from hbcore.api.tasks import first_of
-from hbcore.model.keys import Key, Keyring, Method
+from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 from hbcore.tunnel.protocol import Listener, Setup, Trouble, path_to
 from hbcore.tunnel.tls import Trust, node_of
 
@@ -48,7 +48,7 @@ class Tunnel:
     """`addresses`: as messages.Addresses, renewed by the caller. `told`: for people."""
 
     def __init__(self, setup: Setup, told: Callable[[Trouble], None]) -> None:
-        keys = tuple(Key(key.id, Method(key.method), key.secret) for key in setup.keys)
+        keys = tuple(AuthKey(key.id, AuthMethod(key.method), key.secret) for key in setup.keys)
         self.addresses: dict[str, list[tuple[str, int]]] = {}
         self._setup = setup
         self._told = told

@@ -18,7 +18,7 @@ from hbcore.host.storage import node_state
 from hbcore.ipc import protocol
 from hbcore.links.codec import envelope
 from hbcore.model.config import ClusterConfig
-from hbcore.model.effects import Effect, Stored
+from hbcore.model.effects import Effect, StoredState
 from hbcore.model.events import Event
 from hbcore.model.keys import Keyring
 from tests.tools.golden import FILES, FOLDER, HEARTBEAT, KEY, by_tag, example
@@ -30,7 +30,7 @@ NOT_IN_DIGEST = {
     *("links", "pings", "ping_groups", "logfile", "debugfile", "logfacility", "respawn", "watchdog", "alerts"),
     *("fencing.secrets", "fencing.timeout_ns", "fencing.reboot"),
     # say only where a setting came from
-    *("chosen", "groups.where", "groups.weight_why", "groups.weight_of", "fencing.where"),
+    *("applied_defaults", "groups.location", "groups.weight_why", "groups.weight_of", "fencing.location"),
 }
 
 
@@ -55,10 +55,10 @@ def test_every_message_has_its_own_explicit_tag() -> None:
 
 
 def test_golden_heartbeat_decodes() -> None:
-    beat = envelope.decode(golden_bytes("heartbeats.txt", "udp"), Keyring(KEY.id, (KEY,)), HEARTBEAT.frame.cluster, 2)
+    beat = envelope.decode(golden_bytes("heartbeats.txt", "udp"), Keyring(KEY.id, (KEY,)), HEARTBEAT.header.cluster, 2)
     assert not isinstance(beat, envelope.Reject)
-    rules = tuple(sorted(beat.report.rules, key=lambda rule: rule.version))  # the sender rotates them
-    assert replace(beat, report=replace(beat.report, rules=rules)) == HEARTBEAT
+    rules = tuple(sorted(beat.report.overrides, key=lambda rule: rule.version))  # the sender rotates them
+    assert replace(beat, report=replace(beat.report, overrides=rules)) == HEARTBEAT
 
 
 def test_golden_ipc_messages_decode() -> None:
@@ -85,7 +85,7 @@ def test_golden_recording_decodes_and_tolerates_an_unknown_effect(tmp_path: Path
 
 def test_golden_state_file_loads(tmp_path: Path) -> None:
     (tmp_path / "state.json").write_bytes((FOLDER / "state.json").read_bytes())
-    assert node_state.load(tmp_path, 0) == (example(Stored), None)
+    assert node_state.load(tmp_path, 0) == (example(StoredState), None)
 
 
 def variants(value: Any, path: str = "") -> Iterator[tuple[str, Any]]:

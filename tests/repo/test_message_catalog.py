@@ -6,8 +6,8 @@ import ast
 import re
 import string
 
-from hbcore.engine.engine import PEER_NOTES
-from hbcore.engine.groups.lifecycle import Loss
+from hbcore.engine.engine import PEER_LOG_CODES
+from hbcore.engine.groups.lifecycle import OwnershipLoss
 from hbcore.engine.operator import planner
 from hbcore.messages import _PARTS, CATALOGUE, say
 from hbcore.model.commands import PREVIEW_ONLY
@@ -16,7 +16,19 @@ from tests.support.paths import ROOT
 PACKAGE = ROOT / "hbcore"
 ENGINE_FILES = [*(PACKAGE / "engine").rglob("*.py"), *(PACKAGE / "model").rglob("*.py")]
 ENGINE = "".join(path.read_text(encoding="utf-8") for path in ENGINE_FILES)
-CALLS = {"notes.add", "Note", "Refused", "said", "say", "alarm", "ControlError", "LabError", "LinkError", "Told"}
+CALLS = {
+    "log.add",
+    "LogEvent",
+    "Refused",
+    "CommandRefusedError",
+    "said",
+    "say",
+    "alarm",
+    "ControlError",
+    "LabError",
+    "LinkError",
+    "Told",
+}
 
 
 class Anything:
@@ -34,7 +46,7 @@ def codes() -> set[str]:
             if not isinstance(node, ast.Call) or not node.args:
                 continue
             name = getattr(node.func, "attr", getattr(node.func, "id", ""))
-            name = "notes.add" if ast.unparse(node.func).endswith(".notes.add") else name
+            name = "log.add" if ast.unparse(node.func).endswith(".log.add") else name
             first = node.args[0]
             if name in CALLS and isinstance(first, ast.Constant) and isinstance(first.value, str):
                 found.add(first.value)
@@ -70,15 +82,15 @@ def test_what_the_engine_gives_as_reasons_has_words() -> None:
         reasons |= set(re.findall(r'return "([a-z][a-z-]+)"', text))
         reasons |= set(re.findall(r'Placement\([^)]*"([a-z-]+)"\)', text))
     text = (PACKAGE / "engine/policy/two_node.py").read_text(encoding="utf-8")
-    reasons |= set(re.findall(r'"([a-z][a-z-]+)"', text[text.index("def why_not") :]))
+    reasons |= set(re.findall(r'"([a-z][a-z-]+)"', text[text.index("def explain_not_running") :]))
     reasons |= set(re.findall(r'begin_stop\(now_ns, [\w.]+, "([a-z-]+)"', text))
     reasons -= {"why-not"}
     assert reasons and not {r for r in reasons if f"why-{r}" not in CATALOGUE}
-    stops = {r for r in reasons if re.search(rf'begin_stop\([^)]*"{r}"', ENGINE)} | set(Loss)
+    stops = {r for r in reasons if re.search(rf'begin_stop\([^)]*"{r}"', ENGINE)} | set(OwnershipLoss)
     assert stops and not {r for r in stops if f"cause-{r}" not in CATALOGUE}
-    assert {code for code, _ in PEER_NOTES.values()} <= set(CATALOGUE)
-    assert {f"asked-{verb}" for verb in planner.PLANS if verb not in PREVIEW_ONLY} <= set(CATALOGUE)
-    assert {f"why-{code}" for code in Loss} <= set(CATALOGUE)
+    assert {code for code, _ in PEER_LOG_CODES.values()} <= set(CATALOGUE)
+    assert {f"asked-{verb}" for verb in planner.PLANNERS if verb not in PREVIEW_ONLY} <= set(CATALOGUE)
+    assert {f"why-{code}" for code in OwnershipLoss} <= set(CATALOGUE)
 
 
 def test_say_never_raises() -> None:

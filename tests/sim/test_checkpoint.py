@@ -34,7 +34,7 @@ def recorded(happens: Callable[[], object]) -> list[list[Beginning | Step]]:
         tape = tapes.setdefault(engine, [])
         if len(tape) % EVERY == 0:
             state = msgspec.Raw(checkpoint.encode(engine.checkpoint()))
-            tape.append(Beginning("", engine.world.me, 0, state))
+            tape.append(Beginning("", engine.state.node_name, 0, state))
         effects = STEP(engine, now_ns, *events)
         tape.append(Step(now_ns, events, effects))
         return effects
@@ -53,7 +53,7 @@ def assert_the_same(happens: Callable[[], object], path: Path) -> None:
             played = play(path)
             assert played.same, played.first or played.broke
             kinds.update(type(one).__name__ for step in part if isinstance(step, Step) for one in step.effects)
-    assert kinds["Say"] and kinds["Run"] and kinds["Persist"]
+    assert kinds["PublishReport"] and kinds["RunOperation"] and kinds["PersistState"]
 
 
 @pytest.mark.parametrize("seed", range(3))

@@ -24,7 +24,7 @@ def _happened(seed: int) -> list[object]:
 @pytest.mark.parametrize("seed", SEEDS)
 def test_it_decides_the_same(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     looks = [0, 0]
-    awake = Engine._awake
+    awake = Engine._awake_groups
 
     def seldom(engine: Engine, named: set[str], now_ns: int) -> list[Group]:
         found = awake(engine, named, now_ns)
@@ -32,11 +32,11 @@ def test_it_decides_the_same(seed: int, monkeypatch: pytest.MonkeyPatch) -> None
         return found
 
     def always(engine: Engine, named: set[str], now_ns: int) -> list[Group]:
-        looks[1] += len(engine.world.groups)
-        return list(engine.world.groups.values())
+        looks[1] += len(engine.state.groups)
+        return list(engine.state.groups.values())
 
-    monkeypatch.setattr(Engine, "_awake", seldom)
+    monkeypatch.setattr(Engine, "_awake_groups", seldom)
     rested = _happened(seed)
-    monkeypatch.setattr(Engine, "_awake", always)
+    monkeypatch.setattr(Engine, "_awake_groups", always)
     assert rested == _happened(seed)
     assert looks[0] < looks[1]

@@ -14,10 +14,10 @@ from msgspec.structs import replace
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups import address_probe
 from hbcore.engine.policy import ownership_transfer, two_node_table
-from hbcore.engine.policy.two_node_table import Act, Row
+from hbcore.engine.policy.two_node_table import DecisionRow, TableAction
 from hbcore.engine.pulse import leases
-from hbcore.model.heartbeat import Beat, Echo, Stand
-from hbcore.model.timing import Evidence, lease_of
+from hbcore.model.heartbeat import Echo, Heartbeat, OwnershipState
+from hbcore.model.timing import LeaseEvidence, compute_lease_timing
 from hbcore.sim import scenario_file
 from hbcore.sim.cluster.kernel import Kernel
 from tests.sim.model import pair as pairs
@@ -89,7 +89,7 @@ def test_without_a_ping_node_a_full_cut_splits_and_that_is_h3() -> None:
 
 def without(*rows: str) -> Callable[[pytest.MonkeyPatch], None]:
     def patch(monkeypatch: pytest.MonkeyPatch) -> None:
-        for half in ("OWNER", "OTHER"):
+        for half in ("OWNER_ROWS", "NON_OWNER_ROWS"):
             monkeypatch.setattr(
                 two_node_table, half, tuple(r for r in getattr(two_node_table, half) if r.name not in rows)
             )
@@ -100,23 +100,26 @@ def without(*rows: str) -> Callable[[pytest.MonkeyPatch], None]:
 def no_control_asked(monkeypatch: pytest.MonkeyPatch) -> None:
     """Each backs the other: who has no control does not ask, so it never learns that the address is free (row S0)."""
     without("S4")(monkeypatch)
-    monkeypatch.setattr(Engine, "_mute", lambda engine, group, now_ns: False)
+    monkeypatch.setattr(Engine, "_is_probing_suppressed", lambda engine, group, now_ns: False)
 
 
 def never_claims(monkeypatch: pytest.MonkeyPatch) -> None:
-    rows = (Row(r.name, r.when, Act.WAIT) if r.name == "S5" else r for r in two_node_table.OTHER)
-    monkeypatch.setattr(two_node_table, "OTHER", tuple(rows))
+    rows = (
+        DecisionRow(r.name, r.condition, TableAction.WAIT) if r.name == "S5" else r
+        for r in two_node_table.NON_OWNER_ROWS
+    )
+    monkeypatch.setattr(two_node_table, "NON_OWNER_ROWS", tuple(rows))
 
 
 def taken_back_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(ownership_transfer, "VETO_PACE_NS", -address_probe.ROUND_NS)
+    monkeypatch.setattr(ownership_transfer, "VETO_INTERVAL_NS", -address_probe.ROUND_NS)
 
 
 def lease_without_end(monkeypatch: pytest.MonkeyPatch) -> None:
-    def until(now_ns: int, length_ns: int, evidence: Evidence, *, alone: bool, controlled: bool) -> int:
+    def until(now_ns: int, length_ns: int, evidence: LeaseEvidence, *, alone: bool, controlled: bool) -> int:
         return now_ns + length_ns
 
-    monkeypatch.setattr(leases, "renewed_until", until)
+    monkeypatch.setattr(leases, "compute_lease_expiry", until)
 
 
 def gate_always_open(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -155,7 +158,7 @@ def test_no_field_of_the_engine_is_forgotten() -> None:
 
 
 def test_the_timing_is_one_that_the_lease_accepts_and_a_tick_is_a_beat() -> None:
-    lease = lease_of(TIMING)
+    lease = compute_lease_timing(TIMING)
     assert lease.keepalive_ns == TICK and lease.lease_ns % TICK and lease.deadtime_ns % TICK
     assert (lease.lease_ns // TICK, lease.deadtime_ns // TICK) == (2, 4)  # the first tick after each: 3 and 5
 
@@ -199,7 +202,7 @@ def _event(pair: Pair, state: pairs.State, chance: random.Random, stopped: list[
     return chance.choice([*pair.faults(state), *pair.heals(state), *pair.heals(state)])
 
 
-def _strike(pair: Pair, nodes: tuple[Node, Node], event: Event, now: int, said: list[Beat]) -> list[Beat]:
+def _strike(pair: Pair, nodes: tuple[Node, Node], event: Event, now: int, said: list[Heartbeat]) -> list[Heartbeat]:
     what, which = event
     if what in ("break", "heal"):
         return said
@@ -211,7 +214,7 @@ def _strike(pair: Pair, nodes: tuple[Node, Node], event: Event, now: int, said: 
         if other.heart is not None:
             pair.codec.elder(other)
         if which == pair.first:  # what is on its way speaks to the life before
-            return [replace(b, frame=replace(b.frame, echoes=tuple(map(_before, b.frame.echoes)))) for b in said]
+            return [replace(b, header=replace(b.header, echoes=tuple(map(_before, b.header.echoes)))) for b in said]
     else:
         node.run = {"freeze": Running.FROZEN, "thaw": Running.PULSE_FIRST}.get(what, Running.DAEMON_FIRST)
     return said
@@ -257,9 +260,11 @@ def test_who_has_the_key_can_forge_a_release_and_that_is_h7() -> None:
     owner, victim = (machine.pulse for machine in world.machines)
     assert world.owners("heavy0") == [0] and owner is not None and victim is not None
     link, last = victim.taken[-1]
-    words = tuple(replace(w, stand=Stand.RELEASED, epoch=w.epoch + 1, ready=False) for w in last.report.groups)
-    frame = replace(last.frame, seq=owner.heart.export().seq + 1)
-    victim.arrive(link, replace(last, frame=frame, report=replace(last.report, groups=words)))
+    words = tuple(
+        replace(w, ownership=OwnershipState.RELEASED, epoch=w.epoch + 1, ready=False) for w in last.report.groups
+    )
+    frame = replace(last.header, seq=owner.heart.export_state().seq + 1)
+    victim.arrive(link, replace(last, header=frame, report=replace(last.report, groups=words)))
     world.run(3)
     judge.look()
     assert [o.group for o in judge.overlaps] == ["heavy0"] and judge.overlaps[0].until_ns

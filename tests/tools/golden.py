@@ -17,29 +17,40 @@ from msgspec import inspect
 from msgspec.structs import replace
 
 from hbcore.engine.checkpoint import Checkpoint
-from hbcore.engine.operator.overrides import RuleBook
+from hbcore.engine.operator.overrides import OverrideSet
 from hbcore.history import recording_format
 from hbcore.host.storage import atomic_file, config_versions, node_state
 from hbcore.ipc import protocol
 from hbcore.links.codec import cobs, envelope, serial_payload, tcp_flows
 from hbcore.lvs import control_socket
-from hbcore.model.config import Address, Care, ClusterConfig, Device, GroupDef, Guard, OnFail, Resource, Timing, Weight
-from hbcore.model.effects import Effect, Stored
+from hbcore.model.config import (
+    Address,
+    ClusterConfig,
+    FenceDevice,
+    GroupDef,
+    GuardMode,
+    OnFail,
+    Resource,
+    ResourcePolicy,
+    Timing,
+    Weight,
+)
+from hbcore.model.effects import Effect, StoredState
 from hbcore.model.events import Event
 from hbcore.model.heartbeat import (
-    Beat,
+    Connectivity,
     Echo,
-    Frame,
     GroupReport,
-    Mode,
+    GroupRunState,
+    Heartbeat,
+    HeartbeatHeader,
+    InterfaceInfo,
+    NodeMode,
     NodeReport,
-    Rule,
-    Service,
-    Stand,
-    State,
-    Verdict,
+    Override,
+    OwnershipState,
 )
-from hbcore.model.keys import Key, Method
+from hbcore.model.keys import AuthKey, AuthMethod
 from hbcore.model.tcp_flows import Flow
 from hbcore.tunnel.protocol import Addresses, Setup, Trouble
 from tests.support.paths import ROOT
@@ -47,43 +58,43 @@ from tests.support.paths import ROOT
 FOLDER = ROOT / "tests/data/golden"
 
 RULES = (
-    Rule("mode", "node1", "standby", 1, 1_753_000_000, 1_753_003_600, "anna", "kernel update"),
-    Rule("run", "web", "stopped", 2),
-    Rule("pin", "web", "node2", 3),
-    Rule("clear", "web", "cleared", 4),
-    Rule("off", "node3", "77", 5),
-    Rule("reserved", "web", "node1", 6),
+    Override("mode", "node1", "standby", 1, 1_753_000_000, 1_753_003_600, "anna", "kernel update"),
+    Override("run", "web", "stopped", 2),
+    Override("pin", "web", "node2", 3),
+    Override("clear", "web", "cleared", 4),
+    Override("off", "node3", "77", 5),
+    Override("reserved", "web", "node1", 6),
 )
 GROUPS = (  # every value of every enumeration, and every flag
-    GroupReport(1, Stand.NONE, 11, 21, False, State.STOPPED, False, Verdict.NONE),
-    GroupReport(2, Stand.CLAIMS, 12, 22, False, State.STARTING, True, Verdict.OK, 1),
-    GroupReport(3, Stand.HOLDS, 2**40, 23, False, State.STARTED, True, Verdict.NO, 2, True),
-    GroupReport(4, Stand.RELEASED, 14, 24, False, State.STOPPING, False, Verdict.SUSPENDED),
-    GroupReport(5, Stand.NONE, 15, 25, True, State.FAILED),
-    GroupReport(6, Stand.HOLDS, 16, 26, True, State.BLOCKED),
-    GroupReport(7, Stand.NONE, 17, 27, False, State.UNKNOWN),
+    GroupReport(1, OwnershipState.NONE, 11, 21, False, GroupRunState.STOPPED, False, Connectivity.NONE),
+    GroupReport(2, OwnershipState.CLAIMS, 12, 22, False, GroupRunState.STARTING, True, Connectivity.OK, 1),
+    GroupReport(3, OwnershipState.HOLDS, 2**40, 23, False, GroupRunState.STARTED, True, Connectivity.FAILED, 2, True),
+    GroupReport(4, OwnershipState.RELEASED, 14, 24, False, GroupRunState.STOPPING, False, Connectivity.SUSPENDED),
+    GroupReport(5, OwnershipState.NONE, 15, 25, True, GroupRunState.FAILED),
+    GroupReport(6, OwnershipState.HOLDS, 16, 26, True, GroupRunState.BLOCKED),
+    GroupReport(7, OwnershipState.NONE, 17, 27, False, GroupRunState.UNKNOWN),
 )
-INTERFACES = (Service(b"\2\0\0\0\0\1", "192.0.2.1"), Service(b"\2\0\0\0\0\2", "2001:db8::1"))
-HEARTBEAT = Beat(
-    Frame(b"cluster1", 1, 1_753_000_000, 3, 5, 2**63 + 5, (Echo(0, 2**62 + 77, 4, 45_000),)),
-    NodeReport(Mode.ONLINE, 0xABCDEF12, GROUPS, INTERFACES, 0xABCDEF01, RULES, "1.2.3", 500),
+INTERFACES = (InterfaceInfo(b"\2\0\0\0\0\1", "192.0.2.1"), InterfaceInfo(b"\2\0\0\0\0\2", "2001:db8::1"))
+HEARTBEAT = Heartbeat(
+    HeartbeatHeader(b"cluster1", 1, 1_753_000_000, 3, 5, 2**63 + 5, (Echo(0, 2**62 + 77, 4, 45_000),)),
+    NodeReport(NodeMode.ONLINE, 0xABCDEF12, GROUPS, INTERFACES, 0xABCDEF01, RULES, "1.2.3", 500),
     tuple(range(100, 107)),
 )
-KEY = Key(1, Method.SHA256, b"secret")
+KEY = AuthKey(1, AuthMethod.SHA256, b"secret")
 
 RESOURCES = (
     Resource("ip", "address", "IPaddr", ("192.0.2.9/24",), Address("192.0.2.9", 24, "eth0", "192.0.2.255")),
-    Resource("httpd", "script", "apache", ("a", "é"), None, Care(1, 2, 3, 4, 5, 6, OnFail.MOVE)),
-    Resource("mail", "ocf", "MailTo", (), None, Care(7, 8, 9, 10, 11, 12, OnFail.IGNORE)),
+    Resource("httpd", "script", "apache", ("a", "é"), None, ResourcePolicy(1, 2, 3, 4, 5, 6, OnFail.MOVE)),
+    Resource("mail", "ocf", "MailTo", (), None, ResourcePolicy(7, 8, 9, 10, 11, 12, OnFail.IGNORE)),
 )
 GROUP = GroupDef(
     "web",
     ("node2", "node1"),
     RESOURCES,
     Weight.LIGHT,
-    guard=Guard.REQUIRED,
+    guard=GuardMode.REQUIRED,
     title="shop",
-    takeover_ns=9,
+    takeover_delay_ns=9,
     failback=False,
     together=("a",),
     apart=("b",),
@@ -96,8 +107,8 @@ CONFIG = ClusterConfig(
     (),
     (GROUP,),
     Timing(1, 2, 3, 4, 5, 6, 7, 8),
-    witness=("node3",),
-    fencing=(Device("node1", "fence_ipmilan", (("ip", "192.0.2.7"),), together=1),),
+    witnesses=("node3",),
+    fencing=(FenceDevice("node1", "fence_ipmilan", (("ip", "192.0.2.7"),), batch=1),),
 )
 
 
@@ -146,15 +157,24 @@ def by_tag(union: Any) -> dict[str, Any]:
 def heartbeats() -> Iterator[str]:
     """Yield UDP heartbeats, serial frames and a connection list, in hex."""
     yield f"udp {envelope.encode(HEARTBEAT, KEY).hex()}"
-    for method in (Method.CRC, Method.MD5, Method.SHA1):
-        yield f"udp-{method} {envelope.encode(Beat(HEARTBEAT.frame, NodeReport()), replace(KEY, method=method)).hex()}"
-    modes = (Mode.JOINING, Mode.ONLINE, Mode.STANDBY, Mode.LEAVING, Mode.BYE, Mode.UNMANAGED, Mode.REFUSED)
+    for method in (AuthMethod.CRC, AuthMethod.MD5, AuthMethod.SHA1):
+        datagram = envelope.encode(Heartbeat(HEARTBEAT.header, NodeReport()), replace(KEY, method=method))
+        yield f"udp-{method} {datagram.hex()}"
+    modes = (
+        NodeMode.JOINING,
+        NodeMode.ONLINE,
+        NodeMode.STANDBY,
+        NodeMode.LEAVING,
+        NodeMode.BYE,
+        NodeMode.UNMANAGED,
+        NodeMode.REFUSED,
+    )
     for number, mode in enumerate(modes):
-        yield f"udp-mode-{number} {envelope.encode(Beat(HEARTBEAT.frame, NodeReport(mode)), KEY).hex()}"
+        yield f"udp-mode-{number} {envelope.encode(Heartbeat(HEARTBEAT.header, NodeReport(mode)), KEY).hex()}"
     yield f"serial {cobs.frame(serial_payload.encode(HEARTBEAT, KEY, rich=False)).hex()}"
     yield f"serial-full {cobs.frame(serial_payload.encode(HEARTBEAT, KEY, rich=True)).hex()}"
     flows = (("192.0.2.9", (Flow(80, bytes([192, 0, 2, 50]), 40_000),)),)
-    (page,) = tcp_flows.encode(1, HEARTBEAT.frame.life, 7, flows, HEARTBEAT.frame.cluster, KEY)
+    (page,) = tcp_flows.encode(1, HEARTBEAT.header.incarnation_key, 7, flows, HEARTBEAT.header.cluster, KEY)
     yield f"connections {page.hex()}"
 
 
@@ -166,8 +186,8 @@ def digests() -> Iterator[str]:
     yield f"cluster-defaults {ClusterConfig('cluster1', ('node1', 'node2'), (), (), (plain,)).digest():08x}"
     yield f"group {GROUP.digest():08x}"
     yield f"group-defaults {plain.digest():08x}"
-    yield f"group-guard-off {replace(plain, guard=Guard.OFF).digest():08x}"
-    yield f"overrides {RuleBook(RULES).digest():08x}"
+    yield f"group-guard-off {replace(plain, guard=GuardMode.OFF).digest():08x}"
+    yield f"overrides {OverrideSet(RULES).digest():08x}"
     yield f"files {config_versions.digest({name: name.encode() for name in config_versions.NAMES})}"
 
 
@@ -193,7 +213,7 @@ def recording_lines() -> Iterator[str]:
 
 def _state_file(name: str) -> Iterator[str]:
     with TemporaryDirectory() as folder:
-        node_state.save(Path(folder), example(Stored))
+        node_state.save(Path(folder), example(StoredState))
         node_state.keep(Path(folder), 1_753_000_000)
         yield (Path(folder) / name).read_text()
 
@@ -201,7 +221,7 @@ def _state_file(name: str) -> Iterator[str]:
 def schema() -> Iterator[str]:
     """Yield every serialised key with its type. Covers what examples miss: enumerations, and optional keys."""
     roots = {
-        "state.json": Stored,
+        "state.json": StoredState,
         "state-envelope": atomic_file.Envelope,
         "state-lost": atomic_file.Kept,
         "config-version": config_versions.Version,

@@ -88,7 +88,7 @@ def _at_home(one: Problem, made: Path, folder: Path) -> Problem:
 
 
 def _found(one: Problem) -> Found:
-    place = one.where.file + (f":{one.where.line}" if one.where.line else "")
+    place = one.location.file + (f":{one.location.line}" if one.location.line else "")
     severity: Any = str(one.severity)
     about = [value for _, value in one.args if value]
     return Found(severity=severity, code=one.code, text=say(one.code, **dict(one.args)), place=place, about=about)

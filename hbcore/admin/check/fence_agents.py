@@ -17,10 +17,12 @@ def problems(config: ClusterConfig) -> tuple[Problem, ...]:
     found = Findings("hbcore.yaml")
     for device in config.fencing:
         if shutil.which(device.agent, path=FOLDERS) is None:
-            found.warning(device.where.line, "fencing-missing", agent=device.agent, node=device.node)
+            found.warning(device.location.line, "fencing-missing", agent=device.agent, node=device.node)
         for _, path in device.secrets:
             try:
                 secret_of(path)
             except OSError as error:
-                found.warning(device.where.line, "fencing-file", path=path, node=device.node, why=error.strerror or "")
+                found.warning(
+                    device.location.line, "fencing-file", path=path, node=device.node, why=error.strerror or ""
+                )
     return found.close()

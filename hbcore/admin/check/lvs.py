@@ -29,10 +29,10 @@ def problems(config: ClusterConfig, folder: Path) -> tuple[Problem, ...]:
             if not isinstance(agent, Agent) or agent.kind is not Kind.DIRECTOR:
                 continue
             if agent.path == NO_FILE:
-                told.note(group.where.line, "lvs-swap", word=resource.kind)
+                told.note(group.location.line, "lvs-swap", word=resource.kind)
                 continue
             if groups.setdefault(agent.path, group) is not group:
-                told.error(group.where.line, "lvs-shared", file=agent.path, other=groups[agent.path].name)
+                told.error(group.location.line, "lvs-shared", file=agent.path, other=groups[agent.path].name)
                 continue
             found += _of(agent.path, folder, group)
     return (*told.close(), *(_kernel(next(iter(groups))) if groups else ()), *found)

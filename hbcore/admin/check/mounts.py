@@ -28,7 +28,7 @@ def problems(config: ClusterConfig, fstab: Path = FSTAB, kinds: Collection[str] 
     at_boot = set(_mounted_at_boot(fstab))
     folders: dict[str, GroupDef] = {}
     for mount in mounts(config.groups):
-        line = mount.group.where.line
+        line = mount.group.location.line
         if mount.kind and mount.kind not in KINDS:
             kinds = mountable() if kinds is None else kinds
             if mount.kind not in kinds:

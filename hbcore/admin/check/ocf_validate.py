@@ -55,7 +55,7 @@ async def _all(config: ClusterConfig, folder: Path, but: Collection[Resource]) -
             async with turn:
                 said = await _said(agent, resource, told, Path(scratch), places.ocf_root)
             if said and not any(place in said for place in away):  # it lies on a disk that the group brings
-                found.warning(group.where.line, "agent-complains", resource=resource.name, said=said)
+                found.warning(group.location.line, "agent-complains", resource=resource.name, said=said)
 
         asked = [(g, r) for g in config.groups for r in g.resources if r.address is None and r not in but]
         await asyncio.gather(*(ask(group, resource) for group, resource in asked))

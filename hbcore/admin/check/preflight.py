@@ -29,7 +29,7 @@ from hbcore.config.load import load
 from hbcore.config.parsers.haresources import is_secret
 from hbcore.config.syntax.lines import Findings, nearest
 from hbcore.config.syntax.values import show
-from hbcore.engine.groups.log_buffer import listed
+from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.host.net import vip_placement
 from hbcore.host.net.procfs_net import (
     PROC,
@@ -51,19 +51,19 @@ from hbcore.host.net.real_server import SILENT
 from hbcore.host.process import realtime
 from hbcore.messages import say
 from hbcore.model.config import (
-    CARE,
+    DEFAULT_RESOURCE_POLICY,
     SECOND,
     Address,
     ClusterConfig,
     GroupDef,
-    Guard,
-    Link,
+    GuardMode,
+    LinkConfig,
     Problem,
     Resource,
     Severity,
 )
 from hbcore.model.keys import Keyring
-from hbcore.model.timing import STANDARD, real_time
+from hbcore.model.timing import STANDARD, needs_realtime
 
 SLOW_NS = 10 * SECOND  # heartbeat's tutorials say 30 s; profile wan has 5 s
 
@@ -94,7 +94,7 @@ def examine(config_dir: Path, node: str | None = None, *, here: bool = True, pro
     config, draft = loaded.config, loaded.draft
     me = (node or os.uname().nodename).lower()
     if draft is not None:  # one run tells all that can be told, whatever is wrong first
-        mine = _of_witness(draft) if here and me in draft.witness else draft
+        mine = _of_witness(draft) if here and me in draft.witnesses else draft
         scripts, lost = _scripts(mine, config_dir, here)
         problems += (*lost, *(_programs(draft) if here else ()))
         if here and me in draft.nodes:
@@ -113,7 +113,7 @@ def examine(config_dir: Path, node: str | None = None, *, here: bool = True, pro
         if here and me in config.nodes and not failed(problems):
             problems += (*_fixed(config, proc), *_answering(config, proc), *_unguarded(mine))
     config = None if failed(problems) else config
-    if draft is not None and any(group.director for group in draft.groups):
+    if draft is not None and any(group.is_director for group in draft.groups):
         from hbcore.admin.check import lvs  # with libraries that only those need who balance
 
         problems += lvs.problems(draft, config_dir)
@@ -132,7 +132,7 @@ def own_name() -> str:
 
 def place(problem: Problem) -> tuple[str, int]:
     """The key to sort problems by: file, then line."""
-    return problem.where.file, problem.where.line
+    return problem.location.file, problem.location.line
 
 
 def failed(problems: Iterable[Problem]) -> bool:
@@ -144,9 +144,9 @@ def render(problems: Iterable[Problem], prefix: str = "") -> list[str]:
     """`file:line: severity: message` lines, as compilers write them. `prefix`: e.g. "/etc/ha.d/"."""
     lines = []
     for problem in problems:
-        file = problem.where.file
+        file = problem.location.file
         place = (file if file.startswith("/") else prefix + file) + (
-            f":{problem.where.line}" if problem.where.line else ""
+            f":{problem.location.line}" if problem.location.line else ""
         )
         lines.append(f"{place}: {say(f'severity-{problem.severity}')}: {say(problem.code, **dict(problem.args))}")
     return lines
@@ -156,8 +156,8 @@ def as_json(problems: Iterable[Problem]) -> list[dict[str, str | int]]:
     """The same, for `--json`: file, line (0: the file as a whole), severity, code, text."""
     return [
         {
-            "file": p.where.file,
-            "line": p.where.line,
+            "file": p.location.file,
+            "line": p.location.line,
             "severity": str(p.severity),
             "code": p.code,
             "text": say(p.code, **dict(p.args)),
@@ -175,24 +175,24 @@ def _told(config: ClusterConfig) -> list[Problem]:
     if not config.pings:
         ha.warning(0, "no-control")
     if len(wires := {link.device for link in config.links}) == 1:
-        ha.note(0, "one-link-of-many" if config.quorate else "one-link", device=next(iter(wires)))
+        ha.note(0, "one-link-of-many" if config.uses_majority else "one-link", device=next(iter(wires)))
     deadtime_ns = config.timing.deadtime_ns
-    if deadtime_ns >= SLOW_NS and "deadtime" not in (c.option for c in config.chosen):
+    if deadtime_ns >= SLOW_NS and "deadtime" not in (c.option for c in config.applied_defaults):
         ha.note(0, "deadtime-slow", deadtime=show(deadtime_ns), ours=show(STANDARD.deadtime_ns))
-    if other := [c for c in config.chosen if c.ours != c.heartbeats]:
-        listed = ", ".join(f"{c.option} {c.ours} ({c.heartbeats})" for c in other)
-        ha.note(0, "chosen", profile=config.chosen[0].profile, listed=listed)
+    if other := [c for c in config.applied_defaults if c.value != c.heartbeat_default]:
+        listed = ", ".join(f"{c.option} {c.value} ({c.heartbeat_default})" for c in other)
+        ha.note(0, "chosen", profile=config.applied_defaults[0].profile, listed=listed)
     if config.logfile and not os.path.isdir(os.path.dirname(config.logfile)):
         ha.warning(0, "log-no-folder", path=config.logfile, folder=os.path.dirname(config.logfile))
     res = Findings("haresources")
     for group in config.groups:
         why = say(group.weight_why, of=group.weight_of)
         if group.weight_why == "weight-unknown-agent":
-            res.note(group.where.line, "group-weight-unknown", group=group.name, weight=group.weight, why=why)
+            res.note(group.location.line, "group-weight-unknown", group=group.name, weight=group.weight, why=why)
         else:
-            res.note(group.where.line, "group-weight", group=group.name, weight=group.weight, why=why)
-        if group.guard is Guard.OFF and group.can_be_gated:
-            res.warning(group.where.line, "guard-off", group=group.name)
+            res.note(group.location.line, "group-weight", group=group.name, weight=group.weight, why=why)
+        if group.guard is GuardMode.OFF and group.can_be_gated:
+            res.warning(group.location.line, "guard-off", group=group.name)
     return [*ha.close(), *res.close()]
 
 
@@ -205,7 +205,7 @@ def _secrets(config: ClusterConfig, config_dir: Path) -> tuple[Problem, ...]:
             for group in config.groups:
                 for resource in group.resources:
                     if any(map(is_secret, resource.args)):
-                        found.warning(group.where.line, "secret-readable", resource=resource.name, path=path)
+                        found.warning(group.location.line, "secret-readable", resource=resource.name, path=path)
     return found.close()
 
 
@@ -219,11 +219,11 @@ def _scripts(config: ClusterConfig, config_dir: Path, here: bool) -> tuple[dict[
             agent = find(resource, places)
             if isinstance(agent, Agent):
                 scripts[resource.kind] = agent.path
-                judge(agent, resource, group.where.line, found)
+                judge(agent, resource, group.location.line, found)
                 _patience(agent, resource, group, found)
             elif resource.kind not in lost and (here or (resource.agent == "script" and agent.path)):
                 lost.add(resource.kind)
-                lost_agent(agent, group.where.line, config_dir, found)
+                lost_agent(agent, group.location.line, config_dir, found)
     return scripts, found.close()
 
 
@@ -235,13 +235,18 @@ def judge(agent: Agent, resource: Resource, line: int, found: Findings) -> None:
 
 def _patience(agent: Agent, resource: Resource, group: GroupDef, found: Findings) -> None:
     """Where a unit may take longer than we wait: a database that recovers may need that, and would start on no node."""
-    if agent.kind is Kind.SYSTEMD and resource.care.start_ns == CARE.start_ns:
+    if agent.kind is Kind.SYSTEMD and resource.policy.start_ns == DEFAULT_RESOURCE_POLICY.start_ns:
         seconds = metadata.granted(agent.path, UNIT_DIRS).get("start", 0)
-        if seconds * SECOND > CARE.start_ns:
+        if seconds * SECOND > DEFAULT_RESOURCE_POLICY.start_ns:
             found.warning(
-                group.where.line, "unit-patience", unit=agent.name, seconds=seconds, ours=CARE.start_ns // SECOND,
-                group=group.name, resource=resource.name,
-            )  # fmt: skip
+                group.location.line,
+                "unit-patience",
+                unit=agent.name,
+                seconds=seconds,
+                ours=DEFAULT_RESOURCE_POLICY.start_ns // SECOND,
+                group=group.name,
+                resource=resource.name,
+            )
 
 
 def _trusted(path: Path, line: int, found: Findings) -> None:
@@ -290,7 +295,7 @@ def _programs(config: ClusterConfig) -> tuple[Problem, ...]:
     for wanted in config.respawn:
         program = wanted.argv[0]
         if not os.path.isfile(program) or not os.access(program, os.X_OK):
-            found.error(wanted.where.line, "respawn-no-program", program=program)
+            found.error(wanted.location.line, "respawn-no-program", program=program)
     return found.close()
 
 
@@ -303,7 +308,7 @@ def _users(config: ClusterConfig) -> tuple[Problem, ...]:
         except KeyError:
             near = nearest(wanted.user, [entry.pw_name for entry in pwd.getpwall()])
             found.warning(
-                wanted.where.line, "respawn-no-user-near" if near else "respawn-no-user", user=wanted.user,
+                wanted.location.line, "respawn-no-user-near" if near else "respawn-no-user", user=wanted.user,
                 program=wanted.argv[0], near=near or "",
             )  # fmt: skip
     return found.close()
@@ -317,18 +322,18 @@ def _network(config: ClusterConfig, proc: Path) -> list[Problem]:
     subnets = own_subnets(proc)
     ha, res = Findings("ha.cf"), Findings("haresources")
     for link in config.links:
-        if not link.on_network:
+        if not link.is_network:
             _line(link, ha)
         elif link.device not in devices:
             near = _instead(link.device, config, devices, subnets)
-            _missing(link.device, near, devices, "device-missing", link.where.line, ha)
+            _missing(link.device, near, devices, "device-missing", link.location.line, ha)
         elif whole := port_of(link.device):
-            ha.warning(link.where.line, "device-port", device=link.device, whole=whole)
+            ha.warning(link.location.line, "device-port", device=link.device, whole=whole)
     for link in config.links:
-        if link.to_peer and not _within_reach(link, subnets) and link.device not in routed(link.target, proc):
-            ha.warning(link.where.line, "ucast-no-subnet", device=link.device, target=link.target)
+        if link.is_unicast and not _within_reach(link, subnets) and link.device not in routed(link.target, proc):
+            ha.warning(link.location.line, "ucast-no-subnet", device=link.device, target=link.target)
     own = own_addresses(proc)
-    for ip in dict.fromkeys(ip.partition("%")[0] for ping in config.pings for ip in config.asked(ping)):
+    for ip in dict.fromkeys(ip.partition("%")[0] for ping in config.pings for ip in config.ping_addresses(ping)):
         if ip in own:
             ha.error(0, "ping-is-own", word=ip)
     for group in config.groups:
@@ -338,25 +343,27 @@ def _network(config: ClusterConfig, proc: Path) -> list[Problem]:
             if device is None or device not in devices:
                 homeless.setdefault(device, []).append(address.ip)
             elif whole := port_of(device):
-                res.warning(group.where.line, "device-port", device=device, whole=whole)
+                res.warning(group.location.line, "device-port", device=device, whole=whole)
             elif wider := _wider(address, device, subnets):
                 res.warning(
-                    group.where.line, "vip-wide", ip=address.ip, mask=address.prefix, device=device, subnet=wider,
+                    group.location.line, "vip-wide", ip=address.ip, mask=address.prefix, device=device, subnet=wider,
                     right=wider.prefixlen,
                 )  # fmt: skip
             elif ":" in address.ip:
                 if not speaks_ipv6(device, proc):
-                    res.warning(group.where.line, "ipv6-off", ip=address.ip, device=device)
+                    res.warning(group.location.line, "ipv6-off", ip=address.ip, device=device)
             elif silent := _silent(device, arp_ignore(device, proc)):
-                res.warning(group.where.line, "arp-ignore", ip=address.ip, device=device, value=silent)
+                res.warning(group.location.line, "arp-ignore", ip=address.ip, device=device, value=silent)
             elif answers_for_all(device, proc):
-                res.warning(group.where.line, "arp-proxy", ip=address.ip, device=device)
+                res.warning(group.location.line, "arp-proxy", ip=address.ip, device=device)
         for device, ips in homeless.items():
             if device is None:
-                res.warning(group.where.line, "vip-no-subnet", ip=listed(ips))
+                res.warning(group.location.line, "vip-no-subnet", ip=abbreviate_names(ips))
             else:
                 near = _instead(device, config, devices, subnets)
-                _missing(device, near, devices, "vip-device-missing", group.where.line, res, ip=listed(ips))
+                _missing(
+                    device, near, devices, "vip-device-missing", group.location.line, res, ip=abbreviate_names(ips)
+                )
     return [*ha.close(), *res.close()]
 
 
@@ -364,7 +371,7 @@ def _instead(device: str, config: ClusterConfig, devices: Sequence[str], subnets
     """What a missing device is probably called here, since cards get other names by a new system or on another machine:
     the one whose network has the addresses that the files put on the missing one. Else one whose name is similar.
     """
-    there = [link.target for link in config.links if link.to_peer and link.device == device]
+    there = [link.target for link in config.links if link.is_unicast and link.device == device]
     there += [address.ip for group in config.groups for address in group.addresses if address.device == device]
     return next(filter(None, (device_of(ip, subnets) for ip in there)), "") or vip_placement.meant(device, devices)
 
@@ -390,27 +397,27 @@ def _wider(address: Address, device: str, subnets: Subnets) -> IPv4Network | IPv
     return own if own is not None and address.prefix is not None and address.prefix < own.prefixlen else None
 
 
-def _within_reach(link: Link, subnets: Subnets) -> bool:
+def _within_reach(link: LinkConfig, subnets: Subnets) -> bool:
     """Whether the other node is in a subnet of this device. A device without an address may still get one."""
     here = [net for net, device in subnets if device == link.device and (net.version == 6) is (":" in link.target)]
     target = ip_address(link.target)
     return not here or target.is_link_local or any(target in net for net in here)
 
 
-def _line(link: Link, found: Findings) -> None:
+def _line(link: LinkConfig, found: Findings) -> None:
     """A serial line. One that is not there may come (an adapter), and is looked for all the time."""
     try:
         if not stat.S_ISCHR(os.stat(link.device).st_mode):
-            found.error(link.where.line, "serial-no-line", device=link.device)
+            found.error(link.location.line, "serial-no-line", device=link.device)
         elif not os.access(link.device, os.R_OK | os.W_OK):
-            found.warning(link.where.line, "serial-no-right", device=link.device)
+            found.warning(link.location.line, "serial-no-right", device=link.device)
     except OSError:
-        found.warning(link.where.line, "serial-not-there", device=link.device)
+        found.warning(link.location.line, "serial-not-there", device=link.device)
 
 
 def _scheduling(config: ClusterConfig) -> tuple[Problem, ...]:
     found = Findings("hbcore.yaml")
-    if real_time(config.timing) and realtime.refused():
+    if needs_realtime(config.timing) and realtime.refused():
         found.error(0, "fast-needs-realtime")
     return found.close()
 
@@ -433,7 +440,7 @@ def _fixed(config: ClusterConfig, proc: Path) -> tuple[Problem, ...]:
         for ip in (address.ip for address in group.addresses if address.ip in plain):
             subnet = next((net for net, device in subnets if device == plain[ip] and ip_address(ip) in net), None)
             if subnet is not None and not any(ip_address(other) in subnet for other in others):
-                found.error(group.where.line, "vip-is-own", ip=ip, device=plain[ip], subnet=subnet)
+                found.error(group.location.line, "vip-is-own", ip=ip, device=plain[ip], subnet=subnet)
     return found.close()
 
 
@@ -451,7 +458,7 @@ def _answering(config: ClusterConfig, proc: Path) -> tuple[Problem, ...]:
         for one in (address for address in group.addresses if address.ip in there):
             device = one.device or device_of(one.ip, subnets) or "all"
             if arp_ignore(device, proc) not in SILENT["arp_ignore"]:
-                found.warning(group.where.line, "vip-on-lo", ip=one.ip)
+                found.warning(group.location.line, "vip-on-lo", ip=one.ip)
     return found.close()
 
 
@@ -463,7 +470,7 @@ def _silent(device: str, ignore: int) -> int:
 def _unguarded(config: ClusterConfig) -> tuple[Problem, ...]:
     """What stands against the guard that groups require, on this machine."""
     found = Findings("hbcore.yaml")
-    required = [group.name for group in config.groups if group.guard is Guard.REQUIRED]
+    required = [group.name for group in config.groups if group.guard is GuardMode.REQUIRED]
     if required and (trouble := guard_trouble()):
         found.error(0, "guard-impossible", groups=", ".join(required), error=trouble)
     return found.close()

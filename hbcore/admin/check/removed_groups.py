@@ -30,5 +30,5 @@ def left_out(config: ClusterConfig) -> tuple[Problem, ...]:
         if now is None:
             found.warning(0, "group-left-out", group=group.name)
         else:
-            found.warning(now.where.line, "group-renamed", group=group.name, now=now.name)
+            found.warning(now.location.line, "group-renamed", group=group.name, now=now.name)
     return found.close()

@@ -24,21 +24,23 @@ def problems(config: ClusterConfig, me: str, own: Collection[str] = (), hosts: P
     the same everywhere and names this node, too, or was written for this one.
     """
     found = Findings("ha.cf")
-    lines = [link for link in config.links if link.to_peer]
+    lines = [link for link in config.links if link.is_unicast]
     targets = {link.target for link in lines}
     count = len(config.nodes)
     for_all = len(lines) % count == 0
     for_me = len(lines) % (count - 1) == 0 and targets.isdisjoint(own)
-    if not config.quorate or for_all or for_me:
+    if not config.uses_majority or for_all or for_me:
         return ()
     addresses = known(hosts)
-    others = config.others_of(me)
+    others = config.peers_of(me)
     missing = [node for node in others if targets.isdisjoint(addresses.get(node, ()))]
     last = lines[-1]
     if 0 < len(missing) < len(others):  # else /etc/hosts has other addresses than the lines
-        found.error(last.where.line, "ucast-missing", nodes=", ".join(missing), option=last.media, device=last.device)
+        found.error(
+            last.location.line, "ucast-missing", nodes=", ".join(missing), option=last.media, device=last.device
+        )
     else:
-        found.error(last.where.line, "ucast-few", lines=len(lines), count=count)
+        found.error(last.location.line, "ucast-few", lines=len(lines), count=count)
     return found.close()
 
 

@@ -90,7 +90,7 @@ def facts(folder: Path, root: Path = ROOT) -> Facts:
     )
     if config is None:
         return known
-    ports = {link.port for link in config.links if link.on_network}
+    ports = {link.port for link in config.links if link.is_network}
     wanted = openings(config, set(own))
     rules = asyncio.run(inspect_nftables.ruleset())
     if rules is None:
@@ -114,7 +114,7 @@ def checked(folder: Path, problems: Iterable[Problem]) -> list[Checked]:
     for one in problems:
         if one.severity is Severity.NOTE:
             continue
-        place = f"{folder / one.where.file}" + (f":{one.where.line}" if one.where.line else "")
+        place = f"{folder / one.location.file}" + (f":{one.location.line}" if one.location.line else "")
         args = dict(one.args)
         severity: Literal["error", "warning"] = "error" if one.severity is Severity.ERROR else "warning"
         text, kind = say(one.code, **args), args.get("kind", "")

@@ -18,7 +18,7 @@ from hbcore.admin.load_config import readable
 from hbcore.api.errors import ControlError
 from hbcore.host.net.procfs_net import Subnets, own_subnets
 from hbcore.messages import say
-from hbcore.model.config import ClusterConfig, GroupDef, Guard, Severity
+from hbcore.model.config import ClusterConfig, GroupDef, GuardMode, Severity
 from hbcore.sim.cluster.network import service_of
 
 Said = tuple[str, tuple[tuple[str, str], ...]]  # a code of words with its arguments
@@ -39,8 +39,10 @@ def scene(path: Path) -> Scene:
     here = os.uname().nodename.lower() in config.nodes
     unfit = _unfit(path) if here else ()
     capable, guard = _guard(config, here=here)
-    if config.quorate and not (capable and all(group.gated or not group.can_be_gated for group in config.groups)):
-        config = replace(config, groups=tuple(replace(group, guard=Guard.AUTO) for group in config.groups))
+    if config.uses_majority and not (
+        capable and all(group.is_gated or not group.can_be_gated for group in config.groups)
+    ):
+        config = replace(config, groups=tuple(replace(group, guard=GuardMode.AUTO) for group in config.groups))
         guard = (("drill-guard-taken", ()),)
     config, control = _control(config, own_subnets() if here else [])
     return Scene(config, (capable, capable), (*unfit, *guard, *control, *_networks(config)))
@@ -64,7 +66,7 @@ def _unfit(path: Path) -> tuple[Said, ...]:
 
 def _guard(config: ClusterConfig, *, here: bool) -> tuple[bool, tuple[Said, ...]]:
     """Whether this kernel can guard addresses, where this machine is a node; else unknown."""
-    if not any(group.gated for group in config.groups):
+    if not any(group.is_gated for group in config.groups):
         return True, ()
     trouble = guard_trouble() if here else ""
     if not here or (trouble == "EPERM" and os.geteuid() != 0):
@@ -86,7 +88,7 @@ def _control(config: ClusterConfig, subnets: Subnets) -> tuple[ClusterConfig, tu
 
 
 def _within(config: ClusterConfig, ping: str, nets: list[IPv4Network | IPv6Network]) -> bool:
-    return all("%" not in ip and any(ip_address(ip) in net for net in nets) for ip in config.asked(ping))
+    return all("%" not in ip and any(ip_address(ip) in net for net in nets) for ip in config.ping_addresses(ping))
 
 
 def _interface_subnets(group: GroupDef, subnets: Subnets) -> list[IPv4Network | IPv6Network]:

@@ -12,22 +12,22 @@ from hbcore.admin.explain.model import HEAVY, LIGHT, Fault, View, hole
 from hbcore.admin.explain.monitoring import Said
 from hbcore.config.syntax.values import show
 from hbcore.model.config import SECOND
-from hbcore.model.timing import RESET_NS, WATCHDOG_NS, valid_s
+from hbcore.model.timing import WATCHDOG_NS, WATCHDOG_RESET_NS, address_lifetime_s
 
 
 def _power(view: View) -> Fault:
     deadtime_ns = view.lease.deadtime_ns
     here = view.of("m-light", "gated", "bare", after=view.deadtime)
-    here += view.of("m-light", "open", after=show(deadtime_ns + valid_s(view.lease) * SECOND))
+    here += view.of("m-light", "open", after=show(deadtime_ns + address_lifetime_s(view.lease) * SECOND))
     here += view.of("x-fenced", "fenced", deadtime=view.deadtime)
-    here += view.of("m-watched", "watched", after=show(deadtime_ns + RESET_NS)) + view.of("m-waits", *HEAVY)
+    here += view.of("m-watched", "watched", after=show(deadtime_ns + WATCHDOG_RESET_NS)) + view.of("m-waits", *HEAVY)
     return Fault("when-power", (*here, *two_node.waiting(view), two_node.back(view)))
 
 
 def _frozen(view: View) -> Fault:
-    silent = show(view.lease.lease_ns + view.lease.ticket_ns)
+    silent = show(view.lease.lease_ns + view.lease.token_ns)
     here = view.of("m-silenced", "gated", silent=silent)
-    here += view.of("m-expires", "open", valid=f"{valid_s(view.lease)} s")
+    here += view.of("m-expires", "open", valid=f"{address_lifetime_s(view.lease)} s")
     return Fault("when-frozen", (("m-as-power", {}), *here))
 
 
@@ -44,7 +44,7 @@ def _parted(view: View) -> Fault:
 
 
 def _witness(view: View) -> Fault | None:
-    if not view.config.witness:
+    if not view.config.witnesses:
         return None
     left = view.spare - 1
     return Fault("when-witness", (("m-witness" if left else "m-witness-last", {"left": left}),))

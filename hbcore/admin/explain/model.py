@@ -35,14 +35,14 @@ class View(Struct, frozen=True):
         watched (heavy, and a watchdog is its proof) | heavy | heavy-bare.
         """
         if group.weight is Weight.HEAVY:
-            if set(self.config.runners) <= set(self.config.fenceable):
+            if set(self.config.resource_nodes) <= set(self.config.fenceable_nodes):
                 return "fenced"
-            if self.config.quorate and self.config.watchdog:
+            if self.config.uses_majority and self.config.watchdog:
                 return "watched"
             return "heavy" if group.addresses else "heavy-bare"
         if not group.addresses:
             return "bare"
-        return "gated" if group.gated else "open"
+        return "gated" if group.is_gated else "open"
 
     def of(self, code: str, *kinds: str, **args: object) -> list[Said]:
         """The sentence about the groups of these kinds, where there are any."""
@@ -85,7 +85,7 @@ class View(Struct, frozen=True):
 
     def theirs(self, option: str, ours_ns: int) -> str:
         """What heartbeat would take for a time: its own where no file says it."""
-        return next((c.heartbeats for c in self.config.chosen if c.option == option), show(ours_ns))
+        return next((c.heartbeat_default for c in self.config.applied_defaults if c.option == option), show(ours_ns))
 
 
 class Fault(Struct, frozen=True):

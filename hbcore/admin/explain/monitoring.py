@@ -10,7 +10,7 @@ from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 
 from hbcore.config.syntax.values import show
 from hbcore.messages import say
-from hbcore.model.config import CARE, Care, GroupDef, OnFail
+from hbcore.model.config import DEFAULT_RESOURCE_POLICY, GroupDef, OnFail, ResourcePolicy
 
 Said = tuple[str, Mapping[str, object]]  # a code of words with its arguments
 
@@ -20,13 +20,13 @@ def failing(groups: Sequence[GroupDef]) -> list[Said]:
     return [_failing(care, who) for care, who in _alike(groups, _fate)]
 
 
-def _fate(care: Care) -> Hashable:
+def _fate(care: ResourcePolicy) -> Hashable:
     if not care.monitor_ns:
         return ()
     return care.monitor_ns, care.on_fail, (care.restarts, care.forget_ns) if care.on_fail is OnFail.RESTART else ()
 
 
-def _failing(care: Care, who: str) -> Said:
+def _failing(care: ResourcePolicy, who: str) -> Said:
     args = {"who": who, "every": show(care.monitor_ns), "restarts": care.restarts, "forget": show(care.forget_ns)}
     if not care.monitor_ns:
         return "x-service-never", args
@@ -37,18 +37,18 @@ def _failing(care: Care, who: str) -> Said:
     return "x-service", args
 
 
-def hanging(code: str, groups: Sequence[GroupDef], limit: Callable[[Care], int]) -> list[Said]:
+def hanging(code: str, groups: Sequence[GroupDef], limit: Callable[[ResourcePolicy], int]) -> list[Said]:
     """When an operation that does not end has failed. `limit`: nanoseconds."""
     return [(code, {"who": who, "limit": show(limit(care))}) for care, who in _alike(groups, limit)]
 
 
-def _alike(groups: Sequence[GroupDef], by: Callable[[Care], Hashable]) -> list[tuple[Care, str]]:
+def _alike(groups: Sequence[GroupDef], by: Callable[[ResourcePolicy], Hashable]) -> list[tuple[ResourcePolicy, str]]:
     """For each group of resources with equal settings one of them, and the names of all, "" for every one."""
-    found: dict[Hashable, tuple[Care, list[str]]] = {}
+    found: dict[Hashable, tuple[ResourcePolicy, list[str]]] = {}
     for group in groups:
         for resource in (r for r in group.resources if r.address is None):
             name = resource.name if len(groups) == 1 else say("explain-of", resource=resource.name, group=group.name)
-            found.setdefault(by(resource.care), (resource.care, []))[1].append(name)
+            found.setdefault(by(resource.policy), (resource.policy, []))[1].append(name)
     if len(found) == 1:
         return [(care, "") for care, _ in found.values()]
     return [(care, say("explain-who", names=", ".join(names))) for care, names in found.values()]
@@ -57,15 +57,15 @@ def _alike(groups: Sequence[GroupDef], by: Callable[[Care], Hashable]) -> list[t
 def own(group: GroupDef) -> Iterator[tuple[str, str]]:
     """A resource, and what hbcore.yaml changes for it, with the defaults in brackets."""
     for resource in group.resources:
-        listed = [f"{name} {mine} ({ours})" for name, mine, ours in _fields(resource.care) if mine != ours]
+        listed = [f"{name} {mine} ({ours})" for name, mine, ours in _fields(resource.policy) if mine != ours]
         if listed:
             yield resource.name, ", ".join(listed)
 
 
-def _fields(care: Care) -> Iterator[tuple[str, str, str]]:
+def _fields(care: ResourcePolicy) -> Iterator[tuple[str, str, str]]:
     """By hbcore.yaml's names."""
     for name in ("monitor", "start", "stop", "status", "forget"):
-        mine, ours = getattr(care, f"{name}_ns"), getattr(CARE, f"{name}_ns")
+        mine, ours = getattr(care, f"{name}_ns"), getattr(DEFAULT_RESOURCE_POLICY, f"{name}_ns")
         yield name, show(mine) if mine else "never", show(ours)
-    yield "restarts", str(care.restarts), str(CARE.restarts)
-    yield "on_fail", str(care.on_fail), str(CARE.on_fail)
+    yield "restarts", str(care.restarts), str(DEFAULT_RESOURCE_POLICY.restarts)
+    yield "on_fail", str(care.on_fail), str(DEFAULT_RESOURCE_POLICY.on_fail)

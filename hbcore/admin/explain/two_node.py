@@ -14,9 +14,9 @@ from hbcore.admin.explain.model import HEAVY, LIGHT, Fault, View, hole
 from hbcore.admin.explain.monitoring import Said
 from hbcore.config.syntax.values import show
 from hbcore.engine.groups.lifecycle import STOP_RETRIES
-from hbcore.engine.policy.fencing import BEHIND_NS
-from hbcore.model.config import BY_ORDER, SECOND
-from hbcore.model.timing import SILENT_NS, valid_s
+from hbcore.engine.policy.fencing import FENCE_DELAY_NS
+from hbcore.model.config import MANUAL_TAKEOVER, SECOND
+from hbcore.model.timing import DAEMON_GRACE_NS, address_lifetime_s
 
 
 def _twice(view: View) -> list[Said]:
@@ -50,9 +50,9 @@ def _power(view: View) -> Fault:
 def waiting(view: View) -> list[Said]:
     """The groups that are not taken over at once."""
     return [
-        ("x-power-by-order" if group.takeover_ns == BY_ORDER else "x-power-later",
-         {"group": group.name, "after": show(group.takeover_ns)})
-        for group in view.config.groups if group.takeover_ns
+        ("x-power-by-order" if group.takeover_delay_ns == MANUAL_TAKEOVER else "x-power-later",
+         {"group": group.name, "after": show(group.takeover_delay_ns)})
+        for group in view.config.groups if group.takeover_delay_ns
     ]  # fmt: skip
 
 
@@ -62,20 +62,20 @@ def back(view: View) -> Said:
 
 
 def _frozen(view: View) -> Fault:
-    silent = show(view.lease.lease_ns + view.lease.ticket_ns)
+    silent = show(view.lease.lease_ns + view.lease.token_ns)
     here = view.of("x-frozen-gated", "gated", silent=silent, takeover=view.takeover)
-    here += view.of("x-frozen-open", "open", valid=f"{valid_s(view.lease)} s")
+    here += view.of("x-frozen-open", "open", valid=f"{address_lifetime_s(view.lease)} s")
     here += view.of("x-frozen-bare", "bare") + view.of("x-frozen-heavy", *HEAVY)
     here += view.of("x-fenced", "fenced", deadtime=view.deadtime)
     heavy, unguarded = view.groups(*HEAVY), view.groups("open")
     holes = [hole("H4", heavy)] if heavy else []
     if unguarded:
-        holes.append(hole("H6", unguarded, error="guard: off", seconds=valid_s(view.lease)))
+        holes.append(hole("H6", unguarded, error="guard: off", seconds=address_lifetime_s(view.lease)))
     return Fault("when-frozen", tuple(here), (("hb-frozen", {"deadtime": show(view.hb_deadtime_ns)}),), tuple(holes))
 
 
 def process(view: View) -> Fault:
-    return Fault("when-process", (("x-process", {"hung": show(SILENT_NS)}),), (("hb-process", {}),))
+    return Fault("when-process", (("x-process", {"hung": show(DAEMON_GRACE_NS)}),), (("hb-process", {}),))
 
 
 def _paused(view: View) -> Fault:
@@ -93,7 +93,7 @@ def one_link(view: View) -> Fault:
 def _all_links(view: View) -> Fault:
     here = view.of("x-cut-veto", *LIGHT) + view.of("x-cut-heavy", "heavy")
     here += view.of("x-cut-block", "bare", "heavy-bare") + view.of("x-fenced", "fenced", deadtime=view.deadtime)
-    here += view.of("x-fenced-both", "fenced", behind=show(BEHIND_NS))
+    here += view.of("x-fenced-both", "fenced", behind=show(FENCE_DELAY_NS))
     times = {"lease": show(view.lease.lease_ns), "deadtime": view.deadtime, "takeover": view.takeover}
     here.append(("x-cut-ping", times | {"ping": view.ping}) if view.config.pings else ("x-cut-gateway", {}))
     cut = _presumed(view, "H2", control=view.ping) if view.config.pings else _presumed(view, "H3")

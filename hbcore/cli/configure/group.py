@@ -31,14 +31,16 @@ from hbcore.config.parsers.hbcore_yaml import Tag
 from hbcore.config.syntax import address
 from hbcore.host.storage.config_versions import LDIRECTORD_CF, Texts, Versions
 from hbcore.messages import say
-from hbcore.model.config import CARE, SECOND, Problem, Resource, Severity
+from hbcore.model.config import DEFAULT_RESOURCE_POLICY, SECOND, Problem, Resource, Severity
 from hbcore.redact import MASK
 
 _CARE = re.compile(r"(.+):([a-z_]+)=(.+)")
 # hbcore.yaml's word, the agent's action, and what we give it without a word
 _TIMES = (
-    ("start", "start", CARE.start_ns), ("stop", "stop", CARE.stop_ns), ("status", "monitor", CARE.status_ns),
-)  # fmt: skip
+    ("start", "start", DEFAULT_RESOURCE_POLICY.start_ns),
+    ("stop", "stop", DEFAULT_RESOURCE_POLICY.stop_ns),
+    ("status", "monitor", DEFAULT_RESOURCE_POLICY.status_ns),
+)
 
 
 def group(args: argparse.Namespace) -> int:
@@ -135,7 +137,7 @@ def _readable(folder: Path, files: Files) -> None:
         problems += hbcore_yaml.parse(files.yaml)[1]
     for one in problems:
         if one.severity is Severity.ERROR:
-            where = f"{folder / one.where.file}:{one.where.line}"
+            where = f"{folder / one.location.file}:{one.location.line}"
             raise ControlError("group-wrong", where=where, what=say(one.code, **dict(one.args)))
 
 

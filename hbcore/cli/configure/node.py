@@ -107,7 +107,7 @@ def _wanted(args: argparse.Namespace, before: Texts) -> Change:
     if home and not add:
         raise ControlError("node-drop-home", node=drop, group=home[0])
     ucast = tuple(" ".join(words) for words in getattr(args, "ucast", None) or ())
-    targets = {link.target for link in ha_cf.parse(_text(before, "ha.cf"))[0].links if link.to_peer}
+    targets = {link.target for link in ha_cf.parse(_text(before, "ha.cf"))[0].links if link.is_unicast}
     if add and targets and not ucast:
         raise ControlError("node-ucast", node=add)
     old_address: list[str] = getattr(args, "old_address", None) or [*unicast.known().get(drop, ())]

@@ -130,7 +130,7 @@ def _worker() -> None:
 
 
 def _one(seed: int, played: Scene) -> Result | Played:
-    if played.config.quorate:
+    if played.config.uses_majority:
         return trial(played.config, seed)
     return run(plan(seed, played.config, played.capable), measured=True)
 

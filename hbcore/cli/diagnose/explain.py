@@ -21,17 +21,21 @@ from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.config.parsers.haresources import written
 from hbcore.config.syntax.values import show
 from hbcore.messages import say
-from hbcore.model.config import GroupDef, Link, Media, Problem
-from hbcore.model.keys import STRONG_BITS
-from hbcore.model.serial_timing import frame_bytes, pace_ns
-from hbcore.model.timing import lease_of
+from hbcore.model.config import GroupDef, LinkConfig, Media, Problem
+from hbcore.model.keys import MIN_STRONG_KEY_BITS
+from hbcore.model.serial_timing import frame_bytes, send_interval_ns
+from hbcore.model.timing import compute_lease_timing
 
 
 def explain(args: argparse.Namespace) -> int:
     path = Path(args.dir)
     config, keys, problems = readable(path, "explain")
     view = View(
-        config, lease_of(config.timing), keys.weakest_bits, ipfail(problems), frozenset(c.option for c in config.chosen)
+        config,
+        compute_lease_timing(config.timing),
+        keys.weakest_bits,
+        ipfail(problems),
+        frozenset(c.option for c in config.applied_defaults),
     )
     faults = _faults(view)
     if args.json:
@@ -43,7 +47,7 @@ def explain(args: argparse.Namespace) -> int:
 
 def _faults(view: View) -> list[Fault]:
     """heartbeat 3 has no answer where a majority decides: its groups knew two nodes only."""
-    if view.config.quorate:
+    if view.config.uses_majority:
         answers = [answer(view) for answer in majority.ANSWERS]
         return [replace(fault, heartbeat=()) for fault in answers if fault is not None]
     return [fault for answer in two_node.ANSWERS if (fault := answer(view)) is not None]
@@ -64,18 +68,18 @@ def _cluster(view: View) -> list[Said]:
         ("explain-cluster", {"cluster": config.cluster, "nodes": ", ".join(config.nodes)}),
         ("explain-beat", {"keepalive": show(view.lease.keepalive_ns), "links": links, "deadtime": view.deadtime}),
         ("explain-ping", {"ping": view.ping}) if config.pings else ("explain-no-ping", {}),
-        ("explain-lease", {"lease": show(view.lease.lease_ns), "ticket": show(view.lease.ticket_ns)}),
+        ("explain-lease", {"lease": show(view.lease.lease_ns), "ticket": show(view.lease.token_ns)}),
     ]
-    if config.quorate:
+    if config.uses_majority:
         said.append(("explain-votes", {"votes": len(config.nodes), "majority": view.majority, "spare": view.spare}))
-    if config.witness:
-        said.append(("explain-witness", {"names": ", ".join(config.witness)}))
-    return said + ([hole("H7", bits=view.key_bits)] if view.key_bits < STRONG_BITS else [])
+    if config.witnesses:
+        said.append(("explain-witness", {"names": ", ".join(config.witnesses)}))
+    return said + ([hole("H7", bits=view.key_bits)] if view.key_bits < MIN_STRONG_KEY_BITS else [])
 
 
-def _link(view: View, link: Link) -> str:
-    if not link.on_network:  # slower than the others, where it must be
-        pace = pace_ns(frame_bytes(len(view.config.groups)), link.baud, view.lease.keepalive_ns)
+def _link(view: View, link: LinkConfig) -> str:
+    if not link.is_network:  # slower than the others, where it must be
+        pace = send_interval_ns(frame_bytes(len(view.config.groups)), link.baud, view.lease.keepalive_ns)
         return say("explain-line", device=link.device, baud=link.baud, pace=show(pace))
     if link.media is Media.BCAST:
         return say("explain-link-all", device=link.device)

@@ -26,7 +26,7 @@ from hbcore.history.recording_format import Beginning, NoRecording, Step, has_be
 from hbcore.messages import say
 from hbcore.messages.time_format import day_clock
 from hbcore.model.config import SECOND
-from hbcore.model.effects import Effect, Fence, Gone, Note, Run
+from hbcore.model.effects import Effect, FenceNode, LogEvent, RunOperation, Shutdown
 
 HOUR_S = 3600.0
 SHOWN = 2000  # letters of what nobody has a sentence for
@@ -142,15 +142,15 @@ def _decisions(node: str, effects: Sequence[Effect]) -> Iterator[tuple[str, str]
     """What a person calls a decision, as code and sentence: not what is only said, asked or written down. Of one
     moment the events come first: they say why.
     """
-    for effect in sorted(effects, key=lambda one: not isinstance(one, Note)):
+    for effect in sorted(effects, key=lambda one: not isinstance(one, LogEvent)):
         match effect:
-            case Note(code, args):
+            case LogEvent(code, args):
                 yield code, _sentence(node, code, dict(args))
-            case Run(group=group, resource=resource, operation="start" | "stop" as operation):
+            case RunOperation(group=group, resource=resource, operation="start" | "stop" as operation):
                 yield f"replay-{operation}", say(f"replay-{operation}", group=group, resource=resource.name)
-            case Fence(name, look=False):
+            case FenceNode(name, status_only=False):
                 yield "replay-fence", say("replay-fence", node=name)
-            case Gone():
+            case Shutdown():
                 yield "replay-gone", say("replay-gone")
             case _:
                 pass

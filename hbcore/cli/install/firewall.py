@@ -47,11 +47,11 @@ def openings(config: ClusterConfig, own: set[str]) -> list[Packet]:
     ucast line that names one leads to us. A broadcast's `target` is "" where its device has no address now.
     """
     found, connections = [], []
-    for link in (one for one in config.links if one.on_network and one.target not in own):
+    for link in (one for one in config.links if one.is_network and one.target not in own):
         six = link.media in SIX
-        source = link.target if link.to_peer else ""
+        source = link.target if link.is_unicast else ""
         connections.append(Packet("in", link.device, link.port, six, source, kind="tcp"))
-        if link.to_peer:
+        if link.is_unicast:
             found.append(Packet("in", link.device, link.port, six, source))
         else:
             found.append(Packet("in", link.device, link.port, six, target=link.target or broadcast_of(link.device)))

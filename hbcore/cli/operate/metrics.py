@@ -21,7 +21,7 @@ from hbcore.admin.metrics.prometheus import Metric
 from hbcore.api.client.public import Client, ControlError, Target, connect, parse, parse_host
 from hbcore.api.schema import LvsDirector
 from hbcore.cli.hbctl import DONE, EXITS, NO_DAEMON
-from hbcore.model.config import DIRECTORS
+from hbcore.model.config import DIRECTOR_AGENTS
 
 T = TypeVar("T")
 LIMIT_S = 8.0  # who scrapes gives up after 10 s, as Prometheus and Nagios are set
@@ -60,7 +60,7 @@ async def _told(client: Client) -> list[Metric]:
     status = await client.status()
     found: list[LvsDirector] = []
     offered = client.hello.abilities is not None and "directors" in client.hello.abilities.answers
-    if offered and any(part.name.startswith(DIRECTORS) for group in status.groups for part in group.resources):
+    if offered and any(part.name.startswith(DIRECTOR_AGENTS) for group in status.groups for part in group.resources):
         with contextlib.suppress(ControlError, TimeoutError):  # the other nodes are asked, too, and may be down
             async with asyncio.timeout(DIRECTORS_S):
                 found = await client.directors()

@@ -159,7 +159,9 @@ def check(args: argparse.Namespace) -> int:
     examined = examine(folder, name, here=here)
     found = examined.problems
     if here and examined.draft is not None:
-        read = not failed(one for one in found if one.where.file == "haresources")  # else a group may only be misspelt
+        read = not failed(
+            one for one in found if one.location.file == "haresources"
+        )  # else a group may only be misspelt
         more = (
             *opinions(examined.draft, folder),
             *unreached(examined.draft.alerts),
@@ -167,7 +169,7 @@ def check(args: argparse.Namespace) -> int:
         )
         found = tuple(sorted((*found, *more), key=place))
     if path.is_file():
-        found = tuple(problem for problem in found if problem.where.file == path.name)
+        found = tuple(problem for problem in found if problem.location.file == path.name)
     if args.json:
         for item in as_json(found):
             put_json(item)

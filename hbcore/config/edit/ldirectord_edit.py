@@ -114,7 +114,7 @@ def _read(text: str) -> tuple[Virtual, ...]:
     """A file with errors is not edited: a server may be named in lines that cannot be read."""
     director, problems = parse(text)
     if wrong := next((one for one in problems if one.severity == "error"), None):
-        raise Unfit("lvs-file-wrong", line=wrong.where.line)
+        raise Unfit("lvs-file-wrong", line=wrong.location.line)
     return director.virtuals
 
 

@@ -32,7 +32,7 @@ def in_ha_cf(text: str, change: Change) -> str:
     said = ha_cf.parse(text)[0]
     lines: list[str | None] = [*text.split("\n")]
     after_nodes = max((node.line for node in said.nodes), default=len(lines))
-    after_links = max((link.where.line for link in said.links if link.to_peer), default=after_nodes)
+    after_links = max((link.location.line for link in said.links if link.is_unicast), default=after_nodes)
     more: dict[int, list[str]] = {after_nodes: [], after_links: []}
     if change.add and change.add not in {node.word for node in said.nodes}:
         more[after_nodes].append(f"node {change.add}")
@@ -42,8 +42,8 @@ def in_ha_cf(text: str, change: Change) -> str:
         if node.word == change.drop:
             lines[node.line - 1] = _without(lines[node.line - 1] or "", change.drop)
     for link in said.links:
-        if link.to_peer and link.target in change.gone:
-            lines[link.where.line - 1] = None
+        if link.is_unicast and link.target in change.gone:
+            lines[link.location.line - 1] = None
     made = [part for number, line in enumerate(lines, 1) for part in (line, *more.get(number, ()))]
     return "\n".join(line for line in made if line is not None)
 

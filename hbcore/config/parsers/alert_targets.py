@@ -17,7 +17,7 @@ import yaml
 
 from hbcore.config.syntax.lines import Findings
 from hbcore.config.syntax.yaml_tree import below, line_of
-from hbcore.model.config import AlertTarget, Where
+from hbcore.model.config import AlertTarget, SourceLocation
 
 URL = re.compile(r"[A-Za-z][A-Za-z0-9+.-]*://\S+")
 PASSWORD = re.compile(r"[^/?#]*://[^/?#]*:[^/?#@]+@")
@@ -39,13 +39,15 @@ def targets(entries: dict[str, yaml.Node], found: Findings) -> tuple[AlertTarget
         elif not word.startswith("/") and URL.fullmatch(word) is None:
             found.error(line_of(node), "alerts-to")
         else:
-            made.append(AlertTarget(word, Where(found.file, line_of(node))))
+            made.append(AlertTarget(word, SourceLocation(found.file, line_of(node))))
     if len(made) > MOST:
-        found.error(made[MOST].where.line, "alerts-many", most=MOST)
+        found.error(made[MOST].location.line, "alerts-many", most=MOST)
     return tuple(made[:MOST])
 
 
 def in_file(path: str, text: str) -> tuple[AlertTarget, ...]:
     """The addresses in a file of secrets."""
     lines = ((number, line.strip()) for number, line in enumerate(text.splitlines(), 1))
-    return tuple(AlertTarget(line, Where(path, number)) for number, line in lines if line and line[0] != "#")[:MOST]
+    return tuple(AlertTarget(line, SourceLocation(path, number)) for number, line in lines if line and line[0] != "#")[
+        :MOST
+    ]

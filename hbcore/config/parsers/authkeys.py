@@ -11,11 +11,11 @@ import re
 
 from hbcore.config.syntax.lines import Findings, Line, lines, nearest
 from hbcore.model.config import Problem
-from hbcore.model.keys import STRONG_BITS, Key, Keyring, Method
+from hbcore.model.keys import MIN_STRONG_KEY_BITS, AuthKey, AuthMethod, Keyring
 
 MAX_ID = 15  # heartbeat's code takes 0..15
 MAX_KEY = 256
-METHODS = tuple(m.value for m in Method)
+METHODS = tuple(m.value for m in AuthMethod)
 
 
 def parse(text: str, file: str = "authkeys") -> tuple[Keyring | None, tuple[Problem, ...]]:
@@ -31,7 +31,7 @@ def parse(text: str, file: str = "authkeys") -> tuple[Keyring | None, tuple[Prob
 class _Reader:
     def __init__(self, found: Findings) -> None:
         self.found = found
-        self.keys: dict[int, Key] = {}
+        self.keys: dict[int, AuthKey] = {}
         self.lines: dict[int, int] = {}
         self.sign: int | None = None
         self.sign_line = 0
@@ -48,10 +48,10 @@ class _Reader:
         if self.found.failed or self.sign is None:
             return None
         for key in self.keys.values():
-            if key.method is Method.CRC:
+            if key.method is AuthMethod.CRC:
                 self.found.warning(self.lines[key.id], "key-crc", id=key.id)
-            elif key.bits < STRONG_BITS:
-                weak = {"id": key.id, "method": key.method, "bits": key.bits, "strong": STRONG_BITS}
+            elif key.bits < MIN_STRONG_KEY_BITS:
+                weak = {"id": key.id, "method": key.method, "bits": key.bits, "strong": MIN_STRONG_KEY_BITS}
                 self.found.warning(self.lines[key.id], "key-weak", **weak)
         return Keyring(self.sign, tuple(self.keys[i] for i in sorted(self.keys)))
 
@@ -94,12 +94,12 @@ class _Reader:
             self.found.error(line, "key-no-method", id=number)
         elif words[0] not in METHODS:
             self._method(line, number, words)
-        elif (secret := self._secret(line, number, Method(words[0]), words[1:])) is not None:
-            self.keys[number] = Key(number, Method(words[0]), secret)
+        elif (secret := self._secret(line, number, AuthMethod(words[0]), words[1:])) is not None:
+            self.keys[number] = AuthKey(number, AuthMethod(words[0]), secret)
             self.lines[number] = line
 
-    def _secret(self, line: int, number: int, method: Method, words: list[str]) -> bytes | None:
-        if method is Method.CRC:
+    def _secret(self, line: int, number: int, method: AuthMethod, words: list[str]) -> bytes | None:
+        if method is AuthMethod.CRC:
             if words and not words[0].startswith("#"):
                 self.found.error(line, "crc-with-key", id=number)
                 return None
@@ -125,7 +125,7 @@ class _Reader:
         if word in METHODS:
             near = word
         elif re.fullmatch(r"sha[0-9]{1,4}", word):
-            near = Method.SHA256.value
+            near = AuthMethod.SHA256.value
         elif len(word) <= 12 and len(words) > 1:
             near = nearest(word, METHODS, 0.6)
         if near is None:

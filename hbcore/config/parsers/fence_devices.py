@@ -23,7 +23,7 @@ import yaml
 from hbcore.config.syntax.lines import Findings
 from hbcore.config.syntax.values import Fault, time_ns
 from hbcore.config.syntax.yaml_tree import choice, entries_of, line_of
-from hbcore.model.config import LOCKS, RESETS, SECOND, Device, Where
+from hbcore.model.config import RESET_ONLY_FENCE_AGENTS, SECOND, STORAGE_FENCE_AGENTS, FenceDevice, SourceLocation
 
 AGENT = re.compile(r"fence_[a-z0-9_]+")
 SECRET = re.compile(r"pass(w|phrase)|secret|token|community", re.IGNORECASE)
@@ -34,7 +34,7 @@ TOGETHER = "together"
 MOST = 64
 
 
-def devices(nodes: dict[str, yaml.Node], found: Findings) -> tuple[Device, ...]:
+def devices(nodes: dict[str, yaml.Node], found: Findings) -> tuple[FenceDevice, ...]:
     """`nodes`: what stands below `fencing`, by node. What is at fault is told and left out."""
     made = []
     for node, below in nodes.items():
@@ -44,7 +44,7 @@ def devices(nodes: dict[str, yaml.Node], found: Findings) -> tuple[Device, ...]:
             made += [device for one in several or [entry] if (device := _device(node, one, number, found)) is not None]
     _keys(made, found)
     if len(made) > MOST:
-        found.error(made[MOST].where.line, "fencing-many", most=MOST)
+        found.error(made[MOST].location.line, "fencing-many", most=MOST)
     return tuple(made[:MOST])
 
 
@@ -56,7 +56,7 @@ def _several(entry: yaml.Node) -> list[yaml.Node]:
     return []
 
 
-def _device(node: str, below: yaml.Node, together: int, found: Findings) -> Device | None:
+def _device(node: str, below: yaml.Node, together: int, found: Findings) -> FenceDevice | None:
     entries = entries_of(below, found, f"fencing of {node}", None, ())
     line = line_of(below)
     agent = _word(entries.pop("agent", None))
@@ -77,15 +77,15 @@ def _device(node: str, below: yaml.Node, together: int, found: Findings) -> Devi
             found.error(line_of(entries[name]), "fencing-secret", option=name)
         elif not value or "\n" in value:
             found.error(line_of(entries[name]), "fencing-value", option=name)
-    if agent in (*LOCKS, *RESETS):
+    if agent in (*STORAGE_FENCE_AGENTS, *RESET_ONLY_FENCE_AGENTS):
         _disks(node, agent, options, line, found)
     secrets = {name.removesuffix(FILE): _word(value) for name, value in entries.items() if name in files}
     for name, path in secrets.items():
         if not path.startswith("/"):
             found.error(line_of(entries[name + FILE]), "fencing-path", option=name + FILE, path=path or "none")
-    return Device(
+    return FenceDevice(
         node, agent, tuple(options.items()), tuple(secrets.items()), timeout_ns, action != "off", together,
-        Where(found.file, line),
+        SourceLocation(found.file, line),
     )  # fmt: skip
 
 
@@ -100,21 +100,21 @@ def _disks(node: str, agent: str, options: dict[str, str], line: int, found: Fin
         options.setdefault("port", node)
     elif agent == "fence_scsi":
         options.setdefault("key", "b" + hashlib.sha256(node.encode()).hexdigest()[:7])
-    if agent in LOCKS and KEY.fullmatch(options.get("key", "")) is None:
+    if agent in STORAGE_FENCE_AGENTS and KEY.fullmatch(options.get("key", "")) is None:
         found.error(line, "fencing-key", node=node, key=options.pop("key", "none"))
 
 
-def _keys(devices: list[Device], found: Findings) -> None:
+def _keys(devices: list[FenceDevice], found: Findings) -> None:
     """Of two nodes with one key, locking out the one would lock out the other. A node has one such device."""
     of: dict[str, str] = {}
     for device in devices:
         key = dict(device.options).get("key", "")
-        if not device.locks or not key:
+        if not device.is_storage_fence or not key:
             continue
         if device.node in of.values():
-            found.error(device.where.line, "fencing-locks-twice", node=device.node)
+            found.error(device.location.line, "fencing-locks-twice", node=device.node)
         elif key in of:
-            found.error(device.where.line, "fencing-key-twice", node=device.node, other=of[key], key=key)
+            found.error(device.location.line, "fencing-key-twice", node=device.node, other=of[key], key=key)
         of.setdefault(key, device.node)
 
 

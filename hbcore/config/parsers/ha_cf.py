@@ -20,7 +20,7 @@ from hbcore.config.parsers.ha_cf_links import options
 from hbcore.config.syntax import values
 from hbcore.config.syntax.lines import Findings, Line, Placed, lines, nearest
 from hbcore.config.syntax.values import Fault
-from hbcore.model.config import Link, PingGroup, Problem, Respawn, Severity, Where
+from hbcore.model.config import LinkConfig, PingGroup, Problem, Respawn, Severity, SourceLocation
 
 MAX_RESPAWN = 16
 DEFAULT_CLUSTER = "linux-ha"  # heartbeat's own
@@ -46,7 +46,7 @@ class HaCf(Struct, frozen=True):
     """What one ha.cf says; None and absent keys: it says nothing. `times`: option -> (nanoseconds, line)."""
 
     nodes: tuple[Placed, ...] = ()
-    links: tuple[Link, ...] = ()
+    links: tuple[LinkConfig, ...] = ()
     pings: tuple[Placed, ...] = ()
     ping_groups: tuple[PingGroup, ...] = ()
     times: dict[str, tuple[int, int]] = field(default_factory=dict)
@@ -76,7 +76,7 @@ def parse(text: str, file: str = "ha.cf") -> tuple[HaCf, tuple[Problem, ...]]:
         if line.body:
             reader.read(line)
     read = reader.result()
-    faulty = {p.where.line for p in found.problems if p.severity is Severity.ERROR and p.where.line}
+    faulty = {p.location.line for p in found.problems if p.severity is Severity.ERROR and p.location.line}
     written = text.split("\n")
     return replace(read, node_lost=any("node" in written[line - 1].lower() for line in faulty)), found.close()
 
@@ -228,7 +228,7 @@ class _Reader:
         elif len(self.programs) >= MAX_RESPAWN:
             self.found.error(line, "respawn-many", limit=MAX_RESPAWN)
         else:
-            self.programs.append(Respawn(words[0], tuple(words[1:]), Where(self.found.file, line)))
+            self.programs.append(Respawn(words[0], tuple(words[1:]), SourceLocation(self.found.file, line)))
 
     # -- shared --------------------------------------------------------------------------------------------------
 

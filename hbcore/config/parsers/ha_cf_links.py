@@ -12,8 +12,8 @@ from ipaddress import IPv6Address
 from hbcore.config.syntax import values
 from hbcore.config.syntax.lines import Findings, blank_split
 from hbcore.config.syntax.values import Fault
-from hbcore.model.config import Link, Media, Where
-from hbcore.model.serial_timing import BAUDS, DEFAULT_BAUD
+from hbcore.model.config import LinkConfig, Media, SourceLocation
+from hbcore.model.serial_timing import BAUD_RATES, DEFAULT_BAUD
 
 MAX_LINKS = 16
 DEFAULT_PORT = 694  # ha-cluster/udp
@@ -45,7 +45,7 @@ class Reading:
     """What the lines about media said so far; the order counts for `udpport` and `baud`."""
 
     def __init__(self, found: Findings, read: Read) -> None:
-        self.links: list[Link] = []
+        self.links: list[LinkConfig] = []
         self._found = found
         self._read = read
         self._set: dict[str, tuple[int, int]] = {}  # udpport, baud -> value, line
@@ -65,7 +65,7 @@ class Reading:
         """What can be told only when all lines were read."""
         if "udpport" in self._set and not self._below("udpport"):
             port, line = self._set["udpport"]
-            if other := [o for o in self.links if o.to_group and o.port != port]:
+            if other := [o for o in self.links if o.is_multicast and o.port != port]:
                 self._found.warning(line, "udpport-mcast", port=port, mcast=other[0].port)
         if "baud" in self._set and not self._below("baud"):
             self._found.note(self._set["baud"][1], "idle-baud")
@@ -129,7 +129,7 @@ class Reading:
             return
         if late := [link for link in self._below(option) if value not in (link.port, link.baud)]:
             port, first = option == "udpport", late[0]
-            medium, other = first.media, first.where.line
+            medium, other = first.media, first.location.line
             self._found.error(line, "udpport-late" if port else "baud-late", medium=medium, other=other)
             return
         if option in self._set:
@@ -141,7 +141,7 @@ class Reading:
     def _given(self, option: str, default: int) -> int:
         return self._set.get(option, (default, 0))[0]
 
-    def _below(self, option: str) -> list[Link]:
+    def _below(self, option: str) -> list[LinkConfig]:
         return [link for link in self.links if link.media in ABOVE[option]]
 
     def _whole(self, line: int, option: str, words: list[str], names: Sequence[str], example: Sequence[str]) -> bool:
@@ -169,7 +169,7 @@ class Reading:
     ) -> None:  # fmt: skip
         wire = (media, device, target, port)
         if twin := next((o for o in self.links if (o.media, o.device, o.target, o.port) == wire), None):
-            self._found.error(line, "medium-twice", other=twin.where.line)
+            self._found.error(line, "medium-twice", other=twin.location.line)
             return
         if len(self.links) >= MAX_LINKS:
             self._found.error(line, "medium-many", limit=MAX_LINKS)
@@ -178,7 +178,9 @@ class Reading:
         stem = device.rpartition("/")[2]
         candidates = (stem if n == 1 else f"{stem}.{n}" for n in range(1, MAX_LINKS + 2))
         name = next(c for c in candidates if c not in names)
-        self.links.append(Link(name, media, device, target, port, ttl, loop, Where(self._found.file, line), baud))
+        self.links.append(
+            LinkConfig(name, media, device, target, port, ttl, loop, SourceLocation(self._found.file, line), baud)
+        )
 
 
 def options(words: list[str]) -> list[str]:
@@ -191,9 +193,9 @@ def _port(word: str) -> int | Fault:
 
 
 def _baud(word: str) -> int | Fault:
-    if word.isdigit() and int(word) in BAUDS:
+    if word.isdigit() and int(word) in BAUD_RATES:
         return int(word)
-    return values.fault("not-one-of", word=word, allowed=", ".join(map(str, BAUDS)))
+    return values.fault("not-one-of", word=word, allowed=", ".join(map(str, BAUD_RATES)))
 
 
 def _peer(word: str) -> str | Fault:

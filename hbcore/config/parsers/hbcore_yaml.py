@@ -44,16 +44,16 @@ from hbcore.config.syntax.values import Fault, long_time_ns, time_ns, whole
 from hbcore.config.syntax.values import node as node_name
 from hbcore.config.syntax.yaml_tree import below, choice, compose, entries_of, is_null, line_of
 from hbcore.model.config import (
-    BY_ORDER,
-    CARE,
+    DEFAULT_RESOURCE_POLICY,
+    MANUAL_TAKEOVER,
     RELATIONS,
     SECOND,
     AlertTarget,
-    Care,
-    Device,
-    Guard,
+    FenceDevice,
+    GuardMode,
     OnFail,
     Problem,
+    ResourcePolicy,
     Weight,
 )
 from hbcore.model.timing import PROFILES
@@ -65,7 +65,7 @@ CARE_TIMES = ("monitor", "start", "stop", "status", "forget")
 CARE_KEYS = (*CARE_TIMES, "restarts", "on_fail")
 LATER = ("two_node", "no_quorum", "arbiter", "links", "nodes", "ping", "cluster")
 WEIGHTS = tuple(w.value for w in Weight)
-GUARDS = tuple(g.value for g in Guard)
+GUARDS = tuple(g.value for g in GuardMode)
 FAILBACKS = ("auto", "manual")
 QUORUMS = ("auto", "majority")
 ON_FAILS = tuple(o.value for o in OnFail)
@@ -81,7 +81,7 @@ class Cared(Struct, frozen=True):
 
     resource: str
     line: int
-    care: Care
+    care: ResourcePolicy
 
 
 class Tag(Struct, frozen=True):
@@ -91,7 +91,7 @@ class Tag(Struct, frozen=True):
     line: int
     weight: Weight | None = None
     weight_line: int = 0
-    guard: Guard | None = None
+    guard: GuardMode | None = None
     guard_line: int = 0
     cares: tuple[Cared, ...] = ()
     title: str = ""
@@ -108,11 +108,11 @@ class HbcoreYaml(Struct, frozen=True):
     profile: str = ""
     profile_line: int = 0
     times: dict[str, tuple[int, int]] = field(default_factory=dict)
-    guard: Guard | None = None
+    guard: GuardMode | None = None
     guard_line: int = 0
     tags: tuple[Tag, ...] = ()
     witness: tuple[Placed, ...] = ()
-    fencing: tuple[Device, ...] = ()
+    fencing: tuple[FenceDevice, ...] = ()
     majority_line: int = 0  # of `quorum: majority`, 0 = that is not said
     alerts: tuple[AlertTarget, ...] = ()
 
@@ -145,7 +145,7 @@ def _root(root: yaml.Node, found: Findings) -> HbcoreYaml:
         profile or "",
         profile_line,
         _times(below(entries, "timing", TIMES, found), found),
-        Guard(guard) if guard else None,
+        GuardMode(guard) if guard else None,
         guard_line,
         tuple(tag for tag in groups if tag is not None),
         _names(entries, "witness", found),
@@ -200,7 +200,7 @@ def _group(name: str, node: yaml.Node, found: Findings) -> Tag | None:
         return None
     return Tag(
         name, next(filter(None, lines)), Weight(weight) if weight else None, weight_line,
-        Guard(guard) if guard else None, guard_line, cares, title, title_line, prefer, takeover_ns,
+        GuardMode(guard) if guard else None, guard_line, cares, title, title_line, prefer, takeover_ns,
         None if back is None else back == "auto", related,
     )  # fmt: skip
 
@@ -222,7 +222,7 @@ def _takeover(entries: dict[str, yaml.Node], found: Findings) -> tuple[int, int]
     after, _, time = node.value.partition(" ") if isinstance(node, yaml.ScalarNode) else ("", "", "")
     if node is None or after != "after":
         word, line = choice(entries, "takeover", TAKEOVERS, found)
-        return (BY_ORDER if word == "manual" else 0), line
+        return (MANUAL_TAKEOVER if word == "manual" else 0), line
     ns = long_time_ns(time.strip())
     if isinstance(ns, Fault):
         found.error(line_of(node), ns.code, option="takeover", **dict(ns.args))
@@ -251,7 +251,7 @@ def _names(entries: dict[str, yaml.Node], key: str, found: Findings) -> tuple[Pl
     return tuple(names.values())
 
 
-def _care(resource: str, node: yaml.Node, found: Findings) -> Care:
+def _care(resource: str, node: yaml.Node, found: Findings) -> ResourcePolicy:
     entries = entries_of(node, found, f"resource {resource}", CARE_KEYS, ())
     said: dict[str, Any] = {}
     monitor = entries.get("monitor")
@@ -273,4 +273,4 @@ def _care(resource: str, node: yaml.Node, found: Findings) -> Care:
     on_fail, _ = choice(entries, "on_fail", ON_FAILS, found)
     if on_fail:
         said["on_fail"] = OnFail(on_fail)
-    return replace(CARE, **said)
+    return replace(DEFAULT_RESOURCE_POLICY, **said)

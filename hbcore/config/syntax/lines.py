@@ -15,7 +15,7 @@ from msgspec import Struct, field
 
 from hbcore.config.syntax import paste_artifacts
 from hbcore.config.syntax.paste_artifacts import BLANKS
-from hbcore.model.config import Problem, Severity, Where
+from hbcore.model.config import Problem, Severity, SourceLocation
 
 MAX_LINE = 5120  # heartbeat's MAXLINE; it silently splits longer lines, we refuse them
 MAX_PROBLEMS = 200  # of one file; the rest is counted, not listed
@@ -52,16 +52,18 @@ class Findings(Struct):
     def close(self) -> tuple[Problem, ...]:
         """All problems sorted by line; a last one tells how many more there were."""
         if self.dropped:
-            more = Problem(Where(self.file, 0), Severity.ERROR, "more-problems", (("count", str(self.dropped)),))
-            return (*sorted(self.problems, key=lambda p: p.where.line), more)
-        return tuple(sorted(self.problems, key=lambda p: p.where.line))
+            more = Problem(
+                SourceLocation(self.file, 0), Severity.ERROR, "more-problems", (("count", str(self.dropped)),)
+            )
+            return (*sorted(self.problems, key=lambda p: p.location.line), more)
+        return tuple(sorted(self.problems, key=lambda p: p.location.line))
 
     def _add(self, line: int, severity: Severity, code: str, args: dict[str, object]) -> None:
         if len(self.problems) >= MAX_PROBLEMS:
             self.dropped += 1
             return
         shown = tuple((key, shorten(str(value))) for key, value in args.items())
-        self.problems.append(Problem(Where(self.file, line), severity, code, shown))
+        self.problems.append(Problem(SourceLocation(self.file, line), severity, code, shown))
 
 
 class Line(Struct, frozen=True):

@@ -33,8 +33,8 @@ from hbcore.history.store import Chronicle
 from hbcore.host import clock
 from hbcore.messages import say
 from hbcore.model import events
-from hbcore.model.commands import PREVIEW_ONLY, Order, Plan, Verb
-from hbcore.model.effects import Note
+from hbcore.model.commands import PREVIEW_ONLY, Command, CommandPlan, CommandVerb
+from hbcore.model.effects import LogEvent
 
 POLL_S = 0.05
 TOGETHER = 20  # so many waiting clients look at their ticket each POLL_S; more of them look less often
@@ -45,7 +45,7 @@ ACKNOWLEDGE = "acknowledge"  # a verb of Action that the engine does not know: i
 
 ABILITIES = schema.Abilities(
     engine="hbcore",
-    verbs=[*(verb.value for verb in planner.PLANS), ACKNOWLEDGE],
+    verbs=[*(verb.value for verb in planner.PLANNERS), ACKNOWLEDGE],
     edits=["add", "edit", "delete"],
     answers=["output", "directors", "past"],
 )
@@ -100,18 +100,18 @@ class Backend:
             {
                 "group": one.group, "resource": one.resource, "operation": one.operation, "outcome": one.outcome.value,
                 "exit": one.code, "said": one.said, "at": one.ended_s, "took_ms": one.took_ns / 1e6,
-                "lines": list(_lines(one.text)), "node": self._engine.world.me,
+                "lines": list(_lines(one.text)), "node": self._engine.state.node_name,
             }
             for one in found
         ]  # fmt: skip
         return msgspec.convert(fields, list[schema.Output])
 
     async def directors(self, *, own: bool) -> list[schema.LvsDirector]:
-        here = [replace(one, node=self._engine.world.me) for one in await self._directors.show()]
+        here = [replace(one, node=self._engine.state.node_name) for one in await self._directors.show()]
         return here if own else [*here, *await self._others.directors()]
 
     async def past(self, asked: schema.PastParams) -> schema.Past | msgspec.Raw:
-        if asked.node in ("", self._engine.world.me):
+        if asked.node in ("", self._engine.state.node_name):
             return await self._chronicle.read(asked.at)
         return await self._others.past(asked)
 
@@ -124,7 +124,7 @@ class Backend:
     async def plan(self, action: Action) -> schema.Plan:
         return self._planned(action)[1]
 
-    def _planned(self, action: Action) -> tuple[Plan | None, schema.Plan]:
+    def _planned(self, action: Action) -> tuple[CommandPlan | None, schema.Plan]:
         """As the engine has it, None where it is refused; and as it is shown."""
         if action.verb == ACKNOWLEDGE:
             return None, self._harmless(action)
@@ -141,7 +141,7 @@ class Backend:
             ours = {f"{alarm.code} {alarm.about}": alarm.text for alarm in self._current().alarms}
             text = ours.get(action.alarm) or say("alarm-of-all", about=action.alarm.partition(" ")[2])
             args = (("alarm", text.partition(". ")[0]),)
-            self._journal.write(Note(SEEN, args, about=action.alarm, actor=_who(action, actor)))
+            self._journal.write(LogEvent(SEEN, args, about=action.alarm, actor=_who(action, actor)))
             return Outcome(accepted=True, plan=self._harmless(action))
         plan, shown = self._planned(action)
         if plan is None:
@@ -151,7 +151,7 @@ class Backend:
             stale = msgspec.structs.replace(shown, refused=said("state-changed"))
             return Outcome(accepted=False, plan=stale)
         self._tickets += 1
-        self._judge(events.Asked(self._tickets, plan, _who(action, actor)))
+        self._judge(events.CommandReceived(self._tickets, plan, _who(action, actor)))
         return Outcome(accepted=True, plan=shown, ticket=self._tickets)
 
     async def settled(self, ticket: int, timeout_s: float) -> Settled:
@@ -164,28 +164,30 @@ class Backend:
 
     async def _settled(self, ticket: int, end: float) -> Settled:
         while True:
-            found = self._engine.tickets.get(ticket)
+            found = self._engine.pending_commands.get(ticket)
             if found is None:
                 return Settled(done=True, ok=False, said=[said("no-such-ticket", ticket=str(ticket))])
-            elapsed_ms = (clock.now_ns() - found.begun_ns) / 1e6
+            elapsed_ms = (clock.now_ns() - found.started_ns) / 1e6
             if found.done_ns:
-                return Settled(done=True, ok=True, said=[], elapsed_ms=(found.done_ns - found.begun_ns) / 1e6)
+                return Settled(done=True, ok=True, said=[], elapsed_ms=(found.done_ns - found.started_ns) / 1e6)
             if elapsed_ms > FAILS_MS and (failed := self._failed(found)):
                 return Settled(done=True, ok=False, said=failed, elapsed_ms=elapsed_ms)
             if (left_s := end - time.monotonic()) <= 0:
-                missing = [Said(code=code, text=say(code, **dict(args))) for code, args in found.missing]
+                missing = [Said(code=code, text=say(code, **dict(args))) for code, args in found.unmet]
                 return Settled(done=False, ok=False, said=missing, elapsed_ms=elapsed_ms)
             await asyncio.sleep(min(left_s, POLL_S * max(1.0, self._waiting / TOGETHER)))
 
-    def _failed(self, ticket: planner.Ticket) -> list[Said]:
+    def _failed(self, ticket: planner.PendingCommand) -> list[Said]:
         """What did not start where the order wanted it: nobody tries that again by himself."""
-        world = self._engine.world
+        state = self._engine.state
 
         def failed(group: Group, node: str) -> bool:
-            theirs = world.peers[node].says_of(group.number) if node != world.me else None
-            return group.sequence.failed if node == world.me else theirs is not None and theirs.failed
+            theirs = state.peers[node].group_report(group.wire_id) if node != state.node_name else None
+            return group.lifecycle.failed if node == state.node_name else theirs is not None and theirs.failed
 
-        wanted = [(world.groups[name], node) for name, node in ticket.expect if node and name in world.groups]
+        wanted = [
+            (state.groups[name], node) for name, node in ticket.expected_locations if node and name in state.groups
+        ]
         return [said("failed-there", group=group.name, node=node) for group, node in wanted if failed(group, node)]
 
     async def files(self, method: str, params: schema.Struct) -> Any:
@@ -193,22 +195,22 @@ class Backend:
 
     # -- translation ---------------------------------------------------------------------------------------------------
 
-    def _order(self, action: Action) -> Order | Said:
+    def _order(self, action: Action) -> Command | Said:
         """As the engine has it, or what is wrong with it."""
-        config = self._engine.world.config
-        if action.verb not in planner.PLANS:
-            return said("unknown-verb", verb=action.verb, known=", ".join(planner.PLANS))
-        order = Order(
-            Verb(action.verb), action.node or "", action.group or "", action.scope,
+        config = self._engine.state.config
+        if action.verb not in planner.PLANNERS:
+            return said("unknown-verb", verb=action.verb, known=", ".join(planner.PLANNERS))
+        order = Command(
+            CommandVerb(action.verb), action.node or "", action.group or "", action.scope,
             device=action.verb == "fence" and not action.confirm_off, also=tuple(action.also),
         )  # fmt: skip
-        if order.verb is Verb.INHERIT:
+        if order.verb is CommandVerb.INHERIT:
             return replace(order, other=action.resource or "")
         for node in (action.node, *action.also):
             if node and node not in config.nodes:
                 return said("no-such-node", node=node, known=", ".join(config.nodes))
-        if action.resource and (group := self._engine.world.groups.get(order.group)):
-            known = [member.resource.name for member in group.sequence.resources]
+        if action.resource and (group := self._engine.state.groups.get(order.group)):
+            known = [member.resource.name for member in group.lifecycle.resources]
             if action.resource not in known:
                 return said("no-such-resource", group=group.name, resource=action.resource, known=", ".join(known))
         return order
@@ -227,10 +229,10 @@ class Backend:
 
     def _related(self, name: str) -> dict[str, str]:
         """What sentences about a group's relations name."""
-        group = self._engine.world.groups.get(name)
+        group = self._engine.state.groups.get(name)
         return related(group.definition) if group is not None else {}
 
-    def _shown(self, action: Action, plan: Plan) -> schema.Plan:
+    def _shown(self, action: Action, plan: CommandPlan) -> schema.Plan:
         if plan.refused:
             args = dict(plan.refused_args)
             if "why" in args:
@@ -269,9 +271,9 @@ def _command(action: Action) -> str:
     if action.verb == ACKNOWLEDGE:
         code, _, about = (action.alarm or "").partition(" ")
         return shlex.join(["hbctl", "ack", *filter(None, [about or code])])
-    if action.verb == Verb.IF_OFF:
+    if action.verb == CommandVerb.IF_OFF:
         return " ".join(["hbctl whatif", action.node or "", *action.also])
-    if action.verb == Verb.SHUTDOWN:
+    if action.verb == CommandVerb.SHUTDOWN:
         return "hbctl stop"
     words = ["hbctl", *action.verb.split("-", 1)]
     if action.verb == "cleanup":

@@ -24,7 +24,7 @@ from hbcore.api.schema import Event, LvsDirector, Output, OutputParams, PastPara
 from hbcore.daemon.state_writer import Told
 from hbcore.host.process.run import end
 from hbcore.model.config import ClusterConfig, Media
-from hbcore.model.keys import STRONG_BITS, Keyring
+from hbcore.model.keys import MIN_STRONG_KEY_BITS, Keyring
 from hbcore.tunnel.protocol import Addresses, Listener, Secret, Setup, Trouble, path_to
 
 AGAIN_S = 5.0  # after the process ended by itself
@@ -61,7 +61,7 @@ class OtherNodes:
 
     def beat_from(self, sources: Mapping[str, Mapping[str, str]]) -> None:
         """By node and link, from which address its heartbeats come."""
-        ports = {link.name: link.port for link in self._config.links if link.on_network}
+        ports = {link.name: link.port for link in self._config.links if link.is_network}
         addresses = {
             node: list(dict.fromkeys((ip, ports[name]) for name, ip in sources.get(node, {}).items() if name in ports))
             for node in self._nodes
@@ -135,7 +135,7 @@ class OtherNodes:
         told = ""
         while True:
             keys = self._keys
-            if keys.signer.secret:
+            if keys.signing_key.secret:
                 begun = time.monotonic()
                 try:
                     reason = f"exit status {await self._live()}"
@@ -180,16 +180,16 @@ class OtherNodes:
 
     def _setup(self) -> Setup:
         listeners = [
-            Listener(link.device, link.port, link.media in SIX) for link in self._config.links if link.on_network
+            Listener(link.device, link.port, link.media in SIX) for link in self._config.links if link.is_network
         ]
         return Setup(
             node=self._node,
             others=self._nodes,
             cluster=self._config.cluster_id,
             keys=[Secret(key.id, key.method, key.secret) for key in self._keys.keys],
-            sign=self._keys.sign,
+            sign=self._keys.signing_key_id,
             runtime=str(self._runtime),
-            role="admin" if self._keys.weakest_bits >= STRONG_BITS else "viewer",
+            role="admin" if self._keys.weakest_bits >= MIN_STRONG_KEY_BITS else "viewer",
             listeners=list(dict.fromkeys(listeners)),
         )
 
@@ -212,7 +212,7 @@ class OtherNodes:
                 case Connected():
                     self._lost.pop(node, None)
                     self._met(node)
-                case Lost(code, text) if self._keys.signer.secret:
+                case Lost(code, text) if self._keys.signing_key.secret:
                     known = code.startswith("channel-")
                     why = Said(code=code, text=text) if known else said("channel-lost", node=node)
                     since, _ = self._lost.get(node, (time.monotonic(), why))

@@ -22,25 +22,30 @@ from hbcore.config.mounts import Mount
 from hbcore.daemon.drivers.fencing import Answer
 from hbcore.daemon.monitors.link_state import left, silent
 from hbcore.engine.engine import Engine
-from hbcore.engine.groups.blockers import Obstacle
-from hbcore.engine.groups.group import CONFLICT_OVER_NS, Group
-from hbcore.engine.groups.lifecycle import Phase
-from hbcore.engine.groups.log_buffer import listed
-from hbcore.engine.groups.resource_state import Res, ResourceState
+from hbcore.engine.groups.blockers import Blocker
+from hbcore.engine.groups.group import CONFLICT_EXPIRY_NS, Group
+from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.groups.log_buffer import abbreviate_names
+from hbcore.engine.groups.resource_state import ResourcePhase, ResourceState
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.operator.planner import whereabouts
+from hbcore.engine.operator.planner import locate_group
 from hbcore.engine.policy import delayed_takeover, majority, two_node
-from hbcore.engine.policy.placement import DOUBTED, place
-from hbcore.engine.policy.protection_gaps import holes, level
-from hbcore.engine.policy.two_node_table import Peer
-from hbcore.engine.state import World
+from hbcore.engine.policy.placement import FAILBACK_FAILED_BEFORE_RESTART, choose_placement
+from hbcore.engine.policy.protection_gaps import find_protection_gaps, protection_level
+from hbcore.engine.policy.two_node_table import PeerState
+from hbcore.engine.state import EngineState
 from hbcore.host.storage.atomic_file import Kept
 from hbcore.messages import say
 from hbcore.messages.time_format import clock
-from hbcore.model.config import MS, RELATIONS, SECOND, Device, GroupDef
-from hbcore.model.heartbeat import Mode, State, Verdict
+from hbcore.model.config import MS, RELATIONS, SECOND, FenceDevice, GroupDef
+from hbcore.model.heartbeat import Connectivity, GroupRunState, NodeMode
 
-CONTROL = {Verdict.NONE: "none", Verdict.OK: "ok", Verdict.NO: "no", Verdict.SUSPENDED: "suspended"}
+CONTROL = {
+    Connectivity.NONE: "none",
+    Connectivity.OK: "ok",
+    Connectivity.FAILED: "no",
+    Connectivity.SUSPENDED: "suspended",
+}
 LEVELS = ("none", "classic", "address", "full")
 
 
@@ -60,7 +65,7 @@ class Extra(Struct):
     renamed: str = ""  # what the machine is called now, where that is not the node's name any more
     shares: tuple[Mount, ...] = ()  # of other machines, mounted here, that do not answer
     disk_lock: str = ""  # disk_lock.DiskLock.trouble
-    power: Mapping[Device, Answer] = field(default_factory=dict)  # power.Power.answers
+    power: Mapping[FenceDevice, Answer] = field(default_factory=dict)  # power.Power.answers
     last_life: str = ""  # why no daemon could follow this one: next_life.fault
     awaited: Mapping[str, tuple[str, ...]] = field(default_factory=dict)  # missing network devices: facts.Look
     namesake: tuple[bytes, ...] = ()  # MACs of a machine that beats in this node's name
@@ -74,43 +79,43 @@ class Extra(Struct):
 
 def snapshot(engine: Engine, extra: Extra, now_ns: int) -> schema.Status:
     """One immutable Status of this moment."""
-    world = engine.world
-    shields = {g.name: _protection(world, g, extra, now_ns) for g in world.groups.values()}
+    state = engine.state
+    shields = {g.name: _protection(state, g, extra, now_ns) for g in state.groups.values()}
     worst = min((shield.level for shield in shields.values()), key=LEVELS.index, default="none")
     seen = {hole.code: hole for shield in shields.values() for hole in shield.holes}
-    votes = majority.votes(world, now_ns)
+    votes = majority.count_reachable_voters(state, now_ns)
     fields = {
         "api": API,
-        "cluster": world.config.cluster,
-        "node": world.me,
+        "cluster": state.config.cluster,
+        "node": state.node_name,
         "coordinator": None,
         "generation": engine.generation,
         "quorum": {
-            "quorate": not world.quorate or votes >= world.majority,
+            "quorate": not state.uses_majority or votes >= state.majority,
             "votes": votes,
-            "expected": len(world.config.nodes),
-            "mode": "majority" if world.quorate else "classic",
+            "expected": len(state.config.nodes),
+            "mode": "majority" if state.uses_majority else "classic",
         },
         "protection": {"level": worst, "holes": list(seen.values())},
-        "nodes": [_node(world, name, extra, now_ns) for name in world.config.nodes],
+        "nodes": [_node(state, name, extra, now_ns) for name in state.config.nodes],
         "links": [
-            _link(world, peer, name, extra, now_ns)
-            for peer in world.peers.values()
-            for name in peer.paths
+            _link(state, peer, name, extra, now_ns)
+            for peer in state.peers.values()
+            for name in peer.links
             if name not in extra.own
         ],
-        "groups": [_group(world, g, shields[g.name], extra, now_ns) for g in world.groups.values()],
-        "rules": [r for g in world.groups.values() if (r := _rule(world, g, now_ns))],
-        "standing": [*_standing(world)],
+        "groups": [_group(state, g, shields[g.name], extra, now_ns) for g in state.groups.values()],
+        "rules": [r for g in state.groups.values() if (r := _rule(state, g, now_ns))],
+        "standing": [*_standing(state)],
         "at": time.time(),
         "version": __version__,
-        "pings": [_ping(world, name, now_ns) for name in world.controls],
-        "alarms": _alarms(world, extra, now_ns),
+        "pings": [_ping(state, name, now_ns) for name in state.connectivity],
+        "alarms": _alarms(state, extra, now_ns),
         "acknowledged": [_seen(event) for event in extra.seen.values()],
-        "values": _values(world),
+        "values": _values(state),
         "power": _power(extra),
         "counters": dict(extra.counters),
-        "pending": sum(1 for t in engine.tickets.values() if not t.done_ns),
+        "pending": sum(1 for t in engine.pending_commands.values() if not t.done_ns),
     }
     return msgspec.convert(fields, schema.Status)
 
@@ -122,117 +127,119 @@ def _since(at_ns: int, now_ns: int) -> float | None:
 # -- nodes and links ---------------------------------------------------------------------------------------------------
 
 
-def _node(world: World, name: str, extra: Extra, now_ns: int) -> dict[str, object]:
-    peer = world.peers.get(name)
-    state = peer.state(now_ns) if peer is not None else Peer.TWO_WAY
-    mode = peer.report.mode if peer is not None else world.mode()
-    if state in (Peer.LOST, Peer.BYE, Peer.NEVER):
-        shown = "joining" if state is Peer.NEVER else "offline"
-    elif mode is Mode.UNMANAGED:
+def _node(state: EngineState, name: str, extra: Extra, now_ns: int) -> dict[str, object]:
+    peer = state.peers.get(name)
+    contact = peer.state(now_ns) if peer is not None else PeerState.TWO_WAY
+    mode = peer.report.mode if peer is not None else state.mode()
+    if contact in (PeerState.LOST, PeerState.LEFT, PeerState.NEVER_SEEN):
+        shown = "joining" if contact is PeerState.NEVER_SEEN else "offline"
+    elif mode is NodeMode.UNMANAGED:
         shown = "unclean"
-    elif mode in (Mode.JOINING, Mode.REFUSED):
+    elif mode in (NodeMode.JOINING, NodeMode.REFUSED):
         shown = "joining"
     else:
-        shown = "standby" if world.standby(name) or mode is Mode.STANDBY else "online"
+        shown = "standby" if state.is_standby(name) or mode is NodeMode.STANDBY else "online"
     if peer is None:
-        verdicts = [world.verdict(g, now_ns) for g in world.groups.values()]
-        failures = sum(m.failures for g in world.groups.values() for m in g.sequence.resources)
+        verdicts = [state.group_connectivity(g, now_ns) for g in state.groups.values()]
+        failures = sum(m.failures for g in state.groups.values() for m in g.lifecycle.resources)
     else:
-        verdicts = [w.control for w in peer.report.groups] if shown != "offline" else []
+        verdicts = [w.connectivity for w in peer.report.groups] if shown != "offline" else []
         failures = sum(w.failed for w in peer.report.groups)
-    worst = max(verdicts, key=lambda v: (v is Verdict.NO, v), default=Verdict.NONE)
+    worst = max(verdicts, key=lambda v: (v is Connectivity.FAILED, v), default=Connectivity.NONE)
     why = []
-    rule = world.book.get("mode", name)
+    rule = state.overrides.get("mode", name)
     if shown == "standby" and rule is not None:
         code = "standby-because" if rule.reason else "standby-by"
         why.append(said(code, by=rule.by or "-", reason=rule.reason))
     if peer is not None and peer.left:
         why.append(said("node-stopped", node=name))
-    if peer is not None and state is Peer.LOST and (peer.fenced or world.is_off(peer)):
+    if peer is not None and contact is PeerState.LOST and (peer.fenced or state.is_confirmed_off(peer)):
         why.append(said("declared-off", node=name))
     return {
         "name": name,
         "state": shown,
-        "heard": "self" if peer is None else state.value,
+        "heard": "self" if peer is None else contact.value,
         "incarnation": extra.incarnation if peer is None else peer.incarnation,
         "version": __version__ if peer is None else peer.report.release,
         "why": why,
         "failures": failures,
         "control": CONTROL[worst],
         "unreachable": extra.unreachable.get(name),
-        "definition": f"{world.config.digest() if peer is None else peer.report.config:08x}",
+        "definition": f"{state.config.digest() if peer is None else peer.report.config_digest:08x}",
     }
 
 
-def _link(world: World, peer: PeerView, name: str, extra: Extra, now_ns: int) -> dict[str, object]:
-    path = peer.paths[name]
+def _link(state: EngineState, peer: PeerView, name: str, extra: Extra, now_ns: int) -> dict[str, object]:
+    path = peer.links[name]
     trouble, args = extra.troubles.get(name, ("", {}))
-    state = path.state(now_ns, world.config.timing, world.lease)
-    if state != "up" and name in extra.causes:
+    link_state = path.state(now_ns, state.config.timing, state.lease)
+    if link_state != "up" and name in extra.causes:
         trouble, args = extra.causes[name]
     if peer.left:
         trouble, args = "link-node-stopped", {}
-    reason = say(trouble, **args) if trouble else say(f"link-is-{state}") if state != "up" else None
+    reason = say(trouble, **args) if trouble else say(f"link-is-{link_state}") if link_state != "up" else None
     return {
         "name": name,
         "peer": peer.name,
-        "state": state,
-        "rtt_ms": path.rtt_ns / MS if path.two_way_ns and state in ("up", "late") else None,
+        "state": link_state,
+        "rtt_ms": path.rtt_ns / MS if path.two_way_ns and link_state in ("up", "late") else None,
         "reason": reason,
         "media": path.media,
         "age_ms": (now_ns - path.heard_ns) / MS if path.heard_ns else None,
-        "late": path.late_in_window(now_ns),
+        "late": path.count_recent_late(now_ns),
     }
 
 
-def _answers(world: World, name: str, now_ns: int) -> bool:
+def _answers(state: EngineState, name: str, now_ns: int) -> bool:
     """A ping node is called down after deadping, as written; its say in decisions ends after one lease already."""
-    control = world.controls[name]
-    return control.asked_ns > 0 and now_ns - control.asked_ns < world.config.timing.deadping_ns
+    control = state.connectivity[name]
+    return control.last_success_ns > 0 and now_ns - control.last_success_ns < state.config.timing.deadping_ns
 
 
-def _ping(world: World, name: str, now_ns: int) -> dict[str, object]:
-    control = world.controls[name]
-    ok = _answers(world, name, now_ns)
+def _ping(state: EngineState, name: str, now_ns: int) -> dict[str, object]:
+    control = state.connectivity[name]
+    ok = _answers(state, name, now_ns)
     return {
         "name": name,
         "state": "up" if ok else "down",
         "rtt_ms": control.rtt_ns / MS if ok else None,
-        "age_ms": (now_ns - control.asked_ns) / MS if control.asked_ns else None,
+        "age_ms": (now_ns - control.last_success_ns) / MS if control.last_success_ns else None,
     }
 
 
 # -- groups ------------------------------------------------------------------------------------------------------------
 
 
-def _protection(world: World, group: Group, extra: Extra, now_ns: int) -> Protection:
-    found = holes(world, group, extra.key_bits, now_ns)
+def _protection(state: EngineState, group: Group, extra: Extra, now_ns: int) -> Protection:
+    found = find_protection_gaps(state, group, extra.key_bits, now_ns)
     spelled = [Said(code=code, text=say(f"hole-{code}", **dict(args))) for code, args in found]
-    return msgspec.convert({"level": level(found, group, quorate=world.quorate), "holes": spelled}, Protection)
+    return msgspec.convert(
+        {"level": protection_level(found, group, uses_majority=state.uses_majority), "holes": spelled}, Protection
+    )
 
 
-def _group(world: World, group: Group, shield: Protection, extra: Extra, now_ns: int) -> dict[str, object]:
+def _group(state: EngineState, group: Group, shield: Protection, extra: Extra, now_ns: int) -> dict[str, object]:
     definition = group.definition
-    at = whereabouts(world, group, now_ns)
-    state = _state(world, group, at, now_ns)
-    since = _since(group.sequence.since_ns, now_ns)
-    if at in world.peers:
-        since = _there_since(extra, group.name, state, at, since)
+    at = locate_group(state, group, now_ns)
+    run_state = _state(state, group, at, now_ns)
+    since = _since(group.lifecycle.since_ns, now_ns)
+    if at in state.peers:
+        since = _there_since(extra, group.name, run_state, at, since)
     return {
         "name": group.name,
         "title": definition.title,
-        "state": state,
-        "node": (at or None) if state != "stopped" else None,
+        "state": run_state,
+        "node": (at or None) if run_state != "stopped" else None,
         "prefer": list(definition.prefer),
         "protection": shield,
-        "why": _why(world, group, at, extra, now_ns),
-        "resources": [_resource(world, group, m, at, since, now_ns) for m in group.sequence.resources],
+        "why": _why(state, group, at, extra, now_ns),
+        "resources": [_resource(state, group, m, at, since, now_ns) for m in group.lifecycle.resources],
         "weight": definition.weight.value,
         "weight_why": said(definition.weight_why, of=definition.weight_of),
-        "epoch": group.right.epoch,
+        "epoch": group.ownership.epoch,
         "since": since,
-        "wanted": "started" if world.wanted(group.name) else "stopped",
-        "failback": "auto" if world.config.goes_home(definition) and not group.failback.manual else "manual",
+        "wanted": "started" if state.is_enabled(group.name) else "stopped",
+        "failback": "auto" if state.config.has_auto_failback(definition) and not group.failback.manual else "manual",
     }
 
 
@@ -244,33 +251,35 @@ def _there_since(extra: Extra, name: str, state: str, at: str, here: float | Non
     return kept[2]
 
 
-def _state(world: World, group: Group, at: str, now_ns: int) -> str:
-    said = world.said_of(group)
-    asked_there = group.sequence.state is State.STOPPED and any(one.state is State.UNKNOWN for one in said.values())
-    if at == world.me or (not at and not asked_there):
-        return group.sequence.state.name.lower()
+def _state(state: EngineState, group: Group, at: str, now_ns: int) -> str:
+    said = state.peer_reports(group)
+    asked_there = group.lifecycle.run_state is GroupRunState.STOPPED and any(
+        one.state is GroupRunState.UNKNOWN for one in said.values()
+    )
+    if at == state.node_name or (not at and not asked_there):
+        return group.lifecycle.run_state.name.lower()
     if not at:
         return "unknown"
     theirs = said.get(at)
-    if theirs is None or world.peers[at].state(now_ns) in (Peer.LOST, Peer.NEVER):
+    if theirs is None or state.peers[at].state(now_ns) in (PeerState.LOST, PeerState.NEVER_SEEN):
         return "unknown"  # it may run there: nobody can see it
     return theirs.state.name.lower()
 
 
 def _resource(
-    world: World, group: Group, member: ResourceState, at: str, since: float | None, now_ns: int
+    state: EngineState, group: Group, member: ResourceState, at: str, since: float | None, now_ns: int
 ) -> dict[str, object]:
     """`since`: the group's."""
-    mine = at == world.me or member.state not in (Res.STOPPED,)
-    state, node = member.state.value, world.me
+    mine = at == state.node_name or member.state not in (ResourcePhase.STOPPED,)
+    group_state, node = member.state.value, state.node_name
     if not mine:
-        state, node = _state(world, group, at, now_ns) if at else "stopped", at
-    elif member.state is Res.STOPPED:
+        group_state, node = _state(state, group, at, now_ns) if at else "stopped", at
+    elif member.state is ResourcePhase.STOPPED:
         node = ""
     return {
         "name": member.resource.name,
         "agent": "address" if member.resource.address else f"{member.resource.agent}:{member.resource.kind}",
-        "state": state,
+        "state": group_state,
         "node": node or None,
         "failcount": member.failures,
         "detail": member.detail if mine else "",
@@ -281,15 +290,19 @@ def _resource(
 
 def related(group: GroupDef) -> dict[str, str]:
     """By relation, the groups that it names, for a sentence."""
-    return {kind: listed(getattr(group, kind)) or "-" for kind in RELATIONS}
+    return {kind: abbreviate_names(getattr(group, kind)) or "-" for kind in RELATIONS}
 
 
-def _args(world: World, group: Group, extra: Extra, now_ns: int) -> dict[str, str]:
+def _args(state: EngineState, group: Group, extra: Extra, now_ns: int) -> dict[str, str]:
     """What the sentences about a group may name."""
-    at = whereabouts(world, group, now_ns)
-    peer = at if at in world.peers else next((node for node in world.rank(group) if node in world.peers), world.me)
+    at = locate_group(state, group, now_ns)
+    peer = (
+        at
+        if at in state.peers
+        else next((node for node in state.rank_nodes(group) if node in state.peers), state.node_name)
+    )
     here, there = (
-        extra.failures.get((node, group.name), say("failed-somehow", node=node)) for node in (world.me, peer)
+        extra.failures.get((node, group.name), say("failed-somehow", node=node)) for node in (state.node_name, peer)
     )
     return {
         "at": at or "-",
@@ -297,66 +310,71 @@ def _args(world: World, group: Group, extra: Extra, now_ns: int) -> dict[str, st
         "failed_there": there,
         "group": group.name,
         "peer": peer,
-        "node": world.me,
-        "vote": group.ballot.vote or group.ballot.unlisted,
-        "active": listed([node for node in world.active_nodes(group, now_ns) if node != group.ballot.vote]) or "-",
-        "unprobed": listed(world.unprobed_nodes(group, now_ns)) or "-",
-        "home": world.home(group),
+        "node": state.node_name,
+        "vote": group.ballot.vote or group.ballot.unlisted_node,
+        "active": abbreviate_names([node for node in state.active_nodes(group, now_ns) if node != group.ballot.vote])
+        or "-",
+        "unprobed": abbreviate_names(state.unprobed_nodes(group, now_ns)) or "-",
+        "home": state.preferred_node(group),
         **related(group.definition),
-        "later": clock(delayed_takeover.open_from_s(world, group)),
-        "control": group.facts.control or "-",
-        "ip": listed(group.probing.ips) or "-",
-        "mac": _macs(group.probing.foreign_macs) or "-",
-        "holder": _macs(group.probing.answered_macs) or "-",
+        "later": clock(delayed_takeover.reservation_end_s(state, group)),
+        "control": group.environment.ping_target or "-",
+        "ip": abbreviate_names(group.address_probe.ips) or "-",
+        "mac": _macs(group.address_probe.foreign_macs) or "-",
+        "holder": _macs(group.address_probe.peer_macs) or "-",
     }
 
 
-def _why(world: World, group: Group, at: str, extra: Extra, now_ns: int) -> list[Said]:
+def _why(state: EngineState, group: Group, at: str, extra: Extra, now_ns: int) -> list[Said]:
     """Why it is where it is, or why it is not here."""
-    args = _args(world, group, extra, now_ns)
-    if group.phase is Phase.BLOCKED:
+    args = _args(state, group, extra, now_ns)
+    if group.phase is GroupPhase.BLOCKED:
         return [said("group-blocked", **args)]
-    if group.phase is Phase.STOPPING:
-        fails = [said("why-stop-fails", **args)] if any(m.tries for m in group.sequence.resources) else []
-        return [*fails, said("stopping-because", why=say(f"why-{group.sequence.why[0]}", **args), **args)]
-    written = next((one for one in world.config.groups if one.name == group.name), group.definition)
+    if group.phase is GroupPhase.STOPPING:
+        fails = [said("why-stop-fails", **args)] if any(m.stop_failures for m in group.lifecycle.resources) else []
+        return [*fails, said("stopping-because", why=say(f"why-{group.lifecycle.stop_reason[0]}", **args), **args)]
+    written = next((one for one in state.config.groups if one.name == group.name), group.definition)
     later = [said("why-later", group=group.name)] if written.resources != group.definition.resources else []
-    if group.owner:
-        code = place(world, group, now_ns).code
+    if group.is_owner:
+        code = choose_placement(state, group, now_ns).code
         out = [*later, *([said(f"why-{code}", **args)] if code else [])]
-        if group.row == "O7":
+        if group.decision == "O7":
             out.append(said("why-alone-no-control", **args))
         return out
-    code = _why_not(world, group, now_ns)
-    if not code and at in world.peers:
-        code = "pinned" if world.pin(group.name) == at else world.cannot_here(group, now_ns)
+    code = _why_not(state, group, now_ns)
+    if not code and at in state.peers:
+        code = "pinned" if state.pinned_node(group.name) == at else state.find_local_blocker(group, now_ns)
     codes = [code] if code else []
-    if any(_failed(peer, group) for name, peer in world.peers.items() if name != at):
+    if any(_failed(peer, group) for name, peer in state.peers.items() if name != at):
         codes.append("start-failed-peer")
     return [said(f"why-{code}", **args) for code in dict.fromkeys(codes)]
 
 
-def _why_not(world: World, group: Group, now_ns: int) -> str:
-    code = majority.why_not(world, group, now_ns) if world.quorate else two_node.why_not(world, group, now_ns)
-    if group.waits and code in (Obstacle.RESERVED, Obstacle.WITNESS):
-        return "takeover-later" if delayed_takeover.open_from_s(world, group) else Obstacle.RESERVED
+def _why_not(state: EngineState, group: Group, now_ns: int) -> str:
+    code = (
+        majority.explain_not_running(state, group, now_ns)
+        if state.uses_majority
+        else two_node.explain_not_running(state, group, now_ns)
+    )
+    if group.takeover_delayed and code in (Blocker.TAKEOVER_DELAYED, Blocker.WITNESS):
+        return "takeover-later" if delayed_takeover.reservation_end_s(state, group) else Blocker.TAKEOVER_DELAYED
     return code
 
 
 def _failed(peer: PeerView, group: Group) -> bool:
     """It says that a start failed there, and would not try again."""
-    theirs = peer.says_of(group.number)
-    return theirs is not None and theirs.refuses
+    theirs = peer.group_report(group.wire_id)
+    return theirs is not None and theirs.refuses_start
 
 
 def _is_down(peer: PeerView, group: Group) -> bool:
-    theirs = peer.says_of(group.number)
-    return theirs is not None and theirs.state in (State.STOPPED, State.FAILED)
+    theirs = peer.group_report(group.wire_id)
+    return theirs is not None and theirs.state in (GroupRunState.STOPPED, GroupRunState.FAILED)
 
 
-def _rule(world: World, group: Group, now_ns: int) -> dict[str, object] | None:
-    node = world.pin(group.name)
-    rule = world.book.get("pin", group.name)
+def _rule(state: EngineState, group: Group, now_ns: int) -> dict[str, object] | None:
+    node = state.pinned_node(group.name)
+    rule = state.overrides.get("pin", group.name)
     if not node or rule is None:
         return None
     return {
@@ -365,10 +383,10 @@ def _rule(world: World, group: Group, now_ns: int) -> dict[str, object] | None:
     }  # fmt: skip
 
 
-def _standing(world: World) -> Iterator[dict[str, object]]:
+def _standing(state: EngineState) -> Iterator[dict[str, object]]:
     """Only of what the configuration still has."""
-    there = {"standby": tuple(world.config.nodes), "stopped": tuple(world.groups)}
-    for rule in world.book.all():
+    there = {"standby": tuple(state.config.nodes), "stopped": tuple(state.groups)}
+    for rule in state.overrides.all():
         if rule.subject in there.get(rule.value, ()):
             yield {
                 "kind": rule.value, "subject": rule.subject, "by": rule.by, "at": _iso(rule.at_s),
@@ -393,66 +411,75 @@ ALARMING = {
 }  # fmt: skip
 
 
-def namesakes(world: World, extra: Extra) -> Iterator[tuple[str, str, str]]:
+def namesakes(state: EngineState, extra: Extra) -> Iterator[tuple[str, str, str]]:
     """(code, node, MACs) of another live machine of a node's name. What names the peer's own cards alone is an earlier
     life of it, or a recording.
     """
     if extra.namesake:
-        yield "alarm-refused" if world.presence.refused else "alarm-namesake", world.me, _macs(extra.namesake)
-    if world.peer_macs and not set(extra.beside) <= set(world.peer_macs):
-        yield "alarm-beside", ", ".join(world.peers), _macs(extra.beside)
+        yield "alarm-refused" if state.membership.refused else "alarm-namesake", state.node_name, _macs(extra.namesake)
+    if state.peer_macs and not set(extra.beside) <= set(state.peer_macs):
+        yield "alarm-beside", ", ".join(state.peers), _macs(extra.beside)
 
 
 def _macs(macs: Iterable[bytes]) -> str:
     return ", ".join(mac.hex(":") for mac in macs)
 
 
-def _alarms(world: World, extra: Extra, now_ns: int) -> list[dict[str, object]]:
+def _alarms(state: EngineState, extra: Extra, now_ns: int) -> list[dict[str, object]]:
     out: list[dict[str, object]] = []
 
     def alarm(code: str, about: str, severity: str, since_ns: int = 0, **args: str) -> None:
         at = _since(since_ns, now_ns) or extra.alarms.get((code, about), time.time())
         out.append({"code": code, "text": say(code, **args), "since": at, "about": about, "severity": severity})
 
-    for peer in world.peers.values():
-        _peer_alarms(world, peer, extra, now_ns, alarm)
-    if world.quorate and (votes := majority.votes(world, now_ns)) < world.majority:
-        alarm("alarm-no-majority", world.me, "critical", votes=str(votes), expected=str(len(world.config.nodes)))
-    if world.files.differ:
-        others = ", ".join(name for name, peer in world.peers.items() if peer.report.config != world.files.digest)
-        alarm("alarm-config", others, "warning", node=others, where=_differing(world))
-    for code, node, macs in namesakes(world, extra):
+    for peer in state.peers.values():
+        _peer_alarms(state, peer, extra, now_ns, alarm)
+    if state.uses_majority and (votes := majority.count_reachable_voters(state, now_ns)) < state.majority:
+        alarm("alarm-no-majority", state.node_name, "critical", votes=str(votes), expected=str(len(state.config.nodes)))
+    if state.config_sync.mismatch:
+        others = ", ".join(
+            name for name, peer in state.peers.items() if peer.report.config_digest != state.config_sync.digest
+        )
+        alarm("alarm-config", others, "warning", node=others, where=_differing(state))
+    for code, node, macs in namesakes(state, extra):
         alarm(code, node, "critical", node=node, macs=macs)
-    if world.config.watchdog and (trouble := world.pulse.watchdog) not in ("", "not yet"):
-        alarm("alarm-watchdog", world.me, "warning", device=world.config.watchdog, node=world.me, error=trouble)
-    if world.config.majority and len(world.config.nodes) == 2:
-        alarm("alarm-both", world.me, "warning", nodes=" and ".join(world.config.nodes))
+    if state.config.watchdog and (trouble := state.pulse.watchdog_error) not in ("", "not yet"):
+        alarm(
+            "alarm-watchdog",
+            state.node_name,
+            "warning",
+            device=state.config.watchdog,
+            node=state.node_name,
+            error=trouble,
+        )
+    if state.config.majority and len(state.config.nodes) == 2:
+        alarm("alarm-both", state.node_name, "warning", nodes=" and ".join(state.config.nodes))
     if extra.disk_error:
-        alarm("alarm-disk", world.me, "critical", error=extra.disk_error)
+        alarm("alarm-disk", state.node_name, "critical", error=extra.disk_error)
     if extra.last_life:
-        alarm("alarm-last-life", world.me, "critical", node=world.me, why=extra.last_life)
+        alarm("alarm-last-life", state.node_name, "critical", node=state.node_name, why=extra.last_life)
     if extra.renamed:
-        alarm("alarm-renamed", world.me, "warning", node=world.me, now=extra.renamed)
+        alarm("alarm-renamed", state.node_name, "warning", node=state.node_name, now=extra.renamed)
     if extra.disk_lock:
-        alarm("alarm-disk-lock", world.me, "critical", node=world.me, error=extra.disk_lock)
+        alarm("alarm-disk-lock", state.node_name, "critical", node=state.node_name, error=extra.disk_lock)
     for device, answer in extra.power.items():
         if answer.error:
             alarm("alarm-power", f"{device.agent} {device.node}", "warning", node=device.node, agent=device.agent,
                   error=answer.error)  # fmt: skip
     for share in extra.shares:
         alarm("alarm-share", share.group.name, "critical", group=share.group.name, share=share.device,
-              folder=share.folder, node=world.me)  # fmt: skip
+              folder=share.folder, node=state.node_name)  # fmt: skip
     for name, uses in extra.awaited.items():
-        alarm("alarm-device", name, "warning", node=world.me, device=name, uses=listed(uses))
+        alarm("alarm-device", name, "warning", node=state.node_name, device=name, uses=abbreviate_names(uses))
     for kept in extra.lost:
         alarm(kept.code, Path(kept.path).name, "warning", 0, **dict(kept.args))
-    for name, control in world.controls.items():
-        if control.restless(now_ns):
+    for name, control in state.connectivity.items():
+        if control.is_flapping(now_ns):
             alarm("alarm-control-restless", name, "warning", control=name)
-        elif not _answers(world, name, now_ns):
-            alarm("alarm-control", name, "warning", control.asked_ns, control=name)
-    for group in world.groups.values():
-        _group_alarms(world, group, extra, now_ns, alarm)
+        elif not _answers(state, name, now_ns):
+            alarm("alarm-control", name, "warning", control.last_success_ns, control=name)
+    for group in state.groups.values():
+        _group_alarms(state, group, extra, now_ns, alarm)
     extra.alarms = {(str(a["code"]), str(a["about"])): float(str(a["since"])) for a in out}
     return sorted(
         out,
@@ -471,78 +498,87 @@ def _seen(event: Event) -> dict[str, object]:
     return {"code": code, "about": about, "by": by, "at": event.at, "reason": actor.reason if actor is not None else ""}
 
 
-def _peer_alarms(world: World, peer: PeerView, extra: Extra, now_ns: int, alarm: Callable[..., None]) -> None:
-    state = peer.state(now_ns)
+def _peer_alarms(state: EngineState, peer: PeerView, extra: Extra, now_ns: int, alarm: Callable[..., None]) -> None:
+    contact = peer.state(now_ns)
     found = {name: cause for name, cause in extra.causes.items() if cause[0] not in VAGUE}
     # Why one link is silent explains a lost node only where that is known of each link. Else the node may have lost its
     # power, and the link may have been silent before.
-    severity = "critical" if found.keys() >= peer.paths.keys() - set(extra.own) else "warning"
-    for name, (code, args) in found.items() if state is Peer.LOST else ():
-        since, reason = peer.paths[name].heard_ns, say(code, **args)
+    severity = "critical" if found.keys() >= peer.links.keys() - set(extra.own) else "warning"
+    for name, (code, args) in found.items() if contact is PeerState.LOST else ():
+        since, reason = peer.links[name].heard_ns, say(code, **args)
         alarm("alarm-unheard", name, severity, since, node=peer.name, link=name, reason=reason)
-    if peer.shot.error and state is Peer.LOST and not (peer.fenced or world.is_off(peer)):
-        code = "alarm-fence-on" if peer.shot.look else "alarm-fence-failed"
-        alarm(code, peer.name, "critical", node=peer.name, error=peer.shot.error)
-    if state is Peer.LOST and world.quorate and peer.heard_ns:
-        more = max(0, majority.votes(world, now_ns) - world.majority)
+    if peer.fence_attempt.error and contact is PeerState.LOST and not (peer.fenced or state.is_confirmed_off(peer)):
+        code = "alarm-fence-on" if peer.fence_attempt.status_only else "alarm-fence-failed"
+        alarm(code, peer.name, "critical", node=peer.name, error=peer.fence_attempt.error)
+    if contact is PeerState.LOST and state.uses_majority and peer.heard_ns:
+        more = max(0, majority.count_reachable_voters(state, now_ns) - state.majority)
         alarm("alarm-lost-of-many", peer.name, "critical", peer.heard_ns, node=peer.name, more=str(more))
-    elif state is Peer.LOST and not world.presence.refused:
+    elif contact is PeerState.LOST and not state.membership.refused:
         alarm("alarm-lost" if peer.heard_ns else "alarm-not-met", peer.name, "critical", peer.heard_ns, node=peer.name)
-    elif state is Peer.ONE_WAY and peer.does_not_hear_us(now_ns):
+    elif contact is PeerState.ONE_WAY and peer.does_not_hear_us(now_ns):
         alarm("alarm-one-way", peer.name, "warning", peer.two_way_ns, node=peer.name)
-    elif peer.report.mode is Mode.UNMANAGED:
+    elif peer.report.mode is NodeMode.UNMANAGED:
         alarm("alarm-unmanaged", peer.name, "critical", node=peer.name)
     for name in (out_of := silent(peer, extra.own, now_ns)):
         rest = left(peer, extra.own, out_of)
-        alarm("alarm-link", name, "warning", peer.paths[name].heard_ns, node=peer.name, link=name, left=rest)
+        alarm("alarm-link", name, "warning", peer.links[name].heard_ns, node=peer.name, link=name, left=rest)
 
 
-def _group_alarms(world: World, group: Group, extra: Extra, now_ns: int, alarm: Callable[..., None]) -> None:
+def _group_alarms(state: EngineState, group: Group, extra: Extra, now_ns: int, alarm: Callable[..., None]) -> None:
     name = group.name
-    code = "" if group.owner else _why_not(world, group, now_ns)
-    if group.facts.problem in ALARMING:  # also while the other node runs it: this one could not take it over
-        code = group.facts.problem
-    if group.sequence.failed:
+    code = "" if group.is_owner else _why_not(state, group, now_ns)
+    if group.environment.problem in ALARMING:  # also while the other node runs it: this one could not take it over
+        code = group.environment.problem
+    if group.lifecycle.failed:
         code = "start-failed-here"
     if code in ALARMING:
-        alarm(f"why-{code}", name, ALARMING[code], group.sequence.since_ns, **_args(world, group, extra, now_ns))
-    for node, theirs in world.said_of(group).items() if world.quorate else ():
-        peer = world.peers[node]  # a node that is lost or still joining is reported as such
+        alarm(f"why-{code}", name, ALARMING[code], group.lifecycle.since_ns, **_args(state, group, extra, now_ns))
+    for node, theirs in state.peer_reports(group).items() if state.uses_majority else ():
+        peer = state.peers[node]  # a node that is lost or still joining is reported as such
         if (
-            theirs.state is State.UNKNOWN
-            and peer.state(now_ns) is Peer.TWO_WAY
-            and peer.report.mode is not Mode.JOINING
+            theirs.state is GroupRunState.UNKNOWN
+            and peer.state(now_ns) is PeerState.TWO_WAY
+            and peer.report.mode is not NodeMode.JOINING
         ):
             alarm("alarm-unprobed", name, "warning", group=name, node=node)
             break
-    spares = [world.peers[node] for node in group.definition.prefer if node in world.peers]
+    spares = [state.peers[node] for node in group.definition.prefer if node in state.peers]
     none_left = bool(spares) and all(_failed(peer, group) for peer in spares)
-    if none_left and group.sequence.state is State.STARTED:
-        alarm("alarm-no-spare", name, "warning", group.sequence.since_ns, **_args(world, group, extra, now_ns))
-    elif none_left and not group.holding and all(_is_down(peer, group) for peer in spares):
-        alarm("why-start-failed-peer", name, "critical", group.sequence.since_ns, **_args(world, group, extra, now_ns))
-    if group.phase is Phase.STOPPING and any(member.tries for member in group.sequence.resources):
-        alarm("why-stop-fails", name, "warning", group.sequence.since_ns, **_args(world, group, extra, now_ns))
-    if group.phase is Phase.BLOCKED:
-        alarm("group-blocked", name, "critical", group.sequence.since_ns, group=name, node=world.me)
-    if group.right.contested:
-        alarm("both-hold", name, "critical", 0, group=name, peer=", ".join(world.peers))
+    if none_left and group.lifecycle.run_state is GroupRunState.STARTED:
+        alarm("alarm-no-spare", name, "warning", group.lifecycle.since_ns, **_args(state, group, extra, now_ns))
+    elif none_left and not group.holds_lease and all(_is_down(peer, group) for peer in spares):
+        alarm("why-start-failed-peer", name, "critical", group.lifecycle.since_ns, **_args(state, group, extra, now_ns))
+    if group.phase is GroupPhase.STOPPING and any(member.stop_failures for member in group.lifecycle.resources):
+        alarm("why-stop-fails", name, "warning", group.lifecycle.since_ns, **_args(state, group, extra, now_ns))
+    if group.phase is GroupPhase.BLOCKED:
+        alarm("group-blocked", name, "critical", group.lifecycle.since_ns, group=name, node=state.node_name)
+    if group.ownership.contested:
+        alarm("both-hold", name, "critical", 0, group=name, peer=", ".join(state.peers))
     if group.failback.manual:
-        alarm("why-failback-damped", name, "warning", 0, group=name, home=world.home(group))
-    home = world.home(group)
-    if group.owner and home != world.me and world.doubted(home, group) and place(world, group, now_ns).code == DOUBTED:
-        alarm(f"why-{DOUBTED}", name, "warning", 0, group=name, home=home)
-    if group.conflict.at_ns and now_ns - group.conflict.at_ns < CONFLICT_OVER_NS:
-        code, args = group.conflicted
+        alarm("why-failback-damped", name, "warning", 0, group=name, home=state.preferred_node(group))
+    home = state.preferred_node(group)
+    if (
+        group.is_owner
+        and home != state.node_name
+        and state.has_failed_before_restart(home, group)
+        and choose_placement(state, group, now_ns).code == FAILBACK_FAILED_BEFORE_RESTART
+    ):
+        alarm(f"why-{FAILBACK_FAILED_BEFORE_RESTART}", name, "warning", 0, group=name, home=home)
+    if group.conflict.at_ns and now_ns - group.conflict.at_ns < CONFLICT_EXPIRY_NS:
+        code, args = group.conflict_message
         alarm(code, name, "critical", group.conflict.at_ns, group=name, mac=group.conflict.mac, **args)
 
 
-def _differing(world: World) -> str:
+def _differing(state: EngineState) -> str:
     """Which of my own lines another node does not have like this; else the file that has more there."""
-    lines = [f"{g.definition.where.file}:{g.definition.where.line}" for g in world.groups.values() if world.mismatch(g)]
-    mine = {group.number for group in world.groups.values()}
-    more = any(not mine.issuperset(peer.said) for peer in world.peers.values())
-    return listed(lines) or ("haresources" if more else "ha.cf")
+    lines = [
+        f"{g.definition.location.file}:{g.definition.location.line}"
+        for g in state.groups.values()
+        if state.has_definition_mismatch(g)
+    ]
+    mine = {group.wire_id for group in state.groups.values()}
+    more = any(not mine.issuperset(peer.group_reports) for peer in state.peers.values())
+    return abbreviate_names(lines) or ("haresources" if more else "ha.cf")
 
 
 def _shown(value_ns: int) -> str:
@@ -556,17 +592,17 @@ def _power(extra: Extra) -> list[dict[str, object]]:
     ]  # fmt: skip
 
 
-def _values(world: World) -> list[dict[str, object]]:
-    chosen = {c.option: c for c in world.config.chosen}
-    timing = world.config.timing
+def _values(state: EngineState) -> list[dict[str, object]]:
+    chosen = {c.option: c for c in state.config.applied_defaults}
+    timing = state.config.timing
     actual = {
         "keepalive": _shown(timing.keepalive_ns), "warntime": _shown(timing.warntime_ns),
         "deadtime": _shown(timing.deadtime_ns), "initdead": _shown(timing.initdead_ns),
-        "deadping": _shown(timing.deadping_ns), "auto_failback": "on" if world.config.auto_failback else "off",
+        "deadping": _shown(timing.deadping_ns), "auto_failback": "on" if state.config.auto_failback else "off",
     }  # fmt: skip
     out: list[dict[str, object]] = []
     for option, value in actual.items():
         ours = chosen.get(option)
-        from_profile = {"heartbeats": ours.heartbeats, "profile": ours.profile} if ours else {}
+        from_profile = {"heartbeats": ours.heartbeat_default, "profile": ours.profile} if ours else {}
         out.append({"option": option, "value": value, "source": "ours" if ours else "file", **from_profile})
     return out

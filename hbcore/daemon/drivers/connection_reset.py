@@ -13,15 +13,15 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from math import ceil
 
 from hbcore.daemon.state_writer import Told
-from hbcore.engine.groups.resource_state import Res
-from hbcore.engine.state import World
+from hbcore.engine.groups.resource_state import ResourcePhase
+from hbcore.engine.state import EngineState
 from hbcore.host import clock
 from hbcore.host.net import tcp_tickle
 from hbcore.host.process import threads
 from hbcore.host.timer_alignment import until_next
 from hbcore.ipc.protocol import Clients
 from hbcore.model.config import SECOND
-from hbcore.model.tcp_flows import Flow, Flows, Roll
+from hbcore.model.tcp_flows import Flow, FlowsByAddress, FlowTracker
 
 EVERY_S, SELDOM_S = 1.0, 5.0
 SHARE = 300  # a look that takes long comes so much less often: the kernel goes through all sockets of the machine
@@ -34,10 +34,10 @@ AT_ONCE, GAP_S = 50, 0.01  # clients, then a pause: 1,000 within 0.3 s
 WHERE_NONE = (errno.ENOENT, errno.EPROTONOSUPPORT, errno.EAFNOSUPPORT)  # no sock_diag, inet_diag or tcp_diag
 
 
-def held(world: World) -> set[str]:
+def held(state: EngineState) -> set[str]:
     """The addresses that are up here."""
-    members = (member for group in world.groups.values() for member in group.sequence.resources)
-    return {m.resource.address.ip for m in members if m.resource.address and m.state is Res.STARTED}
+    members = (member for group in state.groups.values() for member in group.lifecycle.resources)
+    return {m.resource.address.ip for m in members if m.resource.address and m.state is ResourcePhase.STARTED}
 
 
 class OldConnections:
@@ -56,7 +56,7 @@ class OldConnections:
     ) -> None:
         self._vips = frozenset(vips)
         self._held, self._send, self._tell, self._has, self._silenced = held, send, tell, has, silenced
-        self._roll = Roll()
+        self._roll = FlowTracker()
         self._here: set[str] = set()  # were put on, or seen, and not taken off since
         self._leaving: set[str] = set()
         self._wake = asyncio.Event()
@@ -93,7 +93,7 @@ class OldConnections:
         ips = held | leaving
         begun = clock.now_ns()
         if not ips:
-            self._roll.look({}, begun)
+            self._roll.update({}, begun)
             return EVERY_S
         try:
             seen = await self._connections(ips)
@@ -105,7 +105,7 @@ class OldConnections:
                 self._tell("clients-unseen", {"error": errno.errorcode[error.errno or 0]}, "warning")
             return BLIND_S
         now = clock.now_ns()
-        if self._roll.look(seen, now):
+        if self._roll.update(seen, now):
             self._send(Clients(self._roll.flows))
         return min(SELDOM_S, max(EVERY_S, SHARE * (now - begun) / SECOND))
 
@@ -119,7 +119,7 @@ class OldConnections:
 
     # -- theirs, reset -------------------------------------------------------------------------------------------------
 
-    def heard(self, flows: Flows) -> None:
+    def heard(self, flows: FlowsByAddress) -> None:
         """What the other node tells of the addresses that it names. Of others it tells nothing, so what it said of them
         stays: it may have given them away just now, or be dead."""
         told = {ip: clients for ip, clients in flows if ip in self._vips}

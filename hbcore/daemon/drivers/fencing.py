@@ -19,9 +19,9 @@ from typing import Any, Protocol
 from msgspec import Struct
 
 from hbcore.host.fence_agent_paths import FOLDERS, secret_of
-from hbcore.model.config import SECOND, Device
-from hbcore.model.effects import Fence
-from hbcore.model.events import Event, Fenced
+from hbcore.model.config import SECOND, FenceDevice
+from hbcore.model.effects import FenceNode
+from hbcore.model.events import Event, FenceFinished
 from hbcore.redact import masked
 
 FIRST_S, EVERY_S = 20.0, 600.0  # when the devices are asked whether they answer
@@ -49,13 +49,13 @@ class Power:
     """`answers`: the last one of each device. `spawn` begins a job; `step`: to the engine."""
 
     def __init__(
-        self, devices: tuple[Device, ...], step: Step, spawn: Callable[[Coroutine[Any, Any, None]], None]
+        self, devices: tuple[FenceDevice, ...], step: Step, spawn: Callable[[Coroutine[Any, Any, None]], None]
     ) -> None:
         self.answers = dict.fromkeys(devices, Answer())
         self._step, self._spawn = step, spawn
 
-    def fence(self, fence: Fence) -> None:
-        self._spawn(self._look(fence) if fence.look else self._fence(fence))
+    def fence(self, fence: FenceNode) -> None:
+        self._spawn(self._look(fence) if fence.status_only else self._fence(fence))
 
     async def watch(self) -> None:
         """Ask now and then, so that a dead device is known before it is needed."""
@@ -66,7 +66,7 @@ class Power:
                 self.answers[device] = Answer(time.time(), said if code else "")
             await asyncio.sleep(EVERY_S)
 
-    async def _fence(self, fence: Fence) -> None:
+    async def _fence(self, fence: FenceNode) -> None:
         """One device after the other, until one has switched the node off; some do it together."""
         errors = []
         for devices in sets([one for one in self.answers if one.node == fence.node]):
@@ -77,28 +77,28 @@ class Power:
                     break
                 done.append(device)
             if done == devices:
-                if any(device.locks for device in done):
+                if any(device.is_storage_fence for device in done):
                     await asyncio.sleep(RESTART_S)
-                self._step(Fenced(fence.node, fence.life))
+                self._step(FenceFinished(fence.node, fence.incarnation))
             for device in done:  # one that was locked out restarts, and registers its own key again
-                if not (device.locks or device.resets) and (device.reboot or done != devices):
+                if not (device.is_storage_fence or device.is_reset_only) and (device.reboot or done != devices):
                     await self._on(device)  # the machine goes on, and needs both its power supplies
             if done == devices:
                 return
-        self._step(Fenced(fence.node, fence.life, "; ".join(errors) or "no device"))
+        self._step(FenceFinished(fence.node, fence.incarnation, "; ".join(errors) or "no device"))
 
-    async def _look(self, fence: Fence) -> None:
+    async def _look(self, fence: FenceNode) -> None:
         """Whether the node is off already."""
         errors = []
         for devices in sets([one for one in self.answers if one.node == fence.node]):
             said = [await state(device) for device in devices]
             if not any(said):
-                self._step(Fenced(fence.node, fence.life))
+                self._step(FenceFinished(fence.node, fence.incarnation))
                 return
             errors += [f"{device.agent}: {error}" for device, error in zip(devices, said, strict=True) if error]
-        self._step(Fenced(fence.node, fence.life, "; ".join(errors) or "no device"))
+        self._step(FenceFinished(fence.node, fence.incarnation, "; ".join(errors) or "no device"))
 
-    async def _on(self, device: Device) -> None:
+    async def _on(self, device: FenceDevice) -> None:
         for _ in range(TRIES):
             code, said = await run(device, "on")
             self.answers[device] = Answer(
@@ -107,7 +107,7 @@ class Power:
             if not code:
                 break
 
-    async def _off(self, device: Device) -> str:
+    async def _off(self, device: FenceDevice) -> str:
         error = ""
         for _ in range(TRIES):
             error = await off(device)
@@ -117,26 +117,26 @@ class Power:
         return error
 
 
-def sets(devices: list[Device]) -> list[list[Device]]:
+def sets(devices: list[FenceDevice]) -> list[list[FenceDevice]]:
     """In their order, those together that have to be off at the same time."""
-    found: list[list[Device]] = []
+    found: list[list[FenceDevice]] = []
     for device in devices:
-        if device.together and found and found[-1][0].together == device.together:
+        if device.batch and found and found[-1][0].batch == device.batch:
             found[-1].append(device)
         else:
             found.append([device])
     return found
 
 
-async def off(device: Device) -> str:
+async def off(device: FenceDevice) -> str:
     """Why the node is not off now, "" where its device says that it is."""
-    code, said = await run(device, "reboot" if device.resets else "off")
-    if code or device.resets:
+    code, said = await run(device, "reboot" if device.is_reset_only else "off")
+    if code or device.is_reset_only:
         return said if code else ""
     return await state(device)
 
 
-async def state(device: Device) -> str:
+async def state(device: FenceDevice) -> str:
     """Why the node does not count as off, "" where its device says that it is."""
     code, said = await run(device, "status")
     if code == OFF:
@@ -144,7 +144,7 @@ async def state(device: Device) -> str:
     return said if code else "the device says that the node is on"
 
 
-async def run(device: Device, action: str) -> tuple[int, str]:
+async def run(device: FenceDevice, action: str) -> tuple[int, str]:
     """Exit code and the end of what the agent complained of; 1 where it could not run, or took too long."""
     path = shutil.which(device.agent, path=FOLDERS)
     if path is None:

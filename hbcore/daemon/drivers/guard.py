@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 
 from hbcore.host.firewall.guard import Gate, Guard
 from hbcore.model.config import GroupDef, Timing
-from hbcore.model.timing import lease_of, valid_s
+from hbcore.model.timing import address_lifetime_s, compute_lease_timing
 
 
 class Gatekeeper:
@@ -31,14 +31,16 @@ class Gatekeeper:
         self._back = back
         self._lifted: set[str] = set()
         self._definitions = definitions
-        self._valid_s = valid_s(lease_of(timing))
+        self._valid_s = address_lifetime_s(compute_lease_timing(timing))
 
     def gate(self, ip: str) -> Gate | None:
         """None: this address needs none."""
         return next(self._gates((ip,)), None)
 
     def _gates(self, ips: Collection[str]) -> Iterator[Gate]:
-        return (Gate(a.ip, g.director) for g in self._definitions() if g.gated for a in g.addresses if a.ip in ips)
+        return (
+            Gate(a.ip, g.is_director) for g in self._definitions() if g.is_gated for a in g.addresses if a.ip in ips
+        )
 
     def uses(self, ip: str) -> bool:
         """Whether a group runs with this address here now."""

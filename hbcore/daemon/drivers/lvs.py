@@ -22,7 +22,7 @@ from hbcore.api.errors import said
 from hbcore.api.schema import LvsDirector
 from hbcore.lvs import control_socket
 from hbcore.model.config import ClusterConfig, Respawn
-from hbcore.model.events import Outcome
+from hbcore.model.events import OperationOutcome
 
 TABLE = Path("/proc/net/ip_vs")
 SHOWN_S = 2.0
@@ -43,7 +43,7 @@ class Directors:
             if isinstance(agent, Agent) and agent.kind is Kind.DIRECTOR and agent.path != NO_FILE:
                 name = hashlib.sha256(os.fsencode(agent.path)).hexdigest()[:16]  # it stays when haresources changes
                 self._doors.setdefault(agent.path, folder / f"{name}.sock")
-        device = next((link.device for link in config.links if link.on_network), "")
+        device = next((link.device for link in config.links if link.is_network), "")
         # the kernel has one multicast group for all clusters of a network, and tells them apart by this number
         copying = ("--copy", device, str(config.cluster_id[0] % 255 + 1)) if device else ()
         user = pwd.getpwuid(os.geteuid()).pw_name
@@ -91,24 +91,28 @@ class Directors:
     async def ask(self, file: Path, operation: str, timeout_s: float) -> Finding:
         """As agents.Runner.run: start, stop or status."""
         if file == NO_FILE:
-            runs = Outcome.RUNNING if _balancing() else Outcome.STOPPED
-            return runs if operation == "status" else Outcome.OK, "director-copies", {}
+            runs = OperationOutcome.RUNNING if _balancing() else OperationOutcome.STOPPED
+            return runs if operation == "status" else OperationOutcome.OK, "director-copies", {}
         if operation != "start" and not _balancing():  # so hbcored need not wait for a process that it has just started
-            return Outcome.STOPPED if operation == "status" else Outcome.OK, "director-rests", {"path": str(file)}
+            return (
+                OperationOutcome.STOPPED if operation == "status" else OperationOutcome.OK,
+                "director-rests",
+                {"path": str(file)},
+            )
         try:
             found = await control_socket.ask(self._doors[file], operation, timeout_s)
         except (TimeoutError, KeyError):
-            unsure = Outcome.FAILED if operation == "start" else Outcome.UNKNOWN
+            unsure = OperationOutcome.FAILED if operation == "start" else OperationOutcome.UNKNOWN
             return unsure, "director-silent", {"path": str(file), "seconds": f"{timeout_s:g}"}
         if operation == "start" and not found.serving:
             why = "; ".join(one.text for one in found.troubles)
-            return Outcome.FAILED, "director-troubled", {"path": str(file), "why": why}
+            return OperationOutcome.FAILED, "director-troubled", {"path": str(file), "why": why}
         code = "director-serves" if found.serving else "director-rests"
         states = [server.state for service in found.services for server in service.servers]
         args = {"path": str(file), "servers": str(len(states)), "healthy": str(states.count("up"))}
         if operation == "status":
-            return Outcome.RUNNING if found.serving else Outcome.STOPPED, code, args
-        return Outcome.OK, code, args
+            return OperationOutcome.RUNNING if found.serving else OperationOutcome.STOPPED, code, args
+        return OperationOutcome.OK, code, args
 
 
 def _balancing() -> bool:

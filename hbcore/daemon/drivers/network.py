@@ -16,7 +16,7 @@ from hbcore.host.neighbor.service import ArpBook
 from hbcore.host.net.vip import Addresses
 from hbcore.host.netlink.client import Netlink
 from hbcore.ipc import protocol
-from hbcore.model.events import Seen
+from hbcore.model.events import AddressObserved
 
 
 class Network:
@@ -24,9 +24,9 @@ class Network:
 
     def __init__(
         self, engine: Engine, send: Callable[[protocol.Lifted | protocol.Clients], None],
-        seen: Callable[[list[Seen]], None], tell: Told,
+        seen: Callable[[list[AddressObserved]], None], tell: Told,
     ) -> None:  # fmt: skip
-        config, groups = engine.world.config, engine.world.groups.values()
+        config, groups = engine.state.config, engine.state.groups.values()
         self._netlink = Netlink()
         self._vips = [address for group in groups for d in group.definitions for address in d.addresses]
         self.gates = Gatekeeper(
@@ -37,7 +37,7 @@ class Network:
         mark = config.cluster_id[: len(UNMARKED)]
         self.arp = ArpBook(self.addresses.present, seen, mark, silenced=self.gates.silenced)
         self.clients = OldConnections(
-            self.addresses.vips, lambda: held(engine.world), send, tell, self.addresses.present, self.gates.silenced
+            self.addresses.vips, lambda: held(engine.state), send, tell, self.addresses.present, self.gates.silenced
         )
         self.addresses.announcers = (self.arp, self.clients)
 

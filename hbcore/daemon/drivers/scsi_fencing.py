@@ -18,7 +18,7 @@ from hbcore.host.reboot import reboot
 from hbcore.host.storage import atomic_file, scsi_reservations
 from hbcore.host.storage.scsi_reservations import Registered
 from hbcore.messages import say
-from hbcore.model.config import Device
+from hbcore.model.config import FenceDevice
 
 FIRST_S = 3.0  # a daemon that starts waits no longer for a disk
 
@@ -29,10 +29,10 @@ class DiskLock:
     """
 
     def __init__(
-        self, devices: Sequence[Device], node: str, kept: Path, changed: Callable[[], None],
+        self, devices: Sequence[FenceDevice], node: str, kept: Path, changed: Callable[[], None],
         locked_out: Callable[[str], None],
     ) -> None:  # fmt: skip
-        self._device = next((one for one in devices if one.node == node and one.locks), None)
+        self._device = next((one for one in devices if one.node == node and one.is_storage_fence), None)
         options = dict(self._device.options) if self._device is not None else {}
         self._key, self._disks = int(options.get("key", "0"), 16), options.get("devices", "").split(",")
         self.trouble = "" if self._device is None else say("disk-key-not-yet")

@@ -1,6 +1,6 @@
 """What this host says of the groups: where their addresses live, what vouches for that network, what is missing.
 
-Owns the translation of the host's tables into `hbcore.model.events.Facts` and into the places pulse must know.
+Owns the translation of the host's tables into `hbcore.model.events.InterfacesRead` and into the places pulse must know.
 Invariant: only reads. Must not know what the engine makes of it.
 """
 
@@ -21,8 +21,8 @@ from hbcore.host.net.interface_table import Tables
 from hbcore.host.net.vip_placement import HostAddress, Resolved, network
 from hbcore.ipc.protocol import Place
 from hbcore.model.config import ClusterConfig, GroupDef, Weight
-from hbcore.model.events import Facts, GroupFacts
-from hbcore.model.timing import lease_of, valid_s
+from hbcore.model.events import GroupEnvironment, InterfacesRead
+from hbcore.model.timing import address_lifetime_s, compute_lease_timing
 
 
 class Look(Struct, frozen=True):
@@ -31,7 +31,7 @@ class Look(Struct, frozen=True):
     wait for it.
     """
 
-    facts: Facts
+    facts: InterfacesRead
     places: tuple[Place, ...]
     own: dict[str, tuple[str, ...]]
     awaited: dict[str, tuple[str, ...]]
@@ -54,14 +54,14 @@ def gather(
         places += found
     services = host.services([a for g in definitions for a in g.addresses], _devices(config))
     awaited = missing(config, definitions, host.devices)
-    return Look(Facts(services, tuple(groups)), tuple(places), own, awaited)
+    return Look(InterfacesRead(services, tuple(groups)), tuple(places), own, awaited)
 
 
 def missing(
     config: ClusterConfig, definitions: Iterable[GroupDef], devices: Collection[str]
 ) -> dict[str, tuple[str, ...]]:
     """See Look.awaited. `devices`: those of this host."""
-    wanted = [(link.device, f"{link.media} {link.device}") for link in config.links if link.on_network]
+    wanted = [(link.device, f"{link.media} {link.device}") for link in config.links if link.is_network]
     for address in (a for group in definitions for a in group.addresses):
         wanted.append(((address.device or "").partition(":")[0], address.ip))
     found: dict[str, dict[str, None]] = {}
@@ -78,12 +78,12 @@ def _group(
     config_dir: Path,
     own: dict[str, tuple[str, ...]],
     gateway: Callable[[str], str],
-) -> tuple[GroupFacts, list[Place]]:
+) -> tuple[GroupEnvironment, list[Place]]:
     problem = ""
     places: list[Place] = []
     first: Resolved | None = None
-    ends = valid_s(lease_of(config.timing)) if group.can_be_gated else 0
-    gated, director = group.gated, group.director
+    ends = address_lifetime_s(compute_lease_timing(config.timing)) if group.can_be_gated else 0
+    gated, director = group.is_gated, group.is_director
     for wanted in group.addresses:
         place = host.resolve(wanted)
         if isinstance(place, Resolved):
@@ -95,20 +95,22 @@ def _group(
         if resource.address is None and isinstance(find(resource, Places(config_dir)), Missing):
             problem = problem or SCRIPT_MISSING
     if group.addresses and first is None:
-        return GroupFacts(group.name, problem=problem), places
+        return GroupEnvironment(group.name, problem=problem), places
     if first is None:  # no address: its machine is asked for where the heartbeats go
         first = host.base(next(iter(_devices(config)), ""))
     if first is None:
         device = next(iter(_devices(config)), "")
         on_port = any(link.name == device and link.port_of for link in host.links)
-        return GroupFacts(group.name, problem=problem or ("address-on-port" if on_port else "")), places
+        return GroupEnvironment(group.name, problem=problem or ("address-on-port" if on_port else "")), places
     here = host.own(first.device)
     own[first.device] = tuple(a.ip for a in here)
-    return GroupFacts(group.name, first.device, first.base, _control(config, first, here, gateway), problem), places
+    return GroupEnvironment(
+        group.name, first.device, first.base, _control(config, first, here, gateway), problem
+    ), places
 
 
 def _devices(config: ClusterConfig) -> list[str]:
-    return list(dict.fromkeys(link.device for link in config.links if link.on_network))
+    return list(dict.fromkeys(link.device for link in config.links if link.is_network))
 
 
 def _control(
@@ -129,4 +131,4 @@ def _control(
             return device == place.device
         return bare == router or any(ip_address(bare) in subnet for subnet in subnets)
 
-    return next((name for name in config.pings if all(on_link(ip) for ip in config.asked(name))), router)
+    return next((name for name in config.pings if all(on_link(ip) for ip in config.ping_addresses(name))), router)

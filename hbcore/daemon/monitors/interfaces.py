@@ -13,7 +13,7 @@ from pathlib import Path
 from hbcore.daemon.executor import Step
 from hbcore.daemon.monitors import host_facts
 from hbcore.engine.engine import Engine
-from hbcore.engine.groups.log_buffer import listed
+from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.host import clock
 from hbcore.host.neighbor.service import ArpBook
 from hbcore.host.net.vip import Addresses
@@ -21,7 +21,7 @@ from hbcore.host.netlink.client import AddressEvent, LinkEvent
 from hbcore.ipc import protocol
 from hbcore.model import events
 from hbcore.model.config import ClusterConfig, GroupDef
-from hbcore.model.effects import Note
+from hbcore.model.effects import LogEvent
 
 SOON_S = 0.25
 
@@ -33,7 +33,7 @@ class Lookout:
 
     def __init__(
         self, config: ClusterConfig, config_dir: Path, engine: Engine, addresses: Addresses, arp: ArpBook, *,
-        step: Step, send: Callable[[protocol.Places | protocol.Watch], None], note: Callable[[Note], object],
+        step: Step, send: Callable[[protocol.Places | protocol.Watch], None], note: Callable[[LogEvent], object],
         locked: Callable[[], bool],
     ) -> None:  # fmt: skip
         self.own: dict[str, tuple[str, ...]] = {}
@@ -79,25 +79,25 @@ class Lookout:
             self._places = look.places
             self._send(protocol.Places(look.places))  # before the engine may hold anything there
         self._tell_awaited(look.awaited)
-        self._step(events.Wall(clock.unix_ns()), *before, found)
-        gateways = {g.control for g in found.groups if g.control} - set(self._config.pings)
+        self._step(events.WallClockRead(clock.unix_ns()), *before, found)
+        gateways = {g.ping_target for g in found.groups if g.ping_target} - set(self._config.pings)
         self._send(protocol.Watch(tuple(sorted(gateways))))
 
     def _tell_awaited(self, awaited: dict[str, tuple[str, ...]]) -> None:
         """Tell once which network device is waited for, and once that it came."""
         before, self.awaited = self.awaited, awaited
         for device in sorted(set(awaited) - set(before)):
-            args = (("device", device), ("uses", listed(awaited[device])))
-            self._note(Note("device-awaited", args, "warning", "link", device))
+            args = (("device", device), ("uses", abbreviate_names(awaited[device])))
+            self._note(LogEvent("device-awaited", args, "warning", "link", device))
         for device in sorted(set(before) - set(awaited)):
-            args = (("device", device), ("uses", listed(before[device])))
-            self._note(Note("device-came", args, "info", "link", device))
+            args = (("device", device), ("uses", abbreviate_names(before[device])))
+            self._note(LogEvent("device-came", args, "info", "link", device))
 
     def _hearing(self, deaf: dict[str, str]) -> None:
         """Tell once where ARP cannot be listened to: conflicts there go unseen."""
         for device in sorted(set(deaf) - set(self._deaf)):
             args = (("device", device), ("error", deaf[device]))
-            self._note(Note("arp-deaf", args, "warning", "link", device))
+            self._note(LogEvent("arp-deaf", args, "warning", "link", device))
         self._deaf = deaf
 
     async def watch(self) -> None:
@@ -118,7 +118,7 @@ class Lookout:
                 elif isinstance(report, LinkEvent):
                     if report.device in self._devices:
                         now = True
-                        self._step(events.Carrier(report.device, report.up, report.other_mac))
+                        self._step(events.CarrierChanged(report.device, report.up, report.other_mac))
                     else:
                         self._look_soon()
                 else:
@@ -145,4 +145,4 @@ class Lookout:
         if ips:
             here = await self._addresses.present(ips)
             now_ns = clock.now_ns()
-            self._step(*(events.AddressGone(ip, now_ns) for ip in sorted(ips.keys() - here)))
+            self._step(*(events.AddressRemoved(ip, now_ns) for ip in sorted(ips.keys() - here)))

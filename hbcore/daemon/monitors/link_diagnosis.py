@@ -14,13 +14,13 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from hbcore.daemon.api.status import Extra
-from hbcore.engine.state import World
+from hbcore.engine.state import EngineState
 from hbcore.host import clock
 from hbcore.host.firewall import inspect_nftables
 from hbcore.host.firewall.inspect_nftables import Packet
 from hbcore.host.net.vip import Addresses
 from hbcore.host.net.vip_placement import Link as Interface
-from hbcore.model.config import SECOND, Link, Media
+from hbcore.model.config import SECOND, LinkConfig, Media
 
 FILTER_NS = 10 * SECOND  # how long what the packet filter said is believed
 SIX = (Media.MCAST6, Media.UCAST6)
@@ -31,17 +31,17 @@ Cause = tuple[str, Mapping[str, str]]  # a code for words, and its arguments
 class LinkCauses(Struct):
     """Remembers nothing but what the packet filter said."""
 
-    links: tuple[Link, ...]
+    links: tuple[LinkConfig, ...]
     addresses: Addresses
     _filter: dict[Packet, Cause] = field(default_factory=dict)
     _filtered_ns: int = 0
 
-    async def look(self, world: World, met: Extra) -> dict[str, Cause]:
+    async def look(self, state: EngineState, met: Extra) -> dict[str, Cause]:
         """A cause for every link that is up to no other node, as far as there is one. `met`: what pulse said."""
-        now, timing = clock.now_ns(), world.config.timing
+        now, timing = clock.now_ns(), state.config.timing
         seen = [
-            {name: path.state(now, timing, world.lease) for name, path in peer.paths.items() if name not in met.own}
-            for peer in world.peers.values()
+            {name: path.state(now, timing, state.lease) for name, path in peer.links.items() if name not in met.own}
+            for peer in state.peers.values()
         ]
         states = {name: min((one[name] for one in seen), key=BEST.index) for name in seen[0]}
         silent = [link for link in self.links if states.get(link.name, "up") != "up"]
@@ -59,23 +59,23 @@ class LinkCauses(Struct):
                 found[link.name] = cause
         return found
 
-    async def _nothing_comes(self, link: Link) -> Cause:
-        if not link.on_network:
+    async def _nothing_comes(self, link: LinkConfig) -> Cause:
+        if not link.is_network:
             return "link-line-silent", {"device": link.device, "baud": str(link.baud)}
-        if link.to_peer and not ip_address(link.target).is_link_local:
+        if link.is_unicast and not ip_address(link.target).is_link_local:
             subnets = [address.network for address in (await self.addresses.look_around()).own(link.device)]
             if not any(ip_address(link.target) in subnet for subnet in subnets):
                 listed = ", ".join(dict.fromkeys(map(str, subnets))) or "-"
                 return "link-not-on-device", {"target": link.target, "device": link.device, "subnets": listed}
         return await self._filtered(link)
 
-    async def _filtered(self, link: Link) -> Cause:
+    async def _filtered(self, link: LinkConfig) -> Cause:
         """Whether the packet filter here is at fault, asked every now and then."""
         now = clock.now_ns()
         if now - self._filtered_ns >= FILTER_NS:
             self._filter.clear()
             self._filtered_ns = now
-        source, target = (link.target, "") if link.to_peer else ("", link.target)
+        source, target = (link.target, "") if link.is_unicast else ("", link.target)
         asked = Packet("in", link.device, link.port, link.media in SIX, source, target)
         if asked not in self._filter:
             rules = await inspect_nftables.ruleset()
@@ -83,9 +83,9 @@ class LinkCauses(Struct):
         return self._filter[asked]
 
 
-def _at_hand(link: Link, interface: Interface | None, names: Mapping[int, str], trouble: Cause) -> Cause | None:
+def _at_hand(link: LinkConfig, interface: Interface | None, names: Mapping[int, str], trouble: Cause) -> Cause | None:
     """What is wrong here for all to see. One that the kernel does not let send (EPERM) meets a rule, most likely."""
-    if link.on_network and interface is not None:
+    if link.is_network and interface is not None:
         if not interface.up:
             return "link-device-off", {"device": link.device}
         if not interface.carrier:

@@ -9,11 +9,11 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.policy.two_node_table import Peer
+from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.model.config import SECOND
-from hbcore.model.effects import Note
+from hbcore.model.effects import LogEvent
 
-HEARD = (Peer.TWO_WAY, Peer.ONE_WAY)
+HEARD = (PeerState.TWO_WAY, PeerState.ONE_WAY)
 FIRST_NS = 5 * SECOND  # the ways open one after the other
 
 
@@ -23,14 +23,14 @@ def silent(peer: PeerView, own: Collection[str], now_ns: int) -> list[str]:
     """
     if peer.state(now_ns) not in HEARD or now_ns - peer.two_way_since_ns < FIRST_NS:
         return []
-    states = {p.name: p.state(now_ns, peer.timing, peer.lease) for p in peer.paths.values() if p.name not in own}
+    states = {p.name: p.state(now_ns, peer.timing, peer.lease) for p in peer.links.values() if p.name not in own}
     down = [name for name, state in states.items() if state == "down"]
     return down if len(down) < len(states) else []
 
 
 def left(peer: PeerView, own: Collection[str], without: Collection[str]) -> str:
     """The links by which it is still heard, for people."""
-    return ", ".join(name for name in peer.paths if name not in own and name not in without)
+    return ", ".join(name for name in peer.links if name not in own and name not in without)
 
 
 class Ways:
@@ -41,7 +41,7 @@ class Ways:
         self._silent: list[str] = []
         self._late = False
 
-    def look(self, own: Collection[str], now_ns: int) -> Iterator[Note]:
+    def look(self, own: Collection[str], now_ns: int) -> Iterator[LogEvent]:
         """Called about once a second; a note for each change since the last look."""
         peer = self._peer
         now, heard = silent(peer, own, now_ns), peer.state(now_ns) in HEARD
@@ -49,14 +49,14 @@ class Ways:
         for name in now:
             if name not in self._silent:
                 args = (("node", peer.name), ("link", name), ("left", rest))
-                yield Note("link-lost", args, "warning", "link", name)
+                yield LogEvent("link-lost", args, "warning", "link", name)
         for name in self._silent:
             if name not in now and heard:
-                yield Note("link-back", (("node", peer.name), ("link", name)), "info", "link", name)
+                yield LogEvent("link-back", (("node", peer.name), ("link", name)), "info", "link", name)
         self._silent = now
         late = heard and peer.silent_ns(now_ns) >= peer.timing.warntime_ns
         if late and not self._late:
             seconds, limit = (f"{ns / SECOND:.1f}" for ns in (peer.silent_ns(now_ns), peer.timing.deadtime_ns))
             args = (("node", peer.name), ("seconds", seconds), ("deadtime", limit))
-            yield Note("heartbeat-late", args, "warning", "link", peer.name)
+            yield LogEvent("heartbeat-late", args, "warning", "link", peer.name)
         self._late = late

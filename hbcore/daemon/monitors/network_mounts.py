@@ -12,13 +12,13 @@ from collections.abc import Callable, Collection, Iterable
 
 from hbcore.config.mounts import Mount, mounts
 from hbcore.engine.groups.group import Group
-from hbcore.engine.groups.lifecycle import Phase
+from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.host.process.run import end
 from hbcore.host.timer_alignment import next_turn
 
 EVERY_S = 10.0
 PATIENCE_S = 5.0
-MOUNTED = (Phase.RUNNING, Phase.MENDING, Phase.STOPPING, Phase.BLOCKED)
+MOUNTED = (GroupPhase.RUNNING, GroupPhase.RECOVERING, GroupPhase.STOPPING, GroupPhase.BLOCKED)
 
 
 class Shares:
@@ -44,12 +44,12 @@ class Shares:
 
     async def hold_up(self, groups: Collection[str]) -> set[str]:
         """Those of these groups that run here and have a share that does not answer, which is asked now."""
-        if not groups or not any(mount.group.name in groups for mount in self._here((Phase.RUNNING,))):
+        if not groups or not any(mount.group.name in groups for mount in self._here((GroupPhase.RUNNING,))):
             return set()
         await self.look()
         return {mount.group.name for mount in self.hang}.intersection(groups)
 
-    def _here(self, phases: Collection[Phase]) -> list[Mount]:
+    def _here(self, phases: Collection[GroupPhase]) -> list[Mount]:
         groups = (group.definition for group in self._groups() if group.phase in phases)
         return [mount for mount in mounts(groups) if mount.shared]
 

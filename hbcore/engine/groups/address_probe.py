@@ -1,157 +1,203 @@
-"""Who answers for a group's addresses, and does the peer's machine answer: the address probe (safety.md 5).
+"""Track which hosts answer for a group's addresses, and whether the peer's host answers (safety.md 5).
 
-Owns the rounds of one group and their verdicts V and M. Invariant: silence counts only over rounds that were completed,
-and after an answer of the peer the address must stay silent for D. Must not know why somebody asks.
+Probes use ARP or Neighbour Discovery and run in rounds. Only completed rounds count as silence. If a lost peer answers
+for an address, it vetoes a takeover until the address has been silent for a full deadtime.
 """
 
 from __future__ import annotations
 
 from msgspec import Struct, field
 
-from hbcore.engine.policy.two_node_table import Vip
+from hbcore.engine.policy.two_node_table import VipStatus
 from hbcore.model.config import MS, SECOND
-from hbcore.model.effects import Probe
-from hbcore.model.events import Probed, Sighting
+from hbcore.model.effects import SendProbe
+from hbcore.model.events import ProbeFinished, ProbeReply
 
-ROUND_NS = 100 * MS  # 3 x 30 ms and its evaluation
-VETO_PACE_NS = SECOND
-CONFLICT_NS = 3 * SECOND
-CONFLICT_ROUNDS = 3
-FRESH_ROUNDS = 3
-SAFETY_NS = 2 * SECOND  # a round that never came back is given up
+ROUND_NS = 100 * MS  # three requests 30 ms apart, plus time to evaluate the replies
+VETO_INTERVAL_NS = SECOND  # interval between rounds while a lost peer keeps answering
+CONFLICT_NS = 3 * SECOND  # a foreign host must answer for this long to confirm a conflict
+CONFLICT_ROUNDS = 3  # and in this many consecutive rounds
+FRESH_ROUNDS = 3  # a result stays valid for this many round intervals
+ROUND_TIMEOUT_NS = 2 * SECOND  # a round without a result is abandoned after this time
 
 
-class Probing(Struct):
-    """`silent_from_ns`: begin of the first round without an answer since the last answer (0 = none yet)."""
+class AddressProbe(Struct):
+    """The probe schedule and the latest probe results for one group.
 
-    ips: tuple[str, ...]
+    A foreign host is one whose MAC address belongs to no cluster node. The peer's base addresses are the permanent
+    addresses of its service interfaces.
+    """
+
+    ips: tuple[str, ...]  # the group's addresses
     deadtime_ns: int
-    asked: int = 0
-    asked_at_ns: int = 0
-    next_ns: int = 0
-    round_end_ns: int = 0
-    round_begun_ns: int = 0
-    silent_from_ns: int = 0
-    vetoed: bool = False
-    peer_answered_ns: int = 0
+    pending_id: int = 0  # ID of the round in progress, 0 if there is none
+    requested_ns: int = 0  # when the latest round was requested
+    next_round_ns: int = 0
+    round_end_ns: int = 0  # end of the last completed round
+    round_start_ns: int = 0  # start of the last completed round
+    silent_since_ns: int = 0  # start of the first round without a reply from the peer since its last reply
+    vetoed: bool = False  # the peer answered for an address although it was lost
+    peer_answered_ns: int = 0  # end of the last round in which the peer answered for an address
     peer_ever_answered: bool = False
-    answered_macs: tuple[bytes, ...] = ()  # from where, the last time
-    expected_rounds: int = 0  # rounds in which a peer that ran it, and was heard, should have answered
-    foreign_from_ns: int = 0
-    foreign_rounds: int = 0
-    foreign_macs: tuple[bytes, ...] = ()
-    machine: bool | None = None
-    machine_asked_ns: int = 0
-    neighbour_asked_ns: int = 0
-    bases: tuple[str, ...] = field(default=())
+    peer_macs: tuple[bytes, ...] = ()  # source MAC addresses of those replies
+    expected_rounds: int = 0  # rounds in which the peer ran the group and was heard, so it should have answered
+    foreign_since_ns: int = 0  # start of the current series of rounds answered by a foreign host
+    foreign_rounds: int = 0  # length of that series
+    foreign_macs: tuple[bytes, ...] = ()  # foreign hosts that answered in the last round
+    peer_host_answered: bool | None = None  # whether a base address answered in the last round; None if unknown
+    peer_host_seen_ns: int = 0  # start of the last round in which a base address answered
+    neighbour_seen_ns: int = 0  # start of the last round in which any neighbour answered
+    peer_base_ips: tuple[str, ...] = field(default=())  # the base addresses probed in the latest round
 
     @property
     def due_ns(self) -> int:
-        """When the next round may begin."""
-        return max(self.next_ns, self.asked_at_ns + SAFETY_NS if self.asked else 0)
+        """The earliest time at which the next round may start."""
+        return max(self.next_round_ns, self.requested_ns + ROUND_TIMEOUT_NS if self.pending_id else 0)
 
-    def request(
-        self, now_ns: int, number: int, device: str, source: str, bases: tuple[str, ...], macs: tuple[bytes, ...],
-        *, neighbours: bool, calm: bool,
-    ) -> Probe | None:  # fmt: skip
-        """The next round where one is due and none is under way. `calm`: nobody is expected to answer, and what is
-        missed now the next round will find.
+    def request_round(
+        self,
+        now_ns: int,
+        probe_id: int,
+        device: str,
+        source: str,
+        peer_base_ips: tuple[str, ...],
+        macs: tuple[bytes, ...],
+        *,
+        neighbours: bool,
+        single_attempt: bool,
+    ) -> SendProbe | None:
+        """Start a probe round and return its effect; None if no round is due or there is no interface.
+
+        Args:
+            now_ns: The current time.
+            probe_id: Nonzero ID that the result will carry.
+            device: The interface to probe on.
+            source: This node's own address on that interface.
+            peer_base_ips: Probed in addition to the group's addresses, to see whether the peer's host is up.
+            macs: MAC addresses whose replies must be confirmed by a unicast request.
+            neighbours: Also check whether any neighbour answers.
+            single_attempt: Send one request instead of three. For routine rounds, where no reply is expected and the
+                next round would catch a missed one.
         """
         if not device or now_ns < self.due_ns:
             return None
-        self.asked, self.asked_at_ns, self.bases = number, now_ns, bases
-        return Probe(number, device, source, (*self.ips, *bases), macs, neighbours, 1 if calm else 3)
+        self.pending_id, self.requested_ns, self.peer_base_ips = probe_id, now_ns, peer_base_ips
+        return SendProbe(
+            probe_id, device, source, (*self.ips, *peer_base_ips), macs, neighbours, 1 if single_attempt else 3
+        )
 
-    def take(
-        self, event: Probed, cluster_macs: tuple[bytes, ...], own_macs: tuple[bytes, ...], *, veto: bool, expected: bool
+    def record_round(
+        self,
+        event: ProbeFinished,
+        cluster_macs: tuple[bytes, ...],
+        own_macs: tuple[bytes, ...],
+        *,
+        veto: bool,
+        expected: bool,
     ) -> None:
-        """Judge a finished round. `veto`: the peer was LOST when it began, so an answer of its is a veto.
+        """Record the replies of a completed round and schedule the next one.
 
-        `expected`: the peer was heard and ran it all the time, so it should have answered.
+        Args:
+            event: The result of the round.
+            cluster_macs: The known MAC addresses of the other nodes; empty if none was learned yet.
+            own_macs: This node's MAC addresses, whose replies for the group's addresses are ignored.
+            veto: The peer was lost when the round started, so a reply from it vetoes a takeover.
+            expected: The peer was heard and ran the group throughout the round, so it should have answered.
         """
-        self.asked = 0
-        about = [s for s in event.answers if s.ip in self.ips and s.mac not in own_macs]
-        # an unconfirmed answer in the peer's name is a switch's cache; with no MAC learned everybody may be the peer
-        peer = [s for s in about if not cluster_macs or (s.mac in cluster_macs and s.confirmed)]
-        foreign = [s for s in about if cluster_macs and s.mac not in cluster_macs]
-        self.machine = any(s.ip in self.bases and (not cluster_macs or s.mac in cluster_macs) for s in event.answers)
-        self.round_begun_ns, self.round_end_ns = event.begun_ns, event.ended_ns
-        if self.machine:
-            self.machine_asked_ns = event.begun_ns
+        self.pending_id = 0
+        replies = [reply for reply in event.replies if reply.ip in self.ips and reply.mac not in own_macs]
+        # An unconfirmed reply with the peer's MAC address may come from a switch's cache. Until the peer's MAC
+        # addresses are known, any reply may be from the peer.
+        peer_replies = [
+            reply for reply in replies if not cluster_macs or (reply.mac in cluster_macs and reply.confirmed)
+        ]
+        foreign_replies = [reply for reply in replies if cluster_macs and reply.mac not in cluster_macs]
+        self.peer_host_answered = any(
+            reply.ip in self.peer_base_ips and (not cluster_macs or reply.mac in cluster_macs)
+            for reply in event.replies
+        )
+        self.round_start_ns, self.round_end_ns = event.started_ns, event.ended_ns
+        if self.peer_host_answered:
+            self.peer_host_seen_ns = event.started_ns
         if event.neighbours:
-            self.neighbour_asked_ns = event.begun_ns
+            self.neighbour_seen_ns = event.started_ns
         self.expected_rounds += expected
-        self._judge_peer(event, peer, veto)
-        self._judge_foreign(event, foreign)
-        self.next_ns = event.begun_ns + ROUND_NS
+        self._record_peer_answers(event, peer_replies, veto)
+        self._record_foreign_answers(event, foreign_replies)
+        self.next_round_ns = event.started_ns + ROUND_NS
 
-    def _judge_peer(self, event: Probed, peer: list[Sighting], veto: bool) -> None:
-        if peer:
+    def _record_peer_answers(self, event: ProbeFinished, answers: list[ProbeReply], veto: bool) -> None:
+        if answers:
             self.peer_ever_answered = True
             self.peer_answered_ns = event.ended_ns
-            self.answered_macs = named(peer)
-            self.silent_from_ns = 0
+            self.peer_macs = _distinct_macs(answers)
+            self.silent_since_ns = 0
             self.vetoed = self.vetoed or veto
-        elif not self.silent_from_ns:
-            self.silent_from_ns = event.begun_ns
-        elif self.vetoed and event.ended_ns - self.silent_from_ns >= self.deadtime_ns:
+        elif not self.silent_since_ns:
+            self.silent_since_ns = event.started_ns
+        elif self.vetoed and event.ended_ns - self.silent_since_ns >= self.deadtime_ns:
             self.vetoed = False
 
-    def _judge_foreign(self, event: Probed, foreign: list[Sighting]) -> None:
-        if foreign:
-            self.foreign_from_ns = self.foreign_from_ns or event.begun_ns
+    def _record_foreign_answers(self, event: ProbeFinished, answers: list[ProbeReply]) -> None:
+        if answers:
+            self.foreign_since_ns = self.foreign_since_ns or event.started_ns
             self.foreign_rounds += 1
-            self.foreign_macs = named(foreign)
+            self.foreign_macs = _distinct_macs(answers)
         else:
-            self.foreign_from_ns = self.foreign_rounds = 0
+            self.foreign_since_ns = self.foreign_rounds = 0
             self.foreign_macs = ()
 
-    def failed(self, ended_ns: int) -> None:
-        """A round that could not be sent: ask again soon, conclude nothing."""
-        self.asked = 0
-        self.next_ns = ended_ns + ROUND_NS
+    def record_send_failure(self, ended_ns: int) -> None:
+        """Retry a round that could not be sent. The failure does not count as silence."""
+        self.pending_id = 0
+        self.next_round_ns = ended_ns + ROUND_NS
 
-    def ask_now(self) -> None:
-        """A round that begins after this moment (a start by release is probed beside it, S2)."""
-        self.next_ns = self.round_begun_ns = 0
+    def schedule_now(self) -> None:
+        """Make a new round due at once, so that a start after a release (row S2) is probed in parallel."""
+        self.next_round_ns = self.round_start_ns = 0
 
-    def slow_down(self) -> None:
-        """A veto that holds is asked about once a second."""
-        if self.vetoed and not self.silent_from_ns:
-            self.next_ns = max(self.next_ns, self.round_begun_ns + VETO_PACE_NS)
+    def throttle_if_vetoed(self) -> None:
+        """Probe only once a second while the lost peer keeps answering."""
+        if self.vetoed and not self.silent_since_ns:
+            self.next_round_ns = max(self.next_round_ns, self.round_start_ns + VETO_INTERVAL_NS)
 
-    def forget(self) -> None:
-        """Own stall, carrier change, or the peer is heard again: silence starts over, an old veto is void."""
-        self.silent_from_ns = 0
-        self.round_end_ns = self.round_begun_ns = 0
-        self.machine = None
+    def discard_results(self) -> None:
+        """Invalidate the last round and restart the silence period, e.g. after a local stall or a carrier change."""
+        self.silent_since_ns = 0
+        self.round_end_ns = self.round_start_ns = 0
+        self.peer_host_answered = None
 
-    def heard_again(self) -> None:
+    def clear_veto(self) -> None:
+        """Drop the veto and the last results because heartbeats from the peer have resumed."""
         self.vetoed = False
-        self.forget()
+        self.discard_results()
 
-    def fresh(self, now_ns: int) -> bool:
+    def is_fresh(self, now_ns: int) -> bool:
+        """Return True if the last completed round is recent enough to base a decision on."""
         return self.round_end_ns > 0 and now_ns - self.round_end_ns <= FRESH_ROUNDS * ROUND_NS
 
-    def vip(self, now_ns: int) -> Vip:
-        """V of the table."""
+    def address_status(self, now_ns: int) -> VipStatus:
+        """Return who uses the group's addresses, as input for the two-node decision table.
+
+        A confirmed conflict with a foreign host yields FREE: the takeover then proceeds with an alarm (row S9).
+        """
         if not self.ips:
-            return Vip.NONE
+            return VipStatus.NONE
         if self.vetoed:
-            return Vip.PEER
-        if not self.fresh(now_ns):
-            return Vip.UNKNOWN
-        if not self.silent_from_ns:
-            return Vip.PEER
-        if self.foreign_from_ns and not self.conflict_ripe(now_ns):
-            return Vip.FOREIGN
-        return Vip.FREE
+            return VipStatus.PEER
+        if not self.is_fresh(now_ns):
+            return VipStatus.UNKNOWN
+        if not self.silent_since_ns:
+            return VipStatus.PEER
+        if self.foreign_since_ns and not self.is_conflict_confirmed(now_ns):
+            return VipStatus.FOREIGN
+        return VipStatus.FREE
 
-    def conflict_ripe(self, now_ns: int) -> bool:
-        """A foreign holder was asked three rounds over three seconds (S9)."""
-        return self.foreign_rounds >= CONFLICT_ROUNDS and now_ns - self.foreign_from_ns >= CONFLICT_NS
+    def is_conflict_confirmed(self, now_ns: int) -> bool:
+        """Return True once a foreign host has answered for at least three rounds and three seconds (row S9)."""
+        return self.foreign_rounds >= CONFLICT_ROUNDS and now_ns - self.foreign_since_ns >= CONFLICT_NS
 
 
-def named(answers: list[Sighting]) -> tuple[bytes, ...]:
-    """Their MACs, for a person: four at most."""
-    return tuple(sorted({s.mac for s in answers}))[:4]
+def _distinct_macs(answers: list[ProbeReply]) -> tuple[bytes, ...]:
+    """Return up to four distinct source MAC addresses, for use in messages."""
+    return tuple(sorted({reply.mac for reply in answers}))[:4]

@@ -1,7 +1,7 @@
-"""What keeps a group from running on a node, and which order or event takes that away.
+"""The reasons why a group cannot run on a node, and the sets of reasons that are treated alike.
 
-Owns the list. Each is a code for `words`, too: why-CODE. What the host lacks comes with codes of its own
-(events.GroupFacts.problem). Must not know when an obstacle is there: see hbcore.engine.state.
+`hbcore.engine.state` determines which blocker applies. Problems with the local host have additional codes, which are
+reported in `GroupEnvironment.problem`.
 """
 
 from __future__ import annotations
@@ -9,51 +9,54 @@ from __future__ import annotations
 from enum import StrEnum
 
 
-class Obstacle(StrEnum):
+class Blocker(StrEnum):
+    """A reason why a group cannot run on a node. Each value has a message `why-VALUE` in `hbcore.messages`."""
+
     WITNESS = "witness-here"  # this node only votes
-    NAMESAKE = "namesake"  # another machine has this node's name
-    LEAVING = "leaving"
+    DUPLICATE_NAME = "namesake"  # another host uses this node's name
+    LEAVING = "leaving"  # hbcored is shutting down
     STOPPED = "stopped-by-operator"
     STANDBY_HERE = "standby-here"
     FAILED_HERE = "start-failed-here"
-    CUT_OFF = "cut-off-here"  # another node that can run it reaches its network, and this one does not
-    # its owner is lost, and another node may not take it yet (hbcore/engine/policy/delayed_takeover.py)
-    RESERVED = "takeover-waits"
-    AFTER = "waits-for-group"  # hbcore/engine/policy/constraints.py has these three
+    CUT_OFF = "cut-off-here"  # this node cannot reach the group's network, but another eligible node can
+    # The owner is lost, but the takeover is not allowed yet (policy/delayed_takeover.py).
+    TAKEOVER_DELAYED = "takeover-waits"
+    AFTER = "waits-for-group"  # AFTER, TOGETHER and APART are the constraints in policy/constraints.py
     TOGETHER = "follows-group"
     APART = "keeps-apart"
-    UNLISTED = "unlisted"  # a node that is not in the list any more may still run it
+    UNLISTED = "unlisted"  # a node that was removed from the node list may still run the group
     UNPROBED = "unprobed"  # another server has not established that the exclusive group is stopped there
     ACTIVE_ELSEWHERE = "active-elsewhere"  # a node other than the owner has not stopped the exclusive group
-    UNSEEN = "host-unseen"  # this host was not looked at yet for the definition in use
-    DIFFERS = "config-differs"
+    HOST_NOT_INSPECTED = "host-unseen"  # this host has not been inspected for the active definition yet
+    CONFIG_DIFFERS = "config-differs"
     PEER_LEFT = "peer-left"
     PEER_LOST = "peer-lost"
     PEER_ONE_WAY = "peer-not-two-way"
     PEER_STANDBY = "peer-standby"
     PEER_NOT_READY = "peer-not-ready"
     PEER_FAILED = "start-failed-peer"
-    PEER_ISOLATED = "peer-isolated"
+    PEER_ISOLATED = "peer-isolated"  # the peer's connectivity check fails
 
 
-# These come with GroupFacts.problem.
-DISK_LOCKED = "disk-locked"  # a disk that did not answer once is no reason to stop
-SCRIPT_MISSING = "script-missing-here"  # somebody may just be replacing it, and a stop needs it, too
-# An exclusive group may run on another node.
-NOT_STOPPED = frozenset({Obstacle.UNPROBED, Obstacle.ACTIVE_ELSEWHERE})
-# What runs already goes on.
-ONLY_STARTS = frozenset(
+# Codes reported in GroupEnvironment.problem.
+DISK_LOCKED = "disk-locked"  # a disk that failed to respond once is no reason to stop the group
+SCRIPT_MISSING = "script-missing-here"  # the script may be in the middle of an update, and a stop needs it too
+
+# An exclusive group may still be running on another node.
+NOT_STOPPED_BLOCKERS = frozenset({Blocker.UNPROBED, Blocker.ACTIVE_ELSEWHERE})
+# These prevent a start, but do not stop a running group.
+START_ONLY_BLOCKERS = frozenset(
     {
-        Obstacle.UNSEEN,
-        Obstacle.NAMESAKE,
-        Obstacle.AFTER,
-        Obstacle.UNLISTED,
-        *NOT_STOPPED,
+        Blocker.HOST_NOT_INSPECTED,
+        Blocker.DUPLICATE_NAME,
+        Blocker.AFTER,
+        Blocker.UNLISTED,
+        *NOT_STOPPED_BLOCKERS,
         DISK_LOCKED,
         SCRIPT_MISSING,
     }
 )
-# What a move of other groups takes away.
-RELATIONS = frozenset({Obstacle.AFTER, Obstacle.TOGETHER, Obstacle.APART})
-STANDBY = frozenset({Obstacle.STANDBY_HERE, Obstacle.PEER_STANDBY})  # `online` takes them away
-FAILED = frozenset({Obstacle.FAILED_HERE, Obstacle.PEER_FAILED})  # `group clear` does
+# These can be resolved by moving other groups.
+CONSTRAINT_BLOCKERS = frozenset({Blocker.AFTER, Blocker.TOGETHER, Blocker.APART})
+STANDBY_BLOCKERS = frozenset({Blocker.STANDBY_HERE, Blocker.PEER_STANDBY})  # removed by `hbctl online`
+FAILURE_BLOCKERS = frozenset({Blocker.FAILED_HERE, Blocker.PEER_FAILED})  # removed by `hbctl group clear`

@@ -1,39 +1,50 @@
-"""Whether a group may still go home by itself: three failbacks in ten minutes, and it stays (safety.md 4).
+"""Limit automatic failbacks, so that a group does not keep returning to an unstable node.
 
-Owns what is remembered of its moves home. Must not know where home is, nor why the group moves.
+If a takeover follows three failbacks within ten minutes, the group stays where it is and failback becomes manual.
 """
 
 from __future__ import annotations
 
 from msgspec import Struct
 
-LIMIT = 3
+MAX_FAILBACKS = 3
 WINDOW_S = 600
-KEPT = 8
+HISTORY_LENGTH = 8
 
 
-class Failback(Struct):
-    """`past_s`: unix seconds of moves home, each after an unplanned loss of the home."""
+class FailbackLimiter(Struct):
+    """The recent automatic moves of one group. Times are Unix seconds."""
 
-    past_s: tuple[int, ...] = ()
-    manual: bool = False  # it stays until a person clears this
-    unplanned: bool = False  # it is away from home because the home was lost
+    history_s: tuple[int, ...] = ()  # when the group made the moves that count towards the limit
+    manual: bool = False  # automatic failback is disabled until the operator clears or moves the group
+    unplanned: bool = False  # the group runs here because its preferred node was lost
 
-    def taken_over(self, now_s: int, *, away: bool) -> None:
-        """This node took it from one that was lost. `away`: its home is the other node."""
-        self.unplanned = away
-        self.manual = self.manual or self.too_often(now_s)
+    def record_takeover(self, now_s: int, *, on_backup_node: bool) -> None:
+        """Record a takeover from a lost node, and disable automatic failback if the limit is reached.
 
-    def goes(self, now_s: int, *, home: bool) -> None:
-        """Note a move without an order: to the home node, or away from a group that this one keeps `apart` from."""
-        if self.unplanned or not home:
-            self.past_s = (*self.past_s, now_s)[-KEPT:]
+        Args:
+            now_s: The current time.
+            on_backup_node: This node is not the group's preferred node.
+        """
+        self.unplanned = on_backup_node
+        self.manual = self.manual or self.is_limit_reached(now_s)
 
-    def given_away(self) -> None:
+    def record_move(self, now_s: int, *, is_failback: bool) -> None:
+        """Record an automatic move to another node.
+
+        A failback counts only if it follows an unplanned loss of the preferred node. Other automatic moves, such as
+        those caused by an `apart` constraint, always count.
+        """
+        if self.unplanned or not is_failback:
+            self.history_s = (*self.history_s, now_s)[-HISTORY_LENGTH:]
+
+    def record_release(self) -> None:
+        """Reset the flags after this node has released the group. The history is kept."""
         self.unplanned = self.manual = False
 
-    def too_often(self, now_s: int) -> bool:
-        return sum(1 for at in self.past_s if now_s - at < WINDOW_S) >= LIMIT
+    def is_limit_reached(self, now_s: int) -> bool:
+        return sum(1 for moved_s in self.history_s if now_s - moved_s < WINDOW_S) >= MAX_FAILBACKS
 
-    def forget(self) -> None:
-        self.past_s, self.manual = (), False
+    def reset(self) -> None:
+        """Clear the history and enable automatic failback again."""
+        self.history_s, self.manual = (), False

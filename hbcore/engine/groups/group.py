@@ -1,9 +1,4 @@
-"""One resource group on this node, and where each of its facts stands.
-
-Owns by which definition it runs, and what the host says of it; each other part owns itself: the right to the group, the
-sequence of its resources, the claim, its failbacks, and who answers for its addresses.
-Must not decide.
-"""
+"""One resource group on this node: its definitions, its host environment and the parts that hold its state."""
 
 from __future__ import annotations
 
@@ -13,187 +8,220 @@ from dataclasses import dataclass, field
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.engine.groups.address_probe import Probing
-from hbcore.engine.groups.blockers import Obstacle
-from hbcore.engine.groups.failback import Failback
-from hbcore.engine.groups.lifecycle import Phase, Sequence
-from hbcore.engine.groups.log_buffer import Notes, listed
-from hbcore.engine.groups.ownership import Claim, Right
+from hbcore.engine.groups.address_probe import AddressProbe
+from hbcore.engine.groups.blockers import Blocker
+from hbcore.engine.groups.failback import FailbackLimiter
+from hbcore.engine.groups.lifecycle import GroupLifecycle, GroupPhase
+from hbcore.engine.groups.log_buffer import GroupLog, abbreviate_names
+from hbcore.engine.groups.ownership import Ownership, TakeoverClaim
 from hbcore.engine.groups.vote import Ballot
 from hbcore.model.config import RELATIONS, SECOND, GroupDef, Weight
 from hbcore.model.effects import StoredGroup
-from hbcore.model.events import Done, GroupFacts, Outcome
-from hbcore.model.heartbeat import Stand
+from hbcore.model.events import GroupEnvironment, OperationFinished, OperationOutcome
+from hbcore.model.heartbeat import OwnershipState
 
-CONFLICT_OVER_NS = 10 * SECOND  # so long without a sign of the foreign holder, and the conflict is over
+CONFLICT_EXPIRY_NS = 10 * SECOND  # a conflict ends when the foreign host has not been seen for this long
 
 
-class Conflict(Struct):
-    """A foreign machine says that it has an address of the group: when last, 0 = never, and its MAC as text."""
+class AddressConflict(Struct):
+    """The latest sighting of another host that uses one of the group's addresses."""
 
-    at_ns: int = 0
-    mac: str = ""
+    at_ns: int = 0  # 0 if there has never been a conflict
+    mac: str = ""  # colon-separated hexadecimal
 
 
 @dataclass(slots=True)
 class Group:
-    definition: GroupDef  # what it runs by
+    """All state of one resource group on this node. The decisions are made in `hbcore.engine.policy`."""
+
+    definition: GroupDef  # the active definition, which may lag behind `configured`
     deadtime_ns: int
-    written: GroupDef  # the definition of this node's files
-    number: int  # the group's name in heartbeats
-    digest: int  # of `written`
-    notes: Notes
-    sequence: Sequence
-    probing: Probing
-    right: Right = field(default_factory=Right)
-    failback: Failback = field(default_factory=Failback)
-    claim: Claim = field(default_factory=Claim)
-    ballot: Ballot = field(default_factory=Ballot)  # where a majority decides
-    conflict: Conflict = field(default_factory=Conflict)
-    facts: GroupFacts = field(default_factory=lambda: GroupFacts("", problem=Obstacle.UNSEEN))
-    agreed: GroupDef | None = None  # the definition that both nodes had last
-    cleared: int = 0  # version of the operator's last clear that was obeyed
-    row: str = ""  # of the table, as it decided last
-    settled: bool = False  # the other node is lost for so long, with control ok, that nobody else can be meant (O7)
-    # its owner is lost, and this node may not take it yet (hbcore/engine/policy/delayed_takeover.py)
-    waits: bool = False
-    isolated_ns: int = 0  # since when nothing at all is reached from here, 0 = something is
-    rests_until_ns: int = 0  # up to then only news can change what is decided (hbcore/engine/idle_groups.py)
+    configured: GroupDef  # the definition in this node's configuration
+    wire_id: int  # identifies the group in heartbeats: the CRC-32 of its name
+    digest: int  # digest of `configured`
+    log: GroupLog
+    lifecycle: GroupLifecycle
+    address_probe: AddressProbe
+    ownership: Ownership = field(default_factory=Ownership)
+    failback: FailbackLimiter = field(default_factory=FailbackLimiter)
+    claim: TakeoverClaim = field(default_factory=TakeoverClaim)
+    ballot: Ballot = field(default_factory=Ballot)  # used only where a majority decides ownership
+    conflict: AddressConflict = field(default_factory=AddressConflict)
+    environment: GroupEnvironment = field(
+        default_factory=lambda: GroupEnvironment("", problem=Blocker.HOST_NOT_INSPECTED)
+    )
+    last_shared: GroupDef | None = None  # the last definition that both nodes had in common
+    cleared_version: int = 0  # version of the last `hbctl group clear` that was applied
+    decision: str = ""  # the row of the two-node decision table that matched last
+    # The peer has been lost for so long, with connectivity OK, that it cannot be taking over (row O7).
+    settled: bool = False
+    # The owner is lost, but this node may not take over yet (policy/delayed_takeover.py).
+    takeover_delayed: bool = False
+    isolated_since_ns: int = 0  # since when this node has reached no other host; 0 if it reaches one
+    idle_until_ns: int = 0  # until then only new input can change a decision (hbcore/engine/idle_groups.py)
 
     @classmethod
-    def of(cls, definition: GroupDef, deadtime_ns: int) -> Group:
-        """One of which nothing is known yet."""
-        notes, number = Notes(definition.name), zlib.crc32(definition.name.encode())
+    def from_definition(cls, definition: GroupDef, deadtime_ns: int) -> Group:
+        """Create a group whose resources have not been probed yet."""
+        log, wire_id = GroupLog(definition.name), zlib.crc32(definition.name.encode())
         group = cls(
-            definition, deadtime_ns, definition, number, definition.digest(), notes, Sequence(notes),
-            Probing((), deadtime_ns),
-        )  # fmt: skip
-        group.use(definition)
+            definition,
+            deadtime_ns,
+            definition,
+            wire_id,
+            definition.digest(),
+            log,
+            GroupLifecycle(log),
+            AddressProbe((), deadtime_ns),
+        )
+        group.use_definition(definition)
         return group
 
-    def use(self, definition: GroupDef) -> None:
-        """Run by this definition; resources of the same name keep their state. What the host said was of another one:
-        until it looked again nothing starts, so pulse's places and the gates are always those of what runs.
+    def use_definition(self, definition: GroupDef) -> None:
+        """Make `definition` the active one. Resources with unchanged names keep their state.
+
+        The host environment was inspected for the previous definition, so starts are blocked until it is inspected
+        again. This ensures that the addresses known to pulse and to the guard always match what is running.
         """
         self.definition = definition
-        self.sequence.use(definition.resources)
-        self.probing = Probing(tuple(a.ip for a in definition.addresses), self.deadtime_ns)
-        self.facts = replace(self.facts, problem=Obstacle.UNSEEN)
+        self.lifecycle.use_resources(definition.resources)
+        self.address_probe = AddressProbe(tuple(address.ip for address in definition.addresses), self.deadtime_ns)
+        self.environment = replace(self.environment, problem=Blocker.HOST_NOT_INSPECTED)
 
     @property
     def definitions(self) -> tuple[GroupDef, ...]:
-        """All that may run here, the one in use first."""
-        return tuple(d for d in (self.definition, self.written, self.agreed) if d is not None)
+        """All definitions under which the group may run on this node, the active one first."""
+        return tuple(
+            definition for definition in (self.definition, self.configured, self.last_shared) if definition is not None
+        )
 
-    # -- what it is ----------------------------------------------------------------------------------------------------
+    # -- Properties ----------------------------------------------------------------------------------------------------
 
     @property
     def name(self) -> str:
         return self.definition.name
 
     @property
-    def phase(self) -> Phase:
-        return self.sequence.phase
+    def phase(self) -> GroupPhase:
+        return self.lifecycle.phase
 
     @property
-    def owner(self) -> bool:
-        return self.right.owner
+    def is_owner(self) -> bool:
+        return self.ownership.is_owner
 
     @property
     def light(self) -> bool:
+        """True if the group is non-exclusive, i.e. it can briefly run on two nodes without harm."""
         return self.definition.weight is Weight.LIGHT
 
     @property
     def gated(self) -> bool:
-        """The kernel's guard has its addresses. Heavy ones go on unmanaged rather than silent (safety.md 6)."""
-        return self.definition.gated
+        """True if the kernel guard blocks the group's addresses when the lease expires.
+
+        Exclusive groups are not gated: they keep running unmanaged instead (safety.md 6).
+        """
+        return self.definition.is_gated
 
     @property
-    def holding(self) -> bool:
-        """Its lease is kept: mine by right, or found running (also while that is being claimed)."""
-        if self.owner:
-            return self.phase is not Phase.IDLE
-        return self.phase is Phase.FOUND or (self.phase is Phase.CLAIMING and bool(self.sequence.running))
+    def holds_lease(self) -> bool:
+        """True if the group needs a lease: it is owned and not idle, or it was found running (even while claimed)."""
+        if self.is_owner:
+            return self.phase is not GroupPhase.IDLE
+        return self.phase is GroupPhase.FOUND or (self.phase is GroupPhase.CLAIMING and bool(self.lifecycle.running))
 
     @property
-    def standing(self) -> tuple[object, ...]:
-        """What of its own the table's inputs are made of."""
-        return self.right.epoch, self.right.mine, self.right.confirmed, self.settled
+    def decision_inputs(self) -> tuple[object, ...]:
+        """The group's own fields that feed the decision table. Compare two values to detect a change."""
+        return self.ownership.epoch, self.ownership.assigned, self.ownership.confirmed, self.settled
 
     @property
-    def stand(self) -> Stand:
-        """A release is said only after the disk has it."""
-        if self.owner or self.right.release_after or self.phase is Phase.FOUND:
-            return Stand.HOLDS
-        if self.phase is Phase.CLAIMING:
-            return Stand.CLAIMS
-        return Stand.RELEASED if self.right.released else Stand.NONE
+    def ownership_state(self) -> OwnershipState:
+        """The ownership advertised in heartbeats. A release is advertised only once it has been unblocked."""
+        if self.is_owner or self.ownership.release_after_seq or self.phase is GroupPhase.FOUND:
+            return OwnershipState.HOLDS
+        if self.phase is GroupPhase.CLAIMING:
+            return OwnershipState.CLAIMS
+        return OwnershipState.RELEASED if self.ownership.released else OwnershipState.NONE
 
-    # -- what is kept over a restart of the daemon ---------------------------------------------------------------------
+    # -- Persistence ---------------------------------------------------------------------------------------------------
 
-    def stored(self) -> StoredGroup:
-        used = None if self.definition == self.written else self.definition
-        right, failback = self.right, self.failback
+    def to_stored(self) -> StoredGroup:
+        """Return the state that must survive a restart of the daemon. Only exclusive groups store their vote."""
+        active_definition = None if self.definition == self.configured else self.definition
+        ownership, failback = self.ownership, self.failback
         return StoredGroup(
             self.name,
-            right.epoch,
-            right.mine,
-            self.sequence.failed,
-            failback.past_s,
+            ownership.epoch,
+            ownership.assigned,
+            self.lifecycle.failed,
+            failback.history_s,
             failback.manual,
-            self.agreed,
-            used,
-            "" if self.light else self.ballot.vote or self.ballot.unlisted,
-            0 if self.light else self.ballot.life,
-            self.sequence.doubted,
+            self.last_shared,
+            active_definition,
+            "" if self.light else self.ballot.vote or self.ballot.unlisted_node,
+            0 if self.light else self.ballot.incarnation,
+            self.lifecycle.failed_before_restart,
         )
 
-    def restore(self, old: StoredGroup, *, resumed: bool) -> None:
-        """Go on from there. `resumed`: this daemon follows one that died just now, so what runs was started by that."""
-        self.right = Right(old.epoch, old.mine)
-        self.failback = Failback(old.failbacks, old.manual)
-        self.agreed = old.agreed and self._without_removed_names(old.agreed)
+    def restore(self, stored: StoredGroup, *, resumed: bool) -> None:
+        """Restore the state saved by `to_stored`. Restored ownership is unconfirmed.
+
+        Args:
+            stored: The saved state.
+            resumed: This daemon directly replaces one that just exited, so any running resources were started by that
+                one.
+        """
+        self.ownership = Ownership(stored.epoch, stored.assigned)
+        self.failback = FailbackLimiter(stored.failbacks, stored.manual_failback)
+        self.last_shared = stored.last_shared and self._without_removed_names(stored.last_shared)
         if not self.light:
-            self.ballot.vote, self.ballot.life = old.vote, old.vote_life
-        self.sequence.doubted = old.doubted or (old.failed and not resumed)
+            self.ballot.vote, self.ballot.incarnation = stored.vote, stored.vote_incarnation
+        self.lifecycle.failed_before_restart = stored.failed_before_restart or (stored.failed and not resumed)
         if resumed:
-            self.sequence.resume(failed=old.failed)
-            if old.used is not None:  # what runs is asked, kept and stopped by what it was started by
-                self.use(self._without_removed_names(old.used))
+            self.lifecycle.resume(failed=stored.failed)
+            # Running resources must be monitored and stopped with the definition that started them.
+            if stored.active_definition is not None:
+                self.use_definition(self._without_removed_names(stored.active_definition))
 
     def _without_removed_names(self, stored: GroupDef) -> GroupDef:
         """Adapt a stored definition to the current servers, and drop constraints that have been removed since."""
-        written = self.written
-        prefer = stored.prefer if set(stored.prefer) == set(written.prefer) else written.prefer
+        configured = self.configured
+        prefer = stored.prefer if set(stored.prefer) == set(configured.prefer) else configured.prefer
         constraints = {
-            kind: tuple(name for name in getattr(stored, kind) if name in getattr(written, kind)) for kind in RELATIONS
+            kind: tuple(name for name in getattr(stored, kind) if name in getattr(configured, kind))
+            for kind in RELATIONS
         }
         return replace(stored, prefer=prefer, **constraints)
 
-    # -- what happened -------------------------------------------------------------------------------------------------
+    # -- Events --------------------------------------------------------------------------------------------------------
 
-    def done(self, now_ns: int, event: Done) -> bool:
-        """Take an operation's result; False where it is not one of mine."""
-        if not self.sequence.done(now_ns, event):
+    def record_result(self, now_ns: int, event: OperationFinished) -> bool:
+        """Record the result of a resource operation. Return False if the operation is not pending in this group."""
+        if not self.lifecycle.record_result(now_ns, event):
             return False
-        if event.outcome is Outcome.UNREADY:
-            self.facts = replace(self.facts, problem=Obstacle.UNSEEN)
+        if event.outcome is OperationOutcome.NOT_READY:
+            self.environment = replace(self.environment, problem=Blocker.HOST_NOT_INSPECTED)
         return True
 
-    def conflicts(self, now_ns: int, mac: bytes) -> None:
-        """A foreign machine says that it has an address of ours; told when it begins, alarmed while it lasts."""
-        text = mac.hex(":")
-        if text != self.conflict.mac or now_ns - self.conflict.at_ns >= CONFLICT_OVER_NS:
-            code, args = self.conflicted
-            self.notes.add(code, "error", "failure", mac=text, **args)
-        self.conflict = Conflict(now_ns, text)
+    def record_conflict(self, now_ns: int, mac: bytes) -> None:
+        """Record that the host with address `mac` uses one of the group's addresses.
+
+        Only the start of a conflict is logged. The alarm stays active for as long as the conflict lasts.
+        """
+        mac_text = mac.hex(":")
+        if mac_text != self.conflict.mac or now_ns - self.conflict.at_ns >= CONFLICT_EXPIRY_NS:
+            code, args = self.conflict_message
+            self.log.add(code, "error", "failure", mac=mac_text, **args)
+        self.conflict = AddressConflict(now_ns, mac_text)
 
     @property
-    def conflicted(self) -> tuple[str, dict[str, str]]:
-        """The sentence on a machine that answers for my addresses, and what it names. A load balancer's real servers
-        have them, too: one that answers is set up wrongly, for all of them.
+    def conflict_message(self) -> tuple[str, dict[str, str]]:
+        """The message code and arguments that describe an address conflict.
+
+        A director has its own message: its real servers also carry the addresses, so the likely cause is a
+        misconfigured real server, which affects all of the addresses.
         """
-        ips = self.probing.ips
-        if not self.definition.director:
-            return "vip-conflict", {"ip": listed(ips)}
-        return "vip-conflict-director", {"ip": listed(ips), "address": next(iter(ips), "")}
+        ips = self.address_probe.ips
+        if not self.definition.is_director:
+            return "vip-conflict", {"ip": abbreviate_names(ips)}
+        return "vip-conflict-director", {"ip": abbreviate_names(ips), "address": next(iter(ips), "")}

@@ -11,400 +11,476 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from itertools import dropwhile, takewhile
 
-from hbcore.engine.groups.log_buffer import Notes
-from hbcore.engine.groups.resource_state import AFTER_STOP, FAILED, MONITOR, STATUS_RETRY_NS, Res, ResourceState
-from hbcore.model.commands import Args
+from hbcore.engine.groups.log_buffer import GroupLog
+from hbcore.engine.groups.resource_state import (
+    MONITOR,
+    RESOURCE_FAILED,
+    STATUS_AFTER_STOP,
+    STATUS_RETRY_NS,
+    ResourcePhase,
+    ResourceState,
+)
+from hbcore.model.commands import MessageArgs
 from hbcore.model.config import SECOND, Resource
-from hbcore.model.effects import Run
-from hbcore.model.events import Done, Outcome
-from hbcore.model.heartbeat import State
+from hbcore.model.effects import RunOperation
+from hbcore.model.events import OperationFinished, OperationOutcome
+from hbcore.model.heartbeat import GroupRunState
 
 STOP_RETRY_NS = SECOND
-NOTICE_NS = 5 * SECOND  # so long a message may hold up what starts or stops after it
-STOP_RETRIES = 10  # heartbeat: one stop and ten more, each a second after the end of the last one
+NOTIFY_TIMEOUT_NS = 5 * SECOND  # the longest that a notifier may delay the resources after it
+STOP_RETRIES = 10  # as in Linux-HA heartbeat: ten retries, each one second after the previous attempt ended
 
 
-class Loss(StrEnum):
-    """Each is a code for `words`, too: why-CODE and cause-CODE."""
+class OwnershipLoss(StrEnum):
+    """Why a group was stopped involuntarily. Each value has the messages `why-VALUE` and `cause-VALUE`."""
 
-    LAPSED = "lapsed"  # the lease could not be renewed
-    ISOLATED = "isolated"  # nothing is reached from here
-    ONE_WAY_CLAIM = "one-way-claim"  # the other node, which does not hear this one, takes the group
-    YIELDED = "yielded"  # the other node has the better right
-    PEER_ANSWERS = "peer-answers"  # the other node's machine uses the address
-    NO_QUORUM = "no-quorum"  # no majority votes for this node any more
+    LEASE_EXPIRED = "lapsed"  # the lease could not be renewed
+    ISOLATED = "isolated"  # this node reaches no other host
+    ONE_WAY_CLAIM = "one-way-claim"  # the peer does not hear this node and is taking over
+    YIELDED = "yielded"  # another node's ownership takes precedence
+    PEER_ANSWERS = "peer-answers"  # the peer's host uses the address
+    NO_QUORUM = "no-quorum"  # this node has lost its majority
 
     @property
-    def addresses_first(self) -> bool:
-        """The addresses go at once, whatever else is under way: somebody else may use them already."""
-        return self is not Loss.PEER_ANSWERS
+    def removes_addresses_first(self) -> bool:
+        """True if the addresses must be removed at once, out of order, because another node may already use them."""
+        return self is not OwnershipLoss.PEER_ANSWERS
 
 
-# After a stop for one of these the right is given away, also where the other node does not listen.
-FINAL = frozenset(Loss) - {Loss.YIELDED}
+# After a stop for one of these reasons, ownership is released even if the peer is not heard.
+FINAL_LOSSES = frozenset(OwnershipLoss) - {OwnershipLoss.YIELDED}
 
 
-class Phase(StrEnum):
-    PROBING = "probing"  # asking what runs here already
-    FOUND = "found"  # it ran when the daemon came; the right to it is not proved yet
-    IDLE = "idle"  # nothing of it runs
-    CLAIMING = "claiming"
+class GroupPhase(StrEnum):
+    """The phase of a group on this node."""
+
+    PROBING = "probing"  # checking which resources are already running
+    FOUND = "found"  # resources were running when the daemon started; ownership is not confirmed yet
+    IDLE = "idle"  # no resource is running
+    CLAIMING = "claiming"  # trying to acquire ownership
     STARTING = "starting"
     RUNNING = "running"
-    MENDING = "mending"  # a resource failed by itself: it and all behind it stop, then start again
-    SHUT = "shut"  # lapsed: addresses off, waiting for proof or the end of D
+    RECOVERING = "mending"  # restarting a failed resource and all resources after it
+    SUSPENDED = "shut"  # the lease expired: addresses are removed until ownership is confirmed or deadtime ends
     STOPPING = "stopping"
-    BLOCKED = "blocked"  # a stop did not work
+    BLOCKED = "blocked"  # a resource could not be stopped
 
 
-ACTIVE = (Phase.RUNNING, Phase.STARTING, Phase.MENDING, Phase.FOUND)
-AT_REST = (Phase.IDLE, Phase.CLAIMING, Phase.FOUND)
+ACTIVE_PHASES = (GroupPhase.RUNNING, GroupPhase.STARTING, GroupPhase.RECOVERING, GroupPhase.FOUND)
+UNSTARTED_PHASES = (GroupPhase.IDLE, GroupPhase.CLAIMING, GroupPhase.FOUND)
 
 
-class Then(StrEnum):
-    """What follows a complete stop."""
+class AfterStop(StrEnum):
+    """What happens to the group's ownership when a stop completes."""
 
-    KEEP = "keep"  # the operator wants it stopped: the right stays
-    RELEASE = "release"
-    YIELD = "yield"  # the peer holds already
-    STAY_SHUT = "stay-shut"  # lapse: only the addresses go first
+    KEEP = "keep"  # keep it, e.g. because the operator stopped the group
+    RELEASE = "release"  # release it to another node
+    YIELD = "yield"  # nothing to release, e.g. because the peer already holds the group
+    SUSPEND = "stay-shut"  # the lease expired: remove only the addresses for now
 
 
-STATES = {
-    Phase.PROBING: State.UNKNOWN,
-    Phase.FOUND: State.STARTED,
-    Phase.IDLE: State.STOPPED,
-    Phase.CLAIMING: State.STOPPED,
-    Phase.STARTING: State.STARTING,
-    Phase.RUNNING: State.STARTED,
-    Phase.MENDING: State.STARTING,
-    Phase.SHUT: State.STOPPING,
-    Phase.STOPPING: State.STOPPING,
-    Phase.BLOCKED: State.BLOCKED,
+RUN_STATE_BY_PHASE = {
+    GroupPhase.PROBING: GroupRunState.UNKNOWN,
+    GroupPhase.FOUND: GroupRunState.STARTED,
+    GroupPhase.IDLE: GroupRunState.STOPPED,
+    GroupPhase.CLAIMING: GroupRunState.STOPPED,
+    GroupPhase.STARTING: GroupRunState.STARTING,
+    GroupPhase.RUNNING: GroupRunState.STARTED,
+    GroupPhase.RECOVERING: GroupRunState.STARTING,
+    GroupPhase.SUSPENDED: GroupRunState.STOPPING,
+    GroupPhase.STOPPING: GroupRunState.STOPPING,
+    GroupPhase.BLOCKED: GroupRunState.BLOCKED,
 }
 
 
 @dataclass(slots=True)
-class Sequence:
-    """The resources of one group, in the order in which they start. Times in ns, 0 = never."""
+class GroupLifecycle:
+    """The phase of one group and the state of its resources. Timestamps are 0 when not set.
 
-    notes: Notes
-    resumed: bool = False  # what runs was started by the daemon before this one
-    resources: list[ResourceState] = field(default_factory=list)
-    phase: Phase = Phase.PROBING
-    since_ns: int = 0  # when that phase began
-    then: Then = Then.KEEP
-    why: tuple[str, Args] = ("", ())  # code and arguments of why it stops, or stopped
-    failed: bool = False  # a start failed here, and nobody cleared that
-    doubted: bool = False  # one failed before this node was restarted: the group does not return here by itself
-    shutting: bool = False  # its addresses go at once, whatever else is under way
-    opened_ns: int = 0  # when the right to open its addresses was last given
-    lapsed_ns: int = 0  # when the lease ended that has not been followed by another right
+    The `begin_*` methods select a phase, `advance` returns the operations that are due in it, and `record_result`
+    processes their results.
+    """
 
-    def use(self, resources: Iterable[Resource]) -> None:
-        """Run these from now on; those of the same name keep their state."""
-        kept = {one.resource.name: one for one in self.resources}
+    log: GroupLog
+    resumed: bool = False  # any running resources were started by the previous daemon
+    resources: list[ResourceState] = field(default_factory=list)  # in start order
+    phase: GroupPhase = GroupPhase.PROBING
+    since_ns: int = 0  # when the current phase began
+    after_stop: AfterStop = AfterStop.KEEP
+    stop_reason: tuple[str, MessageArgs] = ("", ())  # message code and arguments for the current or last stop
+    failed: bool = False  # a start or recovery failed on this node and has not been cleared
+    failed_before_restart: bool = False  # it failed before this node restarted, so it does not return automatically
+    removing_addresses: bool = False  # remove the addresses at once, regardless of other operations
+    opened_ns: int = 0  # when this node was last authorized to open the gate for the addresses
+    expired_ns: int = 0  # when the lease expired; reset when ownership is confirmed again
+
+    def use_resources(self, resources: Iterable[Resource]) -> None:
+        """Replace the resource list. Resources with unchanged names keep their state."""
+        previous = {entry.resource.name: entry for entry in self.resources}
         self.resources = []
         for resource in resources:
-            one = kept.get(resource.name) or ResourceState(resource)
-            one.resource = resource
-            self.resources.append(one)
+            entry = previous.get(resource.name) or ResourceState(resource)
+            entry.resource = resource
+            self.resources.append(entry)
 
     def resume(self, *, failed: bool) -> None:
-        """What runs was started by the daemon before this one."""
+        """Record that this daemon takes over the running resources and the failure flag of the previous one."""
         self.resumed, self.failed = True, failed
 
     def skip_probe(self) -> None:
         """Mark all resources as stopped without probing them. Only for a witness, which never runs any."""
-        for one in self.resources:
-            one.state = Res.STOPPED
+        for entry in self.resources:
+            entry.state = ResourcePhase.STOPPED
 
-    # -- what it is ----------------------------------------------------------------------------------------------------
+    # -- Properties ----------------------------------------------------------------------------------------------------
 
     @property
     def busy(self) -> bool:
-        """A monitor holds nothing up: who starts or stops a resource ends the question."""
-        return any(one.op and one.operation != MONITOR for one in self.resources)
+        """True if an operation is in progress. Monitors do not count, because a start or stop cancels them."""
+        return any(entry.op and entry.operation != MONITOR for entry in self.resources)
 
     @property
     def stopped(self) -> bool:
-        return not self.busy and all(one.state is Res.STOPPED for one in self.resources)
+        """True if every resource is known to be stopped and no operation is in progress."""
+        return not self.busy and all(entry.state is ResourcePhase.STOPPED for entry in self.resources)
 
     @property
-    def known(self) -> bool:
-        """Of each resource it is known whether it runs."""
-        return all(one.state is not Res.UNKNOWN for one in self.resources)
+    def fully_probed(self) -> bool:
+        """True if no resource is in an unknown state."""
+        return all(entry.state is not ResourcePhase.UNKNOWN for entry in self.resources)
 
     @property
     def running(self) -> list[ResourceState]:
-        return [one for one in self.resources if one.state is Res.STARTED]
+        """The started resources, in start order."""
+        return [entry for entry in self.resources if entry.state is ResourcePhase.STARTED]
 
     @property
     def fully_running(self) -> bool:
         """True if every resource is known to run, so that starting the group would start nothing."""
-        return all(one.state is Res.STARTED and not one.unproved for one in self.resources)
+        return all(entry.state is ResourcePhase.STARTED and not entry.presumed_running for entry in self.resources)
 
     @property
-    def ailing(self) -> bool:
-        """It runs, and something in it failed."""
-        return self.phase is Phase.RUNNING and any(one.state is Res.FAILED for one in self.resources)
+    def needs_recovery(self) -> bool:
+        """True if the group is running and one of its resources has failed."""
+        return self.phase is GroupPhase.RUNNING and any(entry.state is ResourcePhase.FAILED for entry in self.resources)
 
     @property
-    def state(self) -> State:
-        """How far it is, in the words of heartbeats and of the control API."""
-        if self.phase is Phase.FOUND and len(self.running) < len(self.resources):
-            return State.STARTING
-        return State.FAILED if self.phase is Phase.IDLE and self.failed else STATES[self.phase]
+    def run_state(self) -> GroupRunState:
+        """The group's state as reported in heartbeats and by the control API."""
+        if self.phase is GroupPhase.FOUND and len(self.running) < len(self.resources):
+            return GroupRunState.STARTING
+        return GroupRunState.FAILED if self.phase is GroupPhase.IDLE and self.failed else RUN_STATE_BY_PHASE[self.phase]
 
-    # -- what is to happen ---------------------------------------------------------------------------------------------
+    # -- Transitions and operations ------------------------------------------------------------------------------------
 
-    def enter(self, phase: Phase, now_ns: int) -> None:
+    def enter_phase(self, phase: GroupPhase, now_ns: int) -> None:
         if phase is not self.phase:
             self.phase, self.since_ns = phase, now_ns
 
-    def settle(self, now_ns: int) -> None:
-        """Back to rest: what was found running stays found."""
-        self.enter(Phase.FOUND if self.running else Phase.IDLE, now_ns)
+    def return_to_idle_or_found(self, now_ns: int) -> None:
+        """Enter FOUND if any resource is running, otherwise IDLE."""
+        self.enter_phase(GroupPhase.FOUND if self.running else GroupPhase.IDLE, now_ns)
 
     def begin_start(self, now_ns: int) -> None:
-        """By right, so nobody else runs it now. What only seems to run is started, which changes nothing where it does
-        (LSB 5.0, "Init Script Actions"); that it runs was good enough to keep others from it.
+        """Begin starting the group. The caller must own it, which guarantees that no other node runs it.
+
+        Resources that are only presumed to be running are started too; starting a running service has no effect (LSB
+        5.0, "Init Script Actions"). The presumption only served to keep other nodes from starting them.
         """
-        for one in self.resources:
-            if one.unproved and one.state is Res.STARTED:
-                one.set(Res.STOPPED, now_ns)
-                self.notes.add("status-unproved", "warning", resource=one.resource.name)
-            one.unproved = False
-        self.opened_ns, self.lapsed_ns, self.shutting = now_ns, 0, False
-        self.enter(Phase.STARTING, now_ns)
+        for entry in self.resources:
+            if entry.presumed_running and entry.state is ResourcePhase.STARTED:
+                entry.set_state(ResourcePhase.STOPPED, now_ns)
+                self.log.add("status-unproved", "warning", resource=entry.resource.name)
+            entry.presumed_running = False
+        self.opened_ns, self.expired_ns, self.removing_addresses = now_ns, 0, False
+        self.enter_phase(GroupPhase.STARTING, now_ns)
 
-    def begin_mending(self, now_ns: int) -> None:
-        """Stop what failed and all that started after it, then start again; the right to the group stays."""
-        for one in self.resources:
-            one.tries, one.retry_ns = 0, 0
-        self.enter(Phase.MENDING, now_ns)
+    def begin_recovery(self, now_ns: int) -> None:
+        """Begin restarting the failed resource and all resources after it. Ownership does not change."""
+        for entry in self.resources:
+            entry.stop_failures, entry.retry_ns = 0, 0
+        self.enter_phase(GroupPhase.RECOVERING, now_ns)
 
-    def begin_stop(self, now_ns: int, then: Then, code: str, **args: str) -> None:
-        """Stop all, in order. `code`: why; a Loss may demand more."""
-        self.then, self.why = then, (code, tuple(args.items()))
-        self.shutting = self.shutting or (isinstance(code, Loss) and code.addresses_first)
-        for one in self.resources:
-            one.tries, one.retry_ns = 0, 0
-        self.enter(Phase.SHUT if then is Then.STAY_SHUT else Phase.STOPPING, now_ns)
+    def begin_stop(self, now_ns: int, after_stop: AfterStop, code: str, **args: str) -> None:
+        """Begin stopping the resources in reverse order.
 
-    def lapse(self, at_ns: int) -> None:
-        """Its lease ended then; 0: it did not, as it turned out."""
-        self.lapsed_ns = at_ns
+        Args:
+            now_ns: The current time.
+            after_stop: What to do afterwards. With SUSPEND, only the addresses are removed.
+            code: The message code of the reason. An `OwnershipLoss` may require removing the addresses first.
+            **args: The arguments of the message.
+        """
+        self.after_stop, self.stop_reason = after_stop, (code, tuple(args.items()))
+        self.removing_addresses = self.removing_addresses or (
+            isinstance(code, OwnershipLoss) and code.removes_addresses_first
+        )
+        for entry in self.resources:
+            entry.stop_failures, entry.retry_ns = 0, 0
+        self.enter_phase(GroupPhase.SUSPENDED if after_stop is AfterStop.SUSPEND else GroupPhase.STOPPING, now_ns)
 
-    def shut(self, loss: Loss) -> None:
-        """It stops already, and now its addresses have to go at once."""
-        self.shutting, self.why = True, (loss, ())
+    def set_lease_expiry(self, at_ns: int) -> None:
+        """Record when the lease expired. Pass 0 if it turns out to be valid after all."""
+        self.expired_ns = at_ns
 
-    def forget(self, now_ns: int) -> None:
-        """Failures are forgotten; where a stop was given up it is asked anew what runs."""
-        self.failed = self.doubted = False
-        for one in self.resources:
-            one.failures = one.tries = one.retry_ns = 0
-            one.failed_ns = ()
-        if self.phase is Phase.BLOCKED:
-            for one in self.resources:
-                one.state = Res.UNKNOWN
-            self.enter(Phase.PROBING, now_ns)
+    def remove_addresses_now(self, loss: OwnershipLoss) -> None:
+        """Remove the addresses at once during a stop that is already in progress, and make `loss` its reason."""
+        self.removing_addresses, self.stop_reason = True, (loss, ())
 
-    def advance(self, now_ns: int, next_op: int, *, may_start: bool, not_after_ns: int) -> list[Run]:
-        """The operations that are due now. `next_op`: first free number; nothing starts after `not_after_ns`."""
-        asks = [one for one in self.resources if one.operation == AFTER_STOP and not one.op]
-        if asks:
-            return [self._ask(one, "status", next_op + k) for k, one in enumerate(asks)]
-        if self.phase is Phase.PROBING:
-            due = [one for one in self.resources if one.state is Res.UNKNOWN and not one.op and now_ns >= one.retry_ns]
-            return [self._ask(one, "status", next_op + k) for k, one in enumerate(due)]
-        if self.phase is Phase.STARTING:
+    def clear_failures(self, now_ns: int) -> None:
+        """Reset all failure flags and counters. A blocked group is probed again."""
+        self.failed = self.failed_before_restart = False
+        for entry in self.resources:
+            entry.failures = entry.stop_failures = entry.retry_ns = 0
+            entry.failure_times_ns = ()
+        if self.phase is GroupPhase.BLOCKED:
+            for entry in self.resources:
+                entry.state = ResourcePhase.UNKNOWN
+            self.enter_phase(GroupPhase.PROBING, now_ns)
+
+    def advance(self, now_ns: int, next_op: int, *, may_start: bool, not_after_ns: int) -> list[RunOperation]:
+        """Return the operations that are due now, and mark them as in progress.
+
+        Args:
+            now_ns: The current time.
+            next_op: The first unused operation ID. The operations are numbered consecutively from it.
+            may_start: If False, no resource is started.
+            not_after_ns: The deadline after which the returned start operations must not begin.
+        """
+        unverified_stops = [entry for entry in self.resources if entry.operation == STATUS_AFTER_STOP and not entry.op]
+        if unverified_stops:
+            return [
+                self._query_status(entry, "status", next_op + offset) for offset, entry in enumerate(unverified_stops)
+            ]
+        if self.phase is GroupPhase.PROBING:
+            due = [
+                entry
+                for entry in self.resources
+                if entry.state is ResourcePhase.UNKNOWN and not entry.op and now_ns >= entry.retry_ns
+            ]
+            return [self._query_status(entry, "status", next_op + offset) for offset, entry in enumerate(due)]
+        if self.phase is GroupPhase.STARTING:
             return self._next_start(now_ns, next_op, not_after_ns) if may_start else []
-        if self.phase is Phase.RUNNING:
-            due = [one for one in self.resources if one.monitor_ns and now_ns >= one.monitor_ns and not one.op]
-            return [self._ask(one, MONITOR, next_op + k) for k, one in enumerate(due)]
-        if self.phase is Phase.MENDING:
-            return self._mend(now_ns, next_op)
-        if self.phase in (Phase.STOPPING, Phase.SHUT, Phase.BLOCKED):
-            return self._shut(now_ns, next_op) or self._next_stop(now_ns, next_op)
+        if self.phase is GroupPhase.RUNNING:
+            due = [
+                entry
+                for entry in self.resources
+                if entry.next_monitor_ns and now_ns >= entry.next_monitor_ns and not entry.op
+            ]
+            return [self._query_status(entry, MONITOR, next_op + offset) for offset, entry in enumerate(due)]
+        if self.phase is GroupPhase.RECOVERING:
+            return self._next_recovery_stop(now_ns, next_op)
+        if self.phase in (GroupPhase.STOPPING, GroupPhase.SUSPENDED, GroupPhase.BLOCKED):
+            return self._next_address_removals(now_ns, next_op) or self._next_stop(now_ns, next_op)
         return []
 
-    def _next_start(self, now_ns: int, next_op: int, not_after_ns: int) -> list[Run]:
-        due = _together(self.resources, Res.STARTED)
+    def _next_start(self, now_ns: int, next_op: int, not_after_ns: int) -> list[RunOperation]:
+        """Start the next batch of resources, or enter RUNNING if all are started."""
+        due = _next_batch(self.resources, ResourcePhase.STARTED)
         if not due:
-            self.enter(Phase.RUNNING, now_ns)
-            self.failed = self.doubted = False
-            for one in self.resources:
-                one.plan_monitor(now_ns, first=True)
-            self.notes.add("group-started", kind="start")
+            self.enter_phase(GroupPhase.RUNNING, now_ns)
+            self.failed = self.failed_before_restart = False
+            for entry in self.resources:
+                entry.schedule_monitor(now_ns, first=True)
+            self.log.add("group-started", kind="start")
             return []
         if self.busy:
             return []
-        return [self._start(one, now_ns, next_op + k, not_after_ns) for k, one in enumerate(due)]
+        return [self._start(entry, now_ns, next_op + offset, not_after_ns) for offset, entry in enumerate(due)]
 
-    def _start(self, one: ResourceState, now_ns: int, op: int, not_after_ns: int) -> Run:
-        one.state, one.since_ns = Res.STARTING, now_ns
-        return self._run(one, "start", _limit_ns(one, one.resource.care.start_ns), op, not_after_ns)
+    def _start(self, entry: ResourceState, now_ns: int, op: int, not_after_ns: int) -> RunOperation:
+        entry.state, entry.since_ns = ResourcePhase.STARTING, now_ns
+        return self._run(entry, "start", _timeout_ns(entry, entry.resource.policy.start_ns), op, not_after_ns)
 
-    def _mend(self, now_ns: int, next_op: int) -> list[Run]:
-        """From the last back to the first that failed; then all is started that is not. Addresses stay: no client is
-        better off without, and a gate that was lifted asks for a new right.
+    def _next_recovery_stop(self, now_ns: int, next_op: int) -> list[RunOperation]:
+        """Stop the next resource, going backwards to the first failed one. Enter STARTING when that is done.
+
+        Addresses stay up: removing them would not help any client, and reopening their gate would require ownership to
+        be confirmed again.
         """
-        ours = [one for one in self.resources if one.resource.agent != "address"]
-        first = next((n for n, one in enumerate(ours) if one.state not in (Res.STARTED, Res.STOPPED)), None)
-        if first is None:
-            self.enter(Phase.STARTING, now_ns)
+        services = [entry for entry in self.resources if entry.resource.agent != "address"]
+        first_failed = next(
+            (
+                index
+                for index, entry in enumerate(services)
+                if entry.state not in (ResourcePhase.STARTED, ResourcePhase.STOPPED)
+            ),
+            None,
+        )
+        if first_failed is None:
+            self.enter_phase(GroupPhase.STARTING, now_ns)
             return []
-        one = next(one for one in reversed(ours[first:]) if one.state is not Res.STOPPED)
-        return [] if self.busy or now_ns < one.retry_ns else [self._stop(one, now_ns, next_op)]
+        entry = next(entry for entry in reversed(services[first_failed:]) if entry.state is not ResourcePhase.STOPPED)
+        return [] if self.busy or now_ns < entry.retry_ns else [self._stop(entry, now_ns, next_op)]
 
-    def _shut(self, now_ns: int, next_op: int) -> list[Run]:
-        """All addresses off at once, beside a script that takes its time and in a blocked group, too."""
-        if not self.shutting:
+    def _next_address_removals(self, now_ns: int, next_op: int) -> list[RunOperation]:
+        """Remove all addresses in parallel if required, even while a slow script runs or the group is blocked."""
+        if not self.removing_addresses:
             return []
-        due = [one for one in self.resources if one.resource.agent == "address" and one.state is not Res.STOPPED]
-        due = [one for one in due if not one.op and now_ns >= one.retry_ns]
-        return [self._stop(one, now_ns, next_op + k) for k, one in enumerate(due)]
+        due = [
+            entry
+            for entry in self.resources
+            if entry.resource.agent == "address" and entry.state is not ResourcePhase.STOPPED
+        ]
+        due = [entry for entry in due if not entry.op and now_ns >= entry.retry_ns]
+        return [self._stop(entry, now_ns, next_op + offset) for offset, entry in enumerate(due)]
 
-    def _next_stop(self, now_ns: int, next_op: int) -> list[Run]:
-        if self.busy or self.phase is not Phase.STOPPING:
+    def _next_stop(self, now_ns: int, next_op: int) -> list[RunOperation]:
+        if self.busy or self.phase is not GroupPhase.STOPPING:
             return []
-        due = [one for one in _together(reversed(self.resources), Res.STOPPED) if now_ns >= one.retry_ns]
-        return [self._stop(one, now_ns, next_op + k) for k, one in enumerate(due)]
+        due = [
+            entry for entry in _next_batch(reversed(self.resources), ResourcePhase.STOPPED) if now_ns >= entry.retry_ns
+        ]
+        return [self._stop(entry, now_ns, next_op + offset) for offset, entry in enumerate(due)]
 
-    def _stop(self, one: ResourceState, now_ns: int, op: int) -> Run:
-        one.state, one.since_ns = Res.STOPPING, now_ns
-        return self._run(one, "stop", _limit_ns(one, one.resource.care.stop_ns), op)
+    def _stop(self, entry: ResourceState, now_ns: int, op: int) -> RunOperation:
+        entry.state, entry.since_ns = ResourcePhase.STOPPING, now_ns
+        return self._run(entry, "stop", _timeout_ns(entry, entry.resource.policy.stop_ns), op)
 
-    def next_ns(self) -> int:
-        """When a retry or a monitor is due, 0 = none."""
-        due = [one.retry_ns for one in self.resources if one.retry_ns and not one.op]
-        if self.phase is Phase.RUNNING:
-            due += [one.monitor_ns for one in self.resources if one.monitor_ns and not one.op]
+    def next_due_ns(self) -> int:
+        """Return when the next retry or monitor is due, or 0 if none is scheduled."""
+        due = [entry.retry_ns for entry in self.resources if entry.retry_ns and not entry.op]
+        if self.phase is GroupPhase.RUNNING:
+            due += [entry.next_monitor_ns for entry in self.resources if entry.next_monitor_ns and not entry.op]
         return min(due, default=0)
 
-    def _ask(self, one: ResourceState, operation: str, op: int) -> Run:
-        """Its status, under the name that tells later what the answer is for."""
-        run = self._run(one, "status", one.resource.care.status_ns, op)
-        one.operation = operation
+    def _query_status(self, entry: ResourceState, purpose: str, op: int) -> RunOperation:
+        """Run a status operation. `purpose` selects the handler for its result."""
+        run = self._run(entry, "status", entry.resource.policy.status_ns, op)
+        entry.operation = purpose
         return run
 
-    def _run(self, one: ResourceState, operation: str, timeout_ns: int, op: int, not_after_ns: int = 0) -> Run:
-        one.op, one.operation = op, operation
-        return Run(op, self.notes.group, one.resource, operation, timeout_ns, not_after_ns)
+    def _run(
+        self, entry: ResourceState, operation: str, timeout_ns: int, op: int, not_after_ns: int = 0
+    ) -> RunOperation:
+        entry.op, entry.operation = op, operation
+        return RunOperation(op, self.log.group, entry.resource, operation, timeout_ns, not_after_ns)
 
-    def done(self, now_ns: int, event: Done) -> bool:
-        """Take an operation's result; False where it is not one of mine."""
-        one = next((one for one in self.resources if one.op and one.op == event.op), None)
-        if one is None:
+    def record_result(self, now_ns: int, event: OperationFinished) -> bool:
+        """Record the result of a resource operation. Return False if the operation is not pending in this group."""
+        entry = next((entry for entry in self.resources if entry.op and entry.op == event.op), None)
+        if entry is None:
             return False
-        one.op, one.detail = 0, event.detail or one.detail
-        DONE[one.operation](self, now_ns, one, event)
+        entry.op, entry.detail = 0, event.detail or entry.detail
+        RESULT_HANDLERS[entry.operation](self, now_ns, entry, event)
         return True
 
-    def _status_done(self, now_ns: int, one: ResourceState, event: Done) -> None:
-        if self.phase in (Phase.STOPPING, Phase.SHUT, Phase.BLOCKED, Phase.MENDING):  # asked after a stop that failed
-            if event.outcome is Outcome.STOPPED:
-                one.set(Res.STOPPED, now_ns)
+    def _status_done(self, now_ns: int, entry: ResourceState, event: OperationFinished) -> None:
+        if self.phase in (GroupPhase.STOPPING, GroupPhase.SUSPENDED, GroupPhase.BLOCKED, GroupPhase.RECOVERING):
+            # This is the status check after a failed stop.
+            if event.outcome is OperationOutcome.STOPPED:
+                entry.set_state(ResourcePhase.STOPPED, now_ns)
             else:
-                self._stop_again(now_ns, one)
+                self._retry_stop(now_ns, entry)
             return
-        one.proved = one.proved or event.outcome is Outcome.RUNNING
-        one.unproved = event.outcome is Outcome.UNPROVED and not self.resumed
-        known = KNOWN.get(event.outcome, Res.UNKNOWN)
-        one.set(known, now_ns)
-        one.retry_ns = now_ns + STATUS_RETRY_NS if known is Res.UNKNOWN else 0
-        if known is Res.UNKNOWN:
-            self.notes.add("status-unknown", "warning", "failure", resource=one.resource.name, detail=event.detail)
+        entry.status_trusted = entry.status_trusted or event.outcome is OperationOutcome.RUNNING
+        entry.presumed_running = event.outcome is OperationOutcome.RUNNING_UNVERIFIED and not self.resumed
+        resource_phase = PHASE_BY_STATUS.get(event.outcome, ResourcePhase.UNKNOWN)
+        entry.set_state(resource_phase, now_ns)
+        entry.retry_ns = now_ns + STATUS_RETRY_NS if resource_phase is ResourcePhase.UNKNOWN else 0
+        if resource_phase is ResourcePhase.UNKNOWN:
+            self.log.add("status-unknown", "warning", "failure", resource=entry.resource.name, detail=event.detail)
 
-    def _monitor_done(self, now_ns: int, one: ResourceState, event: Done) -> None:
-        one.plan_monitor(now_ns)
-        if self.phase is not Phase.RUNNING or one.state is not Res.STARTED:
+    def _monitor_done(self, now_ns: int, entry: ResourceState, event: OperationFinished) -> None:
+        entry.schedule_monitor(now_ns)
+        if self.phase is not GroupPhase.RUNNING or entry.state is not ResourcePhase.STARTED:
             return
-        if code := one.monitored(now_ns, event):
-            count = {"count": str(one.failures)} if code == FAILED else {}
-            severity = "error" if code == FAILED else "warning"
-            self.notes.add(code, severity, "failure", resource=one.resource.name, **count, detail=event.detail)
-        self.failed = self.failed or one.spent
+        if code := entry.record_monitor_result(now_ns, event):
+            count = {"count": str(entry.failures)} if code == RESOURCE_FAILED else {}
+            severity = "error" if code == RESOURCE_FAILED else "warning"
+            self.log.add(code, severity, "failure", resource=entry.resource.name, **count, detail=event.detail)
+        self.failed = self.failed or entry.recovery_exhausted
 
-    def _start_done(self, now_ns: int, one: ResourceState, event: Done) -> None:
-        one.start_took_ns = event.took_ns
-        if event.outcome is Outcome.OK:
-            one.set(Res.STARTED, now_ns)
+    def _start_done(self, now_ns: int, entry: ResourceState, event: OperationFinished) -> None:
+        entry.start_took_ns = event.duration_ns
+        if event.outcome is OperationOutcome.OK:
+            entry.set_state(ResourcePhase.STARTED, now_ns)
             return
-        if event.outcome is Outcome.LATE:  # nothing was done: the table decides anew, by what is known now
-            one.set(Res.STOPPED, now_ns)
+        if event.outcome is OperationOutcome.LATE:
+            # The start missed its deadline and did not run. The policy decides again with current information.
+            entry.set_state(ResourcePhase.STOPPED, now_ns)
             return
-        if event.outcome is Outcome.UNREADY:  # a device went since the host was looked at: that has to be done anew
-            one.set(Res.STOPPED, now_ns)
-            if self.phase is Phase.STARTING:
-                self.begin_stop(now_ns, Then.RELEASE, "start-unready", resource=one.resource.name)
+        if event.outcome is OperationOutcome.NOT_READY:
+            # A device disappeared after the host was inspected, so the inspection must be repeated.
+            entry.set_state(ResourcePhase.STOPPED, now_ns)
+            if self.phase is GroupPhase.STARTING:
+                self.begin_stop(now_ns, AfterStop.RELEASE, "start-unready", resource=entry.resource.name)
             return
-        one.failures += 1
-        if one.resource.notifies:
-            self._not_told(now_ns, one, Res.STARTED, event.detail)
+        entry.failures += 1
+        if entry.resource.is_notifier:
+            self._skip_failed_notification(now_ns, entry, ResourcePhase.STARTED, event.detail)
             return
-        one.set(Res.FAILED, now_ns)
+        entry.set_state(ResourcePhase.FAILED, now_ns)
         self.failed = True
-        self.notes.add("start-failed", "error", "failure", resource=one.resource.name, detail=event.detail)
-        if self.phase is Phase.STARTING:
-            self.begin_stop(now_ns, Then.RELEASE, "start-failed", resource=one.resource.name, detail=event.detail)
+        self.log.add("start-failed", "error", "failure", resource=entry.resource.name, detail=event.detail)
+        if self.phase is GroupPhase.STARTING:
+            self.begin_stop(
+                now_ns, AfterStop.RELEASE, "start-failed", resource=entry.resource.name, detail=event.detail
+            )
 
-    def _stop_done(self, now_ns: int, one: ResourceState, event: Done) -> None:
-        one.stop_took_ns = event.took_ns
-        if event.outcome is Outcome.OK:
-            one.set(Res.STOPPED, now_ns)
+    def _stop_done(self, now_ns: int, entry: ResourceState, event: OperationFinished) -> None:
+        entry.stop_took_ns = event.duration_ns
+        if event.outcome is OperationOutcome.OK:
+            entry.set_state(ResourcePhase.STOPPED, now_ns)
             return
-        one.failures += 1
-        if one.resource.notifies:
-            self._not_told(now_ns, one, Res.STOPPED, event.detail)
+        entry.failures += 1
+        if entry.resource.is_notifier:
+            self._skip_failed_notification(now_ns, entry, ResourcePhase.STOPPED, event.detail)
             return
-        self.notes.add("stop-failed", "error", "failure", resource=one.resource.name, detail=event.detail)
-        one.set(Res.UNKNOWN, now_ns)
-        one.operation = AFTER_STOP  # ask what is true before trying again, as heartbeat's ResourceManager did
+        self.log.add("stop-failed", "error", "failure", resource=entry.resource.name, detail=event.detail)
+        entry.set_state(ResourcePhase.UNKNOWN, now_ns)
+        # Check the actual state before retrying, as the ResourceManager of Linux-HA heartbeat did.
+        entry.operation = STATUS_AFTER_STOP
 
-    def _not_told(self, now_ns: int, one: ResourceState, state: Res, detail: str) -> None:
-        """A message that could not be sent keeps nobody's service away."""
-        one.set(state, now_ns)
-        self.notes.add("notice-failed", "warning", "failure", resource=one.resource.name, detail=detail)
+    def _skip_failed_notification(self, now_ns: int, entry: ResourceState, state: ResourcePhase, detail: str) -> None:
+        """Log a notifier's failure and treat it as a success: an undelivered message must not affect the service."""
+        entry.set_state(state, now_ns)
+        self.log.add("notice-failed", "warning", "failure", resource=entry.resource.name, detail=detail)
 
-    def _stop_again(self, now_ns: int, one: ResourceState) -> None:
-        one.tries += 1
-        one.set(Res.FAILED, now_ns)
-        one.retry_ns = now_ns + STOP_RETRY_NS
-        if one.tries > STOP_RETRIES and self.phase is not Phase.BLOCKED:
-            self.enter(Phase.BLOCKED, now_ns)
-            self.notes.add("stop-blocked", "error", "failure", resource=one.resource.name)
+    def _retry_stop(self, now_ns: int, entry: ResourceState) -> None:
+        """Schedule another stop attempt, and block the group once STOP_RETRIES is exceeded."""
+        entry.stop_failures += 1
+        entry.set_state(ResourcePhase.FAILED, now_ns)
+        entry.retry_ns = now_ns + STOP_RETRY_NS
+        if entry.stop_failures > STOP_RETRIES and self.phase is not GroupPhase.BLOCKED:
+            self.enter_phase(GroupPhase.BLOCKED, now_ns)
+            self.log.add("stop-blocked", "error", "failure", resource=entry.resource.name)
 
-    def address_gone(self, ip: str, now_ns: int) -> bool:
-        """Somebody took an address of a running group off; it starts again in its place."""
-        for one in self.resources:
-            if one.resource.address and one.resource.address.ip == ip and one.state is Res.STARTED:
-                one.set(Res.STOPPED, now_ns)
-                if self.phase is Phase.RUNNING:
-                    self.enter(Phase.STARTING, now_ns)
+    def record_address_loss(self, ip: str, now_ns: int) -> bool:
+        """Record that `ip` was removed externally, so that a running group adds it again.
+
+        Return False if `ip` is not a started address of this group.
+        """
+        for entry in self.resources:
+            if entry.resource.address and entry.resource.address.ip == ip and entry.state is ResourcePhase.STARTED:
+                entry.set_state(ResourcePhase.STOPPED, now_ns)
+                if self.phase is GroupPhase.RUNNING:
+                    self.enter_phase(GroupPhase.STARTING, now_ns)
                 return True
         return False
 
 
-def _together(resources: Iterable[ResourceState], done: Res) -> list[ResourceState]:
-    """The next that are to start or stop: one resource, or all addresses that stand side by side. `done`: the state of
-    those that are behind us.
+def _next_batch(resources: Iterable[ResourceState], target: ResourcePhase) -> list[ResourceState]:
+    """Return the next resources to start or stop: a single resource, or a series of adjacent addresses.
+
+    Resources that are already in the `target` state are skipped.
     """
-    due = list(dropwhile(lambda one: one.state is done, resources))
-    addresses = list(takewhile(lambda one: one.resource.agent == "address", due))
-    return [one for one in addresses if one.state is not done] or due[:1]
+    due = list(dropwhile(lambda entry: entry.state is target, resources))
+    addresses = list(takewhile(lambda entry: entry.resource.agent == "address", due))
+    return [entry for entry in addresses if entry.state is not target] or due[:1]
 
 
-def _limit_ns(one: ResourceState, care_ns: int) -> int:
-    return min(care_ns, NOTICE_NS) if one.resource.notifies else care_ns
+def _timeout_ns(entry: ResourceState, configured_ns: int) -> int:
+    return min(configured_ns, NOTIFY_TIMEOUT_NS) if entry.resource.is_notifier else configured_ns
 
 
-KNOWN = {Outcome.RUNNING: Res.STARTED, Outcome.UNPROVED: Res.STARTED, Outcome.STOPPED: Res.STOPPED}
-DONE = {
-    "status": Sequence._status_done,
-    MONITOR: Sequence._monitor_done,
-    "start": Sequence._start_done,
-    "stop": Sequence._stop_done,
+PHASE_BY_STATUS = {
+    OperationOutcome.RUNNING: ResourcePhase.STARTED,
+    OperationOutcome.RUNNING_UNVERIFIED: ResourcePhase.STARTED,
+    OperationOutcome.STOPPED: ResourcePhase.STOPPED,
+}
+RESULT_HANDLERS = {
+    "status": GroupLifecycle._status_done,
+    MONITOR: GroupLifecycle._monitor_done,
+    "start": GroupLifecycle._start_done,
+    "stop": GroupLifecycle._stop_done,
 }

@@ -1,6 +1,6 @@
-"""What there is to tell of one group, until the engine's step hands it out.
+"""Buffer the log events of one group until the engine emits them at the end of a step.
 
-Owns nothing but the list: each part of the group adds to it. Must not know sentences.
+Events consist of a message code and arguments. The text comes from `hbcore.messages`.
 """
 
 from __future__ import annotations
@@ -9,28 +9,29 @@ from collections.abc import Sequence
 
 from msgspec import Struct, field
 
-from hbcore.model.effects import Note
+from hbcore.model.effects import LogEvent
 
-NAMED = 6  # so many names a sentence bears
+MAX_LISTED_NAMES = 6  # longer lists are abbreviated in messages
 
 
-def listed(names: Sequence[str]) -> str:
-    """All of them; of many the first ones and the last, and how many there are."""
-    if len(names) <= NAMED:
+def abbreviate_names(names: Sequence[str]) -> str:
+    """Join names with commas. A long list is shortened to the form "a, b, c, d, ..., z (26)"."""
+    if len(names) <= MAX_LISTED_NAMES:
         return ", ".join(names)
-    return f"{', '.join(names[: NAMED - 2])}, ..., {names[-1]} ({len(names)})"
+    return f"{', '.join(names[: MAX_LISTED_NAMES - 2])}, ..., {names[-1]} ({len(names)})"
 
 
-class Notes(Struct):
-    """`group`: its name, which every note is about."""
+class GroupLog(Struct):
+    """The pending log events of one group, shared by all parts of the group."""
 
-    group: str
-    waiting: list[Note] = field(default_factory=list)
+    group: str  # the group's name
+    pending: list[LogEvent] = field(default_factory=list)
 
     def add(self, code: str, severity: str = "info", kind: str = "other", **args: str) -> None:
-        self.waiting.append(Note(code, (("group", self.group), *args.items()), severity, kind, self.group))
+        """Queue a log event. The group's name becomes its subject and its `group` argument."""
+        self.pending.append(LogEvent(code, (("group", self.group), *args.items()), severity, kind, self.group))
 
-    def taken(self) -> list[Note]:
-        """All that waited; from now on nothing does."""
-        told, self.waiting = self.waiting, []
-        return told
+    def drain(self) -> list[LogEvent]:
+        """Return the pending events and empty the buffer."""
+        events, self.pending = self.pending, []
+        return events

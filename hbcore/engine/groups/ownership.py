@@ -1,7 +1,8 @@
-"""This node's ownership of one group (safety.md 2), and its pending claim to the group (decision 15).
+"""This node's ownership of one group (safety.md 2), and its pending takeover claim (docs/decisions/0015).
 
-Only these classes change their fields. Ownership is released with a higher epoch than either node has seen, and the
-peer learns of the release only after it is on disk. `hbcore.engine.policy.ownership_transfer` decides when it moves.
+Fields are changed only through the methods of these classes. Ownership is released with a higher epoch than either node
+has seen, and the peer learns of the release only after it is on disk or DISK_WAIT_NS has passed.
+`hbcore.engine.policy.ownership_transfer` decides when ownership moves.
 """
 
 from __future__ import annotations
@@ -10,109 +11,117 @@ from msgspec import Struct
 
 from hbcore.model.config import MS, SECOND
 
-DISK_WAIT_NS = 200 * MS  # safety.md 8: a takeover does not wait longer for a disk that is full or stands still
+DISK_WAIT_NS = 200 * MS  # the longest that a full or stalled disk may delay a takeover (safety.md 8)
 
-PATIENCE_DEADTIMES, PATIENCE_NS = 4, 2 * SECOND  # so long rivals in a row hold back a claim: the longer of the two
+# Competing claims can delay a takeover by at most this many deadtimes, or by the floor if that is longer.
+MAX_BACKOFF_DEADTIMES, BACKOFF_LIMIT_FLOOR_NS = 4, 2 * SECOND
 
 
-class Right(Struct):
-    """Times in ns, 0 = never."""
+class Ownership(Struct):
+    """Whether this node owns a group, and with which epoch. Timestamps are 0 when not set."""
 
     epoch: int = 0
-    mine: bool = False
-    confirmed: bool = False  # proved since this boot; one that was only stored starts nothing
-    licence: str = ""  # by what it came here: a claim's row, "release", "bye", "found" or "stored"
-    contested: bool = False  # the other node held the group, too
-    released: bool = False  # this node's last word was a release, which nobody took yet
-    left_until_ns: int = 0  # so long the group is the other node's to take
-    passed_ns: int = 0  # when it was last given away while the group did not run
-    start_after: int = 0  # number of the Persist that a start waits for
-    release_after: int = 0  # ... that the word of a release waits for, 0 = the disk has it
-    written_ns: int = 0  # when that Persist was asked for
-    held_epoch: int = 0  # the epoch before the release
+    assigned: bool = False  # the group belongs to this node, possibly only according to the stored state
+    confirmed: bool = False  # ownership was verified since boot; stored ownership alone does not allow a start
+    acquired_by: str = ""  # the decision table row of a takeover, "release", "bye", "found", "stored" or "votes"
+    contested: bool = False  # the peer held the group at the same time
+    released: bool = False  # this node released the group, and the peer has not taken it yet
+    hold_off_until_ns: int = 0  # until then the released group is reserved for the peer
+    passed_on_ns: int = 0  # when ownership was last passed on while the group was stopped
+    start_after_seq: int = 0  # sequence number of the state write that a start waits for
+    release_after_seq: int = 0  # the same for advertising a release; 0 if no release is waiting
+    persist_requested_ns: int = 0  # when that state write was requested
+    epoch_before_release: int = 0
 
     @property
-    def owner(self) -> bool:
-        return self.mine and self.confirmed
+    def is_owner(self) -> bool:
+        return self.assigned and self.confirmed
 
     @property
-    def shown_epoch(self) -> int:
-        """What heartbeats say: of a release that waits for the disk they know nothing yet."""
-        return self.held_epoch if self.release_after else self.epoch
+    def advertised_epoch(self) -> int:
+        """The epoch sent in heartbeats. It stays at the old value while a release waits for the disk."""
+        return self.epoch_before_release if self.release_after_seq else self.epoch
 
-    def take(self, epoch: int, licence: str, persist: int, now_ns: int) -> None:
-        """It is this node's; `persist`: number of the Persist that has this."""
-        self.mine = self.confirmed = True
-        self.epoch, self.licence = epoch, licence
+    def acquire(self, epoch: int, acquired_by: str, persist_seq: int, now_ns: int) -> None:
+        """Take ownership. The group may start once state write `persist_seq`, which records this, is on disk."""
+        self.assigned = self.confirmed = True
+        self.epoch, self.acquired_by = epoch, acquired_by
         self.released = False
-        self.start_after, self.written_ns = persist, now_ns
+        self.start_after_seq, self.persist_requested_ns = persist_seq, now_ns
 
-    def prove(self, epoch: int, licence: str) -> None:
-        """What this node already runs, or had stored, is its own."""
-        self.mine = self.confirmed = True
-        self.epoch, self.licence = epoch, licence
+    def confirm(self, epoch: int, acquired_by: str) -> None:
+        """Confirm ownership without waiting for a state write, e.g. of a group that is already running here."""
+        self.assigned = self.confirmed = True
+        self.epoch, self.acquired_by = epoch, acquired_by
 
-    def doubt(self) -> None:
-        """It has to be proved anew."""
+    def revoke_confirmation(self) -> None:
+        """Require ownership to be confirmed again before the next start."""
         self.confirmed = False
 
     def lose(self, epoch: int) -> None:
-        """The other node has it, with this epoch."""
-        self.mine = self.confirmed = False
+        """Give up ownership and adopt `epoch`, normally that of the new owner."""
+        self.assigned = self.confirmed = False
         self.epoch = epoch
 
-    def release(self, known_epoch: int, persist: int, now_ns: int) -> None:
-        """It is given away, above this node's epoch and the one that the other node knows."""
-        self.held_epoch = self.epoch
+    def release(self, known_epoch: int, persist_seq: int, now_ns: int) -> None:
+        """Release ownership with an epoch above both this node's and `known_epoch`, the peer's.
+
+        The release is not advertised until `unblock_release` finds state write `persist_seq` on disk or timed out.
+        """
+        self.epoch_before_release = self.epoch
         self.lose(max(self.epoch, known_epoch) + 1)
-        self.release_after, self.written_ns = persist, now_ns
+        self.release_after_seq, self.persist_requested_ns = persist_seq, now_ns
 
-    def leave(self, until_ns: int) -> None:
-        """The group is the other node's to take until then."""
-        self.released, self.left_until_ns = True, until_ns
+    def hold_off(self, until_ns: int) -> None:
+        """Mark the group as released and reserve it for the peer until `until_ns`."""
+        self.released, self.hold_off_until_ns = True, until_ns
 
-    def heard_taken(self) -> None:
-        """The other node took what this one released."""
+    def record_release_taken(self) -> None:
+        """Record that the peer has taken the group that this node released."""
         self.released = False
 
-    def pass_on(self, now_ns: int) -> None:
-        self.passed_ns = now_ns
+    def record_pass_on(self, now_ns: int) -> None:
+        self.passed_on_ns = now_ns
 
-    def contest(self, contested: bool) -> None:
+    def set_contested(self, contested: bool) -> None:
         self.contested = contested
 
-    # -- the disk ------------------------------------------------------------------------------------------------------
+    # -- Waiting for state writes --------------------------------------------------------------------------------------
 
-    def may_start(self, persisted: int, now_ns: int) -> bool:
-        """Whether the disk has it, or had its time. `persisted`: number of the last Persist that was carried out."""
-        return self.start_after <= persisted or now_ns - self.written_ns >= DISK_WAIT_NS
+    def can_start(self, persisted_seq: int, now_ns: int) -> bool:
+        """Return True once the ownership is on disk, or after DISK_WAIT_NS.
 
-    def may_tell(self, persisted: int, now_ns: int) -> None:
-        """From now on a release may be told of, where the disk has it or had its time."""
-        if self.release_after <= persisted or now_ns - self.written_ns >= DISK_WAIT_NS:
-            self.release_after = 0
+        `persisted_seq` is the sequence number of the last completed state write.
+        """
+        return self.start_after_seq <= persisted_seq or now_ns - self.persist_requested_ns >= DISK_WAIT_NS
+
+    def unblock_release(self, persisted_seq: int, now_ns: int) -> None:
+        """Let heartbeats announce the release once it is on disk, or after DISK_WAIT_NS."""
+        if self.release_after_seq <= persisted_seq or now_ns - self.persist_requested_ns >= DISK_WAIT_NS:
+            self.release_after_seq = 0
 
 
-class Claim(Struct):
-    """Times in ns, 0 = never."""
+class TakeoverClaim(Struct):
+    """The timers of this node's attempt to take over a group. Timestamps are 0 when not set."""
 
-    begun_ns: int = 0  # since when it looks whether anybody has the addresses
-    backoff_ns: int = 0  # so long it gives way
-    rivals_ns: int = 0  # since when rivals make it do so again and again
+    started_ns: int = 0  # when this node started probing whether the addresses are in use
+    backoff_until_ns: int = 0  # until then this node defers to a competing claim
+    contended_since_ns: int = 0  # start of the current series of back-offs
 
     def begin(self, now_ns: int) -> None:
-        """Look from now on, also again."""
-        self.begun_ns = now_ns
+        """Start or restart the probing period."""
+        self.started_ns = now_ns
 
-    def give_way(self, until_ns: int, now_ns: int, deadtime_ns: int) -> bool:
-        """Somebody wants the address, too: wait. False: not any more.
+    def back_off(self, until_ns: int, now_ns: int, deadtime_ns: int) -> bool:
+        """Defer until `until_ns` to another host that wants the address. Return False if the limit is exceeded.
 
-        The other node takes it in that time; who does not, or is no node at all, is then passed over for as long.
+        A real peer takes the address within the limit. A host that does not, or that is not a cluster node, is then
+        ignored for the same length of time, so that it cannot block the takeover forever.
         """
-        patience_ns = max(PATIENCE_DEADTIMES * deadtime_ns, PATIENCE_NS)
-        if now_ns - self.backoff_ns >= patience_ns:
-            self.rivals_ns = now_ns
-        if now_ns - self.rivals_ns >= patience_ns:
+        limit_ns = max(MAX_BACKOFF_DEADTIMES * deadtime_ns, BACKOFF_LIMIT_FLOOR_NS)
+        if now_ns - self.backoff_until_ns >= limit_ns:
+            self.contended_since_ns = now_ns
+        if now_ns - self.contended_since_ns >= limit_ns:
             return False
-        self.backoff_ns = until_ns
+        self.backoff_until_ns = until_ns
         return True

@@ -1,7 +1,7 @@
-"""One resource of a group on this node: its state, and what its monitors say.
+"""The state of one resource on this node, and the evaluation of its monitor results.
 
-Owns what is remembered of a resource, and when a failure of its own counts. Invariant: unknown is never read as
-stopped; a status that never said yes is not believed when it says no. Must not know the group's order, nor the peer.
+An unknown state is never treated as stopped. A script whose status action has never reported "running" is not trusted
+when it reports "stopped".
 """
 
 from __future__ import annotations
@@ -11,16 +11,19 @@ from enum import StrEnum
 from msgspec import Struct
 
 from hbcore.model.config import SECOND, OnFail, Resource
-from hbcore.model.events import Done, Outcome
+from hbcore.model.events import OperationFinished, OperationOutcome
 
-AFTER_STOP = "status-after-stop"  # what a status is asked for: after a stop that failed
-MONITOR = "monitor"  # ... while it runs
-FAILED = "resource-failed"  # code of an event
-STATUS_RETRY_NS = 5 * SECOND
-FIRST_MONITOR_NS = SECOND  # what dies right after its start is noticed then, and a script's status proved
+STATUS_AFTER_STOP = "status-after-stop"  # value of ResourceState.operation: check the status after a failed stop
+MONITOR = "monitor"  # value of ResourceState.operation: check the status of a running resource
+RESOURCE_FAILED = "resource-failed"  # log event code
+STATUS_RETRY_NS = 5 * SECOND  # delay before an inconclusive status check is repeated
+# An early first monitor detects a crash right after the start, and verifies that the script's status action works.
+FIRST_MONITOR_NS = SECOND
 
 
-class Res(StrEnum):
+class ResourcePhase(StrEnum):
+    """The state of one resource on this node."""
+
     UNKNOWN = "unknown"
     STOPPED = "stopped"
     STARTING = "starting"
@@ -30,74 +33,77 @@ class Res(StrEnum):
 
 
 class ResourceState(Struct):
-    """A resource here. `op` 0: nothing under way. `tries`: stops that failed in a row. `failures`: all since the last
-    clear; `failed_ns`: when it failed while it ran, as far as that counts. `proved`: its status said once that it
-    runs, so it can be believed; `unproved`: it ran when we came, as far as a status without a word shows. `doubts`:
-    answers in a row that said no. `monitor_ns`: when it is asked next, 0 = never.
-    """
+    """One resource on this node, with its pending operation and its failure history. Timestamps are 0 when not set."""
 
     resource: Resource
-    state: Res = Res.UNKNOWN
-    op: int = 0
-    operation: str = ""
-    failures: int = 0
-    failed_ns: tuple[int, ...] = ()
-    proved: bool = False
-    unproved: bool = False
-    doubts: int = 0
-    monitor_ns: int = 0
-    tries: int = 0
-    retry_ns: int = 0
-    detail: str = ""
-    since_ns: int = 0
-    start_took_ns: int = 0
-    stop_took_ns: int = 0
+    state: ResourcePhase = ResourcePhase.UNKNOWN
+    op: int = 0  # ID of the operation in progress, 0 if there is none
+    operation: str = ""  # the current or last operation: "start", "stop", "status", MONITOR or STATUS_AFTER_STOP
+    failures: int = 0  # all failures since the last `hbctl group clear`
+    failure_times_ns: tuple[int, ...] = ()  # recent monitor failures that count towards the restart limit
+    status_trusted: bool = False  # the status action has reported "running" at least once
+    presumed_running: bool = False  # the initial probe suggested that it runs, but could not verify it
+    failed_checks: int = 0  # consecutive monitor results other than "running"
+    next_monitor_ns: int = 0  # 0 if no monitor is scheduled
+    stop_failures: int = 0  # consecutive failed stops
+    retry_ns: int = 0  # earliest time to retry a stop or an inconclusive probe
+    detail: str = ""  # the last non-empty detail text of an operation
+    since_ns: int = 0  # when `state` last changed
+    start_took_ns: int = 0  # duration of the last start
+    stop_took_ns: int = 0  # duration of the last stop
 
-    def set(self, state: Res, now_ns: int) -> None:
+    def set_state(self, state: ResourcePhase, now_ns: int) -> None:
         if self.state is not state:
             self.state, self.since_ns = state, now_ns
 
     @property
-    def spent(self) -> bool:
-        """It failed, and is not to be mended here."""
-        care = self.resource.care
-        too_often = care.on_fail is OnFail.MOVE or len(self.failed_ns) > care.restarts
-        return self.state is Res.FAILED and too_often
+    def recovery_exhausted(self) -> bool:
+        """True if the resource has failed and its policy allows no further restart on this node."""
+        policy = self.resource.policy
+        must_move = policy.on_fail is OnFail.MOVE or len(self.failure_times_ns) > policy.restarts
+        return self.state is ResourcePhase.FAILED and must_move
 
-    def plan_monitor(self, now_ns: int, *, first: bool = False) -> None:
-        """When it is to be asked next, `first` after a start. Of an address the kernel tells by itself, and what only
-        notifies does not run.
+    def schedule_monitor(self, now_ns: int, *, first: bool = False) -> None:
+        """Schedule the next monitor. `first` selects the shorter delay that applies after a start.
+
+        Addresses are not monitored because the kernel reports their removal. Notifiers have nothing running to monitor.
         """
-        asked = self.resource.agent != "address" and not self.resource.notifies
-        every_ns = self.resource.care.monitor_ns if asked else 0
-        wait_ns = min(every_ns, FIRST_MONITOR_NS) if first else every_ns
-        self.monitor_ns = now_ns + wait_ns if every_ns else 0
+        is_monitored = self.resource.agent != "address" and not self.resource.is_notifier
+        interval_ns = self.resource.policy.monitor_ns if is_monitored else 0
+        delay_ns = min(interval_ns, FIRST_MONITOR_NS) if first else interval_ns
+        self.next_monitor_ns = now_ns + delay_ns if interval_ns else 0
 
-    def monitored(self, now_ns: int, event: Done) -> str:
-        """Take a monitor's answer about a resource that should run. Code of what there is to tell, "" = it runs.
+    def record_monitor_result(self, now_ns: int, event: OperationFinished) -> str:
+        """Evaluate a monitor result for a resource that should be running.
 
-        A script whose status never said that it runs cannot be believed when it says no (`monitor-blind`). An answer
-        that says nothing, since it hung or was killed, is asked again before it counts (`status-unknown`).
+        Returns the code of the event to log, or "" if there is nothing to log. "monitor-blind" means that the result
+        was ignored because the script has never reported "running". "status-unknown" means that the check hung or was
+        killed, and is repeated once before it counts. RESOURCE_FAILED means that a failure was recorded.
         """
-        if event.outcome in (Outcome.RUNNING, Outcome.UNPROVED):
-            self.proved, self.doubts = True, 0
+        if event.outcome in (OperationOutcome.RUNNING, OperationOutcome.RUNNING_UNVERIFIED):
+            self.status_trusted, self.failed_checks = True, 0
             return ""
-        if event.outcome in (Outcome.HELD_UP, Outcome.UNREADY):
-            return ""  # it would start nowhere, or could not be stopped: an alarm names what does not answer or is gone
-        self.doubts += 1
-        if not self.proved and not event.sure:
-            return "monitor-blind" if self.doubts == 1 else ""
-        if event.outcome is Outcome.UNKNOWN and self.doubts == 1:
-            self.monitor_ns = min(self.monitor_ns, now_ns + STATUS_RETRY_NS)
+        if event.outcome in (OperationOutcome.REMOTE_UNRESPONSIVE, OperationOutcome.NOT_READY):
+            # Recovery cannot help: the resource would start on no node, or could not be stopped. An alarm reports
+            # what is unresponsive or missing.
+            return ""
+        self.failed_checks += 1
+        if not self.status_trusted and not event.reliable:
+            return "monitor-blind" if self.failed_checks == 1 else ""
+        if event.outcome is OperationOutcome.UNKNOWN and self.failed_checks == 1:
+            self.next_monitor_ns = min(self.next_monitor_ns, now_ns + STATUS_RETRY_NS)
             return "status-unknown"
-        self._failed(now_ns)
-        return FAILED
+        self._record_failure(now_ns)
+        return RESOURCE_FAILED
 
-    def _failed(self, now_ns: int) -> None:
-        care = self.resource.care
-        self.doubts = 0
+    def _record_failure(self, now_ns: int) -> None:
+        policy = self.resource.policy
+        self.failed_checks = 0
         self.failures += 1
-        if care.on_fail is not OnFail.IGNORE:
-            recent = (*(at for at in self.failed_ns if now_ns - at < care.forget_ns), now_ns)
-            self.failed_ns = recent[-care.restarts - 1 :]
-            self.set(Res.FAILED, now_ns)
+        if policy.on_fail is not OnFail.IGNORE:
+            recent = (
+                *(failed_ns for failed_ns in self.failure_times_ns if now_ns - failed_ns < policy.forget_ns),
+                now_ns,
+            )
+            self.failure_times_ns = recent[-policy.restarts - 1 :]
+            self.set_state(ResourcePhase.FAILED, now_ns)

@@ -1,7 +1,7 @@
-"""This node's vote for one group: a lock that it gives to one node, itself or another.
+"""This node's vote for one group, in clusters where a majority decides ownership.
 
-Owns the vote. Invariant: while another node can count it, nobody else has it. Must not know when it is given or taken
-back: see hbcore.engine.policy.majority.
+The vote acts as a lock that is granted to one node at a time, possibly this one. It must not go to another node while
+the current holder can still count it. `hbcore.engine.policy.majority` decides when it is cast and withdrawn.
 """
 
 from __future__ import annotations
@@ -14,32 +14,37 @@ NOBODY = ""
 
 
 class Ballot(Struct):
-    """Times in ns, 0 = never."""
+    """This node's vote and the election state for one group. Timestamps are 0 when not set."""
 
-    vote: str = NOBODY  # a node
-    since_ns: int = 0
-    elected_ns: int = 0  # when a majority was last known to vote for this node, since it votes for itself
-    free_ns: int = 0  # since when nobody wants the group, as far as a majority says
-    rest_until_ns: int = 0  # so long this node does not want it: it gave it away
-    life: int = 0  # the newest incarnation of that node that was heard to want the group
-    unlisted: str = ""  # who had the vote for a heavy group on the disk, and is not in the list any more: it may run it
-    after: int = 0  # of a heavy group: number of the Persist without which the vote is not told
+    vote: str = NOBODY  # name of the node voted for
+    since_ns: int = 0  # when the vote was cast
+    elected_ns: int = 0  # when a majority last confirmed this node during its current candidacy
+    unclaimed_since_ns: int = 0  # since when a majority has reported no candidate for the group
+    hold_off_until_ns: int = 0  # after a handover, this node is not a candidate until then
+    incarnation: int = 0  # the latest incarnation of the node voted for that was heard as a candidate
+    unlisted_node: str = ""  # a removed node that had the stored vote, and so may still run this exclusive group
+    after_seq: int = 0  # exclusive groups: the state write that must be on disk before the vote is advertised
 
-    def give(self, node: str, now_ns: int, after: int = 0) -> None:
-        self.vote, self.since_ns, self.after = node, now_ns, after
-        self.elected_ns = self.free_ns = 0
+    def vote_for(self, node: str, now_ns: int, after_seq: int = 0) -> None:
+        """Cast the vote for `node`. Heartbeats advertise it once state write `after_seq` is on disk."""
+        self.vote, self.since_ns, self.after_seq = node, now_ns, after_seq
+        self.elected_ns = self.unclaimed_since_ns = 0
 
-    def take_back(self) -> None:
+    def withdraw(self) -> None:
         self.vote, self.since_ns = NOBODY, 0
-        self.elected_ns = self.free_ns = 0
+        self.elected_ns = self.unclaimed_since_ns = 0
 
-    def forget_unlisted(self, nodes: Container[str]) -> None:
-        """After a start: `hbctl node` asks for proof before a node goes out of the list, but files can be written."""
+    def withdraw_if_unlisted(self, nodes: Container[str]) -> None:
+        """Withdraw a restored vote for a node that is not in `nodes`, and remember that node.
+
+        `hbctl node` requires proof that a node runs nothing before removing it, but the configuration can also be
+        edited by hand.
+        """
         if self.vote and self.vote not in nodes:
-            self.unlisted = self.vote
-            self.take_back()
+            self.unlisted_node = self.vote
+            self.withdraw()
 
-    def elected(self, at_ns: int) -> None:
-        """A majority votes for this node. What was known before the present claim says nothing of it."""
+    def record_majority(self, at_ns: int) -> None:
+        """Record that a majority voted for this node at `at_ns`. Results from before the current vote are ignored."""
         if at_ns > self.since_ns:
             self.elected_ns = at_ns

@@ -1,8 +1,7 @@
-"""Control: does my own network work? One reference address, asked all the time.
+"""Check this node's network connectivity by continuously pinging a ping node or gateway (safety.md 1).
 
-Owns ok / no and for how long; suspension is decided with the peer's verdict beside mine.
-Invariant: ok means an answer to a request at most L old; own stalls and carrier changes restart "without a break".
-Must not know what is done about it.
+A check is OK if a request sent within the last lease time was answered. If the target answers neither node for a
+deadtime, the check is suspended: its failure then says nothing about this node's network.
 """
 
 from __future__ import annotations
@@ -10,101 +9,113 @@ from __future__ import annotations
 from msgspec import Struct
 
 from hbcore.model.config import SECOND
-from hbcore.model.heartbeat import Verdict
+from hbcore.model.heartbeat import Connectivity
 from hbcore.model.timing import LeaseTiming
 
-ALONE_NS = 2 * SECOND  # a kernel asks for a silent neighbour once a second (arp(7), retrans_time): one hears it later
-OFTEN_NS, MANY_BREAKS = 10 * SECOND, 5  # restless: so many breaks in a row, each so soon after the one before
+# The kernel retries ARP for an unresponsive neighbour only once a second (arp(7), retrans_time), so one node may get
+# replies that much later than the other.
+ARP_GRACE_NS = 2 * SECOND
+# A check is flapping after this many consecutive outages, each ending within the interval after the previous one.
+FLAP_INTERVAL_NS, FLAP_THRESHOLD = 10 * SECOND, 5
 
 
-class Control(Struct):
-    """One ping node or gateway. `born_ns`: since when it is asked for this engine.
-
-    `asked_ns`: send time of the newest request that was answered (0 = never). `breaks`: how often in a row it fell
-    silent within OFTEN_NS after it had answered again.
-    """
+class ConnectivityCheck(Struct):
+    """The ping results for one ping node or gateway. Timestamps are 0 when not set."""
 
     name: str
     lease: LeaseTiming
-    born_ns: int
-    asked_ns: int = 0
+    started_ns: int  # when pinging started for this engine
+    last_success_ns: int = 0  # send time of the latest request that was answered
     rtt_ns: int = 0
-    steady_from_ns: int = 0
-    both_no_since_ns: int = 0
-    peer_alone_since_ns: int = 0
+    steady_since_ns: int = 0  # start of the current period without an outage, local stall or carrier change
+    both_failing_since_ns: int = 0  # since when the target has answered neither node
+    peer_only_since_ns: int = 0  # since when the target has answered only the peer
     suspended: bool = False
-    breaks: int = 0
+    flap_count: int = 0  # consecutive outages that ended within FLAP_INTERVAL_NS of the previous recovery
 
-    def answered(self, sent_ns: int, at_ns: int) -> None:
-        if sent_ns - self.asked_ns > self.lease.lease_ns:
-            self.breaks = self.breaks + 1 if sent_ns - self.steady_from_ns <= OFTEN_NS else 0
-            self.steady_from_ns = sent_ns
-        self.asked_ns = max(self.asked_ns, sent_ns)
+    def record_reply(self, sent_ns: int, at_ns: int) -> None:
+        """Record a reply that arrived at `at_ns` for the request sent at `sent_ns`."""
+        if sent_ns - self.last_success_ns > self.lease.lease_ns:
+            self.flap_count = self.flap_count + 1 if sent_ns - self.steady_since_ns <= FLAP_INTERVAL_NS else 0
+            self.steady_since_ns = sent_ns
+        self.last_success_ns = max(self.last_success_ns, sent_ns)
         self.rtt_ns = at_ns - sent_ns
-        if self.ok(at_ns):  # not the late answer to an old request, sent on when ARP was answered at last
+        # A late reply to an old request, which was queued until ARP resolved, must not end the suspension.
+        if self.is_ok(at_ns):
             self.suspended = False
-            self.both_no_since_ns = 0
+            self.both_failing_since_ns = 0
 
-    def goes_on(self, at_ns: int) -> None:
-        """It answers as before; pulse would tell otherwise."""
-        self.asked_ns = max(self.asked_ns, at_ns - self.lease.keepalive_ns)
+    def assume_reply(self, at_ns: int) -> None:
+        """Assume that the target still answers at `at_ns`. In steady state, pulse reports only when it stops."""
+        self.last_success_ns = max(self.last_success_ns, at_ns - self.lease.keepalive_ns)
 
     @property
-    def silent_from_ns(self) -> int:
-        """Since when its silence counts: nobody could be told of an answer before it was asked."""
-        return self.asked_ns or self.born_ns
+    def silent_since_ns(self) -> int:
+        """The start of the target's silence: the last success, or the start of pinging if it has never answered."""
+        return self.last_success_ns or self.started_ns
 
-    def untold(self, now_ns: int) -> bool:
-        """No answer could be told of yet."""
-        return not self.asked_ns and now_ns - self.born_ns <= self.lease.lease_ns
+    def is_awaiting_first_reply(self, now_ns: int) -> bool:
+        """Return True if there has been no reply yet, but pinging started at most one lease time ago."""
+        return not self.last_success_ns and now_ns - self.started_ns <= self.lease.lease_ns
 
-    def broken(self, now_ns: int) -> None:
-        """Own stall or carrier change: what was steady has to prove itself again."""
-        self.steady_from_ns = now_ns
+    def reset_steady_period(self, now_ns: int) -> None:
+        """Restart the period that `is_steady` requires, after a local stall or a carrier change."""
+        self.steady_since_ns = now_ns
 
-    def late_at_ns(self, *, heard: bool) -> int:
-        """When the next answer is overdue: half a keepalive after it should have been there. `heard`: the other node is
-        heard, so that pulse reads answers along with its heartbeats, up to a keepalive later.
+    def overdue_at_ns(self, *, peer_heard: bool) -> int:
+        """Return when the next reply is overdue: half a heartbeat interval after it is expected.
+
+        If `peer_heard`, one more interval is allowed, because pulse then reads replies together with the peer's
+        heartbeats.
         """
-        return self.asked_ns + (5 if heard else 3) * self.lease.keepalive_ns // 2
+        return self.last_success_ns + (5 if peer_heard else 3) * self.lease.keepalive_ns // 2
 
-    def ok(self, now_ns: int) -> bool:
-        return self.asked_ns > 0 and now_ns - self.asked_ns <= self.lease.lease_ns
+    def is_ok(self, now_ns: int) -> bool:
+        """Return True if a request sent within the last lease time was answered."""
+        return self.last_success_ns > 0 and now_ns - self.last_success_ns <= self.lease.lease_ns
 
-    def verdict(self, now_ns: int) -> Verdict:
-        if self.ok(now_ns):
-            return Verdict.OK
-        return Verdict.SUSPENDED if self.suspended else Verdict.NO
+    def connectivity(self, now_ns: int) -> Connectivity:
+        if self.is_ok(now_ns):
+            return Connectivity.OK
+        return Connectivity.SUSPENDED if self.suspended else Connectivity.FAILED
 
-    def steady(self, now_ns: int) -> bool:
-        """ok without a break for D."""
-        return self.ok(now_ns) and now_ns - self.steady_from_ns >= self.lease.deadtime_ns
+    def is_steady(self, now_ns: int) -> bool:
+        """Return True if the check has been OK without interruption for a deadtime."""
+        return self.is_ok(now_ns) and now_ns - self.steady_since_ns >= self.lease.deadtime_ns
 
-    def restless(self, now_ns: int) -> bool:
-        """It answers now and then, and so may never be steady when it is needed: many routers limit ICMP."""
-        return self.breaks >= MANY_BREAKS and now_ns - self.steady_from_ns <= OFTEN_NS
+    def is_flapping(self, now_ns: int) -> bool:
+        """Return True if the target answers only intermittently, as routers that rate-limit ICMP do.
 
-    def peer_alone(self, now_ns: int) -> bool:
-        """It has answered the other node, and not this one, for D; for longer than ARP may take, if never this one."""
-        if self.suspended or not self.peer_alone_since_ns:
+        Such a check may never be steady when a takeover needs it.
+        """
+        return self.flap_count >= FLAP_THRESHOLD and now_ns - self.steady_since_ns <= FLAP_INTERVAL_NS
+
+    def answers_peer_only(self, now_ns: int) -> bool:
+        """Return True if the target has answered the peer, but not this node, for a deadtime.
+
+        If it has never answered this node, the period is at least ARP_GRACE_NS. A suspended check returns False.
+        """
+        if self.suspended or not self.peer_only_since_ns:
             return False
-        least_ns = self.lease.deadtime_ns if self.asked_ns else max(self.lease.deadtime_ns, ALONE_NS)
-        return now_ns - self.peer_alone_since_ns >= least_ns
+        required_ns = self.lease.deadtime_ns if self.last_success_ns else max(self.lease.deadtime_ns, ARP_GRACE_NS)
+        return now_ns - self.peer_only_since_ns >= required_ns
 
-    def compare(self, now_ns: int, peer: Verdict) -> None:
-        """Called while heard two-way: neither reaches it for D -> the veto is suspended until it answers one of them
-        (safety.md 4). One that answers the peer alone, for longer than ARP may take: then this node's own network is
-        at fault after all; before that its answer may just be on the way.
+    def compare_with_peer(self, now_ns: int, peer: Connectivity) -> None:
+        """Suspend or resume the check based on the peer's result. Call this only while the peer is heard two-way.
+
+        If neither node reaches the target for a deadtime, the check is suspended (safety.md 4). If the target then
+        answers only the peer, this node's network is at fault after all and the suspension ends. That takes at least
+        ARP_GRACE_NS, because until then this node's reply may just be delayed.
         """
-        if self.ok(now_ns) or peer is not Verdict.OK:
-            self.peer_alone_since_ns = 0
-        elif not self.peer_alone_since_ns:
-            self.peer_alone_since_ns = now_ns
-        elif now_ns - self.peer_alone_since_ns >= max(self.lease.deadtime_ns, ALONE_NS):
+        if self.is_ok(now_ns) or peer is not Connectivity.OK:
+            self.peer_only_since_ns = 0
+        elif not self.peer_only_since_ns:
+            self.peer_only_since_ns = now_ns
+        elif now_ns - self.peer_only_since_ns >= max(self.lease.deadtime_ns, ARP_GRACE_NS):
             self.suspended = False
-        if self.ok(now_ns) or peer is Verdict.OK or peer is Verdict.NONE:
-            self.both_no_since_ns = 0
-        elif not self.both_no_since_ns:
-            self.both_no_since_ns = now_ns
-        elif now_ns - self.both_no_since_ns >= self.lease.deadtime_ns:
+        if self.is_ok(now_ns) or peer is Connectivity.OK or peer is Connectivity.NONE:
+            self.both_failing_since_ns = 0
+        elif not self.both_failing_since_ns:
+            self.both_failing_since_ns = now_ns
+        elif now_ns - self.both_failing_since_ns >= self.lease.deadtime_ns:
             self.suspended = True

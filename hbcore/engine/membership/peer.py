@@ -8,257 +8,289 @@ from __future__ import annotations
 
 from msgspec import Struct, field
 
-from hbcore.engine.membership.connectivity import Control
-from hbcore.engine.policy.two_node_table import Peer
+from hbcore.engine.membership.connectivity import ConnectivityCheck
+from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.model.config import MS, SECOND, Timing
-from hbcore.model.events import Heard
-from hbcore.model.heartbeat import Frame, GroupReport, Mode, NodeReport, Stand, State, Verdict
+from hbcore.model.events import HeartbeatReceived
+from hbcore.model.heartbeat import (
+    Connectivity,
+    GroupReport,
+    GroupRunState,
+    HeartbeatHeader,
+    NodeMode,
+    NodeReport,
+    OwnershipState,
+)
 from hbcore.model.timing import LeaseTiming
 
-LATE_WINDOW_NS = 300 * SECOND
-LATE_KEPT = 256
-MAX_DEADTIME_MS = 3_600_000
-DEAF_NS = 2 * SECOND
-LONG_NS = 1 << 62
+LATE_WINDOW_NS = 300 * SECOND  # period over which late heartbeats are counted
+MAX_LATE_RECORDS = 256  # per link
+MAX_DEADTIME_MS = 3_600_000  # upper limit for the deadtime that a peer advertises
+ONE_WAY_ALARM_NS = 2 * SECOND  # shorter one-way periods are normal while a peer restarts
+INFINITE_AGE_NS = 1 << 62
 
 
-class Rival(Struct):
-    """Times in ns, 0 = not so now."""
+class PeerGroupHistory(Struct):
+    """What a peer has reported about one group over time. A `*_since_ns` field is 0 while its condition is false."""
 
-    able_since_ns: int = 0  # since when the group could be moved there
-    without_ns: int = 0  # since when it says that it has not got the group, nor is stopping it
-    control_beats: int = 0  # answers in a row that its control gave clearly later than this node's last did
-    control_ns: int = 0  # when its control gave the last of these
+    eligible_since_ns: int = 0  # since when the group could be moved to the peer
+    not_holding_since_ns: int = 0  # since when the peer has reported that it neither holds nor is stopping the group
+    peer_only_replies: int = 0  # consecutive ping replies to the peer over a deadtime after this node's last one
+    last_reply_ns: int = 0  # when the peer received the last of these replies
 
-    def able(self, able: bool, now_ns: int) -> None:
-        if not able:
-            self.able_since_ns = 0
-        elif not self.able_since_ns:
-            self.able_since_ns = now_ns
+    def set_eligible(self, eligible: bool, now_ns: int) -> None:
+        if not eligible:
+            self.eligible_since_ns = 0
+        elif not self.eligible_since_ns:
+            self.eligible_since_ns = now_ns
 
-    def hear(
-        self, theirs: GroupReport | None, age_ms: int, at_ns: int, control: Control | None, lease: LeaseTiming
+    def record_heartbeat(
+        self, report: GroupReport | None, age_ms: int, at_ns: int, check: ConnectivityCheck | None, lease: LeaseTiming
     ) -> None:
-        """Its heartbeat of `at_ns`. `age_ms`: of its control's last answer; `control`: this node's on that network."""
-        without = theirs is not None and theirs.stand is not Stand.HOLDS and theirs.state is not State.STOPPING
-        self.without_ns = (self.without_ns or at_ns) if without else 0
-        if theirs is None or control is None:
+        """Update the history from one of the peer's heartbeats.
+
+        Args:
+            report: The peer's report on the group; None if it does not know the group.
+            age_ms: The age of the peer's last ping reply on the group's network.
+            at_ns: When the heartbeat arrived.
+            check: This node's connectivity check on that network, if any.
+            lease: This node's lease timing.
+        """
+        not_holding = (
+            report is not None
+            and report.ownership is not OwnershipState.HOLDS
+            and report.state is not GroupRunState.STOPPING
+        )
+        self.not_holding_since_ns = (self.not_holding_since_ns or at_ns) if not_holding else 0
+        if report is None or check is None:
             return
         answered_ns = at_ns - age_ms * 1_000_000
-        if theirs.control is not Verdict.OK or answered_ns - control.silent_from_ns <= lease.deadtime_ns:
-            self.control_beats = 0
-        elif answered_ns - self.control_ns >= lease.keepalive_ns // 2:  # another answer, not the same
-            self.control_beats += 1
-            self.control_ns = answered_ns
+        if report.connectivity is not Connectivity.OK or answered_ns - check.silent_since_ns <= lease.deadtime_ns:
+            self.peer_only_replies = 0
+        elif answered_ns - self.last_reply_ns >= lease.keepalive_ns // 2:  # do not count the same reply twice
+            self.peer_only_replies += 1
+            self.last_reply_ns = answered_ns
 
 
-class Path(Struct):
-    """One link to the peer. `late` holds the times of beats that came later than warntime, bounded."""
+class PeerLink(Struct):
+    """Heartbeat reception from one peer over one link. Timestamps are 0 when not set."""
 
     name: str
     media: str
-    heard_ns: int = 0
-    two_way_ns: int = 0
+    heard_ns: int = 0  # arrival of the latest heartbeat
+    two_way_ns: int = 0  # arrival of the latest heartbeat that showed that the peer hears this node
     rtt_ns: int = 0
-    late: list[int] = field(default_factory=list)
+    late_times_ns: list[int] = field(default_factory=list)  # arrivals after a gap longer than warntime
 
     def state(self, now_ns: int, timing: Timing, lease: LeaseTiming) -> str:
-        """The control API's link state."""
-        silent = now_ns - self.heard_ns
-        if not self.heard_ns or silent >= timing.deadtime_ns:
+        """Return the link state for the control API: "up", "late", "one-way" or "down"."""
+        silent_ns = now_ns - self.heard_ns
+        if not self.heard_ns or silent_ns >= timing.deadtime_ns:
             return "down"
         if now_ns - self.two_way_ns >= lease.lease_ns:
-            return "one-way" if silent < timing.warntime_ns else "late"
-        return "late" if silent >= timing.warntime_ns else "up"
+            return "one-way" if silent_ns < timing.warntime_ns else "late"
+        return "late" if silent_ns >= timing.warntime_ns else "up"
 
-    def late_in_window(self, now_ns: int) -> int:
-        return sum(1 for at in self.late if now_ns - at < LATE_WINDOW_NS)
+    def count_recent_late(self, now_ns: int) -> int:
+        """Return the number of late heartbeats within the last LATE_WINDOW_NS."""
+        return sum(1 for arrived_ns in self.late_times_ns if now_ns - arrived_ns < LATE_WINDOW_NS)
 
 
-class Shot(Struct):
-    """That its power is ordered off (hbcore/engine/policy/fencing.py). `asked`: a person wants it. `begun_ns`: 0 where
-    that is not under way. `look`: it was only asked whether it is off. `off_ns`: when its device said that this `life`
-    of its machine is over, 0 where nothing follows from it any more. `error`: why it failed last, "" where it did not.
-    """
+class FenceAttempt(Struct):
+    """The progress and result of fencing one peer (see `hbcore.engine.policy.fencing`)."""
 
-    asked: bool = False
-    begun_ns: int = 0
-    look: bool = False
-    off_ns: int = 0
-    life: int = 0
-    next_ns: int = 0
-    error: str = ""
+    requested: bool = False  # the operator requested fencing, and the attempt has not started yet
+    started_ns: int = 0  # 0 if no attempt is in progress
+    status_only: bool = False  # the attempt only queries the power state
+    confirmed_off_ns: int = 0  # when the fence device confirmed the power-off; 0 once that has been processed
+    incarnation: int = 0  # the incarnation of the peer to which the confirmation applies
+    retry_ns: int = 0  # earliest time for an automatic retry after a failure
+    error: str = ""  # why the last attempt failed; empty if it succeeded
 
 
 class PeerView(Struct):
-    """One other node. Times in ns, 0 = never."""
+    """What this node knows about one other node. Timestamps are 0 when not set."""
 
     name: str
     timing: Timing
     lease: LeaseTiming
-    born_ns: int  # when this node's pulse began to listen
-    paths: dict[str, Path]  # by link
-    heard_ns: int = 0  # arrival of its newest proven heartbeat
-    two_way_ns: int = 0  # ... of the newest that showed that it hears this node, too
-    two_way_since_ns: int = 0
-    said_after_ns: int = 0  # its newest report is no older than that
+    pulse_started_ns: int  # when this node's pulse started listening
+    links: dict[str, PeerLink]  # by link name
+    heard_ns: int = 0  # arrival of the latest verified heartbeat
+    two_way_ns: int = 0  # arrival of the latest heartbeat that showed that the peer hears this node
+    two_way_since_ns: int = 0  # start of the latest uninterrupted two-way period
+    report_as_of_ns: int = 0  # the peer sent its latest report at or after this time
     incarnation: int = 0
     report: NodeReport = field(default_factory=NodeReport)
-    said: dict[int, GroupReport] = field(default_factory=dict)  # its report by group
-    rivals: dict[int, Rival] = field(default_factory=dict)  # ... over time
-    news: int = 0  # how often it said something else than before, or began anew
-    macs: tuple[bytes, ...] = ()  # of its service interfaces, also those that an earlier daemon learned
-    bases: tuple[str, ...] = ()  # ... and their own addresses
-    left: bool = False
+    group_reports: dict[int, GroupReport] = field(default_factory=dict)  # by wire ID
+    group_histories: dict[int, PeerGroupHistory] = field(default_factory=dict)  # by wire ID
+    change_count: int = 0  # incremented when the report changes or the peer restarts
+    macs: tuple[bytes, ...] = ()  # MAC addresses of its service interfaces, possibly learned by an earlier daemon
+    base_ips: tuple[str, ...] = ()  # the permanent IP addresses of those interfaces
+    left: bool = False  # the peer announced a clean shutdown
     left_ns: int = 0
-    frame: Frame | None = None  # of its newest heartbeat
-    awake_ns: int = 0  # end of a stall of this node since the newest heartbeat, 0 = there was none
-    woken_ns: int = 0  # ... of the first in a row
-    fenced_incarnation: int = -1
-    shot: Shot = field(default_factory=Shot)
-    began_ns: int = 0  # when this view of it began: a new daemon knows nothing of the time before
-    _lost_at_ns: int = 0  # 0: to be reckoned anew
+    frame: HeartbeatHeader | None = None  # header of the latest heartbeat
+    stall_end_ns: int = 0  # end of a local stall since the latest heartbeat; 0 if there was none
+    first_stall_end_ns: int = 0  # end of the first stall in the current series
+    fenced_incarnation: int = -1  # the incarnation confirmed to be powered off; -1 if none
+    fence_attempt: FenceAttempt = field(default_factory=FenceAttempt)
+    created_ns: int = 0  # when this daemon created the view; it knows nothing about earlier times
+    _lost_at_ns: int = 0  # cached result of lost_at_ns(); 0 if it must be recomputed
 
-    def resume(self, silent_from_ns: int, *, left: bool) -> None:
-        """What pulse knew of it when this daemon came."""
-        self.heard_ns, self.left, self.left_ns = silent_from_ns, left, silent_from_ns if left else 0
+    def resume(self, silent_since_ns: int, *, left: bool) -> None:
+        """Initialize the view with what pulse knew about the peer when this daemon started."""
+        self.heard_ns, self.left, self.left_ns = silent_since_ns, left, silent_since_ns if left else 0
 
-    def remember(self, macs: tuple[bytes, ...], bases: tuple[str, ...]) -> None:
-        """What an earlier daemon learned of its machine."""
-        self.macs, self.bases = macs, bases
+    def restore_addresses(self, macs: tuple[bytes, ...], base_ips: tuple[str, ...]) -> None:
+        """Restore the peer's MAC and base addresses that an earlier daemon learned."""
+        self.macs, self.base_ips = macs, base_ips
 
-    def hear(self, event: Heard) -> bool:
-        """Take one beat; True where it is a restart of the peer (a new incarnation)."""
-        frame = event.beat.frame
-        path = self.paths.get(event.link)
+    def record_heartbeat(self, event: HeartbeatReceived) -> bool:
+        """Record a received heartbeat. Return True if it shows that the peer has restarted (a new incarnation)."""
+        header = event.heartbeat.header
+        peer_link = self.links.get(event.link)
         two_way = event.echo_sent_ns > 0 and event.at_ns - event.echo_sent_ns <= self.lease.lease_ns
-        if path is not None:
-            if path.heard_ns and event.at_ns - path.heard_ns > self.timing.warntime_ns:
-                path.late.append(event.at_ns)
-                del path.late[:-LATE_KEPT]
-            path.heard_ns = max(path.heard_ns, event.at_ns)
+        if peer_link is not None:
+            if peer_link.heard_ns and event.at_ns - peer_link.heard_ns > self.timing.warntime_ns:
+                peer_link.late_times_ns.append(event.at_ns)
+                del peer_link.late_times_ns[:-MAX_LATE_RECORDS]
+            peer_link.heard_ns = max(peer_link.heard_ns, event.at_ns)
             if two_way:
-                path.two_way_ns = max(path.two_way_ns, event.at_ns)
-                path.rtt_ns = event.rtt_ns
-        if event.repeat:  # it says of the link only that it works
+                peer_link.two_way_ns = max(peer_link.two_way_ns, event.at_ns)
+                peer_link.rtt_ns = event.rtt_ns
+        if event.duplicate:  # a duplicate only shows that this link works
             return False
         self._lost_at_ns = 0
-        reborn = frame.incarnation != self.incarnation and self.incarnation != 0
-        self.incarnation = frame.incarnation
+        restarted = header.incarnation != self.incarnation and self.incarnation != 0
+        self.incarnation = header.incarnation
         self.heard_ns = max(self.heard_ns, event.at_ns)
-        self.frame = frame
-        if event.at_ns >= self.awake_ns:  # one that waited in the queue does not undo the stall it waited for
-            self.awake_ns = self.woken_ns = 0
-        self.fenced_incarnation = -1  # what is heard is not off, whatever anybody vouched
+        self.frame = header
+        # A heartbeat that was queued during a local stall does not cancel the extension for that stall.
+        if event.at_ns >= self.stall_end_ns:
+            self.stall_end_ns = self.first_stall_end_ns = 0
+        self.fenced_incarnation = -1  # a heartbeat disproves any confirmation that the peer is off
         if two_way:
-            if not self.two_way_since_ns or event.at_ns - self.two_way_ns >= self.lease.lease_ns or reborn:
+            if not self.two_way_since_ns or event.at_ns - self.two_way_ns >= self.lease.lease_ns or restarted:
                 self.two_way_since_ns = event.at_ns
             self.two_way_ns = max(self.two_way_ns, event.at_ns)
-        self.said_after_ns = max(self.said_after_ns, event.echo_sent_ns)
-        if reborn or event.beat.report != self.report:
-            self.news += 1
-            self._take(event.beat.report)
-        self.left = self.report.mode is Mode.BYE
+        self.report_as_of_ns = max(self.report_as_of_ns, event.echo_sent_ns)
+        if restarted or event.heartbeat.report != self.report:
+            self.change_count += 1
+            self._store_report(event.heartbeat.report)
+        self.left = self.report.mode is NodeMode.BYE
         self.left_ns = event.at_ns if self.left else 0
-        return reborn
+        return restarted
 
-    def goes_on(self, link: str, at_ns: int) -> None:
-        """It is heard by this link as before, and hears this node; pulse would tell otherwise."""
+    def assume_heartbeat(self, link: str, at_ns: int) -> None:
+        """Assume that `link` is still two-way at `at_ns`. In steady state, pulse reports only when that changes."""
         self.heard_ns = self.two_way_ns = max(self.heard_ns, at_ns)
-        self.said_after_ns = max(self.said_after_ns, at_ns - self.timing.keepalive_ns)
+        self.report_as_of_ns = max(self.report_as_of_ns, at_ns - self.timing.keepalive_ns)
         self._lost_at_ns = 0
-        if (path := self.paths.get(link)) is not None:
-            path.heard_ns = path.two_way_ns = max(path.heard_ns, at_ns)
+        if (peer_link := self.links.get(link)) is not None:
+            peer_link.heard_ns = peer_link.two_way_ns = max(peer_link.heard_ns, at_ns)
 
-    def was_heard(self, at_ns: int, echo_ns: int) -> None:
-        """In truth, when last: no later than `goes_on` had it."""
-        for path in self.paths.values():
-            path.heard_ns, path.two_way_ns = min(path.heard_ns, at_ns), min(path.two_way_ns, at_ns)
-        self.heard_ns, self.two_way_ns = at_ns, min(at_ns, echo_ns + self.lease.lease_ns)
-        self.said_after_ns = echo_ns
-        self._lost_at_ns = 0
+    def correct_last_heard(self, at_ns: int, echo_ns: int) -> None:
+        """Replace the estimates of `assume_heartbeat` with the actual times, which are no later.
 
-    def _take(self, report: NodeReport) -> None:
-        """It says something else than before."""
-        self.report = report
-        self.said = {theirs.group: theirs for theirs in report.groups}
-        if report.services:
-            self.macs = report.macs
-            self.bases = tuple(service.ip for service in report.services if service.ip)
-
-    def stalled(self, from_ns: int, to_ns: int) -> None:
-        """I did not listen for so long: D counts from when I was awake again. Short stalls in a row add one D at
-        most.
+        Args:
+            at_ns: When the peer's latest heartbeat arrived.
+            echo_ns: When this node sent the heartbeat that it echoed.
         """
-        if not self.woken_ns or to_ns - from_ns >= self.timing.deadtime_ns:
-            self.woken_ns = to_ns
-        self.awake_ns = min(to_ns, self.woken_ns + self.timing.deadtime_ns)
+        for peer_link in self.links.values():
+            peer_link.heard_ns, peer_link.two_way_ns = min(peer_link.heard_ns, at_ns), min(peer_link.two_way_ns, at_ns)
+        self.heard_ns, self.two_way_ns = at_ns, min(at_ns, echo_ns + self.lease.lease_ns)
+        self.report_as_of_ns = echo_ns
+        self._lost_at_ns = 0
+
+    def _store_report(self, report: NodeReport) -> None:
+        """Store a changed report. The known addresses are kept if it lists no interfaces."""
+        self.report = report
+        self.group_reports = {group_report.group: group_report for group_report in report.groups}
+        if report.interfaces:
+            self.macs = report.macs
+            self.base_ips = tuple(interface.ip for interface in report.interfaces if interface.ip)
+
+    def record_local_stall(self, from_ns: int, to_ns: int) -> None:
+        """Restart the deadtime at the end of a period in which this node was not listening.
+
+        A series of short stalls extends the wait by at most one more deadtime.
+        """
+        if not self.first_stall_end_ns or to_ns - from_ns >= self.timing.deadtime_ns:
+            self.first_stall_end_ns = to_ns
+        self.stall_end_ns = min(to_ns, self.first_stall_end_ns + self.timing.deadtime_ns)
         self._lost_at_ns = 0
 
     def silent_ns(self, now_ns: int) -> int:
-        return now_ns - (self.heard_ns or self.born_ns)
+        """Return the time since the last heartbeat, or since pulse started if there has been none."""
+        return now_ns - (self.heard_ns or self.pulse_started_ns)
 
-    def hears_ns(self, node: int) -> int:
-        """How long ago it heard the node of this number, when it last said so."""
-        echo = self.frame.echo(node) if self.frame is not None else None
-        return LONG_NS if echo is None else echo.age_us * 1000
+    def echo_age_ns(self, node: int) -> int:
+        """Return how long before its latest heartbeat the peer last heard node number `node`.
 
-    def late(self, now_ns: int) -> bool:
-        """Nothing came for two beats: not one-way but on its way to LOST."""
+        The result is INFINITE_AGE_NS if that heartbeat has no echo for the node.
+        """
+        echo = self.frame.find_echo(node) if self.frame is not None else None
+        return INFINITE_AGE_NS if echo is None else echo.age_us * 1000
+
+    def is_late(self, now_ns: int) -> bool:
+        """Return True after two heartbeat intervals of silence. Such a peer is becoming lost, rather than one-way."""
         return self.silent_ns(now_ns) >= 2 * self.timing.keepalive_ns
 
     def does_not_hear_us(self, now_ns: int) -> bool:
-        """It is heard and has not heard this node for long: while it starts anew that is nothing to tell of."""
-        return not self.late(now_ns) and self.not_two_way_ns(now_ns) >= DEAF_NS
+        """Return True if the peer is heard, but has not heard this node for longer than a restart would explain."""
+        return not self.is_late(now_ns) and self.not_two_way_ns(now_ns) >= ONE_WAY_ALARM_NS
 
     def lost_at_ns(self) -> int:
-        """When the present silence makes it LOST."""
+        """Return the time at which the peer counts as lost if no further heartbeat arrives."""
         if not self._lost_at_ns:
             deadtime_ns = max(self.timing.deadtime_ns, self.deadtime_ns)
             if self.heard_ns:
-                self._lost_at_ns = max(self.heard_ns, self.awake_ns) + deadtime_ns
+                self._lost_at_ns = max(self.heard_ns, self.stall_end_ns) + deadtime_ns
             else:
-                self._lost_at_ns = max(self.born_ns + self.timing.initdead_ns, self.awake_ns + deadtime_ns)
+                self._lost_at_ns = max(self.pulse_started_ns + self.timing.initdead_ns, self.stall_end_ns + deadtime_ns)
         return self._lost_at_ns
 
     @property
     def deadtime_ns(self) -> int:
-        """The deadtime it lives by: its lease is made for that one, so nobody is LOST before it (heartbeat did the
-        same).
+        """The deadtime that the peer advertises.
+
+        The peer's lease is derived from it, so the peer must not be declared lost any sooner. Linux-HA heartbeat also
+        honoured the peer's deadtime.
         """
         return min(self.report.deadtime_ms, MAX_DEADTIME_MS) * MS
 
-    def state(self, now_ns: int) -> Peer:
+    def state(self, now_ns: int) -> PeerState:
         if self.left:
-            return Peer.BYE
+            return PeerState.LEFT
         if now_ns >= (self._lost_at_ns or self.lost_at_ns()):
-            return Peer.LOST
+            return PeerState.LOST
         if not self.heard_ns:
-            return Peer.NEVER
+            return PeerState.NEVER_SEEN
         if now_ns - self.two_way_ns < self.lease.lease_ns:
-            return Peer.TWO_WAY
-        return Peer.ONE_WAY
+            return PeerState.TWO_WAY
+        return PeerState.ONE_WAY
 
-    def left_long_ago(self, now_ns: int) -> bool:
-        """It left, and that is no news any more: it may have come back without being heard."""
+    def is_departure_stale(self, now_ns: int) -> bool:
+        """Return True if the peer left at least a deadtime ago, so it may have returned without being heard."""
         return self.left and now_ns - self.left_ns >= max(self.timing.deadtime_ns, self.deadtime_ns)
 
     def not_two_way_ns(self, now_ns: int) -> int:
-        """How long it has not been heard two-way."""
-        return now_ns - (self.two_way_ns or self.began_ns)
+        """Return the time since the last two-way heartbeat, or since this view was created."""
+        return now_ns - (self.two_way_ns or self.created_ns)
 
     def two_way_for_ns(self, now_ns: int) -> int:
-        return now_ns - self.two_way_since_ns if self.state(now_ns) is Peer.TWO_WAY else 0
+        """Return how long the peer has been two-way without interruption; 0 if it is not two-way now."""
+        return now_ns - self.two_way_since_ns if self.state(now_ns) is PeerState.TWO_WAY else 0
 
     @property
     def fenced(self) -> bool:
-        """The operator vouched that this very incarnation is off."""
+        """True if the operator or a fence device confirmed that the peer's current incarnation is powered off."""
         return self.fenced_incarnation == self.incarnation
 
-    def rival(self, number: int) -> Rival:
-        """What it says of a group, over time."""
-        return self.rivals.setdefault(number, Rival())
+    def group_history(self, wire_id: int) -> PeerGroupHistory:
+        """Return the peer's history for a group, creating it on first use."""
+        return self.group_histories.setdefault(wire_id, PeerGroupHistory())
 
-    def says_of(self, number: int) -> GroupReport | None:
-        """What it says of a group, None where it does not know the group."""
-        return self.said.get(number)
+    def group_report(self, wire_id: int) -> GroupReport | None:
+        """Return the peer's latest report on a group, or None if it does not know the group."""
+        return self.group_reports.get(wire_id)

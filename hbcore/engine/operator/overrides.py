@@ -1,7 +1,7 @@
-"""The operator's standing words: standby, stopped groups, pins. Replicated by the beats.
+"""The replicated set of overrides, such as standby, stopped groups and pins.
 
-Owns their merge: for each (kind, subject) the highest version wins, ties by content. Invariant: both nodes that
-exchanged beats hold the same book. Must not know what follows from a rule.
+Heartbeats carry a digest of the set, and the overrides themselves while the digests differ. For each (kind, subject),
+the highest version wins and ties are broken by content, so nodes that exchange heartbeats converge on the same set.
 """
 
 from __future__ import annotations
@@ -11,83 +11,115 @@ from collections.abc import Iterable
 
 import msgspec
 
-from hbcore.model.heartbeat import MAX_REASON, MAX_RULES, Rule, is_name
+from hbcore.model.heartbeat import MAX_OVERRIDES, MAX_REASON, Override, is_valid_name
 
-MAX_KEPT = 256
-PIN_S = 8 * 3600  # safety.md 4: a pin lasts 8 h by default
+MAX_STORED_OVERRIDES = 256
+PIN_DURATION_S = 8 * 3600  # docs/internals/safety.md, section 4
 
 
-class RuleBook:
-    """`clock` is the highest version seen (Lamport)."""
+class OverrideSet:
+    """The latest override for each (kind, subject).
 
-    def __init__(self, rules: Iterable[Rule] = ()) -> None:
-        self._rules: dict[tuple[str, str], Rule] = {(r.kind, r.subject): r for r in rules if is_name(r.subject)}
+    An override is removed by setting its value to "". The entry remains as a tombstone, so that the removal is
+    replicated like any other change.
+    """
+
+    def __init__(self, overrides: Iterable[Override] = ()) -> None:
+        self._overrides: dict[tuple[str, str], Override] = {
+            (override.kind, override.subject): override for override in overrides if is_valid_name(override.subject)
+        }
         self._digest: int | None = None
 
-    def all(self) -> tuple[Rule, ...]:
-        return tuple(self._rules[key] for key in sorted(self._rules))
+    def all(self) -> tuple[Override, ...]:
+        """Return all overrides, including tombstones, sorted by kind and subject."""
+        return tuple(self._overrides[key] for key in sorted(self._overrides))
 
     @property
-    def clock(self) -> int:
-        return max((r.version for r in self._rules.values()), default=0)
+    def max_version(self) -> int:
+        """The highest version seen, which serves as a Lamport clock; 0 if the set is empty."""
+        return max((override.version for override in self._overrides.values()), default=0)
 
-    def get(self, kind: str, subject: str) -> Rule | None:
-        return self._rules.get((kind, subject))
+    def get(self, kind: str, subject: str) -> Override | None:
+        return self._overrides.get((kind, subject))
 
     def value(self, kind: str, subject: str) -> str:
-        """The value in force, "" where there is none."""
-        rule = self._rules.get((kind, subject))
-        return rule.value if rule is not None else ""
+        """Return the current value of an override, or "" if it is not set."""
+        override = self._overrides.get((kind, subject))
+        return override.value if override is not None else ""
 
     def expire(self, now_s: int, by: str) -> None:
-        """A rule whose time is over is replaced by an empty one: whoever sees it first says it to both, so that clocks
-        that differ never make the nodes disagree."""
-        for rule in self.all():
-            if rule.value and rule.expires_s and now_s >= rule.expires_s:
-                self.put(rule.kind, rule.subject, "", now_s=now_s, by=by)
+        """Replace expired overrides with tombstones.
+
+        Expiry is replicated from the first node that notices it, so clock skew cannot make the nodes disagree.
+
+        Args:
+            now_s: Unix time in seconds.
+            by: The author to record in the tombstones.
+        """
+        for override in self.all():
+            if override.value and override.expires_s and now_s >= override.expires_s:
+                self.put(override.kind, override.subject, "", now_s=now_s, by=by)
 
     def put(
         self, kind: str, subject: str, value: str, *, now_s: int, by: str = "", reason: str = "", expires_s: int = 0
     ) -> bool:
-        """Set a rule with a new version; False where it says the same already."""
-        old = self.get(kind, subject)
-        if old is not None and old.value == value and not value:
+        """Set an override with a new version, or remove it if `value` is "".
+
+        Setting the same non-empty value again also creates a new version. `now_s` and `expires_s` are Unix times in
+        seconds; an `expires_s` of 0 means no expiry. `by` and `reason` are truncated to fit in a heartbeat.
+
+        Returns:
+            False if nothing changed because the override to remove was not set.
+        """
+        current = self.get(kind, subject)
+        if current is not None and current.value == value and not value:
             return False
-        if old is None and not value:
+        if current is None and not value:
             return False
-        rule = Rule(kind, subject, value, self.clock + 1, now_s, expires_s, by[:64], reason[:MAX_REASON])
-        self._rules[kind, subject] = rule
+        override = Override(kind, subject, value, self.max_version + 1, now_s, expires_s, by[:64], reason[:MAX_REASON])
+        self._overrides[kind, subject] = override
         self._digest = None
         return True
 
-    def merge(self, rules: Iterable[Rule]) -> list[Rule]:
-        """Take the peer's rules, also about what only its files name, so that the books agree. Those that were news."""
-        news = []
-        for rule in rules:
-            key = (rule.kind, rule.subject)
-            old = self._rules.get(key)
-            if _rank(old) >= _rank(rule) if old is not None else len(self._rules) >= MAX_KEPT:
+    def merge(self, overrides: Iterable[Override]) -> list[Override]:
+        """Merge overrides received from a peer and return those that were new or replaced a local one.
+
+        Subjects that exist only in the peer's configuration are accepted too; otherwise the sets would never converge.
+        New keys are dropped once the set has MAX_STORED_OVERRIDES entries.
+        """
+        accepted = []
+        for override in overrides:
+            key = (override.kind, override.subject)
+            current = self._overrides.get(key)
+            if (
+                _merge_priority(current) >= _merge_priority(override)
+                if current is not None
+                else len(self._overrides) >= MAX_STORED_OVERRIDES
+            ):
                 continue
-            self._rules[key] = rule
+            self._overrides[key] = override
             self._digest = None
-            news.append(rule)
-        return news
+            accepted.append(override)
+        return accepted
 
     def digest(self) -> int:
-        """32 bits of all rules, to compare with the peer's."""
+        """Return a CRC-32 of the kind, subject, value and version of all overrides, to compare with a peer's."""
         if self._digest is None:
-            rules = [(rule.kind, rule.subject, rule.value, rule.version) for rule in self.all()]
-            self._digest = zlib.crc32(msgspec.msgpack.encode(rules))
+            entries = [(override.kind, override.subject, override.value, override.version) for override in self.all()]
+            self._digest = zlib.crc32(msgspec.msgpack.encode(entries))
         return self._digest
 
-    def share(self, turn: int) -> tuple[Rule, ...]:
-        """A portion to send to a peer whose digest differs; `turn` grows from beat to beat, so each has its turn."""
-        rules = self.all()
-        if len(rules) <= MAX_RULES:
-            return rules
-        start = turn * MAX_RULES % len(rules)
-        return (rules + rules)[start : start + MAX_RULES]
+    def select_batch(self, batch_number: int) -> tuple[Override, ...]:
+        """Return up to MAX_OVERRIDES overrides to send to peers whose digest differs.
+
+        `batch_number` increases with each heartbeat interval, so successive batches cycle through the whole set.
+        """
+        overrides = self.all()
+        if len(overrides) <= MAX_OVERRIDES:
+            return overrides
+        start = batch_number * MAX_OVERRIDES % len(overrides)
+        return (overrides + overrides)[start : start + MAX_OVERRIDES]
 
 
-def _rank(rule: Rule) -> tuple[int, str, str]:
-    return rule.version, rule.value, rule.by
+def _merge_priority(override: Override) -> tuple[int, str, str]:
+    return override.version, override.value, override.by

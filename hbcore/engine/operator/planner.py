@@ -1,7 +1,7 @@
-"""Operator's orders: what one would do, and doing exactly that.
+"""Plan operator commands, execute the plans and track their completion.
 
-Owns the plan (effects first, then the key), the rules an order sets, and when it has settled. Invariant: an order is
-planned once, and that plan is what runs. Must not know sentences, roles or sockets.
+A plan shows the operator a command's impact before it is confirmed. Execution applies the given plan as it is and does
+not plan again. Each `_plan_*` function returns a `CommandPlan` or raises `CommandRefusedError`, and changes no state.
 """
 
 from __future__ import annotations
@@ -11,547 +11,686 @@ from collections.abc import Callable, Container, Mapping
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from hbcore.engine.groups.blockers import FAILED, RELATIONS, STANDBY, Obstacle
+from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, FAILURE_BLOCKERS, STANDBY_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
-from hbcore.engine.groups.lifecycle import Phase
-from hbcore.engine.groups.log_buffer import listed
-from hbcore.engine.operator.overrides import MAX_KEPT, PIN_S
-from hbcore.engine.operator.what_if import if_off
+from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.groups.log_buffer import abbreviate_names
+from hbcore.engine.operator.overrides import MAX_STORED_OVERRIDES, PIN_DURATION_S
+from hbcore.engine.operator.what_if import forecast_node_loss
 from hbcore.engine.policy import constraints
-from hbcore.engine.policy.placement import DOUBTED
-from hbcore.engine.policy.two_node_table import Peer, Vip
-from hbcore.engine.state import HEARD, World, differs
-from hbcore.model.commands import Args, Line, Order, Plan, Verb
-from hbcore.model.effects import Note
-from hbcore.model.events import Asked
-from hbcore.model.heartbeat import MAX_NAME, Stand, State, is_name
+from hbcore.engine.policy.placement import FAILBACK_FAILED_BEFORE_RESTART
+from hbcore.engine.policy.two_node_table import PeerState, VipStatus
+from hbcore.engine.state import REACHABLE_STATES, EngineState, definition_differs
+from hbcore.model.commands import Command, CommandPlan, CommandVerb, MessageArgs, PlanStep
+from hbcore.model.effects import LogEvent
+from hbcore.model.events import CommandReceived
+from hbcore.model.heartbeat import MAX_NAME, GroupRunState, OwnershipState, is_valid_name
 
-MAX_TICKETS = 64
-ORDERED = (Obstacle.RESERVED, Obstacle.STOPPED, Obstacle.PEER_NOT_READY)  # these go with the order to take it over
+MAX_PENDING_COMMANDS = 64
+# Starting a group during a delayed takeover lifts these blockers.
+MANUAL_TAKEOVER_IGNORED_BLOCKERS = (
+    Blocker.TAKEOVER_DELAYED,
+    Blocker.STOPPED,
+    Blocker.PEER_NOT_READY,
+)
 
 
-class Ticket(Struct):
-    """An order under way. `done`: every expectation was met."""
+class PendingCommand(Struct):
+    """The progress of an executed command. The record is kept after completion for clients to query.
 
-    begun_ns: int
-    expect: tuple[tuple[str, str], ...]
+    Attributes:
+        started_ns: When the command was executed.
+        expected_locations: The (group, node) pairs that the command should bring about; a node of "" means stopped.
+        done_ns: When all expectations were first met; 0 until then.
+        unmet: A message code and its arguments for each expectation that is not met yet.
+    """
+
+    started_ns: int
+    expected_locations: tuple[tuple[str, str], ...]
     done_ns: int = 0
-    missing: list[tuple[str, Args]] = field(default_factory=list)
+    unmet: list[tuple[str, MessageArgs]] = field(default_factory=list)
 
 
-class Refused(Exception):
-    """An order that makes no sense now: (code, args)."""
+class CommandRefusedError(Exception):
+    """The command is not valid in the current state. `code` and `message_args` identify the message to show."""
 
     def __init__(self, code: str, **args: str) -> None:
         super().__init__(code)
-        self.code, self.args_shown = code, tuple(args.items())
+        self.code, self.message_args = code, tuple(args.items())
 
 
-def plan(world: World, order: Order, now_ns: int) -> Plan:
-    """What `order` would do in this state."""
+def plan_command(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
+    """Return what `command` would do in the current state. A refusal is reported in the plan's `refused` field."""
     try:
-        return _with_related(world, PLANS[order.verb](world, order, now_ns), now_ns)
-    except Refused as refused:
-        return Plan(order, refused=refused.code, refused_args=refused.args_shown, level=0)
+        return _add_constraint_moves(state, PLANNERS[command.verb](state, command, now_ns), now_ns)
+    except CommandRefusedError as refused:
+        return CommandPlan(command, refused=refused.code, refused_args=refused.message_args, level=0)
 
 
-def run(world: World, tickets: dict[int, Ticket], event: Asked, now_ns: int) -> None:
-    """Carry out the plan of an order that was asked."""
-    todo, order = event.plan, event.plan.order
-    now_s = world.unix_s(now_ns)
+def execute_plan(
+    state: EngineState, pending_commands: dict[int, PendingCommand], event: CommandReceived, now_ns: int
+) -> None:
+    """Apply the plan's overrides and fence request, log the command and start tracking it.
+
+    The command is added to `pending_commands` under `event.ticket`. If that table is full, the oldest entry is dropped.
+    """
+    plan, command = event.plan, event.plan.order
+    now_s = state.unix_s(now_ns)
     actor = event.actor
-    for kind, subject, value, expires_s in todo.sets:
-        world.book.put(
+    for kind, subject, value, expires_s in plan.sets:
+        state.overrides.put(
             kind, subject, value, now_s=now_s, by=actor.name or str(actor.uid), reason=actor.reason, expires_s=expires_s
         )
-    if order.device:
-        world.peers[order.node].shot.asked = True
-    elif order.verb is Verb.FENCE:
-        world.peers[order.node].fenced_incarnation = world.peers[order.node].incarnation
-    about = order.group or order.node or world.me
-    args = (("verb", order.verb), ("about", about), ("scope", order.scope))
-    code = "asked-power-off" if order.device else f"asked-{order.verb}"
-    world.notes.append(Note(code, args, "info", NOTE_KIND.get(order.verb, "other"), about, actor))
-    while len(tickets) >= MAX_TICKETS:
-        del tickets[min(tickets)]
-    tickets[event.ticket] = Ticket(now_ns, todo.expect)
+    if command.device:
+        state.peers[command.node].fence_attempt.requested = True
+    elif command.verb is CommandVerb.FENCE:
+        state.peers[command.node].fenced_incarnation = state.peers[command.node].incarnation
+    log_subject = command.group or command.node or state.node_name
+    args = (("verb", command.verb), ("about", log_subject), ("scope", command.scope))
+    code = "asked-power-off" if command.device else f"asked-{command.verb}"
+    state.log.append(LogEvent(code, args, "info", LOG_KIND_BY_VERB.get(command.verb, "other"), log_subject, actor))
+    while len(pending_commands) >= MAX_PENDING_COMMANDS:
+        del pending_commands[min(pending_commands)]
+    pending_commands[event.ticket] = PendingCommand(now_ns, plan.expect)
 
 
-def settle(world: World, tickets: dict[int, Ticket], now_ns: int) -> None:
-    """Mark the orders whose expectations are met."""
-    for ticket in tickets.values():
-        if not ticket.done_ns:
-            ticket.missing = _missing(world, ticket, now_ns)
-            if not ticket.missing:
-                ticket.done_ns = now_ns
+def update_pending_commands(state: EngineState, pending_commands: dict[int, PendingCommand], now_ns: int) -> None:
+    """Refresh the unmet expectations of each unfinished command, and mark it as done if there are none."""
+    for pending in pending_commands.values():
+        if not pending.done_ns:
+            pending.unmet = _find_unmet_expectations(state, pending, now_ns)
+            if not pending.unmet:
+                pending.done_ns = now_ns
 
 
-def _missing(world: World, ticket: Ticket, now_ns: int) -> list[tuple[str, Args]]:
-    out: list[tuple[str, Args]] = []
-    for name, node in ticket.expect:
-        group = world.groups[name]
-        if not _is_at(world, group, node, now_ns):
+def _find_unmet_expectations(state: EngineState, pending: PendingCommand, now_ns: int) -> list[tuple[str, MessageArgs]]:
+    unmet: list[tuple[str, MessageArgs]] = []
+    for name, node in pending.expected_locations:
+        group = state.groups[name]
+        if not _is_settled_on(state, group, node, now_ns):
             code = "not-there-yet" if node else "not-stopped-yet"
-            out.append((code, (("group", name), ("node", node), ("state", group.sequence.state.name.lower()))))
-    return out
+            unmet.append((code, (("group", name), ("node", node), ("state", group.lifecycle.run_state.name.lower()))))
+    return unmet
 
 
-def _is_at(world: World, group: Group, node: str, now_ns: int) -> bool:
-    if node == world.me:
-        return group.phase is Phase.RUNNING
-    if group.phase is not Phase.IDLE:
+def _is_settled_on(state: EngineState, group: Group, node: str, now_ns: int) -> bool:
+    """Return whether the group is fully started on `node` or, if `node` is "", has stopped."""
+    if node == state.node_name:
+        return group.phase is GroupPhase.RUNNING
+    if group.phase is not GroupPhase.IDLE:
         return False
-    at = node or whereabouts(world, group, now_ns)
-    if at not in world.peers:
+    location = node or locate_group(state, group, now_ns)
+    if location not in state.peers:
         return not node
-    peer, theirs = world.peers[at], world.peers[at].says_of(group.number)
+    peer, report = state.peers[location], state.peers[location].group_report(group.wire_id)
     if node:
-        return theirs is not None and theirs.stand is Stand.HOLDS and theirs.state is State.STARTED
-    heard = peer.state(now_ns) in HEARD  # else its last word may be of long ago
-    return theirs is None or not heard or theirs.state in (State.STOPPED, State.FAILED)
+        return report is not None and report.ownership is OwnershipState.HOLDS and report.state is GroupRunState.STARTED
+    reachable = peer.state(now_ns) in REACHABLE_STATES  # otherwise its report may be stale
+    return report is None or not reachable or report.state in (GroupRunState.STOPPED, GroupRunState.FAILED)
 
 
-def obey_clears(world: World, now_ns: int) -> None:
-    """`group clear` is a rule, so that both nodes forget, whichever was told."""
-    for group in world.groups.values():
-        rule = world.book.get("clear", group.name)
-        if rule is not None and rule.version > group.cleared:
-            group.cleared = rule.version
-            _forget(group, now_ns)
+def apply_clear_overrides(state: EngineState, now_ns: int) -> None:
+    """Clear the failures of each group that has a new "clear" override.
 
-
-def _forget(group: Group, now_ns: int) -> None:
-    """Failures, a damped failback and a blocked stop are forgotten; the state is asked anew."""
-    if group.phase is Phase.BLOCKED:
-        group.right.doubt()
-    group.failback.forget()
-    group.ballot.unlisted = ""
-    group.sequence.forget(now_ns)
-
-
-NOTE_KIND = {
-    Verb.STANDBY: "standby", Verb.ONLINE: "node", Verb.FENCE: "fence", Verb.TAKEOVER: "move", Verb.MOVE: "move"
-}  # fmt: skip
-
-
-# -- where things are --------------------------------------------------------------------------------------------------
-
-
-def whereabouts(world: World, group: Group, now_ns: int) -> str:
-    """The node that holds the group as far as I know, "" = none. Where a majority decides, a node that is lost has
-    stopped a light group by then.
+    `hbctl group clear` is replicated as an override so that it takes effect on all nodes, whichever one received it.
     """
-    if group.owner or (group.holding and not (world.quorate and group.light)):
-        return world.me
+    for group in state.groups.values():
+        override = state.overrides.get("clear", group.name)
+        if override is not None and override.version > group.cleared_version:
+            group.cleared_version = override.version
+            _clear_failures(group, now_ns)
+
+
+def _clear_failures(group: Group, now_ns: int) -> None:
+    """Reset failures, failback damping, a blocked stop and any wait for a removed node; then probe the group again."""
+    if group.phase is GroupPhase.BLOCKED:
+        group.ownership.revoke_confirmation()
+    group.failback.reset()
+    group.ballot.unlisted_node = ""
+    group.lifecycle.clear_failures(now_ns)
+
+
+LOG_KIND_BY_VERB = {
+    CommandVerb.STANDBY: "standby",
+    CommandVerb.ONLINE: "node",
+    CommandVerb.FENCE: "fence",
+    CommandVerb.TAKEOVER: "move",
+    CommandVerb.MOVE: "move",
+}
+
+
+# -- Location and move helpers -----------------------------------------------------------------------------------------
+
+
+def locate_group(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return the node that holds the group according to local knowledge, or "" if there is none.
+
+    The holder has not necessarily started the group. Under majority voting, a lost node does not count as the holder of
+    a non-exclusive group, because its lease has expired by then.
+    """
+    if group.is_owner or (group.holds_lease and not (state.uses_majority and group.light)):
+        return state.node_name
     holders = [
-        peer for peer in world.peers.values()
-        if (theirs := peer.says_of(group.number)) is not None and theirs.stand is Stand.HOLDS and not peer.left
-        and not (world.quorate and group.light and peer.state(now_ns) is Peer.LOST)
-    ]  # fmt: skip
-    return max(holders, key=lambda peer: peer.heard_ns).name if holders else ""  # what was heard last is true
+        peer
+        for peer in state.peers.values()
+        if (report := peer.group_report(group.wire_id)) is not None
+        and report.ownership is OwnershipState.HOLDS
+        and not peer.left
+        and not (state.uses_majority and group.light and peer.state(now_ns) is PeerState.LOST)
+    ]
+    return max(holders, key=lambda peer: peer.heard_ns).name if holders else ""  # the latest report wins
 
 
-def outage_ns(group: Group) -> int:
-    """What a move costs by the last stop and start seen here; -1 = never measured."""
-    scripts = [m for m in group.sequence.resources if m.resource.agent != "address"]
+def estimate_outage_ns(group: Group) -> int:
+    """Estimate the downtime of a move from the latest stop and start durations measured on this node.
+
+    Returns 20 ms for a group that consists only of addresses, and -1 if any other resource has never been measured.
+    """
+    scripts = [tracker for tracker in group.lifecycle.resources if tracker.resource.agent != "address"]
     if not scripts:
         return 20_000_000
-    took = [(m.stop_took_ns, m.start_took_ns) for m in scripts]
-    if any(stop == 0 and start == 0 for stop, start in took):
+    durations = [(tracker.stop_took_ns, tracker.start_took_ns) for tracker in scripts]
+    if any(stop_ns == 0 and start_ns == 0 for stop_ns, start_ns in durations):
         return -1
-    return sum(stop + start for stop, start in took)
+    return sum(stop_ns + start_ns for stop_ns, start_ns in durations)
 
 
-def _line(world: World, group: Group, node: str, to: str, now_ns: int, but: Container[str] = ()) -> Line:
-    """Moving `group` from where it is to `to`, or what blocks that, `but` what the order itself does away with."""
-    code = world.cannot(to, group, now_ns, but)
-    if to == world.me and not code and node in world.peers and world.peers[node].state(now_ns) is not Peer.TWO_WAY:
-        code = Obstacle.PEER_ONE_WAY
-    concerned = (
-        [world.peers[one] for one in (node, to) if one in world.peers] if world.quorate else world.peers.values()
+def _build_move_step(
+    state: EngineState, group: Group, source: str, target: str, now_ns: int, ignore: Container[str] = ()
+) -> PlanStep:
+    """Return a "move" step from `source` to `target`, or a "blocked" step with the reason.
+
+    `ignore` contains the blockers that the command itself removes.
+    """
+    code = state.find_blocker(target, group, now_ns, ignore)
+    if (
+        target == state.node_name
+        and not code
+        and source in state.peers
+        and state.peers[source].state(now_ns) is not PeerState.TWO_WAY
+    ):
+        code = Blocker.PEER_ONE_WAY
+    involved_peers = (
+        [state.peers[node] for node in (source, target) if node in state.peers]
+        if state.uses_majority
+        else state.peers.values()
     )
-    if not code and any(differs(peer, group) for peer in concerned):
-        code = Obstacle.DIFFERS  # no planned move of what the nodes define differently
-    if code in STANDBY and to != node:
+    if not code and any(definition_differs(peer, group) for peer in involved_peers):
+        code = Blocker.CONFIG_DIFFERS  # a planned move requires identical group definitions
+    if code in STANDBY_BLOCKERS and target != source:
         code = "target-standby"
     if code:
-        return Line("blocked", group.name, node, to, -1, code, (("node", to),))
-    return Line("move", group.name, node, to, outage_ns(group))
+        return PlanStep("blocked", group.name, source, target, -1, code, (("node", target),))
+    return PlanStep("move", group.name, source, target, estimate_outage_ns(group))
 
 
-def _homecoming(world: World, group: Group, now_ns: int, but: Container[str]) -> Line | None:
-    """What failback will do, or what still forbids it; None where it has nothing to do."""
-    home, at = world.home(group), whereabouts(world, group, now_ns)
-    if at in ("", home) or not world.config.goes_home(group.definition):
+def _build_failback_step(state: EngineState, group: Group, now_ns: int, ignore: Container[str]) -> PlanStep | None:
+    """Return the step for an automatic failback, which may be blocked; None if no failback is due."""
+    preferred_node, location = state.preferred_node(group), locate_group(state, group, now_ns)
+    if location in ("", preferred_node) or not state.config.has_auto_failback(group.definition):
         return None
-    way = _line(world, group, at, home, now_ns, but)
-    if way.kind == "move" and Obstacle.PEER_FAILED not in but and world.doubted(home, group):
-        return replace(way, kind="blocked", outage_ns=-1, code=DOUBTED, args=(("home", home),))
-    return replace(way, code="by-failback") if way.kind == "move" else way
+    step = _build_move_step(state, group, location, preferred_node, now_ns, ignore)
+    if (
+        step.kind == "move"
+        and Blocker.PEER_FAILED not in ignore
+        and state.has_failed_before_restart(preferred_node, group)
+    ):
+        return replace(
+            step, kind="blocked", outage_ns=-1, code=FAILBACK_FAILED_BEFORE_RESTART, args=(("home", preferred_node),)
+        )
+    return replace(step, code="by-failback") if step.kind == "move" else step
 
 
-def _with_related(world: World, made: Plan, now_ns: int) -> Plan:
-    """The same, and the groups that move since others do (hbcore/engine/policy/constraints.py)."""
-    moves = {line.subject: line.to for line in made.lines if line.kind == "move"}
-    if made.order.verb in (Verb.IF_OFF, Verb.FENCE) or not (moves and world.related.named):
-        return made
-    at = {name: whereabouts(world, group, now_ns) for name, group in world.groups.items()}
-    whole = made.order.verb in (Verb.STANDBY, Verb.SHUTDOWN) and made.order.scope == "all"
-    leaving = {made.order.node or world.me} if whole else set()
-    after = constraints.settled(
-        world.ranked, at | moves, moves, leaving,
-        lambda name, node: not world.cannot(node, world.groups[name], now_ns, RELATIONS),
-    )  # fmt: skip
-    lines, expect = list(made.lines), list(made.expect)
-    for name, to in after.items():
-        if name not in moves and to not in ("", at[name]):
-            way = _line(world, world.groups[name], at[name], to, now_ns, RELATIONS)
-            lines.append(replace(way, code="with-others") if way.kind == "move" else way)
-            expect += [(name, to)] if way.kind == "move" else []
-    return replace(made, lines=tuple(lines), expect=tuple(expect))
+def _add_constraint_moves(state: EngineState, plan: CommandPlan, now_ns: int) -> CommandPlan:
+    """Extend the plan with the moves that its own moves cause through `hbcore.engine.policy.constraints`."""
+    moves = {step.subject: step.to for step in plan.lines if step.kind == "move"}
+    if plan.order.verb in (CommandVerb.IF_OFF, CommandVerb.FENCE) or not (moves and state.constraint_index.referenced):
+        return plan
+    locations = {name: locate_group(state, group, now_ns) for name, group in state.groups.items()}
+    evacuates_node = plan.order.verb in (CommandVerb.STANDBY, CommandVerb.SHUTDOWN) and plan.order.scope == "all"
+    leaving = {plan.order.node or state.node_name} if evacuates_node else set()
+    predicted = constraints.predict_locations(
+        state.ranked_definitions,
+        locations | moves,
+        moves,
+        leaving,
+        lambda name, node: not state.find_blocker(node, state.groups[name], now_ns, CONSTRAINT_BLOCKERS),
+    )
+    steps, expected = list(plan.lines), list(plan.expect)
+    for name, target in predicted.items():
+        if name not in moves and target not in ("", locations[name]):
+            step = _build_move_step(state, state.groups[name], locations[name], target, now_ns, CONSTRAINT_BLOCKERS)
+            steps.append(replace(step, code="with-others") if step.kind == "move" else step)
+            expected += [(name, target)] if step.kind == "move" else []
+    return replace(plan, lines=tuple(steps), expect=tuple(expected))
 
 
-def _without_followers(groups: list[Group]) -> list[Group]:
-    """Without those that follow another one of them."""
+def _exclude_followers(groups: list[Group]) -> list[Group]:
+    """Omit the groups that follow another of the given groups through a `together` constraint."""
     names = {group.name for group in groups}
     return [group for group in groups if names.isdisjoint(group.definition.together)]
 
 
-def _groups(world: World, order: Order, node: str) -> list[Group]:
-    """The groups of a scope, from the viewpoint of `node` (heartbeat: local = its own, foreign = the others')."""
-    groups = list(world.groups.values())
-    if order.scope == "local":
-        return [g for g in groups if world.home(g) == node]
-    if order.scope in ("foreign", "failback"):
-        return [g for g in groups if world.home(g) != node]
+def _select_groups(state: EngineState, command: Command, node: str) -> list[Group]:
+    """Return the groups in the command's scope.
+
+    As in Linux-HA heartbeat, "local" groups prefer `node` and "foreign" groups prefer another node.
+    """
+    groups = list(state.groups.values())
+    if command.scope == "local":
+        return [group for group in groups if state.preferred_node(group) == node]
+    if command.scope in ("foreign", "failback"):
+        return [group for group in groups if state.preferred_node(group) != node]
     return groups
 
 
-def _elsewhere(world: World, group: Group, node: str, now_ns: int, but: Container[str] = ()) -> str:
-    """Where it would go if it left `node`: to the best placed that can take it, else to the best placed."""
-    others = world.free_first([one for one in world.rank(group) if one != node], group, now_ns)
-    return next((one for one in others if not world.cannot(one, group, now_ns, but)), others[0])
+def _choose_target(state: EngineState, group: Group, source: str, now_ns: int, ignore: Container[str] = ()) -> str:
+    """Return the best-ranked node other than `source` that can run the group or, if none can, the best-ranked one."""
+    candidates = state.sort_by_anti_affinity(
+        [node for node in state.rank_nodes(group) if node != source], group, now_ns
+    )
+    return next((node for node in candidates if not state.find_blocker(node, group, now_ns, ignore)), candidates[0])
 
 
-# -- the orders --------------------------------------------------------------------------------------------------------
+# -- Planners, one per command -----------------------------------------------------------------------------------------
 
 
-def _evacuate(world: World, groups: list[Group], node: str, now_ns: int) -> list[Line]:
-    """Plan moving `groups` off `node`. Raises Refused if one of them has nowhere to go."""
-    lines = [_line(world, group, node, _elsewhere(world, group, node, now_ns), now_ns) for group in groups]
-    for line in lines:
-        if line.kind == "blocked":
-            raise Refused("no-other-node", node=node, other=line.to, group=line.subject, why=line.code)
-    return lines
+def _build_evacuation_steps(state: EngineState, groups: list[Group], node: str, now_ns: int) -> list[PlanStep]:
+    """Return the steps that move `groups` off `node`. Raise CommandRefusedError if one of them has nowhere to go."""
+    steps = [
+        _build_move_step(state, group, node, _choose_target(state, group, node, now_ns), now_ns) for group in groups
+    ]
+    for step in steps:
+        if step.kind == "blocked":
+            raise CommandRefusedError("no-other-node", node=node, other=step.to, group=step.subject, why=step.code)
+    return steps
 
 
-def _shutdown(world: World, order: Order, now_ns: int) -> Plan:
+def _plan_shutdown(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
     """Plan stopping hbcored on this node. Unlike standby, this also removes the node's vote."""
-    me = world.me
-    forecast = _if_off(world, Order(Verb.IF_OFF, me), now_ns)
-    active = {
-        name: group for name, group in world.groups.items()
-        if world.wanted(name) and (group.phase is not Phase.IDLE or whereabouts(world, group, now_ns) != me)
-    }  # fmt: skip
-    lost = ", ".join(line.subject for line in forecast.lines if line.kind == "stop" and line.subject in active)
-    if lost and "majority-gone" in dict(forecast.warnings):
-        raise Refused("shutdown-loses-quorum", node=me, groups=lost)
-    here = _without_followers([group for group in active.values() if whereabouts(world, group, now_ns) == me])
-    lines = _evacuate(world, here, me, now_ns)
-    if lost:  # colocated groups that cannot follow
-        raise Refused("shutdown-stops-groups", node=me, groups=lost)
-    lines.append(Line("mode", me, me, "", -1, "mode-shutdown", (("node", me),)))
-    return Plan(order, tuple(lines), forecast.warnings)
+    node = state.node_name
+    forecast = _plan_node_loss(state, Command(CommandVerb.IF_OFF, node), now_ns)
+    active_groups = {
+        name: group
+        for name, group in state.groups.items()
+        if state.is_enabled(name) and (group.phase is not GroupPhase.IDLE or locate_group(state, group, now_ns) != node)
+    }
+    lost_groups = ", ".join(
+        step.subject for step in forecast.lines if step.kind == "stop" and step.subject in active_groups
+    )
+    if lost_groups and "majority-gone" in dict(forecast.warnings):
+        raise CommandRefusedError("shutdown-loses-quorum", node=node, groups=lost_groups)
+    local_groups = _exclude_followers(
+        [group for group in active_groups.values() if locate_group(state, group, now_ns) == node]
+    )
+    steps = _build_evacuation_steps(state, local_groups, node, now_ns)
+    if lost_groups:  # colocated groups that cannot follow
+        raise CommandRefusedError("shutdown-stops-groups", node=node, groups=lost_groups)
+    steps.append(PlanStep("mode", node, node, "", -1, "mode-shutdown", (("node", node),)))
+    return CommandPlan(command, tuple(steps), forecast.warnings)
 
 
-def _standby(world: World, order: Order, now_ns: int) -> Plan:
-    node = order.node or world.me
-    others = [one for one in world.config.runners if one != node]
-    active = [one for one in others if not world.standby(one)]
-    whole = order.scope == "all"
-    if whole and world.standby(node):
-        raise Refused("already-standby", node=node)
-    if whole and not active:
-        raise Refused("other-standby", node=node, other=", ".join(others))
-    here = _without_followers([g for g in _groups(world, order, node) if whereabouts(world, g, now_ns) == node])
-    lines = _evacuate(world, here, node, now_ns)
-    to = {line.subject: line.to for line in lines}
-    if node != world.me and world.peers[node].state(now_ns) is not Peer.TWO_WAY:
-        raise Refused("not-two-way", node=node)
-    if not whole and not here:
-        raise Refused("nothing-to-move", node=node, scope=order.scope)
-    if whole:
-        lines.append(Line("mode", node, node, "", -1, "mode-standby", (("node", node),)))
-        sets = [("mode", node, "standby", 0)]
+def _plan_standby(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
+    """Plan putting a node in standby. With a scope other than "all", only pin those groups to other nodes."""
+    node = command.node or state.node_name
+    other_nodes = [other for other in state.config.resource_nodes if other != node]
+    online_nodes = [other for other in other_nodes if not state.is_standby(other)]
+    all_groups = command.scope == "all"
+    if all_groups and state.is_standby(node):
+        raise CommandRefusedError("already-standby", node=node)
+    if all_groups and not online_nodes:
+        raise CommandRefusedError("other-standby", node=node, other=", ".join(other_nodes))
+    groups_to_move = _exclude_followers(
+        [group for group in _select_groups(state, command, node) if locate_group(state, group, now_ns) == node]
+    )
+    steps = _build_evacuation_steps(state, groups_to_move, node, now_ns)
+    targets = {step.subject: step.to for step in steps}
+    if node != state.node_name and state.peers[node].state(now_ns) is not PeerState.TWO_WAY:
+        raise CommandRefusedError("not-two-way", node=node)
+    if not all_groups and not groups_to_move:
+        raise CommandRefusedError("nothing-to-move", node=node, scope=command.scope)
+    if all_groups:
+        steps.append(PlanStep("mode", node, node, "", -1, "mode-standby", (("node", node),)))
+        overrides = [("mode", node, "standby", 0)]
         undo = f"hbctl online {node}"
     else:
-        sets = [("pin", g.name, to[g.name], world.unix_s(now_ns) + PIN_S) for g in here]
-        undo = _back(world, {g.name: node for g in here})
-    warnings: list[tuple[str, Args]] = []
-    if whole and len(active) == 1:
-        warnings.append(("no-backup-left", (("node", active[0]),)))
-    return Plan(order, tuple(lines), tuple(warnings), sets=tuple(sets), undo=undo,
-                expect=tuple(to.items()))  # fmt: skip
+        overrides = [
+            ("pin", group.name, targets[group.name], state.unix_s(now_ns) + PIN_DURATION_S) for group in groups_to_move
+        ]
+        undo = _build_undo_command(state, {group.name: node for group in groups_to_move})
+    warnings: list[tuple[str, MessageArgs]] = []
+    if all_groups and len(online_nodes) == 1:
+        warnings.append(("no-backup-left", (("node", online_nodes[0]),)))
+    return CommandPlan(
+        command, tuple(steps), tuple(warnings), sets=tuple(overrides), undo=undo, expect=tuple(targets.items())
+    )
 
 
-def _online(world: World, order: Order, now_ns: int) -> Plan:
-    node = order.node or world.me
-    if not world.standby(node):
-        raise Refused("not-standby", node=node)
-    lines = [Line("mode", node, node, "", -1, "mode-online", (("node", node),))]
-    expect = []
-    for group in world.groups.values():
-        if world.home(group) != node or world.pin(group.name) or group.definition.together:
+def _plan_online(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
+    """Plan ending a node's standby, including the failbacks that follow."""
+    node = command.node or state.node_name
+    if not state.is_standby(node):
+        raise CommandRefusedError("not-standby", node=node)
+    steps = [PlanStep("mode", node, node, "", -1, "mode-online", (("node", node),))]
+    expected = []
+    for group in state.groups.values():
+        if state.preferred_node(group) != node or state.pinned_node(group.name) or group.definition.together:
             continue
-        if way := _homecoming(world, group, now_ns, STANDBY):
-            lines.append(way)
-            expect += [(group.name, node)] if way.kind == "move" else []
-    return Plan(
-        order, tuple(lines), level=1, sets=(("mode", node, "", 0),), undo=f"hbctl standby {node}", expect=tuple(expect)
+        if step := _build_failback_step(state, group, now_ns, STANDBY_BLOCKERS):
+            steps.append(step)
+            expected += [(group.name, node)] if step.kind == "move" else []
+    return CommandPlan(
+        command,
+        tuple(steps),
+        level=1,
+        sets=(("mode", node, "", 0),),
+        undo=f"hbctl standby {node}",
+        expect=tuple(expected),
     )
 
 
-def _takeover(world: World, order: Order, now_ns: int) -> Plan:
-    """hb_takeover: bring groups here, to the node that is asked (or named)."""
-    node = order.node or world.me
-    scope = _groups(world, order, node)
-    if order.scope == "failback":  # heartbeat: what is at home here comes home
-        scope = [g for g in world.groups.values() if world.home(g) == node]
-    away = _without_followers([g for g in scope if whereabouts(world, g, now_ns) != node])
-    if not away:
-        raise Refused("all-here-already", node=node, scope=order.scope)
-    return _moves(world, order, away, node, now_ns)
+def _plan_takeover(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
+    """Plan moving groups to the named node (default: this node), as hb_takeover does."""
+    node = command.node or state.node_name
+    groups_in_scope = _select_groups(state, command, node)
+    if command.scope == "failback":  # as in hb_takeover: the groups that prefer this node
+        groups_in_scope = [group for group in state.groups.values() if state.preferred_node(group) == node]
+    groups_to_move = _exclude_followers(
+        [group for group in groups_in_scope if locate_group(state, group, now_ns) != node]
+    )
+    if not groups_to_move:
+        raise CommandRefusedError("all-here-already", node=node, scope=command.scope)
+    return _plan_pinned_moves(state, command, groups_to_move, node, now_ns)
 
 
-def _moves(world: World, order: Order, groups: list[Group], node: str, now_ns: int) -> Plan:
-    lines, sets, expect = [], [], []
+def _plan_pinned_moves(
+    state: EngineState, command: Command, groups: list[Group], target: str, now_ns: int
+) -> CommandPlan:
+    """Plan moving `groups` to `target` and pinning them there. Refuse only if all moves are blocked."""
+    steps, overrides, expected = [], [], []
     for group in groups:
-        line = _line(world, group, whereabouts(world, group, now_ns), node, now_ns)
-        lines.append(line)
-        if line.kind != "blocked":
-            sets.append(("pin", group.name, node, world.unix_s(now_ns) + PIN_S))
-            expect.append((group.name, node))
-    if not sets:
-        raise Refused("cannot-move", group=lines[0].subject, node=node, why=lines[0].code)
-    lines += [Line("rule", name, node, "", -1, "pin-for", (("hours", str(PIN_S // 3600)), ("node", node)))
-              for name, _ in expect]  # fmt: skip
-    undo = _back(world, {line.subject: line.node for line in lines if line.kind == "move"})
-    return Plan(order, tuple(lines), undo=undo, sets=tuple(sets), expect=tuple(expect))
+        step = _build_move_step(state, group, locate_group(state, group, now_ns), target, now_ns)
+        steps.append(step)
+        if step.kind != "blocked":
+            overrides.append(("pin", group.name, target, state.unix_s(now_ns) + PIN_DURATION_S))
+            expected.append((group.name, target))
+    if not overrides:
+        raise CommandRefusedError("cannot-move", group=steps[0].subject, node=target, why=steps[0].code)
+    steps += [
+        PlanStep("rule", name, target, "", -1, "pin-for", (("hours", str(PIN_DURATION_S // 3600)), ("node", target)))
+        for name, _ in expected
+    ]
+    undo = _build_undo_command(state, {step.subject: step.node for step in steps if step.kind == "move"})
+    return CommandPlan(command, tuple(steps), undo=undo, sets=tuple(overrides), expect=tuple(expected))
 
 
-def _back(world: World, was: Mapping[str, str]) -> str:
-    """The lines that bring groups back to where they were: at home without a pin. `was`: by group, "" = nowhere."""
-    home = {name: world.home(world.groups[name]) for name in was}
+def _build_undo_command(state: EngineState, previous_nodes: Mapping[str, str]) -> str:
+    """Return the hbctl commands, joined by "&&", that move groups back to `previous_nodes` (group name to node).
+
+    A group that was on its preferred node, or on no node (""), is cleared instead, so that no pin remains.
+    """
+    preferred_nodes = {name: state.preferred_node(state.groups[name]) for name in previous_nodes}
     return " && ".join(
-        f"hbctl group clear {name}" if node in ("", home[name]) else f"hbctl group move {name} {node}"
-        for name, node in was.items()
+        f"hbctl group clear {name}" if node in ("", preferred_nodes[name]) else f"hbctl group move {name} {node}"
+        for name, node in previous_nodes.items()
     )
 
 
-def _named(world: World, order: Order) -> Group:
-    group = world.groups.get(order.group)
+def _require_group(state: EngineState, command: Command) -> Group:
+    group = state.groups.get(command.group)
     if group is None:
-        raise Refused("no-such-group", group=order.group, known=", ".join(world.groups))
+        raise CommandRefusedError("no-such-group", group=command.group, known=", ".join(state.groups))
     return group
 
 
-def _group_move(world: World, order: Order, now_ns: int) -> Plan:
-    group = _named(world, order)
-    at = whereabouts(world, group, now_ns)
-    node = order.node or _elsewhere(world, group, at or world.home(group), now_ns)
-    if at == node:
-        raise Refused("already-there", group=group.name, node=node)
-    return _moves(world, order, [group], node, now_ns)
+def _plan_group_move(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
+    """Plan moving a group to the named node or, by default, to the best alternative."""
+    group = _require_group(state, command)
+    location = locate_group(state, group, now_ns)
+    target = command.node or _choose_target(state, group, location or state.preferred_node(group), now_ns)
+    if location == target:
+        raise CommandRefusedError("already-there", group=group.name, node=target)
+    return _plan_pinned_moves(state, command, [group], target, now_ns)
 
 
-def _group_start(world: World, order: Order, now_ns: int) -> Plan:
-    group = _named(world, order)
-    at = whereabouts(world, group, now_ns)
-    if group.waits:
-        return _take_now(world, order, group, now_ns)
-    if world.wanted(group.name):
-        return _start_again(world, order, group, at, now_ns)
-    told = world.quorate or world.peer.state(now_ns) is Peer.TWO_WAY
-    line = Line("start", group.name, at or world.home(group))
-    expect: tuple[tuple[str, str], ...] = ((group.name, line.node),)
-    if not told and at != world.me:
-        expect, theirs = (), world.peer.says_of(group.number)
-        if not at or theirs is None or theirs.state in (State.STOPPED, State.FAILED):
-            line = Line("start", group.name, world.me, code="start-if-free", args=(("other", world.peer.name),))
-    return Plan(order, (line,), level=1, sets=(("run", group.name, "", 0),),
-                undo=f"hbctl group stop {group.name}", expect=expect)  # fmt: skip
+def _plan_group_start(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
+    """Plan starting a group that is stopped, has failed, or is waiting for a delayed takeover."""
+    group = _require_group(state, command)
+    location = locate_group(state, group, now_ns)
+    if group.takeover_delayed:
+        return _plan_manual_takeover(state, command, group, now_ns)
+    if state.is_enabled(group.name):
+        return _plan_start_retry(state, command, group, location, now_ns)
+    can_replicate = state.uses_majority or state.peer.state(now_ns) is PeerState.TWO_WAY
+    step = PlanStep("start", group.name, location or state.preferred_node(group))
+    expected: tuple[tuple[str, str], ...] = ((group.name, step.node),)
+    if not can_replicate and location != state.node_name:
+        expected, report = (), state.peer.group_report(group.wire_id)
+        if not location or report is None or report.state in (GroupRunState.STOPPED, GroupRunState.FAILED):
+            step = PlanStep(
+                "start", group.name, state.node_name, code="start-if-free", args=(("other", state.peer.name),)
+            )
+    return CommandPlan(
+        command,
+        (step,),
+        level=1,
+        sets=(("run", group.name, "", 0),),
+        undo=f"hbctl group stop {group.name}",
+        expect=expected,
+    )
 
 
-def _take_now(world: World, order: Order, group: Group, now_ns: int) -> Plan:
-    """Of a group whose owner is lost, and that waits for an order or for its time, whether it was stopped or not."""
-    obstacles = {node: world.cannot(node, group, now_ns, ORDERED) for node in world.rank(group)}
-    able = [node for node, code in obstacles.items() if not code]
-    if not able:
-        node = world.me if world.me in obstacles else next(iter(obstacles))
-        raise Refused("cannot-move", group=group.name, node=node, why=obstacles[node])
-    line = Line("start", group.name, able[0])
-    sets = (("run", group.name, "", 0), ("reserved", group.name, able[0], 0))
-    return Plan(order, (line,), sets=sets, expect=((group.name, able[0]),))
+def _plan_manual_takeover(state: EngineState, command: Command, group: Group, now_ns: int) -> CommandPlan:
+    """Plan ending the wait of a delayed or manual takeover, even if an operator has stopped the group."""
+    blockers = {
+        node: state.find_blocker(node, group, now_ns, MANUAL_TAKEOVER_IGNORED_BLOCKERS)
+        for node in state.rank_nodes(group)
+    }
+    eligible_nodes = [node for node, code in blockers.items() if not code]
+    if not eligible_nodes:
+        node = state.node_name if state.node_name in blockers else next(iter(blockers))
+        raise CommandRefusedError("cannot-move", group=group.name, node=node, why=blockers[node])
+    step = PlanStep("start", group.name, eligible_nodes[0])
+    overrides = (("run", group.name, "", 0), ("reserved", group.name, eligible_nodes[0], 0))
+    return CommandPlan(command, (step,), sets=overrides, expect=((group.name, eligible_nodes[0]),))
 
 
-def _failed(group: Group) -> bool:
-    """A start failed on this node, in this life or an earlier one, and nobody cleared that."""
-    return group.sequence.failed or group.sequence.doubted
+def _has_failed_locally(group: Group) -> bool:
+    """Return whether this node has an uncleared start failure, from this incarnation or an earlier one."""
+    return group.lifecycle.failed or group.lifecycle.failed_before_restart
 
 
-def _start_again(world: World, order: Order, group: Group, at: str, now_ns: int) -> Plan:
-    """Of a group that nobody stopped: where it failed, the failures are forgotten, so that it is tried again."""
-    said = world.said_of(group)
-    blocked = group.phase is Phase.BLOCKED or any(theirs.state is State.BLOCKED for theirs in said.values())
-    if at and _is_at(world, group, at, now_ns):
-        raise Refused("runs-already", group=group.name, node=at)
-    if not blocked and not _failed(group) and not any(theirs.failed for theirs in said.values()):
-        raise Refused("not-stopped", group=group.name)
-    cleaned = _clear(world, replace(order, verb=Verb.CLEANUP), now_ns)
-    start = Line("start", group.name, at or world.home(group))
-    lines = cleaned.lines if start in cleaned.lines else (*cleaned.lines, start)
-    return replace(cleaned, order=order, lines=lines, expect=((group.name, start.node),))
+def _plan_start_retry(state: EngineState, command: Command, group: Group, location: str, now_ns: int) -> CommandPlan:
+    """Plan starting a group that no operator has stopped: clear its failures so that it is tried again."""
+    reports = state.peer_reports(group)
+    blocked = group.phase is GroupPhase.BLOCKED or any(
+        report.state is GroupRunState.BLOCKED for report in reports.values()
+    )
+    if location and _is_settled_on(state, group, location, now_ns):
+        raise CommandRefusedError("runs-already", group=group.name, node=location)
+    if not blocked and not _has_failed_locally(group) and not any(report.failed for report in reports.values()):
+        raise CommandRefusedError("not-stopped", group=group.name)
+    cleanup_plan = _plan_clear(state, replace(command, verb=CommandVerb.CLEANUP), now_ns)
+    start_step = PlanStep("start", group.name, location or state.preferred_node(group))
+    steps = cleanup_plan.lines if start_step in cleanup_plan.lines else (*cleanup_plan.lines, start_step)
+    return replace(cleanup_plan, order=command, lines=steps, expect=((group.name, start_step.node),))
 
 
-def _group_stop(world: World, order: Order, now_ns: int) -> Plan:
-    group = _named(world, order)
-    if not world.wanted(group.name):
-        raise Refused("already-stopped", group=group.name)
-    at = whereabouts(world, group, now_ns)
-    lines = [Line("stop", m.resource.name, at, "") for m in reversed(group.sequence.resources)]
-    expect: tuple[tuple[str, str], ...] = ((group.name, ""),)
-    warnings: list[tuple[str, Args]] = [("service-down", (("group", group.name),))]
-    unheard = [name for name, peer in world.peers.items() if peer.state(now_ns) is not Peer.TWO_WAY]
-    if unheard:
-        if at in unheard:
-            lines = [Line("rule", group.name, at, "", -1, "stop-when-heard", (("node", at),))]
-            expect = ()
-        elif group.light and not world.quorate:
-            warnings.append(("may-start-there", (("other", world.peer.name), ("group", group.name))))
-    return Plan(order, tuple(lines), tuple(warnings), level=3, sets=(("run", group.name, "stopped", 0),),
-                undo=f"hbctl group start {group.name}", expect=expect)  # fmt: skip
+def _plan_group_stop(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
+    """Plan stopping a group. If its holder is unreachable, the stop takes effect once communication resumes."""
+    group = _require_group(state, command)
+    if not state.is_enabled(group.name):
+        raise CommandRefusedError("already-stopped", group=group.name)
+    location = locate_group(state, group, now_ns)
+    steps = [PlanStep("stop", tracker.resource.name, location, "") for tracker in reversed(group.lifecycle.resources)]
+    expected: tuple[tuple[str, str], ...] = ((group.name, ""),)
+    warnings: list[tuple[str, MessageArgs]] = [("service-down", (("group", group.name),))]
+    unreachable = [name for name, peer in state.peers.items() if peer.state(now_ns) is not PeerState.TWO_WAY]
+    if unreachable:
+        if location in unreachable:
+            steps = [PlanStep("rule", group.name, location, "", -1, "stop-when-heard", (("node", location),))]
+            expected = ()
+        elif group.light and not state.uses_majority:
+            warnings.append(("may-start-there", (("other", state.peer.name), ("group", group.name))))
+    return CommandPlan(
+        command,
+        tuple(steps),
+        tuple(warnings),
+        level=3,
+        sets=(("run", group.name, "stopped", 0),),
+        undo=f"hbctl group start {group.name}",
+        expect=expected,
+    )
 
 
-def _clear(world: World, order: Order, now_ns: int) -> Plan:
-    """`group clear`, and `cleanup`, which lets the group stay where an operator moved it."""
-    group = _named(world, order)
-    lines = []
-    pinned = world.pin(group.name)
-    stays = order.verb is Verb.CLEANUP
-    if pinned and not stays:
-        lines.append(Line("rule", group.name, pinned, "", -1, "pin-goes", (("node", pinned),)))
-    said = world.said_of(group)
-    if _failed(group) or any(m.failures for m in group.sequence.resources):
-        lines.append(Line("rule", group.name, world.me, "", -1, "failures-go"))
-    for node, theirs in said.items():
-        if theirs.failed or theirs.state is State.BLOCKED:
-            lines.append(Line("rule", group.name, node, "", -1, "failures-go"))
+def _plan_clear(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
+    """Plan `group clear` or `cleanup`. Both reset failures; only `group clear` also removes the pin."""
+    group = _require_group(state, command)
+    steps = []
+    pinned_node = state.pinned_node(group.name)
+    keep_pin = command.verb is CommandVerb.CLEANUP
+    if pinned_node and not keep_pin:
+        steps.append(PlanStep("rule", group.name, pinned_node, "", -1, "pin-goes", (("node", pinned_node),)))
+    reports = state.peer_reports(group)
+    if _has_failed_locally(group) or any(m.failures for m in group.lifecycle.resources):
+        steps.append(PlanStep("rule", group.name, state.node_name, "", -1, "failures-go"))
+    for node, report in reports.items():
+        if report.failed or report.state is GroupRunState.BLOCKED:
+            steps.append(PlanStep("rule", group.name, node, "", -1, "failures-go"))
     if group.failback.manual:
-        lines.append(Line("rule", group.name, world.me, "", -1, "failback-again"))
-    if group.ballot.unlisted:
-        lines.append(Line("rule", group.name, world.me, "", -1, "unlisted-goes", (("node", group.ballot.unlisted),)))
-    home = world.home(group)
-    way = None if stays and (pinned or not lines) else _homecoming(world, group, now_ns, FAILED)
-    there = whereabouts(world, group, now_ns)
-    if stays and not lines and there in world.peers:  # its count is not in its beats
-        lines.append(Line("rule", group.name, there, "", -1, "failures-there-go", (("node", there),)))
-    if way is not None and (lines or way.kind == "move"):
-        lines.append(way)
-    failed = _failed(group) if home == world.me else home in said and said[home].failed
-    comes = way is not None and way.kind == "move" and not failed  # where it failed, it may fail again
-    expect = ((group.name, home),) if comes else ()
-    everywhere = group.sequence.failed and all(theirs.refuses for theirs in said.values())
-    if everywhere and way is None and world.wanted(group.name):  # then it is tried again
-        lines.append(Line("start", group.name, there or home))
-        expect = ((group.name, there or home),)
-    if not lines:
-        raise Refused("nothing-to-clean" if stays else "nothing-to-clear", group=group.name)
-    unpinned = () if stays else (("pin", group.name, "", 0),)
-    sets = (*unpinned, ("clear", group.name, "cleared", 0))
-    return Plan(order, tuple(lines), level=1, sets=sets, expect=expect)
+        steps.append(PlanStep("rule", group.name, state.node_name, "", -1, "failback-again"))
+    if group.ballot.unlisted_node:
+        steps.append(
+            PlanStep(
+                "rule", group.name, state.node_name, "", -1, "unlisted-goes", (("node", group.ballot.unlisted_node),)
+            )
+        )
+    preferred_node = state.preferred_node(group)
+    failback_step = (
+        None
+        if keep_pin and (pinned_node or not steps)
+        else _build_failback_step(state, group, now_ns, FAILURE_BLOCKERS)
+    )
+    location = locate_group(state, group, now_ns)
+    if keep_pin and not steps and location in state.peers:  # heartbeats omit the peer's failure counts
+        steps.append(PlanStep("rule", group.name, location, "", -1, "failures-there-go", (("node", location),)))
+    if failback_step is not None and (steps or failback_step.kind == "move"):
+        steps.append(failback_step)
+    failed_on_preferred = (
+        _has_failed_locally(group)
+        if preferred_node == state.node_name
+        else preferred_node in reports and reports[preferred_node].failed
+    )
+    # Do not wait for a start on a node where the group has failed: it may fail again.
+    expect_failback = failback_step is not None and failback_step.kind == "move" and not failed_on_preferred
+    expected = ((group.name, preferred_node),) if expect_failback else ()
+    failed_everywhere = group.lifecycle.failed and all(report.refuses_start for report in reports.values())
+    if failed_everywhere and failback_step is None and state.is_enabled(group.name):  # clearing triggers a retry
+        steps.append(PlanStep("start", group.name, location or preferred_node))
+        expected = ((group.name, location or preferred_node),)
+    if not steps:
+        raise CommandRefusedError("nothing-to-clean" if keep_pin else "nothing-to-clear", group=group.name)
+    unpin = () if keep_pin else (("pin", group.name, "", 0),)
+    overrides = (*unpin, ("clear", group.name, "cleared", 0))
+    return CommandPlan(command, tuple(steps), level=1, sets=overrides, expect=expected)
 
 
-def _fence(world: World, order: Order, now_ns: int) -> Plan:
-    """The operator's word that a node is off, or the order to have it switched off."""
-    if order.node not in world.peers:
-        raise Refused("fence-self" if order.node == world.me else "no-such-node", node=order.node)
-    if order.device:
-        return _switch_off(world, order, now_ns)
-    state = world.peers[order.node].state(now_ns)
-    if state is not Peer.LOST:
-        raise Refused("fence-heard", node=order.node, heard=state.value)
-    for group in world.groups.values():
-        if world.peer_macs and group.probing.vip(now_ns) is Vip.PEER:
-            raise Refused("fence-answers", node=order.node, group=group.name, ip=listed(group.probing.ips))
-    lines = [Line("mode", order.node, order.node, "", -1, "declared-off", (("node", order.node),))]
-    warnings: list[tuple[str, Args]] = [("fence-word", (("node", order.node),))]
-    if world.quorate:  # who starts the groups is the majority's affair
-        proof = str(world.present_life(world.peers[order.node], now_ns))
-        return Plan(order, tuple(lines), tuple(warnings), level=4, sets=(("off", order.node, proof, 0),))
-    expect = []
-    for group in world.groups.values():
-        if not group.owner:
-            code = world.cannot_here(group, now_ns)
+def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
+    """Plan fencing a node with its device, or accepting the operator's confirmation that it is off."""
+    if command.node not in state.peers:
+        raise CommandRefusedError(
+            "fence-self" if command.node == state.node_name else "no-such-node", node=command.node
+        )
+    if command.device:
+        return _plan_power_off(state, command, now_ns)
+    peer_state = state.peers[command.node].state(now_ns)
+    if peer_state is not PeerState.LOST:
+        raise CommandRefusedError("fence-heard", node=command.node, heard=peer_state.value)
+    for group in state.groups.values():
+        if state.peer_macs and group.address_probe.address_status(now_ns) is VipStatus.PEER:
+            raise CommandRefusedError(
+                "fence-answers", node=command.node, group=group.name, ip=abbreviate_names(group.address_probe.ips)
+            )
+    steps = [PlanStep("mode", command.node, command.node, "", -1, "declared-off", (("node", command.node),))]
+    warnings: list[tuple[str, MessageArgs]] = [("fence-word", (("node", command.node),))]
+    if state.uses_majority:  # the vote decides where the groups start
+        incarnation = str(state.current_incarnation(state.peers[command.node], now_ns))
+        return CommandPlan(
+            command, tuple(steps), tuple(warnings), level=4, sets=(("off", command.node, incarnation, 0),)
+        )
+    expected = []
+    for group in state.groups.values():
+        if not group.is_owner:
+            code = state.find_local_blocker(group, now_ns)
             kind = "blocked" if code else "start"
-            lines.append(Line(kind, group.name, world.me, "", -1, code, (("node", world.me),)))
+            steps.append(PlanStep(kind, group.name, state.node_name, "", -1, code, (("node", state.node_name),)))
             if not code:
-                expect.append((group.name, world.me))
-    waits = [g for g in world.groups.values() if g.probing.machine and not (g.light and g.definition.addresses)]
-    warnings += [("fence-machine", (("node", order.node), ("group", group.name))) for group in waits]
-    return Plan(order, tuple(lines), tuple(warnings), level=4, expect=tuple(expect))
+                expected.append((group.name, state.node_name))
+    waiting_groups = [
+        group
+        for group in state.groups.values()
+        if group.address_probe.peer_host_answered and not (group.light and group.definition.addresses)
+    ]
+    warnings += [("fence-machine", (("node", command.node), ("group", group.name))) for group in waiting_groups]
+    return CommandPlan(command, tuple(steps), tuple(warnings), level=4, expect=tuple(expected))
 
 
-def _switch_off(world: World, order: Order, now_ns: int) -> Plan:
-    """Whether the node is heard or not."""
-    if order.node not in world.config.fenceable:
-        raise Refused("fence-no-device", node=order.node)
-    if world.peers[order.node].shot.begun_ns:
-        raise Refused("fence-begun", node=order.node)
-    off = Line("mode", order.node, order.node, "", -1, "switched-off", (("node", order.node),))
-    after = _if_off(world, order, now_ns)
-    expect = tuple((line.subject, line.to) for line in after.lines if line.kind == "move")
-    return replace(after, lines=(off, *after.lines), level=4, expect=expect)
+def _plan_power_off(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
+    """Plan fencing a node with its device, whether or not the node is reachable."""
+    if command.node not in state.config.fenceable_nodes:
+        raise CommandRefusedError("fence-no-device", node=command.node)
+    if state.peers[command.node].fence_attempt.started_ns:
+        raise CommandRefusedError("fence-begun", node=command.node)
+    power_off_step = PlanStep("mode", command.node, command.node, "", -1, "switched-off", (("node", command.node),))
+    forecast = _plan_node_loss(state, command, now_ns)
+    expected = tuple((step.subject, step.to) for step in forecast.lines if step.kind == "move")
+    return replace(forecast, lines=(power_off_step, *forecast.lines), level=4, expect=expected)
 
 
-def _if_off(world: World, order: Order, now_ns: int) -> Plan:
-    return if_off(
-        world, order, now_ns, lambda group: whereabouts(world, group, now_ns),
-        lambda group, node: world.cannot(node, group, now_ns, RELATIONS),
-    )  # fmt: skip
+def _plan_node_loss(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
+    return forecast_node_loss(
+        state,
+        command,
+        now_ns,
+        lambda group: locate_group(state, group, now_ns),
+        lambda group, node: state.find_blocker(node, group, now_ns, CONSTRAINT_BLOCKERS),
+    )
 
 
-def _group_inherit(world: World, order: Order, now_ns: int) -> Plan:
-    """For a name that the files are about to have: what operators said of a former group of that name is forgotten, and
-    what they said of `other`, which gets this name, goes on.
+def _plan_group_inherit(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
+    """Prepare the overrides for a group name that is about to be added to the configuration.
+
+    Any stop or pin left by an earlier group of that name is removed. If the group is being renamed from
+    `command.other`, it inherits the stop and pin of its old name.
     """
-    if order.group in world.groups:
-        raise Refused("group-is-there", group=order.group)
-    if not is_name(order.group):
-        raise Refused("bad-group-name", group=order.group[:MAX_NAME])
-    if len(world.book.all()) >= MAX_KEPT:
-        raise Refused("too-many-rules", most=str(MAX_KEPT))
-    sets = []
+    if command.group in state.groups:
+        raise CommandRefusedError("group-is-there", group=command.group)
+    if not is_valid_name(command.group):
+        raise CommandRefusedError("bad-group-name", group=command.group[:MAX_NAME])
+    if len(state.overrides.all()) >= MAX_STORED_OVERRIDES:
+        raise CommandRefusedError("too-many-rules", most=str(MAX_STORED_OVERRIDES))
+    overrides = []
     for kind in ("run", "pin"):
-        old = world.book.get(kind, order.other) if order.other else None
-        value, expires_s = (old.value, old.expires_s) if old is not None else ("", 0)
-        if value != world.book.value(kind, order.group):
-            sets.append((kind, order.group, value, expires_s))
-    if not sets:
-        raise Refused("nothing-to-inherit", group=order.group)
-    return Plan(order, level=1, sets=tuple(sets))
+        inherited = state.overrides.get(kind, command.other) if command.other else None
+        value, expires_s = (inherited.value, inherited.expires_s) if inherited is not None else ("", 0)
+        if value != state.overrides.value(kind, command.group):
+            overrides.append((kind, command.group, value, expires_s))
+    if not overrides:
+        raise CommandRefusedError("nothing-to-inherit", group=command.group)
+    return CommandPlan(command, level=1, sets=tuple(overrides))
 
 
-PLANS: dict[Verb, Callable[[World, Order, int], Plan]] = {
-    Verb.STANDBY: _standby,
-    Verb.ONLINE: _online,
-    Verb.TAKEOVER: _takeover,
-    Verb.MOVE: _group_move,
-    Verb.START: _group_start,
-    Verb.STOP: _group_stop,
-    Verb.CLEAR: _clear,
-    Verb.INHERIT: _group_inherit,
-    Verb.CLEANUP: _clear,
-    Verb.FENCE: _fence,
-    Verb.IF_OFF: _if_off,
-    Verb.SHUTDOWN: _shutdown,
+PLANNERS: dict[CommandVerb, Callable[[EngineState, Command, int], CommandPlan]] = {
+    CommandVerb.STANDBY: _plan_standby,
+    CommandVerb.ONLINE: _plan_online,
+    CommandVerb.TAKEOVER: _plan_takeover,
+    CommandVerb.MOVE: _plan_group_move,
+    CommandVerb.START: _plan_group_start,
+    CommandVerb.STOP: _plan_group_stop,
+    CommandVerb.CLEAR: _plan_clear,
+    CommandVerb.INHERIT: _plan_group_inherit,
+    CommandVerb.CLEANUP: _plan_clear,
+    CommandVerb.FENCE: _plan_fence,
+    CommandVerb.IF_OFF: _plan_node_loss,
+    CommandVerb.SHUTDOWN: _plan_shutdown,
 }

@@ -1,89 +1,140 @@
-"""What would follow if nodes lost their power: where each group would go, and whether a majority would be left.
+"""Forecast the effect of nodes losing power: where each group would run, and whether quorum would remain.
 
-Owns that forecast. Invariant: it changes nothing. Must not know how a takeover is made.
+A forecast does not change the engine's state.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
-from hbcore.engine.groups.blockers import Obstacle
+from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.policy import constraints
-from hbcore.engine.policy.two_node_table import Peer
-from hbcore.engine.state import World
-from hbcore.model.commands import Args, Line, Order, Plan
-from hbcore.model.config import BY_ORDER
-from hbcore.model.heartbeat import State
-from hbcore.model.timing import RESET_NS
+from hbcore.engine.policy.two_node_table import PeerState
+from hbcore.engine.state import EngineState
+from hbcore.model.commands import Command, CommandPlan, MessageArgs, PlanStep
+from hbcore.model.config import MANUAL_TAKEOVER
+from hbcore.model.heartbeat import GroupRunState
+from hbcore.model.timing import WATCHDOG_RESET_NS
 
-Cannot = Callable[[Group, str], str]  # code of what keeps the group from running on a node, "" = nothing
-
-
-def if_off(world: World, order: Order, now_ns: int, at: Callable[[Group], str], cannot: Cannot) -> Plan:
-    """`at`: where a group is now, "" = nowhere."""
-    lost = dict.fromkeys((order.node or world.me, *order.also))
-    there = [world.me, *(peer.name for peer in world.peers.values() if peer.state(now_ns) is Peer.TWO_WAY)]
-    left = [node for node in there if node not in lost]
-    decides = len(left) >= world.majority if world.quorate else bool(left)
-    now = {name: at(group) for name, group in world.groups.items()}
-    after = constraints.settled(
-        world.ranked, now, (), lost,
-        lambda name, node: node in left and not cannot(world.groups[name], node),
-    )  # fmt: skip
-    lines = [
-        line for name, group in world.groups.items()
-        for line in _line(world, group, now[name], after[name], left, decides and _can_elect(world, group, left))
-    ]  # fmt: skip
-    return Plan(order, tuple(lines), (_votes(world, left, decides),), level=0)
+# Maps (group, node) to the code of the blocker that prevents the group from running there; "" if there is none.
+BlockerLookup = Callable[[Group, str], str]
 
 
-def _can_elect(world: World, group: Group, left: list[str]) -> bool:
-    """True if enough of the remaining nodes can vote for the group. A node votes only after a conclusive probe."""
-    if not world.quorate:
+def forecast_node_loss(
+    state: EngineState, command: Command, now_ns: int, locate: Callable[[Group], str], find_blocker: BlockerLookup
+) -> CommandPlan:
+    """Forecast the simultaneous failure of one or more nodes.
+
+    Peers without two-way communication do not count as survivors.
+
+    Args:
+        state: The engine's state.
+        command: Names the failed nodes in `node` (default: this node) and `also`.
+        now_ns: The current engine time.
+        locate: Returns the node that holds a group now, or "" if none does.
+        find_blocker: Returns the reason why a group cannot run on a node.
+
+    Returns:
+        A plan with the steps of the affected groups and one warning about the remaining redundancy.
+    """
+    lost_nodes = dict.fromkeys((command.node or state.node_name, *command.also))
+    reachable = [
+        state.node_name,
+        *(peer.name for peer in state.peers.values() if peer.state(now_ns) is PeerState.TWO_WAY),
+    ]
+    survivors = [node for node in reachable if node not in lost_nodes]
+    can_decide = len(survivors) >= state.majority if state.uses_majority else bool(survivors)
+    locations = {name: locate(group) for name, group in state.groups.items()}
+    predicted = constraints.predict_locations(
+        state.ranked_definitions,
+        locations,
+        (),
+        lost_nodes,
+        lambda name, node: node in survivors and not find_blocker(state.groups[name], node),
+    )
+    steps = [
+        step
+        for name, group in state.groups.items()
+        for step in _forecast_group(
+            state,
+            group,
+            locations[name],
+            predicted[name],
+            survivors,
+            can_decide and _can_elect(state, group, survivors),
+        )
+    ]
+    return CommandPlan(command, tuple(steps), (_build_redundancy_warning(state, survivors, can_decide),), level=0)
+
+
+def _can_elect(state: EngineState, group: Group, survivors: list[str]) -> bool:
+    """Return whether enough survivors can vote for the group. A node votes only after a conclusive probe."""
+    if not state.uses_majority:
         return True
-    states = {node: theirs.state for node, theirs in world.said_of(group).items()} | {world.me: group.sequence.state}
-    return sum(states.get(node, State.UNKNOWN) is not State.UNKNOWN for node in left) >= world.majority
+    run_states = {node: report.state for node, report in state.peer_reports(group).items()} | {
+        state.node_name: group.lifecycle.run_state
+    }
+    return (
+        sum(run_states.get(node, GroupRunState.UNKNOWN) is not GroupRunState.UNKNOWN for node in survivors)
+        >= state.majority
+    )
 
 
-def _votes(world: World, left: list[str], decides: bool) -> tuple[str, Args]:
-    if world.quorate:
-        args = (("left", str(len(left))), ("votes", str(len(world.config.nodes))), ("majority", str(world.majority)))
-        return "majority-left" if decides else "majority-gone", args
-    return ("no-backup-left", (("node", left[0]),)) if left else ("nobody-left", ())
+def _build_redundancy_warning(state: EngineState, survivors: list[str], can_decide: bool) -> tuple[str, MessageArgs]:
+    """Return the message that says whether quorum would remain or, in two-node mode, which node would."""
+    if state.uses_majority:
+        args = (
+            ("left", str(len(survivors))),
+            ("votes", str(len(state.config.nodes))),
+            ("majority", str(state.majority)),
+        )
+        return "majority-left" if can_decide else "majority-gone", args
+    return ("no-backup-left", (("node", survivors[0]),)) if survivors else ("nobody-left", ())
 
 
-def _line(world: World, group: Group, at: str, to: str, left: list[str], decides: bool) -> Iterator[Line]:
-    """Nothing of a group that goes on where it is. `to`: where it will run, "" = nowhere."""
-    if at in left and decides and to != at:
-        yield Line("move", group.name, at, to, code="with-others")
-    if not at or (at in left and (decides or not (group.light or _watched(world, at, group)))):
+def _forecast_group(
+    state: EngineState, group: Group, source: str, target: str, survivors: list[str], can_decide: bool
+) -> Iterator[PlanStep]:
+    """Yield the forecast for one group; nothing if it is not running or is unaffected.
+
+    `source` is its current node and `target` its predicted node; "" means none. `can_decide` is true if the survivors
+    can choose an owner for it.
+    """
+    if source in survivors and can_decide and target != source:
+        yield PlanStep("move", group.name, source, target, code="with-others")
+    # Without quorum, an exclusive group keeps running on a survivor unless a watchdog is armed there.
+    if not source or (
+        source in survivors and (can_decide or not (group.light or _is_watchdog_armed(state, source, group)))
+    ):
         return
-    if not decides or not to:
-        yield Line("stop", group.name, at, code="" if not decides else "no-node-left")
+    if not can_decide or not target:
+        yield PlanStep("stop", group.name, source, code="" if not can_decide else "no-node-left")
         return
-    if group.definition.takeover_ns:
-        code = Obstacle.RESERVED if group.definition.takeover_ns == BY_ORDER else "takeover-in-time"
-        yield Line("blocked", group.name, at, to, code=code, args=(("node", to),))
+    if group.definition.takeover_delay_ns:
+        code = Blocker.TAKEOVER_DELAYED if group.definition.takeover_delay_ns == MANUAL_TAKEOVER else "takeover-in-time"
+        yield PlanStep("blocked", group.name, source, target, code=code, args=(("node", target),))
         return
-    deadtime_ns = world.lease.deadtime_ns
+    deadtime_ns = state.lease.deadtime_ns
     if group.light:
-        yield Line("move", group.name, at, to, deadtime_ns)
-    elif at in world.config.fenceable:
-        yield Line("move", group.name, at, to, code="after-device", args=(("node", at),))
-    elif not world.quorate:
-        yield Line("move", group.name, at, to, deadtime_ns, "after-silence", (("node", at),))
-    elif _watched(world, at, group):
-        yield Line("move", group.name, at, to, deadtime_ns + RESET_NS, "after-watchdog", (("node", at),))
+        yield PlanStep("move", group.name, source, target, deadtime_ns)
+    elif source in state.config.fenceable_nodes:
+        yield PlanStep("move", group.name, source, target, code="after-device", args=(("node", source),))
+    elif not state.uses_majority:
+        yield PlanStep("move", group.name, source, target, deadtime_ns, "after-silence", (("node", source),))
+    elif _is_watchdog_armed(state, source, group):
+        yield PlanStep(
+            "move", group.name, source, target, deadtime_ns + WATCHDOG_RESET_NS, "after-watchdog", (("node", source),)
+        )
     else:
-        yield Line("blocked", group.name, at, to, code="waits-for-proof", args=(("vote", at),))
+        yield PlanStep("blocked", group.name, source, target, code="waits-for-proof", args=(("vote", source),))
 
 
-def _watched(world: World, node: str, group: Group) -> bool:
-    """That machine's watchdog restarts it where a heavy group runs without a majority."""
-    if not world.quorate or group.light:
+def _is_watchdog_armed(state: EngineState, node: str, group: Group) -> bool:
+    """Return whether a watchdog would reset `node` if it ran this exclusive group without quorum."""
+    if not state.uses_majority or group.light:
         return False
-    if node == world.me:
-        return not world.pulse.watchdog
-    theirs = world.peers[node].says_of(group.number)
-    return theirs is not None and theirs.armed
+    if node == state.node_name:
+        return not state.pulse.watchdog_error
+    report = state.peers[node].group_report(group.wire_id)
+    return report is not None and report.armed

@@ -1,1 +1,21 @@
-"""Rules that decide where a group runs: two-node table, majority voting, placement, constraints, fencing."""
+"""Policy: the rules that decide where a resource group runs.
+
+The engine passes its `EngineState`, a group and the current time to these modules. They update ownership and votes, and
+tell the group's lifecycle to start or stop. They perform no I/O; the engine turns the new state into effects.
+
+Ownership is decided in one of two modes, each with an `evaluate_group` entry point:
+
+* `two_node` executes the decision table in `two_node_table`. `ownership_transfer` moves ownership between the nodes.
+* `majority` decides by vote. It applies to three or more nodes, and to two nodes with `quorum: majority`.
+
+The other modules serve both modes:
+
+* `placement` tells an owner where its group should run.
+* `constraints` evaluates `together`, `after` and `apart`.
+* `delayed_takeover` reserves a group for its lost owner.
+* `fencing` decides when to power off a lost node.
+* `reconfiguration` decides when a new node list may be loaded.
+* `protection_gaps` lists the faults that a group is not protected against.
+
+The rules are specified in docs/internals/safety.md, which the code cites by section ("safety.md 4").
+"""

@@ -1,12 +1,11 @@
-"""What other groups have to say about where a group may run.
+"""Colocation, ordering and anti-colocation constraints between groups.
 
-    together: it runs on the node where that one runs, and waits until it does
-    after:    it starts once that one runs, on any node, and goes on if that one stops later
-    apart:    it does not run on that one's node while another node can take it
+    together: The group runs on the same node as the other group, and waits until that group runs.
+    after:    The group starts once the other group runs on any node. It keeps running if that group stops later.
+    apart:    The group avoids the other group's node as long as another node can run it.
 
-Of two groups that keep apart only the later one in haresources moves away from the other. Owns these rules. Invariant:
-pure; a group that runs is never stopped for a relation, only moved to a node that can take it. Must not know how it is
-found out where groups run.
+Of two groups that must stay apart, only the one listed later in haresources moves. A constraint never stops a running
+group; it only moves the group to a node that can run it. All functions are pure: the caller supplies the locations.
 """
 
 from __future__ import annotations
@@ -15,74 +14,107 @@ from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
-from hbcore.engine.groups.blockers import Obstacle
+from hbcore.engine.groups.blockers import Blocker
 from hbcore.model.config import GroupDef
 
 
-class Related(Struct, frozen=True):
-    """`apart`: as `mutual`. `named`: groups that others follow, keep apart from or wait for."""
+class ConstraintIndex(Struct, frozen=True):
+    """Lookup tables derived from the constraints of all groups.
+
+    Attributes:
+        apart: The result of `symmetric_apart`.
+        referenced: Names of the groups whose location affects another group.
+    """
 
     apart: dict[str, tuple[str, ...]]
-    named: tuple[str, ...]
+    referenced: tuple[str, ...]
 
     @classmethod
-    def of(cls, groups: Sequence[GroupDef]) -> Related:
-        apart = mutual(groups)
-        return cls(apart, tuple({name for group in groups for name in (*group.related, *apart[group.name])}))
+    def from_groups(cls, groups: Sequence[GroupDef]) -> ConstraintIndex:
+        apart = symmetric_apart(groups)
+        return cls(apart, tuple({name for group in groups for name in (*group.related_groups, *apart[group.name])}))
 
 
-def mutual(groups: Sequence[GroupDef]) -> dict[str, tuple[str, ...]]:
-    """By group, all that keep apart from it or it from them."""
-    return {one.name: (*one.apart, *(other.name for other in groups if one.name in other.apart)) for one in groups}
+def symmetric_apart(groups: Sequence[GroupDef]) -> dict[str, tuple[str, ...]]:
+    """Map each group name to the groups that it must stay apart from, whichever side declares the constraint."""
+    return {
+        group.name: (*group.apart, *(other.name for other in groups if group.name in other.apart)) for group in groups
+    }
 
 
-def obstacles(group: GroupDef, node: str, at: Callable[[str], str], able: Callable[[str], bool]) -> Iterator[Obstacle]:
-    """What keeps the group from this node. `at`: where another group runs, "" = nowhere. `able`: whether nothing but
-    relations keeps the group from a node.
+def find_blockers(
+    group: GroupDef, node: str, location_of: Callable[[str], str], can_run_on: Callable[[str], bool]
+) -> Iterator[Blocker]:
+    """Yield the constraints that keep the group from running on `node`.
+
+    Args:
+        group: The group to place.
+        node: The node to check.
+        location_of: Returns the node on which the named group runs, or "" if it is not running.
+        can_run_on: Returns True if the group could run on the given node, ignoring constraints.
     """
-    if any(not at(other) for other in group.after):
-        yield Obstacle.AFTER
-    if any(at(other) != node for other in group.together):
-        yield Obstacle.TOGETHER
-    taken = {at(other) for other in group.apart}
-    if node in taken:
-        free = [one for one in group.prefer if one not in taken and all(at(other) == one for other in group.together)]
-        if any(able(one) for one in free):
-            yield Obstacle.APART
+    if any(not location_of(other) for other in group.after):
+        yield Blocker.AFTER
+    if any(location_of(other) != node for other in group.together):
+        yield Blocker.TOGETHER
+    occupied = {location_of(other) for other in group.apart}
+    if node in occupied:
+        alternatives = [
+            candidate
+            for candidate in group.prefer
+            if candidate not in occupied and all(location_of(other) == candidate for other in group.together)
+        ]
+        if any(can_run_on(candidate) for candidate in alternatives):
+            yield Blocker.APART
 
 
-def settled(
-    groups: Sequence[GroupDef], at: Mapping[str, str], placed: Container[str], leaving: Container[str],
-    able: Callable[[str, str], bool],
-) -> dict[str, str]:  # fmt: skip
-    """Where each group will run, "" = nowhere. `groups`: with `prefer` in the order that holds now. `at`: where each
-    runs, or was just sent to; those of `placed` stay there. `leaving`: nodes that no group stays on. `able`: whether a
-    group, by name, can run on a node.
+def predict_locations(
+    groups: Sequence[GroupDef],
+    locations: Mapping[str, str],
+    fixed: Container[str],
+    evacuated: Container[str],
+    can_run: Callable[[str, str], bool],
+) -> dict[str, str]:
+    """Predict where each group runs once all moves caused by constraints have finished.
+
+    Args:
+        groups: All groups, with `prefer` in the order currently in effect.
+        locations: The node on which each group runs or to which it is being moved; "" if it is not running.
+        fixed: Names of the groups that stay at their entry in `locations`.
+        evacuated: Nodes that all groups must leave.
+        can_run: Takes a group name and a node, and returns True if the group can run there.
+
+    Returns:
+        The node for each group name; "" if the group will not run.
     """
-    now, apart = dict(at), mutual(groups)
+    predicted, apart = dict(locations), symmetric_apart(groups)
     for _ in groups:
-        before = dict(now)
+        previous = dict(predicted)
         for group in groups:
-            if group.name not in placed:
-                now[group.name] = _next(group, now, apart[group.name], leaving, able)
-        if now == before:
+            if group.name not in fixed:
+                predicted[group.name] = _next_location(group, predicted, apart[group.name], evacuated, can_run)
+        if predicted == previous:
             break
-    return now
+    return predicted
 
 
-def _next(
-    group: GroupDef, now: Mapping[str, str], apart: Sequence[str], leaving: Container[str],
-    able: Callable[[str, str], bool],
-) -> str:  # fmt: skip
-    here = now[group.name] if now[group.name] not in leaving else ""
-    if not now[group.name]:
+def _next_location(
+    group: GroupDef,
+    locations: Mapping[str, str],
+    apart: Sequence[str],
+    evacuated: Container[str],
+    can_run: Callable[[str, str], bool],
+) -> str:
+    """Return the node that the group moves to or stays on, given the locations of the other groups."""
+    current = locations[group.name] if locations[group.name] not in evacuated else ""
+    if not locations[group.name]:
         return ""
     if group.together:
-        there = now[group.together[0]]
-        return there if there and able(group.name, there) else here
-    if here and here not in {now[other] for other in group.apart}:
-        return here
-    taken = {now[other] for other in apart}
-    options = [node for node in group.prefer if node not in leaving and able(group.name, node)]
-    free = [node for node in options if node not in taken]
-    return next(iter([*free, here, *options] if here else [*free, *options]), "")
+        target = locations[group.together[0]]
+        return target if target and can_run(group.name, target) else current
+    if current and current not in {locations[other] for other in group.apart}:
+        return current
+    occupied = {locations[other] for other in apart}
+    candidates = [node for node in group.prefer if node not in evacuated and can_run(group.name, node)]
+    unoccupied = [node for node in candidates if node not in occupied]
+    return next(iter([*unoccupied, current, *candidates] if current else [*unoccupied, *candidates]), "")

@@ -1,73 +1,89 @@
-"""A group whose owner is lost, and that is taken over only by an order or after a time (`takeover` in hbcore.yaml).
+"""Delayed and manual takeover (`takeover` in hbcore.yaml).
 
-Owns whether this node has to wait, and the rule "reserved" of the book: the one node that may run the group for now.
-The rule tells nodes that come later, and outlives restarts. Must not know how a group is claimed: to a claim the
-waiting is an obstacle like others.
+When the owner of such a group is lost, the group is reserved for it until the delay has passed or an operator orders
+the takeover. The reservation is an override that names the only node allowed to run the group, so it survives restarts
+and reaches nodes that join later. The code that claims groups sees it as an ordinary blocker.
 """
 
 from __future__ import annotations
 
 from hbcore.engine.groups.group import Group
-from hbcore.engine.policy.two_node_table import Peer
-from hbcore.engine.state import World
-from hbcore.model.config import BY_ORDER, SECOND
-from hbcore.model.heartbeat import Stand
+from hbcore.engine.policy.two_node_table import PeerState
+from hbcore.engine.state import EngineState
+from hbcore.model.config import MANUAL_TAKEOVER, SECOND
+from hbcore.model.heartbeat import OwnershipState
 
-RULE = "reserved"
-STEADY_DEADTIMES = 2  # who alone does not hear the owner makes no rule: meanwhile another node runs the group
-
-
-def watch(world: World, group: Group, now_ns: int) -> None:
-    """Find out whether this node has to wait; the next owner ends that for all."""
-    reserved = world.book.value(RULE, group.name)
-    if group.owner or not group.definition.takeover_ns:
-        group.waits = False
-        if reserved:
-            world.book.put(RULE, group.name, "", now_s=world.unix_s(now_ns), by=world.me)
-        return
-    lost = lost_owner(world, group, now_ns)
-    until_s = open_from_s(world, group)
-    group.waits = reserved != world.me and bool(reserved or lost) and not 0 < until_s <= world.unix_s(now_ns)
-    if lost and not reserved and _is_steady(world, group, lost, now_ns):
-        world.book.put(RULE, group.name, lost, now_s=world.unix_s(now_ns), by=world.me)
-        group.notes.add("takeover-waits", "error", "failure", peer=lost)
+RESERVED_OVERRIDE = "reserved"
+# Wait before reserving: if only this node has lost contact with the owner, the group is still running.
+RESERVE_AFTER_DEADTIMES = 2
 
 
-def may_be_reserved(world: World, group: Group, now_ns: int) -> bool:
-    """A daemon that has just started does not know who had the group. Another node does, and makes the rule soon."""
-    if not group.definition.takeover_ns or world.book.value(RULE, group.name):
-        return False
-    began_ns = max(peer.began_ns for peer in world.peers.values())
-    return now_ns - began_ns < (STEADY_DEADTIMES + 1) * world.lease.deadtime_ns
+def update_reservation(state: EngineState, group: Group, now_ns: int) -> None:
+    """Update `group.takeover_delayed`, and create or clear the reservation.
 
-
-def open_from_s(world: World, group: Group) -> int:
-    """Unix time from which every node may take it; 0 = not known yet, or never without an order."""
-    rule, takeover_ns = world.book.get(RULE, group.name), group.definition.takeover_ns
-    return rule.at_s + takeover_ns // SECOND if rule is not None and rule.value and takeover_ns != BY_ORDER else 0
-
-
-def lost_owner(world: World, group: Group, now_ns: int) -> str:
-    """The silent node that had the group last; "" = none. Each owner has a higher epoch than the one before. Of a pair,
-    a node that restarted alone knows from its disk that the right was the other's.
+    The next owner clears the reservation for the whole cluster.
     """
-    said = world.said_of(group)
-    newest = max([group.right.epoch, *(theirs.epoch for theirs in said.values())])
-    for name, peer in world.peers.items():
-        if name in said:
-            had = said[name].stand is Stand.HOLDS and said[name].epoch == newest
+    reserved_for = state.overrides.value(RESERVED_OVERRIDE, group.name)
+    if group.is_owner or not group.definition.takeover_delay_ns:
+        group.takeover_delayed = False
+        if reserved_for:
+            state.overrides.put(RESERVED_OVERRIDE, group.name, "", now_s=state.unix_s(now_ns), by=state.node_name)
+        return
+    lost_owner = find_lost_owner(state, group, now_ns)
+    end_s = reservation_end_s(state, group)
+    group.takeover_delayed = (
+        reserved_for != state.node_name and bool(reserved_for or lost_owner) and not 0 < end_s <= state.unix_s(now_ns)
+    )
+    if lost_owner and not reserved_for and _is_loss_confirmed(state, group, lost_owner, now_ns):
+        state.overrides.put(RESERVED_OVERRIDE, group.name, lost_owner, now_s=state.unix_s(now_ns), by=state.node_name)
+        group.log.add("takeover-waits", "error", "failure", peer=lost_owner)
+
+
+def is_reservation_unknown(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if the daemon started too recently to know whether the group is reserved.
+
+    A new daemon does not know the previous owner. A peer that does know needs time to create the reservation.
+    """
+    if not group.definition.takeover_delay_ns or state.overrides.value(RESERVED_OVERRIDE, group.name):
+        return False
+    started_ns = max(peer.created_ns for peer in state.peers.values())
+    return now_ns - started_ns < (RESERVE_AFTER_DEADTIMES + 1) * state.lease.deadtime_ns
+
+
+def reservation_end_s(state: EngineState, group: Group) -> int:
+    """Return the Unix time at which the reservation ends; 0 if there is none or the takeover is manual."""
+    reservation, delay_ns = state.overrides.get(RESERVED_OVERRIDE, group.name), group.definition.takeover_delay_ns
+    return (
+        reservation.at_s + delay_ns // SECOND
+        if reservation is not None and reservation.value and delay_ns != MANUAL_TAKEOVER
+        else 0
+    )
+
+
+def find_lost_owner(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return the group's last owner if that node is lost, otherwise "".
+
+    The last owner is the holder with the highest epoch. In two-node mode, a node that restarted alone has no report
+    from its peer, and infers from its stored state that the peer was the owner.
+    """
+    reports = state.peer_reports(group)
+    newest_epoch = max([group.ownership.epoch, *(report.epoch for report in reports.values())])
+    for name, peer in state.peers.items():
+        if name in reports:
+            was_owner = reports[name].ownership is OwnershipState.HOLDS and reports[name].epoch == newest_epoch
         else:
-            had = not world.quorate and group.right.epoch > 0 and not group.right.mine
-        if had and peer.state(now_ns) is Peer.LOST:
+            was_owner = not state.uses_majority and group.ownership.epoch > 0 and not group.ownership.assigned
+        if was_owner and peer.state(now_ns) is PeerState.LOST:
             return name
     return ""
 
 
-def _is_steady(world: World, group: Group, lost: str, now_ns: int) -> bool:
-    """Nobody has run it for a while."""
-    peer = world.peers[lost]
-    bound = world.quorate and group.ballot.vote == lost  # a vote for a heavy group does not end by silence
-    since_ns = group.ballot.free_ns if world.quorate and not bound else peer.lost_at_ns()
-    if bound and not world.missed(peer, now_ns):
+def _is_loss_confirmed(state: EngineState, group: Group, owner: str, now_ns: int) -> bool:
+    """True if no node has run the group for `RESERVE_AFTER_DEADTIMES` deadtimes."""
+    peer = state.peers[owner]
+    # A vote for an exclusive group does not expire, so such a group never counts as unclaimed.
+    votes_for_owner = state.uses_majority and group.ballot.vote == owner
+    since_ns = group.ballot.unclaimed_since_ns if state.uses_majority and not votes_for_owner else peer.lost_at_ns()
+    if votes_for_owner and not state.is_lost_to_majority(peer, now_ns):
         return False
-    return since_ns > 0 and now_ns - since_ns >= STEADY_DEADTIMES * world.lease.deadtime_ns
+    return since_ns > 0 and now_ns - since_ns >= RESERVE_AFTER_DEADTIMES * state.lease.deadtime_ns

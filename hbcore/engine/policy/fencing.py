@@ -1,133 +1,160 @@
-"""When this node has another one switched off (safety.md 11).
+"""Decide when to fence another node, and record the result (safety.md 11).
 
-Owns that decision, and what came of it. Invariant: without a person's order a machine is switched off only where a
-heavy group waits for the proof that it does not run there any more, and only by a node that can run the group. One that
-was not heard since this node started is only asked for: two nodes that boot with a broken cable would switch each other
-off for ever. The proof counts for the life of the machine that was heard when its power was ordered off. Must not know
-devices.
+Unless an operator requests it, a node is fenced only if an exclusive group waits for proof that it no longer runs
+there, and only by a node that can run that group. The proof applies to the incarnation that was known when fencing was
+requested.
+
+For a node that has not been heard since this node started, only the power status is queried. Otherwise two nodes that
+boot with a broken heartbeat cable would fence each other forever.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
-from hbcore.engine.groups.blockers import NOT_STOPPED
+from hbcore.engine.groups.blockers import NOT_STOPPED_BLOCKERS
 from hbcore.engine.groups.group import Group
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.policy.two_node_table import Peer
-from hbcore.engine.state import World
+from hbcore.engine.policy.two_node_table import PeerState
+from hbcore.engine.state import EngineState
 from hbcore.model.config import SECOND
-from hbcore.model.effects import Fence, Note
-from hbcore.model.events import Fenced
-from hbcore.model.heartbeat import Stand
+from hbcore.model.effects import FenceNode, LogEvent
+from hbcore.model.events import FenceFinished
+from hbcore.model.heartbeat import OwnershipState
 
-AGAIN_NS = 60 * SECOND  # after all devices failed
-SURE_NS = 2 * SECOND  # what was sent before the proof has arrived by then
-BEHIND_NS = 10 * SECOND  # so much later the one of two nodes shoots that has less to lose: more than a device needs
+FENCE_RETRY_NS = 60 * SECOND  # pause after all devices have failed
+IN_FLIGHT_GRACE_NS = 2 * SECOND  # heartbeats sent before the node was fenced have arrived by then
+FENCE_DELAY_NS = 10 * SECOND  # head start for the peer in a two-node fence race; longer than a device needs
 
 
-def orders(world: World, now_ns: int) -> Iterator[Fence]:
-    """The machines that are to be switched off now."""
-    _disprove(world, now_ns)
-    for name in world.config.fenceable:
-        peer = world.peers.get(name)
+def request_due_fences(state: EngineState, now_ns: int) -> Iterator[FenceNode]:
+    """Yield a request for each node that must be fenced or queried now, and mark the attempt as started."""
+    _revoke_confirmations(state, now_ns)
+    for name in state.config.fenceable_nodes:
+        peer = state.peers.get(name)
         if peer is None:
             continue
-        _prove(world, peer, now_ns)
-        shot = peer.shot
-        if shot.begun_ns or not (shot.asked or _due(world, peer, now_ns)):
+        _confirm_fenced(state, peer, now_ns)
+        attempt = peer.fence_attempt
+        if attempt.started_ns or not (attempt.requested or _is_fence_due(state, peer, now_ns)):
             continue
-        look = not shot.asked and not peer.heard_ns
-        if not shot.asked and not look:
-            world.notes.append(Note("fencing", (("node", name),), "warning", "fence", name))
-        shot.asked, shot.begun_ns, shot.look = False, now_ns, look
-        yield Fence(name, world.present_life(peer, now_ns) if world.quorate else peer.incarnation, look)
+        status_only = not attempt.requested and not peer.heard_ns
+        if not attempt.requested and not status_only:
+            state.log.append(LogEvent("fencing", (("node", name),), "warning", "fence", name))
+        attempt.requested, attempt.started_ns, attempt.status_only = False, now_ns, status_only
+        yield FenceNode(
+            name, state.current_incarnation(peer, now_ns) if state.uses_majority else peer.incarnation, status_only
+        )
 
 
-def ended(world: World, event: Fenced, now_ns: int) -> None:
-    """The device answered, or none did."""
-    peer = world.peers[event.node]
-    shot = peer.shot
-    shot.begun_ns, shot.error = 0, event.error
+def on_fence_result(state: EngineState, event: FenceFinished, now_ns: int) -> None:
+    """Record the result of a fencing attempt. A failed attempt may be repeated after `FENCE_RETRY_NS`."""
+    peer = state.peers[event.node]
+    attempt = peer.fence_attempt
+    attempt.started_ns, attempt.error = 0, event.error
     if event.error:
-        shot.next_ns = now_ns + AGAIN_NS
+        attempt.retry_ns = now_ns + FENCE_RETRY_NS
         args = (("node", event.node), ("error", event.error))
-        if not shot.look:  # else the alarm is enough: it is asked again and again
-            world.notes.append(Note("fence-failed", args, "error", "failure", event.node))
+        if not attempt.status_only:  # status queries repeat indefinitely, and the alarm already covers them
+            state.log.append(LogEvent("fence-failed", args, "error", "failure", event.node))
         return
-    world.notes.append(Note("fenced", (("node", event.node),), "warning", "fence", event.node))
-    shot.off_ns, shot.life = now_ns, event.life
-    _prove(world, peer, now_ns)
+    state.log.append(LogEvent("fenced", (("node", event.node),), "warning", "fence", event.node))
+    attempt.confirmed_off_ns, attempt.incarnation = now_ns, event.incarnation
+    _confirm_fenced(state, peer, now_ns)
 
 
-def _disprove(world: World, now_ns: int) -> None:
-    """A proof ends once the machine is heard again, or the next loss would need none. Heard in the very life that was
-    said to be over, it was never off.
+def _revoke_confirmations(state: EngineState, now_ns: int) -> None:
+    """Clear the "off" override of each node that is heard again, so that its next loss needs a new proof.
+
+    If the incarnation that was confirmed off is the one being heard, the confirmation was wrong, and an error is
+    logged.
     """
-    for peer in world.peers.values() if world.quorate else ():
-        rule = world.book.get("off", peer.name)
-        if rule is None or not rule.value or peer.two_way_for_ns(now_ns) < SURE_NS:
+    for peer in state.peers.values() if state.uses_majority else ():
+        override = state.overrides.get("off", peer.name)
+        if override is None or not override.value or peer.two_way_for_ns(now_ns) < IN_FLIGHT_GRACE_NS:
             continue
-        if world.is_off(peer):
-            world.notes.append(Note("not-off", (("node", peer.name), ("by", rule.by)), "error", "fence", peer.name))
-        world.book.put("off", peer.name, "", now_s=world.unix_s(now_ns), by=world.me)
+        if state.is_confirmed_off(peer):
+            state.log.append(
+                LogEvent("not-off", (("node", peer.name), ("by", override.by)), "error", "fence", peer.name)
+            )
+        state.overrides.put("off", peer.name, "", now_s=state.unix_s(now_ns), by=state.node_name)
 
 
-def _prove(world: World, peer: PeerView, now_ns: int) -> None:
-    """What a device says counts once the node is lost, and only if nothing was heard of it since."""
-    shot = peer.shot
-    if not shot.off_ns or peer.state(now_ns) is not Peer.LOST:
+def _confirm_fenced(state: EngineState, peer: PeerView, now_ns: int) -> None:
+    """Accept the device's confirmation once the peer is lost, unless the peer was heard after it."""
+    attempt = peer.fence_attempt
+    if not attempt.confirmed_off_ns or peer.state(now_ns) is not PeerState.LOST:
         return
-    silent, shot.off_ns = peer.heard_ns <= shot.off_ns, 0
-    if silent and world.quorate:
-        now_s = world.unix_s(now_ns)
-        world.book.put("off", peer.name, str(shot.life), now_s=now_s, by=world.me, reason="", expires_s=0)
-    elif silent and peer.incarnation == shot.life:
-        peer.fenced_incarnation = shot.life
+    silent, attempt.confirmed_off_ns = peer.heard_ns <= attempt.confirmed_off_ns, 0
+    if silent and state.uses_majority:
+        now_s = state.unix_s(now_ns)
+        state.overrides.put(
+            "off", peer.name, str(attempt.incarnation), now_s=now_s, by=state.node_name, reason="", expires_s=0
+        )
+    elif silent and peer.incarnation == attempt.incarnation:
+        peer.fenced_incarnation = attempt.incarnation
 
 
-def _due(world: World, peer: PeerView, now_ns: int) -> bool:
-    groups = list(_waiting(world, peer, now_ns))
+def _is_fence_due(state: EngineState, peer: PeerView, now_ns: int) -> bool:
+    groups = list(_groups_awaiting_fence(state, peer, now_ns))
     return bool(groups) and now_ns >= max(
-        peer.shot.next_ns, peer.lost_at_ns() + _behind_ns(world, peer, groups, now_ns)
+        peer.fence_attempt.retry_ns, peer.lost_at_ns() + _fence_delay_ns(state, peer, groups, now_ns)
     )
 
 
-def _waiting(world: World, peer: PeerView, now_ns: int) -> Iterator[Group]:
-    """The heavy groups that wait for the proof, and that this node could run."""
-    if peer.state(now_ns) is not Peer.LOST or peer.fenced or world.is_off(peer):
+def _groups_awaiting_fence(state: EngineState, peer: PeerView, now_ns: int) -> Iterator[Group]:
+    """Yield the exclusive groups that this node could run once the peer is confirmed off."""
+    if peer.state(now_ns) is not PeerState.LOST or peer.fenced or state.is_confirmed_off(peer):
         return
-    missed = world.quorate and world.missed(peer, now_ns)
-    for group in world.groups.values():
-        waits = missed and _blocks_takeover(world, peer, group, now_ns) if world.quorate else group.row == "F2"
-        if waits and not group.light and not world.cannot_here(group, now_ns, but=NOT_STOPPED):
+    lost_to_majority = state.uses_majority and state.is_lost_to_majority(peer, now_ns)
+    for group in state.groups.values():
+        awaits_fence = (
+            lost_to_majority and _blocks_takeover(state, peer, group, now_ns)
+            if state.uses_majority
+            else group.decision == "F2"
+        )
+        if (
+            awaits_fence
+            and not group.light
+            and not state.find_local_blocker(group, now_ns, ignore=NOT_STOPPED_BLOCKERS)
+        ):
             yield group
 
 
-def _blocks_takeover(world: World, peer: PeerView, group: Group, now_ns: int) -> bool:
-    """True if the group may run on this peer, and all other nodes on which it may run can be fenced as well."""
-    suspects = {group.ballot.vote, *world.nodes_not_stopped(group, now_ns)} & world.peers.keys()
+def _blocks_takeover(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
+    """True if the group may still be running on this peer, and every node where it may be running can be fenced."""
+    suspects = {group.ballot.vote, *state.nodes_not_stopped(group, now_ns)} & state.peers.keys()
     return (
-        not group.owner
+        not group.is_owner
         and peer.name in suspects
-        and all(node in world.config.fenceable and world.missed(world.peers[node], now_ns) for node in suspects)
+        and all(
+            node in state.config.fenceable_nodes and state.is_lost_to_majority(state.peers[node], now_ns)
+            for node in suspects
+        )
     )
 
 
-def _behind_ns(world: World, peer: PeerView, groups: list[Group], now_ns: int) -> int:
-    """How much later than others this node shoots. Two nodes that are cut apart do not switch each other off: the one
-    that runs less of what matters waits. Where a majority decides, the best placed node begins, and the next one
-    follows when all devices had their time.
+def _fence_delay_ns(state: EngineState, peer: PeerView, groups: list[Group], now_ns: int) -> int:
+    """Return how long this node waits after losing the peer before it fences the peer.
+
+    In two-node mode the delay prevents a fence race: the node that runs fewer exclusive groups waits, or on a tie the
+    one whose name sorts last. A node that runs none does not wait. In majority mode the highest-ranked eligible node
+    goes first, and each further node waits until all devices could have timed out for the previous one.
     """
-    if world.quorate:
-        ahead = min(
-            sum(not world.cannot(node, group, now_ns) for node in world.rank(group) if world.is_before(group, node))
+    if state.uses_majority:
+        nodes_ahead = min(
+            sum(
+                not state.find_blocker(node, group, now_ns)
+                for node in state.rank_nodes(group)
+                if state.is_ranked_higher(group, node)
+            )
             for group in groups
         )
-        return ahead * sum(one.timeout_ns for one in world.config.fencing if one.node == peer.name)
-    mine = sum(not group.light and group.owner for group in world.groups.values())
-    theirs = sum(
-        not group.light and said is not None and said.stand is Stand.HOLDS
-        for group in world.groups.values() for said in [peer.says_of(group.number)]
-    )  # fmt: skip
-    return BEHIND_NS if mine and (mine, peer.name) < (theirs, world.me) else 0
+        return nodes_ahead * sum(device.timeout_ns for device in state.config.fencing if device.node == peer.name)
+    local_count = sum(not group.light and group.is_owner for group in state.groups.values())
+    peer_count = sum(
+        not group.light and report is not None and report.ownership is OwnershipState.HOLDS
+        for group in state.groups.values()
+        for report in [peer.group_report(group.wire_id)]
+    )
+    return FENCE_DELAY_NS if local_count and (local_count, peer.name) < (peer_count, state.node_name) else 0

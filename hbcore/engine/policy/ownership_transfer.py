@@ -1,191 +1,231 @@
-"""Who owns a group: how the right to it is found, proved, taken, released and lost (safety.md 2).
+"""Decide when ownership of a group moves between two nodes (safety.md 2).
 
-Owns when a right moves; `Right` changes itself. Invariant: it is only ever taken by a release to me, by a claim the
-table licensed, or by what already ran at boot; a release comes after a complete stop. Must not know placement, the
-table's rows or agents.
+A node becomes the owner only if the peer releases the group or leaves, the decision table allows a claim, or the peer
+does not contest resources or stored ownership found at startup. A node releases a group only after it has stopped
+completely. `Ownership` holds the state that these functions update.
+
+Majority mode shares `switch_definition`, `on_lease_expired` and `start_group`.
 """
 
 from __future__ import annotations
 
-from hbcore.engine.groups.address_probe import ROUND_NS, VETO_PACE_NS
+from hbcore.engine.groups.address_probe import ROUND_NS, VETO_INTERVAL_NS
 from hbcore.engine.groups.group import Group
-from hbcore.engine.groups.lifecycle import ACTIVE, AT_REST, Loss, Phase, Then
-from hbcore.engine.groups.log_buffer import listed
-from hbcore.engine.policy.two_node_table import Inputs, Peer
-from hbcore.engine.state import World
-from hbcore.model.heartbeat import GroupReport, Mode, Stand, State
+from hbcore.engine.groups.lifecycle import ACTIVE_PHASES, UNSTARTED_PHASES, AfterStop, GroupPhase, OwnershipLoss
+from hbcore.engine.groups.log_buffer import abbreviate_names
+from hbcore.engine.policy.two_node_table import DecisionInputs, PeerState
+from hbcore.engine.state import EngineState
+from hbcore.model.heartbeat import GroupReport, GroupRunState, NodeMode, OwnershipState
 
 
-def adopt(world: World, group: Group, now_ns: int) -> None:
-    """Boot: what already runs here counts as owned until the peer says better; a stored right alone does not."""
-    sequence = group.sequence
-    running = sequence.running
-    sequence.settle(now_ns)
-    if running and group.right.released:
-        sequence.begin_stop(now_ns, Then.YIELD, "abandoned")
-    elif running and sequence.lapsed_ns:
-        lapse(world, group, sequence.lapsed_ns, now_ns)
+def adopt_running_resources(state: EngineState, group: Group, now_ns: int) -> None:
+    """Handle the result of the initial resource probe.
+
+    Running resources count as held until the peer shows a better claim; stored ownership alone does not. They are
+    stopped if the group has already been released.
+    """
+    lifecycle = group.lifecycle
+    running = lifecycle.running
+    lifecycle.return_to_idle_or_found(now_ns)
+    if running and group.ownership.released:
+        lifecycle.begin_stop(now_ns, AfterStop.YIELD, "abandoned")
+    elif running and lifecycle.expired_ns:
+        on_lease_expired(state, group, lifecycle.expired_ns, now_ns)
     elif running:
-        group.notes.add("group-found", kind="start", resources=listed([m.resource.name for m in running]))
+        group.log.add(
+            "group-found", kind="start", resources=abbreviate_names([member.resource.name for member in running])
+        )
 
 
-def switch_definition(world: World, group: Group, now_ns: int) -> bool:
+def switch_definition(state: EngineState, group: Group, now_ns: int) -> bool:
     """Apply a pending configuration change to a group that is stopped on this node.
 
     The group uses this node's configuration or, while another node's differs, the last definition shared with a peer.
     Added resources are probed first. Returns True if the definition changed.
     """
-    definition = group.agreed if group.agreed is not None and world.mismatch(group) else group.written
-    if group.phase is not Phase.IDLE or not group.sequence.stopped or definition == group.definition:
+    definition = (
+        group.last_shared
+        if group.last_shared is not None and state.has_definition_mismatch(group)
+        else group.configured
+    )
+    if group.phase is not GroupPhase.IDLE or not group.lifecycle.stopped or definition == group.definition:
         return False
-    group.use(definition)
-    if world.is_witness:
-        group.sequence.skip_probe()
-    elif not group.sequence.known:
-        group.sequence.enter(Phase.PROBING, now_ns)
+    group.use_definition(definition)
+    if state.is_witness:
+        group.lifecycle.skip_probe()
+    elif not group.lifecycle.fully_probed:
+        group.lifecycle.enter_phase(GroupPhase.PROBING, now_ns)
     return True
 
 
-def abandoned(world: World, group: Group, epoch: int, now_ns: int) -> None:
-    """Pulse gave the group away while this daemon showed no life: stop what is left of it."""
-    group.right.lose(max(group.right.epoch, epoch))
-    hold_off(world, group, now_ns)
-    if group.phase is not Phase.PROBING and group.phase is not Phase.IDLE:
-        group.notes.add("abandoned", "error", "failure")
-        group.sequence.begin_stop(now_ns, Then.YIELD, "abandoned")
+def on_abandoned(state: EngineState, group: Group, epoch: int, now_ns: int) -> None:
+    """Stop what is left of a group that pulse released while the daemon was unresponsive."""
+    group.ownership.lose(max(group.ownership.epoch, epoch))
+    begin_hold_off(state, group, now_ns)
+    if group.phase is not GroupPhase.PROBING and group.phase is not GroupPhase.IDLE:
+        group.log.add("abandoned", "error", "failure")
+        group.lifecycle.begin_stop(now_ns, AfterStop.YIELD, "abandoned")
 
 
-def lapse(world: World, group: Group, at_ns: int, now_ns: int, *, refused: bool = False) -> None:
-    """Pulse could not renew: shut the addresses at once (safety.md 4, O6), whatever the group is doing.
+def on_lease_expired(state: EngineState, group: Group, at_ns: int, now_ns: int, *, refused: bool = False) -> None:
+    """Remove the group's addresses at once because pulse could not renew the lease (safety.md 4, row O6).
 
-    What was found running and is gated stays as it is: it is silent, and opened by the proof it waits for anyway.
+    A group that was found running behind a working guard is left alone. The guard already silences it, and the evidence
+    that it needs to be confirmed also reopens the gate.
+
+    `at_ns` is the time of the expiry. `refused` means that the kernel rejected a renewal as too late.
     """
-    sequence = group.sequence
-    if at_ns < sequence.opened_ns:
-        return  # the lease before this one
+    lifecycle = group.lifecycle
+    if at_ns < lifecycle.opened_ns:
+        return  # the expiry refers to an earlier lease
     code = "lapsed-late" if refused else "lapsed"
-    if group.phase is Phase.PROBING:
-        sequence.lapse(now_ns)  # taken up when it is known what runs
-    elif group.phase is Phase.FOUND and group.gated and not world.pulse.guard:
-        sequence.lapse(0)
-        group.notes.add("found-shut", "warning", "failure")
-    elif group.phase in ACTIVE:
-        if not group.owner:
-            group.right.prove(group.right.epoch, "found")  # it has to be released like any other
-        sequence.lapse(now_ns)
-        group.notes.add(code, "error", "failure")
-        sequence.begin_stop(now_ns, Then.STAY_SHUT, Loss.LAPSED)
-    elif group.phase in (Phase.STOPPING, Phase.BLOCKED) and not sequence.shutting:
-        sequence.shut(Loss.LAPSED)
-        group.notes.add(code, "error", "failure")
+    if group.phase is GroupPhase.PROBING:
+        lifecycle.set_lease_expiry(now_ns)  # handled by adopt_running_resources after the probe
+    elif group.phase is GroupPhase.FOUND and group.gated and not state.pulse.guard_error:
+        lifecycle.set_lease_expiry(0)
+        group.log.add("found-shut", "warning", "failure")
+    elif group.phase in ACTIVE_PHASES:
+        if not group.is_owner:
+            group.ownership.confirm(group.ownership.epoch, "found")  # so that the stop ends in a normal release
+        lifecycle.set_lease_expiry(now_ns)
+        group.log.add(code, "error", "failure")
+        lifecycle.begin_stop(now_ns, AfterStop.SUSPEND, OwnershipLoss.LEASE_EXPIRED)
+    elif group.phase in (GroupPhase.STOPPING, GroupPhase.BLOCKED) and not lifecycle.removing_addresses:
+        lifecycle.remove_addresses_now(OwnershipLoss.LEASE_EXPIRED)
+        group.log.add(code, "error", "failure")
 
 
-def learn(world: World, group: Group, i: Inputs, now_ns: int) -> None:
-    """Rights move by what the peer says: accept a release, confirm or drop a stored right, make the first release."""
-    theirs = world.peer.says_of(group.number)
-    right, sequence = group.right, group.sequence
-    if not i.heard and i.peer is not Peer.BYE:
+def apply_peer_report(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> None:
+    """Update ownership from the peer's latest report.
+
+    This accepts a release, confirms or drops stored ownership, and ends a split brain. If neither node owns the group,
+    the less preferred node releases it, which makes the preferred node its first owner.
+    """
+    report = state.peer.group_report(group.wire_id)
+    ownership, lifecycle = group.ownership, group.lifecycle
+    if not inputs.peer_heard and inputs.peer is not PeerState.LEFT:
         return
-    if theirs is None:
-        if i.peer is Peer.BYE and not group.owner and group.phase in AT_REST:
-            take(world, group, right.epoch + 1, now_ns, "bye")
+    if report is None:
+        if inputs.peer is PeerState.LEFT and not group.is_owner and group.phase in UNSTARTED_PHASES:
+            take_ownership(state, group, ownership.epoch + 1, now_ns, "bye")
         return
-    if right.released and theirs.stand is Stand.HOLDS and theirs.epoch >= right.epoch:
-        right.heard_taken()
-    at_rest = group.phase is Phase.IDLE and sequence.stopped
-    if right.released and at_rest and not right.release_after and _stale_release(world, group, theirs):
-        release(world, group, now_ns)
-    if i.peer_holds and not group.owner:
-        if theirs.epoch >= right.epoch:
-            right.lose(theirs.epoch)
-        if group.phase is Phase.FOUND and not right.mine:
-            group.notes.add("yielded", "error", "failure", peer=world.peer.name)
-            sequence.begin_stop(now_ns, Then.YIELD, Loss.YIELDED)
-    elif world.released(group, now_ns) and group.phase in AT_REST:
-        left = i.peer is Peer.BYE
-        take(world, group, max(theirs.epoch, right.epoch + left), now_ns, "bye" if left else "release")
-    elif i.peer is Peer.TWO_WAY and not i.peer_claims and not group.owner:
-        _confirm(world, group, theirs)
-        if group.owner and group.phase is Phase.CLAIMING:  # what it was going to claim is its own
-            sequence.settle(now_ns)
-    if _nobody_has_it(world, group, i) and not world.preferred(group):
-        release(world, group, now_ns)
-    if group.owner and right.contested and i.peer is Peer.TWO_WAY and not i.peer_holds:
-        right.contest(False)
-        group.notes.add("contest-over", kind="other")
-        world.announce.add(group.name)  # the engine announces the addresses again
+    if ownership.released and report.ownership is OwnershipState.HOLDS and report.epoch >= ownership.epoch:
+        ownership.record_release_taken()
+    idle = group.phase is GroupPhase.IDLE and lifecycle.stopped
+    if ownership.released and idle and not ownership.release_after_seq and _is_release_stale(state, group, report):
+        release_ownership(state, group, now_ns)
+    if inputs.peer_holds and not group.is_owner:
+        if report.epoch >= ownership.epoch:
+            ownership.lose(report.epoch)
+        if group.phase is GroupPhase.FOUND and not ownership.assigned:
+            group.log.add("yielded", "error", "failure", peer=state.peer.name)
+            lifecycle.begin_stop(now_ns, AfterStop.YIELD, OwnershipLoss.YIELDED)
+    elif state.is_released_by_peer(group, now_ns) and group.phase in UNSTARTED_PHASES:
+        peer_left = inputs.peer is PeerState.LEFT
+        take_ownership(
+            state, group, max(report.epoch, ownership.epoch + peer_left), now_ns, "bye" if peer_left else "release"
+        )
+    elif inputs.peer is PeerState.TWO_WAY and not inputs.peer_claims and not group.is_owner:
+        _confirm_ownership(state, group, report)
+        if group.is_owner and group.phase is GroupPhase.CLAIMING:  # the claim is no longer needed
+            lifecycle.return_to_idle_or_found(now_ns)
+    if _is_unowned(state, group, inputs) and not state.is_preferred(group):
+        release_ownership(state, group, now_ns)
+    if group.is_owner and ownership.contested and inputs.peer is PeerState.TWO_WAY and not inputs.peer_holds:
+        ownership.set_contested(False)
+        group.log.add("contest-over", kind="other")
+        state.pending_announcements.add(group.name)  # neighbours may still send to the peer
 
 
-def _confirm(world: World, group: Group, theirs: GroupReport) -> None:
-    """The peer hears me and holds nothing: what was found running, or a stored right that is not older than what the
-    peer knows, is mine. Of two equal ones the less preferred waits until the other would have spoken."""
-    right = group.right
-    if group.phase is Phase.FOUND:
-        right.prove(max(right.epoch, theirs.epoch), "found")
-    elif right.mine and theirs.epoch > right.epoch:
-        right.lose(theirs.epoch)
-    elif right.mine and theirs.state is not State.UNKNOWN:
-        waited = world.peer.two_way_ns - world.peer.two_way_since_ns >= 3 * world.lease.keepalive_ns
-        if theirs.epoch < right.epoch or world.preferred(group) or waited:
-            right.prove(right.epoch, "stored")
+def _confirm_ownership(state: EngineState, group: Group, peer_report: GroupReport) -> None:
+    """Confirm or drop unconfirmed ownership while the peer is two-way and neither holds nor claims the group.
+
+    Resources that were found running are confirmed, and so is stored ownership unless the peer knows a higher epoch.
+    With equal epochs, the less preferred node waits three heartbeats so that the preferred node can confirm first.
+    """
+    ownership = group.ownership
+    if group.phase is GroupPhase.FOUND:
+        ownership.confirm(max(ownership.epoch, peer_report.epoch), "found")
+    elif ownership.assigned and peer_report.epoch > ownership.epoch:
+        ownership.lose(peer_report.epoch)
+    elif ownership.assigned and peer_report.state is not GroupRunState.UNKNOWN:
+        waited = state.peer.two_way_ns - state.peer.two_way_since_ns >= 3 * state.lease.keepalive_ns
+        if peer_report.epoch < ownership.epoch or state.is_preferred(group) or waited:
+            ownership.confirm(ownership.epoch, "stored")
 
 
-def _stale_release(world: World, group: Group, theirs: GroupReport) -> bool:
-    """My release is not above what the peer knows, so it can never be taken (a disk was lost, or both released)."""
-    peer_idle = theirs.stand is Stand.NONE or (theirs.stand is Stand.RELEASED and not world.preferred(group))
-    return peer_idle and theirs.epoch >= group.right.epoch
+def _is_release_stale(state: EngineState, group: Group, peer_report: GroupReport) -> bool:
+    """True if the peer can never accept this node's release because its own epoch is at least as high.
+
+    This happens after the stored state was lost, or when both nodes released the group.
+    """
+    peer_idle = peer_report.ownership is OwnershipState.NONE or (
+        peer_report.ownership is OwnershipState.RELEASED and not state.is_preferred(group)
+    )
+    return peer_idle and peer_report.epoch >= group.ownership.epoch
 
 
-def _nobody_has_it(world: World, group: Group, i: Inputs) -> bool:
-    theirs = world.peer.says_of(group.number)
+def _is_unowned(state: EngineState, group: Group, inputs: DecisionInputs) -> bool:
+    """True if both nodes have probed the group and neither owns, claims or has released it."""
+    report = state.peer.group_report(group.wire_id)
     return (
-        i.peer is Peer.TWO_WAY
-        and theirs is not None
-        and theirs.stand is Stand.NONE
-        and not group.right.mine
-        and group.phase is Phase.IDLE
-        and not group.right.released
-        and not group.right.release_after
-        and theirs.state is not State.UNKNOWN
-        and world.peer.report.mode in (Mode.ONLINE, Mode.STANDBY)
+        inputs.peer is PeerState.TWO_WAY
+        and report is not None
+        and report.ownership is OwnershipState.NONE
+        and not group.ownership.assigned
+        and group.phase is GroupPhase.IDLE
+        and not group.ownership.released
+        and not group.ownership.release_after_seq
+        and report.state is not GroupRunState.UNKNOWN
+        and state.peer.report.mode in (NodeMode.ONLINE, NodeMode.STANDBY)
     )
 
 
-def take(world: World, group: Group, epoch: int, now_ns: int, licence: str) -> None:
-    """The right is mine with this epoch; starting the group waits for the disk."""
-    group.right.take(epoch, licence, world.next_persist, now_ns)
-    group.probing.ask_now()
-    group.sequence.settle(now_ns)
+def take_ownership(state: EngineState, group: Group, epoch: int, now_ns: int, source: str) -> None:
+    """Become the owner with the given epoch. The start waits until the change is on disk (safety.md 8).
 
-
-def start(world: World, group: Group, now_ns: int) -> None:
-    """Start what this node has the right to. Addresses that were found here are announced anew: the daemon that put
-    them on may have died before it did that, and the neighbours would go on sending to the node that had them before.
+    `source` records how ownership was acquired: "release", "bye", or the name of the row that allowed the claim.
     """
-    if group.phase is Phase.FOUND:
-        world.announce.add(group.name)
-    group.sequence.begin_start(now_ns)
+    group.ownership.acquire(epoch, source, state.next_persist_seq, now_ns)
+    group.address_probe.schedule_now()
+    group.lifecycle.return_to_idle_or_found(now_ns)
 
 
-def release(world: World, group: Group, now_ns: int) -> None:
-    """My right ends, with a higher epoch than either of us knew; the peer hears of it once the disk has it."""
-    assert group.sequence.stopped, "a release says that everything is stopped"
-    group.right.release(peer_epoch(world, group), world.next_persist, now_ns)
-    hold_off(world, group, now_ns)
-    group.failback.given_away()
+def start_group(state: EngineState, group: Group, now_ns: int) -> None:
+    """Start a group that this node owns.
 
-
-def hold_off(world: World, group: Group, now_ns: int) -> None:
-    """After a release, neither claim nor ask for the addresses until the peer can no longer take it (World.released).
-
-    A peer that had called me lost, and may not hear of it, finds out by the address, which it asks for once a second as
-    long as it answers (S6); its claim comes first, too.
+    Addresses that were found already configured are announced again. The daemon that added them may have died before
+    announcing them, in which case the neighbours still send to the previous owner.
     """
-    lease = world.lease
-    unheard = now_ns - world.peer.said_after_ns > lease.deadtime_ns
-    group.right.leave(now_ns + lease.settled_ns + (VETO_PACE_NS + ROUND_NS if unheard else 0))
+    if group.phase is GroupPhase.FOUND:
+        state.pending_announcements.add(group.name)
+    group.lifecycle.begin_start(now_ns)
 
 
-def peer_epoch(world: World, group: Group) -> int:
-    theirs = world.peer.says_of(group.number)
-    return theirs.epoch if theirs is not None else 0
+def release_ownership(state: EngineState, group: Group, now_ns: int) -> None:
+    """Release a stopped group with a higher epoch than either node has seen.
+
+    Heartbeats announce the release once it is on disk (safety.md 8).
+    """
+    assert group.lifecycle.stopped, "a release says that everything is stopped"
+    group.ownership.release(peer_epoch(state, group), state.next_persist_seq, now_ns)
+    begin_hold_off(state, group, now_ns)
+    group.failback.record_release()
+
+
+def begin_hold_off(state: EngineState, group: Group, now_ns: int) -> None:
+    """Suppress claims and address probes for as long as the peer may still act on a release.
+
+    A peer that has declared this node lost may not hear of the release. It notices instead that the address has stopped
+    answering, which it checks once a second (row S6). The hold-off is then extended so that the peer's claim comes
+    first. See also `EngineState.is_released_by_peer`.
+    """
+    lease = state.lease
+    unheard = now_ns - state.peer.report_as_of_ns > lease.deadtime_ns
+    group.ownership.hold_off(now_ns + lease.settled_ns + (VETO_INTERVAL_NS + ROUND_NS if unheard else 0))
+
+
+def peer_epoch(state: EngineState, group: Group) -> int:
+    """Return the epoch that the peer last reported for the group, or 0 if there is no report."""
+    report = state.peer.group_report(group.wire_id)
+    return report.epoch if report is not None else 0

@@ -1,70 +1,85 @@
-"""Where a group should be: a pure function of the world, with its reason.
+"""Decide where the owner of a group should run it, and why.
 
-Owns failback, pins, standby and the operator's stop as seen by the holder. Invariant: a planned move is only proposed
-to a peer that could take it. Must not know how a move is made.
+Placement takes failback, pins, standby and operator stops into account. It proposes a move only to a peer that can run
+the group. The caller performs the move.
 """
 
 from __future__ import annotations
 
 from msgspec import Struct
 
-from hbcore.engine.groups.blockers import ONLY_STARTS, Obstacle
+from hbcore.engine.groups.blockers import START_ONLY_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
-from hbcore.engine.state import World
+from hbcore.engine.state import EngineState
 
-DOUBTED = "failback-doubted"  # a start failed there, and a move would interrupt the service to try again
-BY_ITSELF = ("failback", Obstacle.APART)  # moves that nobody ordered and nothing presses for: not too many of them
+# A start failed on the target before its restart. Trying again there would interrupt a working service.
+FAILBACK_FAILED_BEFORE_RESTART = "failback-doubted"
+# Reasons for moves that are neither requested nor urgent. These moves are rate-limited.
+AUTOMATIC_MOVES = ("failback", Blocker.APART)
 
 
 class Placement(Struct, frozen=True):
-    """`node` None: nowhere, by the operator's word. `code`: why there."""
+    """Where a group should run.
+
+    Attributes:
+        node: The node, or None if the operator has stopped the group.
+        code: Message code of the reason; "" if the group simply stays on its preferred node.
+    """
 
     node: str | None
     code: str
 
 
-def place(world: World, group: Group, now_ns: int) -> Placement:
-    """Where this holder's group should be now."""
-    here = world.cannot_here(group, now_ns, but=() if group.sequence.stopped else ONLY_STARTS)
-    if here == Obstacle.STOPPED:
-        return Placement(None, here)
-    there = {node: world.cannot(node, group, now_ns) for node in world.rank(group) if node != world.me}
-    able = world.free_first([node for node, code in there.items() if not code], group, now_ns)
-    if here == Obstacle.APART and able and (waits := _waits(world, group, able[0], now_ns)):
-        return Placement(world.me, waits)
-    if here and able:
-        return Placement(able[0], here)
-    pinned = world.pin(group.name)
-    if pinned == world.me or pinned in able:
+def choose_placement(state: EngineState, group: Group, now_ns: int) -> Placement:
+    """Return where a group that this node holds should run now."""
+    local_blocker = state.find_local_blocker(
+        group, now_ns, ignore=() if group.lifecycle.stopped else START_ONLY_BLOCKERS
+    )
+    if local_blocker == Blocker.STOPPED:
+        return Placement(None, local_blocker)
+    peer_blockers = {
+        node: state.find_blocker(node, group, now_ns) for node in state.rank_nodes(group) if node != state.node_name
+    }
+    eligible = state.sort_by_anti_affinity([node for node, code in peer_blockers.items() if not code], group, now_ns)
+    if local_blocker == Blocker.APART and eligible and (delay := _find_move_delay(state, group, eligible[0], now_ns)):
+        return Placement(state.node_name, delay)
+    if local_blocker and eligible:
+        return Placement(eligible[0], local_blocker)
+    pinned = state.pinned_node(group.name)
+    if pinned == state.node_name or pinned in eligible:
         return Placement(pinned, "pinned")
-    if pinned in there:
-        return Placement(world.me, there[pinned])
-    ahead = world.ahead(group, now_ns)
-    home = next((node for node in able if node in ahead), world.home(group))
-    code = failback(world, group, home, now_ns)
-    return Placement(home, code) if code == "failback" else Placement(world.me, code or here)
+    if pinned in peer_blockers:
+        return Placement(state.node_name, peer_blockers[pinned])
+    ahead = state.nodes_ahead(group, now_ns)
+    target = next((node for node in eligible if node in ahead), state.preferred_node(group))
+    code = evaluate_failback(state, group, target, now_ns)
+    return Placement(target, code) if code == "failback" else Placement(state.node_name, code or local_blocker)
 
 
-def failback(world: World, group: Group, home: str, now_ns: int) -> str:
-    """ "failback" where the group should go home now, else the code of why it stays, "" where it is at home."""
-    if world.preferred(group):
+def evaluate_failback(state: EngineState, group: Group, target: str, now_ns: int) -> str:
+    """Decide whether the group should fail back to `target` now.
+
+    Returns:
+        "failback" if it should, "" if this is the preferred node, otherwise the code of the reason why it stays.
+    """
+    if state.is_preferred(group):
         return ""
-    if not world.config.goes_home(group.definition):
+    if not state.config.has_auto_failback(group.definition):
         return "failback-off"
-    there = world.cannot(home, group, now_ns)
-    if there:
-        return there
-    return _waits(world, group, home, now_ns) or "failback"
+    blocker = state.find_blocker(target, group, now_ns)
+    if blocker:
+        return blocker
+    return _find_move_delay(state, group, target, now_ns) or "failback"
 
 
-def _waits(world: World, group: Group, node: str, now_ns: int) -> str:
-    """Why a move that nobody ordered, and that nothing presses for, does not begin yet."""
+def _find_move_delay(state: EngineState, group: Group, node: str, now_ns: int) -> str:
+    """Return the code of the reason why an automatic move to `node` must wait, or "" if it may begin."""
     if group.failback.manual:
         return "failback-damped"
-    if world.doubted(node, group):
-        return DOUBTED
-    peer, steady_ns = world.peers[node], 2 * world.lease.deadtime_ns
-    since = peer.rival(group.number).able_since_ns
-    if not since or now_ns - since < steady_ns or peer.two_way_for_ns(now_ns) < steady_ns:
+    if state.has_failed_before_restart(node, group):
+        return FAILBACK_FAILED_BEFORE_RESTART
+    peer, stable_ns = state.peers[node], 2 * state.lease.deadtime_ns
+    since_ns = peer.group_history(group.wire_id).eligible_since_ns
+    if not since_ns or now_ns - since_ns < stable_ns or peer.two_way_for_ns(now_ns) < stable_ns:
         return "failback-waits"
     return ""

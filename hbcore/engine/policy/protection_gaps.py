@@ -1,7 +1,8 @@
-"""What a group is not protected against: the holes of safety.md 4, where they apply.
+"""List the faults that a group is not protected against, and derive its protection level.
 
-Owns the level and the list. Invariant: a hole that applies is shown, whatever the mood; a group's level is that of its
-weakest hole, the cluster's that of its weakest group. Must not know sentences.
+The gaps H1 to H7 are described in safety.md 4, and the levels in safety.md 9 and 10. Every gap that applies is
+reported, even while the cluster is healthy. A group's level is determined by its worst gap, and the cluster's level by
+its least protected group.
 """
 
 from __future__ import annotations
@@ -9,73 +10,85 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from hbcore.engine.groups.group import Group
-from hbcore.engine.state import World
+from hbcore.engine.state import EngineState
 from hbcore.model.config import Weight
-from hbcore.model.heartbeat import Verdict
-from hbcore.model.keys import STRONG_BITS
-from hbcore.model.timing import valid_s
+from hbcore.model.heartbeat import Connectivity
+from hbcore.model.keys import MIN_STRONG_KEY_BITS
+from hbcore.model.timing import address_lifetime_s
 
-Hole = tuple[str, tuple[tuple[str, str], ...]]
-
-
-def holes(world: World, group: Group, key_bits: int, now_ns: int) -> list[Hole]:
-    """(code, args) of each hole that applies to this group on this node, as it stands now."""
-    if not group.light and set(world.peers) <= set(world.config.fenceable):
-        return list(_weak(key_bits))
-    if world.quorate:
-        return list(_where_votes_decide(world, group, key_bits))
-    out: list[Hole] = []
-    heavy = group.definition.weight is Weight.HEAVY
-    controlled = bool(group.facts.control)
-    addressed = bool(group.definition.addresses)
-    if heavy or not addressed:
-        out.append(("H1", ()))
-    out.append(("H2", (("control", group.facts.control),)) if controlled else ("H3", ()))
-    if heavy:
-        out.append(("H4", ()))
-    out.append(("H5", ()))
-    out += [*_unguarded(world, group), *_weak(key_bits)]
-    if blind(group):
-        out.append(("blind", (("peer", world.peer.name),)))
-    if world.verdict(group, now_ns) is Verdict.SUSPENDED:
-        out.append(("suspended", (("control", group.facts.control),)))
-    return out
+ProtectionGap = tuple[str, tuple[tuple[str, str], ...]]  # message code and its (name, value) arguments
 
 
-def _where_votes_decide(world: World, group: Group, key_bits: int) -> Iterator[Hole]:
-    """No cut makes two owners there. A heavy group waits for proof that its owner is off; the watchdog gives one, but
-    stands still with a machine that is paused.
+def find_protection_gaps(state: EngineState, group: Group, key_bits: int, now_ns: int) -> list[ProtectionGap]:
+    """Return the gaps that currently apply to the group on this node.
+
+    `key_bits` is the strength of the heartbeat authentication key.
     """
-    if group.light or not world.pulse.watchdog:
+    if not group.light and set(state.peers) <= set(state.config.fenceable_nodes):
+        return list(_key_gaps(key_bits))
+    if state.uses_majority:
+        return list(_majority_gaps(state, group, key_bits))
+    gaps: list[ProtectionGap] = []
+    exclusive = group.definition.weight is Weight.HEAVY
+    has_ping_target = bool(group.environment.ping_target)
+    has_address = bool(group.definition.addresses)
+    if exclusive or not has_address:
+        gaps.append(("H1", ()))
+    gaps.append(("H2", (("control", group.environment.ping_target),)) if has_ping_target else ("H3", ()))
+    if exclusive:
+        gaps.append(("H4", ()))
+    gaps.append(("H5", ()))
+    gaps += [*_guard_gaps(state, group), *_key_gaps(key_bits)]
+    if is_probe_blind(group):
+        gaps.append(("blind", (("peer", state.peer.name),)))
+    if state.group_connectivity(group, now_ns) is Connectivity.SUSPENDED:
+        gaps.append(("suspended", (("control", group.environment.ping_target),)))
+    return gaps
+
+
+def _majority_gaps(state: EngineState, group: Group, key_bits: int) -> Iterator[ProtectionGap]:
+    """Yield the gaps that remain in majority mode, where a network partition cannot produce two owners.
+
+    An exclusive group waits for proof that its owner is off, so H5 affects it only if a watchdog provides that proof:
+    the watchdog of a paused virtual machine is paused too.
+    """
+    if group.light or not state.pulse.watchdog_error:
         yield "H5", ()
-    yield from _unguarded(world, group)
-    yield from _weak(key_bits)
+    yield from _guard_gaps(state, group)
+    yield from _key_gaps(key_bits)
 
 
-def _unguarded(world: World, group: Group) -> Iterator[Hole]:
-    if group.definition.can_be_gated and (unguarded := world.pulse.guard if group.gated else "guard: off"):
-        yield "H6", (("error", unguarded), ("seconds", str(valid_s(world.lease))))
+def _guard_gaps(state: EngineState, group: Group) -> Iterator[ProtectionGap]:
+    """Yield H6 if the kernel guard could protect the group's addresses but is disabled or has failed."""
+    if group.definition.can_be_gated and (error := state.pulse.guard_error if group.gated else "guard: off"):
+        yield "H6", (("error", error), ("seconds", str(address_lifetime_s(state.lease))))
 
 
-def _weak(key_bits: int) -> Iterator[Hole]:
-    if key_bits < STRONG_BITS:
+def _key_gaps(key_bits: int) -> Iterator[ProtectionGap]:
+    """Yield H7 if the authentication key is weak enough for heartbeats to be forged."""
+    if key_bits < MIN_STRONG_KEY_BITS:
         yield "H7", (("bits", str(key_bits)),)
 
 
-def blind(group: Group) -> bool:
-    """The peer holds the address and was asked for it while all was well, yet never answered (safety.md 5)."""
-    probing = group.probing
-    return bool(probing.ips) and not group.owner and probing.expected_rounds > 1 and not probing.peer_ever_answered
+def is_probe_blind(group: Group) -> bool:
+    """True if the peer has never answered an address probe, although it ran the group and was heard (safety.md 5)."""
+    probe = group.address_probe
+    return bool(probe.ips) and not group.is_owner and probe.expected_rounds > 1 and not probe.peer_ever_answered
 
 
-def level(found: list[Hole], group: Group, *, quorate: bool = False) -> str:
-    """full: who is lost is switched off first. classic: presumed evidence with the vetoes; none: neither control nor
-    an address that could veto. address: a majority decides, and the kernel silences who has none.
+def protection_level(gaps: list[ProtectionGap], group: Group, *, uses_majority: bool = False) -> str:
+    """Return the protection level of a group with these gaps.
+
+    Returns:
+        "full": The group is exclusive, and a lost owner is known to be off before a takeover.
+        "address": A majority decides, and the kernel guard silences a node that has lost it.
+        "classic": Two-node mode presumes that a lost peer is dead, unless a ping target or address probe vetoes it.
+        "none": Two-node mode with neither veto, or majority mode without the guard.
     """
-    codes = {code for code, _ in found}
+    codes = {code for code, _ in gaps}
     if not group.light and not codes & {"H2", "H3", "H5"}:
         return "full"
-    if quorate:
+    if uses_majority:
         return "none" if "H6" in codes else "address"
-    vetoes = bool(group.definition.addresses) and "blind" not in codes
-    return "classic" if vetoes or "H3" not in codes else "none"
+    probe_can_veto = bool(group.definition.addresses) and "blind" not in codes
+    return "classic" if probe_can_veto or "H3" not in codes else "none"

@@ -1,65 +1,77 @@
-"""When the list of nodes may change while the cluster runs (docs/decisions/0022).
+"""Decide when the node list may change while the cluster is running (docs/decisions/0022).
 
-Owns that decision, for one node about the files it is to run by next. Invariant: two lists that are in use at the same
-time are neighbours: they differ by one node, and the majorities of both share a node that is alive. Must not know how
-the files come here, nor what follows for pulse (hbcore/engine/pulse/renumbering.py).
+Each node checks its pending configuration for itself. Two lists that are in use at the same time differ by at most one
+added, removed or replaced node, so their majorities share a live node. `hbcore.engine.pulse.renumbering` carries
+pulse's state over to the new list.
 """
 
 from __future__ import annotations
 
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.policy.two_node_table import Peer
-from hbcore.engine.state import World
+from hbcore.engine.policy.two_node_table import PeerState
+from hbcore.engine.state import EngineState
 from hbcore.model.config import Voters
 
 
-def refusal(world: World, new: Voters, digest: int, now_ns: int) -> tuple[str, str]:
-    """Code of why this node may not go on with the new list, and which node is at fault; ("", "") where it may.
+def check_membership_change(state: EngineState, new: Voters, digest: int, now_ns: int) -> tuple[str, str]:
+    """Check whether this node may switch to a new node list.
 
-    `digest`: ClusterConfig.digest() of the new files. A node that says it in its heartbeats has judged before: this one
-    follows. Each other node has to be in the present list for D. It need not be heard now: it may be in the new list
-    already, and does not come back to a list before this one.
+    If a peer already reports the new digest, it has checked the state of the cluster, and this node follows. Otherwise
+    every remaining peer must have been in the current list for one deadtime. The peer need not be heard right now: it
+    may have switched already, and it never returns to an older list.
+
+    Args:
+        state: The engine state, with the current list.
+        new: The new list.
+        digest: `ClusterConfig.digest()` of the new configuration.
+        now_ns: The current time.
+
+    Returns:
+        The message code of the refusal and the nodes or group it refers to, or ("", "") if the switch is allowed.
     """
-    old = world.config.voters
-    gone, come = set(old.nodes) - set(new.nodes), set(new.nodes) - set(old.nodes)
+    old = state.config.voters
+    removed, added = set(old.nodes) - set(new.nodes), set(new.nodes) - set(old.nodes)
     if new == old:
         return "", ""
-    if world.me in gone:
-        return "successor-without", world.me
-    if len(gone) > 1 or len(come) > 1:
-        return "successor-many", ", ".join(sorted(gone | come))
-    if (gone or come) and old.quorate is not new.quorate:
-        return "successor-step", ", ".join(sorted(gone | come))
-    if any(peer.report.config == digest for peer in world.peers.values()):
+    if state.node_name in removed:
+        return "successor-without", state.node_name
+    if len(removed) > 1 or len(added) > 1:
+        return "successor-many", ", ".join(sorted(removed | added))
+    if (removed or added) and old.uses_majority is not new.uses_majority:
+        return "successor-step", ", ".join(sorted(removed | added))
+    if any(peer.report.config_digest == digest for peer in state.peers.values()):
         return "", ""
-    for name in sorted(gone):
-        if not _over(world, world.peers[name], now_ns):
+    for name in sorted(removed):
+        if not _is_safely_removable(state, state.peers[name], now_ns):
             return "successor-not-off", name
-    for name, peer in world.peers.items():
-        if name in gone:
+    for name, peer in state.peers.items():
+        if name in removed:
             continue
-        if not peer.two_way_since_ns or now_ns - peer.two_way_since_ns < world.lease.deadtime_ns:
+        if not peer.two_way_since_ns or now_ns - peer.two_way_since_ns < state.lease.deadtime_ns:
             return "successor-unheard", name
-        if peer.report.config != world.files.digest:
+        if peer.report.config_digest != state.config_sync.digest:
             return "successor-differs", name
-        if world.quorate and (group := _voted_apart(world, peer)):
+        if state.uses_majority and (group := _find_vote_disagreement(state, peer)):
             return "successor-votes", group
     return "", ""
 
 
-def _over(world: World, peer: PeerView, now_ns: int) -> bool:
-    """Nothing runs there, and no vote of it counts any more: it left, or it was proved that its machine is off."""
-    state = peer.state(now_ns)
-    left = state is Peer.BYE and now_ns - peer.left_ns >= world.lease.deadtime_ns
-    return left or (state in (Peer.LOST, Peer.NEVER) and (world.is_off(peer) or peer.fenced))
+def _is_safely_removable(state: EngineState, peer: PeerView, now_ns: int) -> bool:
+    """True if the peer runs nothing and its votes are void: it left a deadtime ago, or is confirmed off."""
+    peer_state = peer.state(now_ns)
+    left = peer_state is PeerState.LEFT and now_ns - peer.left_ns >= state.lease.deadtime_ns
+    return left or (
+        peer_state in (PeerState.LOST, PeerState.NEVER_SEEN) and (state.is_confirmed_off(peer) or peer.fenced)
+    )
 
 
-def _voted_apart(world: World, peer: PeerView) -> str:
-    """A heavy group for which that node votes otherwise than this one: a vote that stays for ever has to be known to
-    all who are left.
+def _find_vote_disagreement(state: EngineState, peer: PeerView) -> str:
+    """Return an exclusive group for which the peer's vote differs from this node's, or "".
+
+    Such votes never expire, and those of a removed node are lost, so all remaining nodes must agree on them.
     """
-    for group in world.groups.values():
-        theirs = peer.says_of(group.number)
-        if not group.light and (theirs is None or theirs.vote != world.vote_for(group.ballot.vote)):
+    for group in state.groups.values():
+        report = peer.group_report(group.wire_id)
+        if not group.light and (report is None or report.vote != state.encode_vote(group.ballot.vote)):
             return group.name
     return ""

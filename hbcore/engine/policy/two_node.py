@@ -1,326 +1,394 @@
-"""Two-node classic mode: carries out what the table says for each group.
+"""Two-node mode: execute the action that the decision table selects for each group (safety.md 4).
 
-Owns claims, hand-overs, yields and heals. Invariant: a group starts here only with a confirmed right, and a claim is
-made only where a row of the table licensed it; how a right moves stands in `ownership_transfer`.
-Must not know agents, files or sockets; it only changes the world and the groups' sequences.
+This covers claims, handovers and the resolution of a split brain. A group starts only with confirmed ownership, and a
+claim proceeds only while a row of `two_node_table` allows it. Ownership itself moves in `ownership_transfer`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
 
-from hbcore.engine.groups.blockers import STANDBY, Obstacle
+from hbcore.engine.groups.blockers import STANDBY_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
-from hbcore.engine.groups.lifecycle import ACTIVE, AT_REST, FINAL, Loss, Phase, Then
-from hbcore.engine.groups.log_buffer import listed
+from hbcore.engine.groups.lifecycle import (
+    ACTIVE_PHASES,
+    FINAL_LOSSES,
+    UNSTARTED_PHASES,
+    AfterStop,
+    GroupPhase,
+    OwnershipLoss,
+)
+from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.policy import ownership_transfer
-from hbcore.engine.policy.placement import BY_ITSELF, place
-from hbcore.engine.policy.two_node_table import Act, Inputs, Peer, Row, Vip, control_lasts, decide
-from hbcore.engine.state import World
+from hbcore.engine.policy.placement import AUTOMATIC_MOVES, choose_placement
+from hbcore.engine.policy.two_node_table import (
+    DecisionInputs,
+    DecisionRow,
+    PeerState,
+    TableAction,
+    VipStatus,
+    has_stable_connectivity,
+    select_row,
+)
+from hbcore.engine.state import EngineState
 from hbcore.model.config import SECOND
-from hbcore.model.heartbeat import Stand, Verdict
+from hbcore.model.heartbeat import Connectivity, OwnershipState
 
-HEAVY_GRACE_NS = 5 * SECOND  # O7: an isolated heavy group is stopped after this
+EXCLUSIVE_GRACE_NS = 5 * SECOND  # row O7: how long an exclusive group keeps running on an isolated node
 
 
-def evaluate(world: World, group: Group, now_ns: int) -> None:
-    """One look at one group."""
-    if group.phase is Phase.PROBING:
-        if group.sequence.busy or not group.sequence.known:
+def evaluate_group(state: EngineState, group: Group, now_ns: int) -> None:
+    """Apply the peer's report to the group, then select a row of the decision table and execute its action."""
+    if group.phase is GroupPhase.PROBING:
+        if group.lifecycle.busy or not group.lifecycle.fully_probed:
             return
-        ownership_transfer.adopt(world, group, now_ns)
-    inputs = world.inputs(group, now_ns)
-    before = group.standing
-    # what the peer says moves rights, and only then the table is asked, by what is so after that
-    _watch_peer(world, group, inputs, now_ns)
-    if not world.presence.leaving:
-        ownership_transfer.learn(world, group, inputs, now_ns)
-    _finish(world, group, inputs, now_ns)
-    if world.presence.leaving:
-        _leave(world, group, now_ns)
+        ownership_transfer.adopt_running_resources(state, group, now_ns)
+    inputs = state.decision_inputs(group, now_ns)
+    inputs_before = group.decision_inputs
+    # The peer's report can move ownership, so apply it before consulting the table.
+    _update_peer_timers(state, group, inputs, now_ns)
+    if not state.membership.leaving:
+        ownership_transfer.apply_peer_report(state, group, inputs, now_ns)
+    _finish_stop(state, group, inputs, now_ns)
+    if state.membership.leaving:
+        _release_for_shutdown(state, group, now_ns)
         return
-    chosen = ownership_transfer.switch_definition(world, group, now_ns)
-    if group.phase is Phase.PROBING:
+    definition_changed = ownership_transfer.switch_definition(state, group, now_ns)
+    if group.phase is GroupPhase.PROBING:
         return
-    if chosen or group.standing != before:
-        inputs = world.inputs(group, now_ns)
-    row = decide(group.owner, inputs)
-    group.row = row.name
-    if group.owner:
-        OWNER_ACTS[row.act](world, group, inputs, now_ns)
+    if definition_changed or group.decision_inputs != inputs_before:
+        inputs = state.decision_inputs(group, now_ns)
+    row = select_row(group.is_owner, inputs)
+    group.decision = row.name
+    if group.is_owner:
+        OWNER_HANDLERS[row.action](state, group, inputs, now_ns)
     else:
-        _other(world, group, inputs, row, now_ns)
+        _act_as_non_owner(state, group, inputs, row, now_ns)
 
 
-# -- what follows from hearing, whatever the table says ----------------------------------------------------------------
+# -- Steps that do not depend on the selected row ----------------------------------------------------------------------
 
 
-def looked_as_owner(world: World, group: Group, now_ns: int) -> None:
-    """An owner asked who else has its address: a foreign host is a conflict, a peer that says that it has not a reason
-    to stop; what it said before it was lost, or while the question was under way, says nothing. A load balancer does
-    not stop: its real servers have the address, and the peer may be one that is set up wrongly.
+def on_owner_probe_result(state: EngineState, group: Group, now_ns: int) -> None:
+    """Handle an address probe that the owner sent to detect duplicate addresses.
+
+    An answer from a foreign host is recorded as a conflict. An answer from the peer stops the group if the peer denies
+    holding it. The denial counts only if it predates the probe and the peer has not been lost since.
+
+    A director only records a conflict: its real servers have the address too, and the peer may be a misconfigured one.
     """
-    probing = group.probing
-    if probing.foreign_macs:
-        group.conflicts(now_ns, probing.foreign_macs[0])
-    if probing.round_begun_ns < group.right.written_ns:
-        return  # the answer of an owner from before I took it, and right
-    if probing.peer_answered_ns and probing.peer_answered_ns == probing.round_end_ns:
-        said_no = 0 < world.rival(group).without_ns <= probing.round_begun_ns
-        said_no = said_no and world.peer.state(now_ns) is not Peer.LOST
-        if said_no and group.definition.director:
-            group.conflicts(now_ns, probing.answered_macs[0])
-        elif said_no and group.phase in (Phase.STARTING, Phase.RUNNING, Phase.MENDING):
-            group.notes.add("peer-answers", "error", "failure", peer=world.peer.name, ip=listed(group.probing.ips))
-            group.sequence.begin_stop(now_ns, Then.RELEASE, Loss.PEER_ANSWERS)
+    probe = group.address_probe
+    if probe.foreign_macs:
+        group.record_conflict(now_ns, probe.foreign_macs[0])
+    if probe.round_start_ns < group.ownership.persist_requested_ns:
+        return  # the probe predates this node's ownership, so the previous owner was entitled to answer
+    if probe.peer_answered_ns and probe.peer_answered_ns == probe.round_end_ns:
+        peer_denies = 0 < state.peer_history(group).not_holding_since_ns <= probe.round_start_ns
+        peer_denies = peer_denies and state.peer.state(now_ns) is not PeerState.LOST
+        if peer_denies and group.definition.is_director:
+            group.record_conflict(now_ns, probe.peer_macs[0])
+        elif peer_denies and group.phase in (GroupPhase.STARTING, GroupPhase.RUNNING, GroupPhase.RECOVERING):
+            group.log.add(
+                "peer-answers", "error", "failure", peer=state.peer.name, ip=abbreviate_names(group.address_probe.ips)
+            )
+            group.lifecycle.begin_stop(now_ns, AfterStop.RELEASE, OwnershipLoss.PEER_ANSWERS)
 
 
-def _watch_peer(world: World, group: Group, i: Inputs, now_ns: int) -> None:
-    """Clocks that run beside the table: settled, how long the peer could take it, control on both sides."""
-    silent_ns = now_ns - world.peer.lost_at_ns() + world.lease.deadtime_ns
-    if i.peer is not Peer.LOST:
+def _update_peer_timers(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> None:
+    """Update the time-dependent state behind the table's inputs.
+
+    This tracks whether the loss of the peer has settled, how long the peer has been eligible to run the group, and how
+    the connectivity of the two nodes compares.
+    """
+    silent_ns = now_ns - state.peer.lost_at_ns() + state.lease.deadtime_ns
+    if inputs.peer is not PeerState.LOST:
         group.settled = False
-    elif silent_ns >= world.lease.settled_ns and i.control_ok:
+    elif silent_ns >= state.lease.settled_ns and inputs.connectivity_ok:
         group.settled = True
-    world.rival(group).able(not world.cannot_peer(group, now_ns) and world.peer.two_way_for_ns(now_ns) > 0, now_ns)
-    control = world.controls.get(group.facts.control)
-    theirs = world.peer.says_of(group.number)
-    if control is not None and i.peer is not Peer.TWO_WAY:
-        control.both_no_since_ns = 0
-    elif control is not None and theirs is not None:
-        control.compare(now_ns, theirs.control)
-
-
-def _finish(world: World, group: Group, i: Inputs, now_ns: int) -> None:
-    """What follows a complete stop."""
-    if group.phase is Phase.STOPPING and group.sequence.stopped:
-        group.sequence.enter(Phase.IDLE, now_ns)
-        group.notes.add("group-stopped", kind="stop", why=group.sequence.why[0])
-        if group.sequence.then is Then.RELEASE and group.owner and _release_now(world, group, i):
-            ownership_transfer.release(world, group, now_ns)
-
-
-def _release_now(world: World, group: Group, i: Inputs) -> bool:
-    """A planned hand-over is only given to a peer that still listens; a lapse or an isolation is final."""
-    return i.heard or group.sequence.why[0] in FINAL or world.presence.leaving
-
-
-def _leave(world: World, group: Group, now_ns: int) -> None:
-    """SIGTERM: stop what runs, then give it away."""
-    if group.phase in (*ACTIVE, Phase.SHUT):
-        group.sequence.begin_stop(now_ns, Then.RELEASE, "leaving")
-    elif group.phase is Phase.CLAIMING:
-        group.sequence.settle(now_ns)
-    elif group.phase is Phase.IDLE and group.owner:
-        ownership_transfer.release(world, group, now_ns)
-
-
-# -- the owner's half --------------------------------------------------------------------------------------------------
-
-
-def _keep(world: World, group: Group, i: Inputs, now_ns: int) -> None:
-    group.isolated_ns = 0
-    if i.peer is Peer.TWO_WAY and i.peer_holds and not group.right.contested:
-        group.right.contest(True)
-        group.notes.add("both-hold", "error", "failure", peer=world.peer.name)
-    if group.phase is Phase.SHUT:
-        _reopen_or_stop(world, group, i, now_ns)
-        return
-    where = place(world, group, now_ns)
-    if where.node == world.me:
-        unheard = i.peer in (Peer.LOST, Peer.ONE_WAY) or world.peer.left_long_ago(now_ns)
-        unseen = unheard and (i.vip not in (Vip.FREE, Vip.NONE) or not control_lasts(i))
-        if unseen:
-            _pass_on_when_cut_off(world, group, i, now_ns)
-        elif group.phase in (Phase.IDLE, Phase.FOUND) and may_start(world, group, now_ns):
-            ownership_transfer.start(world, group, now_ns)
-        elif group.sequence.ailing:
-            group.sequence.begin_mending(now_ns)
-    elif where.node is None:
-        if group.phase in ACTIVE:
-            group.sequence.begin_stop(now_ns, Then.KEEP, where.code)
-    elif group.phase is Phase.IDLE:
-        _pass_on(world, group, where.code, now_ns)
-    elif group.phase in ACTIVE:
-        _hand_over(world, group, where.code, now_ns)
-
-
-def may_start(world: World, group: Group, now_ns: int) -> bool:
-    """Nothing keeps it from starting here; standby does not, where the peer is in standby too."""
-    both = world.cannot_peer(group, now_ns) == Obstacle.PEER_STANDBY
-    return not world.cannot_here(group, now_ns, but=STANDBY if both else ())
-
-
-def _pass_on(world: World, group: Group, code: str, now_ns: int) -> None:
-    """Give away the right to a group that does not run; not more than once in 2 D, should the nodes ever disagree."""
-    if group.sequence.stopped and now_ns - group.right.passed_ns >= 2 * world.lease.deadtime_ns:
-        group.right.pass_on(now_ns)
-        ownership_transfer.release(world, group, now_ns)
-        group.notes.add("right-passed", kind="move", to=world.peer.name, why=code)
-
-
-def _hand_over(world: World, group: Group, code: str, now_ns: int) -> None:
-    if code in BY_ITSELF:
-        group.failback.goes(world.unix_s(now_ns), home=code == "failback")
-    group.notes.add("moving", kind="move", to=world.peer.name, why=code)
-    group.sequence.begin_stop(now_ns, Then.RELEASE, code)
-
-
-def _reopen_or_stop(world: World, group: Group, i: Inputs, now_ns: int) -> None:
-    """After a lapse only a two-way beat from after it, of a peer that neither holds nor claims, opens again."""
-    clean = (
-        i.peer is Peer.TWO_WAY
-        and world.peer.two_way_ns > group.sequence.lapsed_ns
-        and not i.peer_holds
-        and not i.peer_claims
+    state.peer_history(group).set_eligible(
+        not state.find_peer_blocker(group, now_ns) and state.peer.two_way_for_ns(now_ns) > 0, now_ns
     )
-    if clean and not group.sequence.busy:
-        group.notes.add("lapse-reopened", "warning", "start")
-        group.isolated_ns = 0
-        group.sequence.begin_start(now_ns)
-    elif now_ns - group.sequence.lapsed_ns >= world.lease.deadtime_ns:
-        group.sequence.begin_stop(now_ns, Then.RELEASE, Loss.LAPSED)
+    check = state.connectivity.get(group.environment.ping_target)
+    report = state.peer.group_report(group.wire_id)
+    if check is not None and inputs.peer is not PeerState.TWO_WAY:
+        check.both_failing_since_ns = 0
+    elif check is not None and report is not None:
+        check.compare_with_peer(now_ns, report.connectivity)
 
 
-def _await_lapse(world: World, group: Group, i: Inputs, now_ns: int) -> None:
-    if group.phase is Phase.SHUT:
-        _reopen_or_stop(world, group, i, now_ns)
-    else:
-        _pass_on_when_cut_off(world, group, i, now_ns)
+def _finish_stop(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> None:
+    """Once the group has stopped completely, mark it idle and release it if the stop was meant to."""
+    if group.phase is GroupPhase.STOPPING and group.lifecycle.stopped:
+        group.lifecycle.enter_phase(GroupPhase.IDLE, now_ns)
+        group.log.add("group-stopped", kind="stop", why=group.lifecycle.stop_reason[0])
+        if (
+            group.lifecycle.after_stop is AfterStop.RELEASE
+            and group.is_owner
+            and _can_release_now(state, group, inputs)
+        ):
+            ownership_transfer.release_ownership(state, group, now_ns)
 
 
-def _pass_on_when_cut_off(world: World, group: Group, i: Inputs, now_ns: int) -> None:
-    """Heard one way only, without the control it would need to start: the right goes to a peer that has one (O6)."""
-    theirs = world.peer.says_of(group.number)
-    able = theirs is not None and theirs.control is Verdict.OK and i.peer_ready
-    if able and group.phase is Phase.IDLE and i.control is Verdict.NO and i.peer is Peer.ONE_WAY and i.one_way_steady:
-        _pass_on(world, group, "isolated-handover", now_ns)
+def _can_release_now(state: EngineState, group: Group, inputs: DecisionInputs) -> bool:
+    """True if the stopped group may be released.
+
+    A planned handover requires that the peer is still heard. A release after a final loss, such as lease expiry or
+    isolation, or during shutdown does not.
+    """
+    return inputs.peer_heard or group.lifecycle.stop_reason[0] in FINAL_LOSSES or state.membership.leaving
 
 
-def _yield(world: World, group: Group, i: Inputs, now_ns: int) -> None:
-    group.right.lose(ownership_transfer.peer_epoch(world, group))
-    if group.phase is not Phase.IDLE:
-        group.notes.add("yielded", "error", "failure", peer=world.peer.name)
-        group.sequence.begin_stop(now_ns, Then.YIELD, Loss.YIELDED)
+def _release_for_shutdown(state: EngineState, group: Group, now_ns: int) -> None:
+    """Stop the group and then release it, because hbcored is shutting down."""
+    if group.phase in (*ACTIVE_PHASES, GroupPhase.SUSPENDED):
+        group.lifecycle.begin_stop(now_ns, AfterStop.RELEASE, "leaving")
+    elif group.phase is GroupPhase.CLAIMING:
+        group.lifecycle.return_to_idle_or_found(now_ns)
+    elif group.phase is GroupPhase.IDLE and group.is_owner:
+        ownership_transfer.release_ownership(state, group, now_ns)
 
 
-def _release_shut(world: World, group: Group, i: Inputs, now_ns: int) -> None:
-    _stop_first(group, Then.RELEASE, Loss.ONE_WAY_CLAIM, now_ns)
+# -- Owner actions -----------------------------------------------------------------------------------------------------
 
 
-def _stop_first(group: Group, then: Then, loss: Loss, now_ns: int) -> None:
-    if group.phase in (*ACTIVE, Phase.SHUT):
-        group.notes.add(loss, "error", "failure")
-        group.sequence.begin_stop(now_ns, then, loss)
-
-
-def _cut_off(world: World, group: Group, i: Inputs, now_ns: int) -> None:
-    if group.phase in (*ACTIVE, Phase.SHUT):
-        _hand_over(world, group, "isolated-handover", now_ns)
-    elif group.phase is Phase.IDLE and not world.cannot_peer(group, now_ns):
-        _pass_on(world, group, "isolated-handover", now_ns)
-
-
-def _isolated(world: World, group: Group, i: Inputs, now_ns: int) -> None:
-    """O7 with no neighbour either."""
-    control = world.controls.get(group.facts.control)
-    if control is not None and control.untold(now_ns):
+def _keep_group(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> None:
+    """Keep ownership (rows O1, O4, O7 and O8), and start, recover, move or stop the group as placement requires."""
+    group.isolated_since_ns = 0
+    if inputs.peer is PeerState.TWO_WAY and inputs.peer_holds and not group.ownership.contested:
+        group.ownership.set_contested(True)
+        group.log.add("both-hold", "error", "failure", peer=state.peer.name)
+    if group.phase is GroupPhase.SUSPENDED:
+        _resume_or_stop(state, group, inputs, now_ns)
         return
-    group.isolated_ns = group.isolated_ns or now_ns
-    if group.light or now_ns - group.isolated_ns >= HEAVY_GRACE_NS:
-        _stop_first(group, Then.RELEASE, Loss.ISOLATED, now_ns)
+    placement = choose_placement(state, group, now_ns)
+    if placement.node == state.node_name:
+        unheard = inputs.peer in (PeerState.LOST, PeerState.ONE_WAY) or state.peer.is_departure_stale(now_ns)
+        unverified = unheard and (
+            inputs.vip not in (VipStatus.FREE, VipStatus.NONE) or not has_stable_connectivity(inputs)
+        )
+        if unverified:
+            _release_if_cut_off(state, group, inputs, now_ns)
+        elif group.phase in (GroupPhase.IDLE, GroupPhase.FOUND) and can_start(state, group, now_ns):
+            ownership_transfer.start_group(state, group, now_ns)
+        elif group.lifecycle.needs_recovery:
+            group.lifecycle.begin_recovery(now_ns)
+    elif placement.node is None:
+        if group.phase in ACTIVE_PHASES:
+            group.lifecycle.begin_stop(now_ns, AfterStop.KEEP, placement.code)
+    elif group.phase is GroupPhase.IDLE:
+        _release_idle_group(state, group, placement.code, now_ns)
+    elif group.phase in ACTIVE_PHASES:
+        _hand_over(state, group, placement.code, now_ns)
 
 
-OwnerAct = Callable[[World, Group, Inputs, int], None]
-OWNER_ACTS: dict[Act, OwnerAct] = {
-    Act.YIELD: _yield,
-    Act.RELEASE: _release_shut,
-    Act.HAND_OVER: _cut_off,
-    Act.KEEP: _keep,
-    Act.KEEP_ALARMED: _keep,
-    Act.ISOLATED: _isolated,
-    Act.AWAIT_LAPSE: _await_lapse,
+def can_start(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if nothing blocks a start on this node. Standby is ignored if the peer is in standby too."""
+    peer_in_standby = state.find_peer_blocker(group, now_ns) == Blocker.PEER_STANDBY
+    return not state.find_local_blocker(group, now_ns, ignore=STANDBY_BLOCKERS if peer_in_standby else ())
+
+
+def _release_idle_group(state: EngineState, group: Group, code: str, now_ns: int) -> None:
+    """Release a group that is not running.
+
+    This happens at most once every two deadtimes, in case the nodes disagree and pass the group back and forth.
+    """
+    if group.lifecycle.stopped and now_ns - group.ownership.passed_on_ns >= 2 * state.lease.deadtime_ns:
+        group.ownership.record_pass_on(now_ns)
+        ownership_transfer.release_ownership(state, group, now_ns)
+        group.log.add("right-passed", kind="move", to=state.peer.name, why=code)
+
+
+def _hand_over(state: EngineState, group: Group, code: str, now_ns: int) -> None:
+    """Stop the group in order to release it to the peer. `code` is the message code of the reason."""
+    if code in AUTOMATIC_MOVES:
+        group.failback.record_move(state.unix_s(now_ns), is_failback=code == "failback")
+    group.log.add("moving", kind="move", to=state.peer.name, why=code)
+    group.lifecycle.begin_stop(now_ns, AfterStop.RELEASE, code)
+
+
+def _resume_or_stop(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> None:
+    """Resume a group that is suspended after lease expiry, or stop and release it after one deadtime.
+
+    Resuming requires a two-way heartbeat from after the expiry in which the peer neither holds nor claims the group.
+    """
+    uncontested = (
+        inputs.peer is PeerState.TWO_WAY
+        and state.peer.two_way_ns > group.lifecycle.expired_ns
+        and not inputs.peer_holds
+        and not inputs.peer_claims
+    )
+    if uncontested and not group.lifecycle.busy:
+        group.log.add("lapse-reopened", "warning", "start")
+        group.isolated_since_ns = 0
+        group.lifecycle.begin_start(now_ns)
+    elif now_ns - group.lifecycle.expired_ns >= state.lease.deadtime_ns:
+        group.lifecycle.begin_stop(now_ns, AfterStop.RELEASE, OwnershipLoss.LEASE_EXPIRED)
+
+
+def _await_lease_expiry(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> None:
+    """Row O6: this node is cut off. A running group is left alone until pulse reports that its lease has expired."""
+    if group.phase is GroupPhase.SUSPENDED:
+        _resume_or_stop(state, group, inputs, now_ns)
+    else:
+        _release_if_cut_off(state, group, inputs, now_ns)
+
+
+def _release_if_cut_off(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> None:
+    """Release an idle group to a one-way peer that has the connectivity this node lacks to start it (row O6)."""
+    report = state.peer.group_report(group.wire_id)
+    peer_eligible = report is not None and report.connectivity is Connectivity.OK and inputs.peer_ready
+    if (
+        peer_eligible
+        and group.phase is GroupPhase.IDLE
+        and inputs.connectivity is Connectivity.FAILED
+        and inputs.peer is PeerState.ONE_WAY
+        and inputs.one_way_for_deadtime
+    ):
+        _release_idle_group(state, group, "isolated-handover", now_ns)
+
+
+def _yield_to_peer(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> None:
+    """Row O2: both nodes hold the group and the peer outranks this node, so stop it here."""
+    group.ownership.lose(ownership_transfer.peer_epoch(state, group))
+    if group.phase is not GroupPhase.IDLE:
+        group.log.add("yielded", "error", "failure", peer=state.peer.name)
+        group.lifecycle.begin_stop(now_ns, AfterStop.YIELD, OwnershipLoss.YIELDED)
+
+
+def _release_to_claimant(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> None:
+    """Row O5: the peer does not hear this node and claims the group, so stop and release it."""
+    _stop_after_loss(group, AfterStop.RELEASE, OwnershipLoss.ONE_WAY_CLAIM, now_ns)
+
+
+def _stop_after_loss(group: Group, after_stop: AfterStop, loss: OwnershipLoss, now_ns: int) -> None:
+    if group.phase in (*ACTIVE_PHASES, GroupPhase.SUSPENDED):
+        group.log.add(loss, "error", "failure")
+        group.lifecycle.begin_stop(now_ns, after_stop, loss)
+
+
+def _hand_over_to_connected_peer(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> None:
+    """Row O3: only the peer reaches the ping target, so move the group there."""
+    if group.phase in (*ACTIVE_PHASES, GroupPhase.SUSPENDED):
+        _hand_over(state, group, "isolated-handover", now_ns)
+    elif group.phase is GroupPhase.IDLE and not state.find_peer_blocker(group, now_ns):
+        _release_idle_group(state, group, "isolated-handover", now_ns)
+
+
+def _stop_if_isolated(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> None:
+    """Row O7 when no neighbour answers either: stop the group, an exclusive one only after a grace period."""
+    check = state.connectivity.get(group.environment.ping_target)
+    if check is not None and check.is_awaiting_first_reply(now_ns):
+        return
+    group.isolated_since_ns = group.isolated_since_ns or now_ns
+    if group.light or now_ns - group.isolated_since_ns >= EXCLUSIVE_GRACE_NS:
+        _stop_after_loss(group, AfterStop.RELEASE, OwnershipLoss.ISOLATED, now_ns)
+
+
+OwnerHandler = Callable[[EngineState, Group, DecisionInputs, int], None]
+OWNER_HANDLERS: dict[TableAction, OwnerHandler] = {
+    TableAction.YIELD: _yield_to_peer,
+    TableAction.RELEASE: _release_to_claimant,
+    TableAction.HAND_OVER: _hand_over_to_connected_peer,
+    TableAction.KEEP: _keep_group,
+    TableAction.KEEP_WITH_ALARM: _keep_group,
+    TableAction.ISOLATED: _stop_if_isolated,
+    TableAction.AWAIT_LEASE_EXPIRY: _await_lease_expiry,
 }
 
 
-# -- the other half ----------------------------------------------------------------------------------------------------
+# -- Non-owner actions -------------------------------------------------------------------------------------------------
 
 
-def _other(world: World, group: Group, i: Inputs, row: Row, now_ns: int) -> None:
-    if row.act is Act.CLAIM and not blocked_claim(world, group, i, now_ns):
-        _claim(world, group, i, now_ns)
-    elif group.phase is Phase.CLAIMING:
-        group.sequence.settle(now_ns)
-        group.notes.add("claim-dropped", "warning", row=row.name)
+def _act_as_non_owner(state: EngineState, group: Group, inputs: DecisionInputs, row: DecisionRow, now_ns: int) -> None:
+    """Advance the claim if the row allows one and nothing blocks it; otherwise drop any claim in progress."""
+    if row.action is TableAction.CLAIM and not find_claim_blocker(state, group, inputs, now_ns):
+        _advance_claim(state, group, inputs, now_ns)
+    elif group.phase is GroupPhase.CLAIMING:
+        group.lifecycle.return_to_idle_or_found(now_ns)
+        group.log.add("claim-dropped", "warning", row=row.name)
 
 
-def blocked_claim(world: World, group: Group, i: Inputs, now_ns: int) -> str:
-    """Code of what keeps this node from a claim the table allows, "" = nothing."""
-    if group.phase not in AT_REST:
+def find_claim_blocker(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> str:
+    """Return the code of the reason why this node cannot make a claim that the table allows, or "" if it can."""
+    if group.phase not in UNSTARTED_PHASES:
         return "stopping"
-    code = world.cannot_here(group, now_ns)
+    code = state.find_local_blocker(group, now_ns)
     if code:
         return code
-    if now_ns < group.claim.backoff_ns:
+    if now_ns < group.claim.backoff_until_ns:
         return "rival-claim"
-    theirs = world.peer.says_of(group.number)
-    last_held = theirs is not None and theirs.stand is Stand.HOLDS
-    behind = not world.preferred(group) and not last_held and not i.fenced
-    if behind and _free_for_ns(world, i, now_ns) < world.lease.deadtime_ns:
+    report = state.peer.group_report(group.wire_id)
+    peer_held_last = report is not None and report.ownership is OwnershipState.HOLDS
+    defers_to_peer = not state.is_preferred(group) and not peer_held_last and not inputs.fenced
+    if defers_to_peer and _claimable_for_ns(state, inputs, now_ns) < state.lease.deadtime_ns:
         return "less-preferred-waits"
     return ""
 
 
-def _free_for_ns(world: World, i: Inputs, now_ns: int) -> int:
-    """For how long the more preferred node could have claimed: since the loss, or since D without being heard (S3)."""
-    if i.peer is Peer.ONE_WAY:
-        return world.peer.not_two_way_ns(now_ns) - world.lease.deadtime_ns
-    return now_ns - world.peer.lost_at_ns()
+def _claimable_for_ns(state: EngineState, inputs: DecisionInputs, now_ns: int) -> int:
+    """Return how long the preferred node has been able to claim the group.
+
+    This counts from the loss of the peer or, for a one-way peer, from one deadtime after two-way contact ended (row
+    S3).
+    """
+    if inputs.peer is PeerState.ONE_WAY:
+        return state.peer.not_two_way_ns(now_ns) - state.lease.deadtime_ns
+    return now_ns - state.peer.lost_at_ns()
 
 
-def _claim(world: World, group: Group, i: Inputs, now_ns: int) -> None:
-    """Announce intent for two beats while probing goes on, look again, then take it with a higher epoch."""
-    if group.phase is not Phase.CLAIMING:
+def _advance_claim(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> None:
+    """Begin or complete a takeover.
+
+    The claim is announced for two heartbeats while address probes continue. If a probe sent during the claim still
+    finds the address free, this node takes ownership with a higher epoch.
+    """
+    if group.phase is not GroupPhase.CLAIMING:
         group.claim.begin(now_ns)
-        group.sequence.enter(Phase.CLAIMING, now_ns)
-        group.notes.add("claiming", "warning", "move", row=group.row)
+        group.lifecycle.enter_phase(GroupPhase.CLAIMING, now_ns)
+        group.log.add("claiming", "warning", "move", row=group.decision)
         return
-    looked = i.vip is Vip.NONE or i.fenced or group.probing.round_begun_ns >= group.claim.begun_ns
-    heard_since = i.fenced or world.network_proved_ns(group, now_ns) >= group.claim.begun_ns
-    if now_ns - group.claim.begun_ns < world.lease.claim_ns or not looked or not heard_since:
-        return  # what was silent before the claim is silent because nobody has it, only if this network worked since
-    if world.pin(group.name) == world.peer.name:
-        world.book.put("pin", group.name, "", now_s=world.unix_s(now_ns), by=world.me)
-    ownership_transfer.take(
-        world, group, max(group.right.epoch, ownership_transfer.peer_epoch(world, group)) + 1, now_ns, group.row
+    probed = (
+        inputs.vip is VipStatus.NONE or inputs.fenced or group.address_probe.round_start_ns >= group.claim.started_ns
     )
-    group.failback.taken_over(world.unix_s(now_ns), away=not world.preferred(group))
-    group.notes.add("taken-over", "warning", "move", peer=world.peer.name)
-    if group.probing.foreign_macs:
-        group.conflicts(now_ns, group.probing.foreign_macs[0])
+    network_verified = inputs.fenced or state.network_verified_ns(group, now_ns) >= group.claim.started_ns
+    if now_ns - group.claim.started_ns < state.lease.claim_ns or not probed or not network_verified:
+        return  # a silent address is known to be free only if this node's network has worked since the claim began
+    if state.pinned_node(group.name) == state.peer.name:
+        state.overrides.put("pin", group.name, "", now_s=state.unix_s(now_ns), by=state.node_name)
+    ownership_transfer.take_ownership(
+        state,
+        group,
+        max(group.ownership.epoch, ownership_transfer.peer_epoch(state, group)) + 1,
+        now_ns,
+        group.decision,
+    )
+    group.failback.record_takeover(state.unix_s(now_ns), on_backup_node=not state.is_preferred(group))
+    group.log.add("taken-over", "warning", "move", peer=state.peer.name)
+    if group.address_probe.foreign_macs:
+        group.record_conflict(now_ns, group.address_probe.foreign_macs[0])
 
 
-def why_not(world: World, group: Group, now_ns: int) -> str:
-    """Code of why this node does not run a group it does not own; "" where there is nothing to say."""
-    i = world.inputs(group, now_ns)
-    row = decide(False, i)
-    match row.act:
-        case Act.CLAIM:
-            return blocked_claim(world, group, i, now_ns) or "claiming-now"
-        case Act.VETO:
+def explain_not_running(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return the message code of the reason why this non-owner does not run the group, or "" if none applies."""
+    inputs = state.decision_inputs(group, now_ns)
+    row = select_row(False, inputs)
+    match row.action:
+        case TableAction.CLAIM:
+            return find_claim_blocker(state, group, inputs, now_ns) or "claiming-now"
+        case TableAction.VETO:
             return "vip-answers"
-        case Act.WITHHOLD:
-            return "control-lost" if i.control is Verdict.NO else "control-unsteady"
-        case Act.FENCE:
+        case TableAction.WITHHOLD:
+            return "control-lost" if inputs.connectivity is Connectivity.FAILED else "control-unsteady"
+        case TableAction.FENCE:
             return "fencing"
-        case Act.BLOCK:
+        case TableAction.BLOCK:
             return "machine-answers"
-        case Act.CONFLICT:
+        case TableAction.CONFLICT:
             return "vip-foreign"
-        case Act.WAIT:
-            if i.peer is Peer.NEVER:
+        case TableAction.WAIT:
+            if inputs.peer is PeerState.NEVER_SEEN:
                 return "initdead"
-            if i.peer is Peer.ONE_WAY:
+            if inputs.peer is PeerState.ONE_WAY:
                 return "one-way"
-            return world.cannot_here(group, now_ns) or "probing" if i.peer is Peer.LOST else ""
+            return state.find_local_blocker(group, now_ns) or "probing" if inputs.peer is PeerState.LOST else ""
     return ""

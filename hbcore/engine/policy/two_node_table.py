@@ -1,8 +1,8 @@
-"""The decision table of two-node classic mode (safety.md 4), as a table.
+"""The decision table of two-node mode (safety.md 4).
 
-Owns what to do for one group from what is known now; first match decides, in the order the rows stand here.
-Invariant: pure; every input is already judged (fresh or not, three-valued), unknown is never taken as free, off or
-stopped. Must not know how anything is measured or carried out.
+The table maps what a node knows about one group to an action. The first matching row decides, so the order of the rows
+matters. The module is pure: the caller has already checked the freshness of every input, and `two_node` executes the
+action. An unknown input is never treated as free, off or stopped.
 """
 
 from __future__ import annotations
@@ -12,174 +12,217 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-from hbcore.model.heartbeat import Verdict
+from hbcore.model.heartbeat import Connectivity
 
 
-class Peer(StrEnum):
-    """How the peer is heard. NEVER: not since I booted, and initdead has not passed."""
+class PeerState(StrEnum):
+    """The state of heartbeat contact with a peer (safety.md 1)."""
 
-    TWO_WAY = "two-way"
-    ONE_WAY = "one-way"
-    LOST = "lost"
-    BYE = "left"
-    NEVER = "never"
+    TWO_WAY = "two-way"  # heard, and echoes a heartbeat that this node sent within the lease time
+    ONE_WAY = "one-way"  # heard, but without such an echo
+    LOST = "lost"  # silent for the deadtime
+    LEFT = "left"  # announced that it has stopped everything
+    NEVER_SEEN = "never"  # not heard since this node started, and initdead has not passed
 
 
-class Vip(StrEnum):
-    """Who answers for the group's addresses. UNKNOWN: no complete round yet; NONE: the group has no address."""
+class VipStatus(StrEnum):
+    """Who answers ARP or Neighbour Discovery probes for the group's virtual IP addresses."""
 
     FREE = "free"
     PEER = "peer"
-    FOREIGN = "foreign"
-    NONE = "none"
-    UNKNOWN = "unknown"
+    FOREIGN = "foreign"  # a host outside the cluster
+    NONE = "none"  # the group has no address
+    UNKNOWN = "unknown"  # no probe round has completed recently
 
 
-class Act(StrEnum):
+class TableAction(StrEnum):
+    """What a row tells the node to do. The actions up to ISOLATED apply to the owner, the rest to a non-owner."""
+
     KEEP = "keep"
-    KEEP_ALARMED = "keep-alarmed"
-    YIELD = "yield"  # shut, stop, report: the peer holds with the better right
-    RELEASE = "release"  # shut, stop, release
-    HAND_OVER = "hand-over"  # stop in order, release to the peer
-    AWAIT_LAPSE = "await-lapse"  # nothing renews the lease: pulse says when it ends
-    ISOLATED = "isolated"  # light: shut at once; heavy: stop after 5 s
-    START = "start"  # the right is here already: ownership.learn took it before the table was asked
-    CLAIM = "claim"
-    CONFLICT = "conflict"  # three rounds in three seconds, then as S5 / S7 with an alarm
-    VETO = "veto"
-    WITHHOLD = "withhold"
-    BLOCK = "block"
-    FENCE = "fence"  # its machine has to be off first (fencing.py)
+    KEEP_WITH_ALARM = "keep-alarmed"
+    YIELD = "yield"  # remove the addresses and stop: the peer holds the group and outranks this node
+    RELEASE = "release"  # remove the addresses, stop and release
+    HAND_OVER = "hand-over"  # stop in the normal order, then release to the peer
+    AWAIT_LEASE_EXPIRY = "await-lapse"  # nothing renews the lease; pulse reports when it expires
+    ISOLATED = "isolated"  # stop a non-exclusive group at once, an exclusive one after 5 s
+    START = "start"  # needs no handler: ownership_transfer.apply_peer_report acquires ownership
+    CLAIM = "claim"  # take over
+    CONFLICT = "conflict"  # a foreign host answers: probe three times over 3 s, then S5 or S7 with an alarm
+    VETO = "veto"  # no takeover: the peer still answers for the address
+    WITHHOLD = "withhold"  # no takeover: this node lacks stable connectivity
+    BLOCK = "block"  # no takeover without an operator: the group may still run on the peer
+    FENCE = "fence"  # the peer must be fenced first (fencing.py)
     WAIT = "wait"
 
 
-class Inputs(Struct, frozen=True):
-    """One group, seen from this node, now.
+class DecisionInputs(Struct, frozen=True):
+    """What this node currently knows about one group and its peer.
 
-    `control` is mine on the group's network; `control_steady`: ok without a break for D. `peer_control_beats`: beats
-    in a row in which the peer's control answered clearly later than mine last did. `neighbour`: somebody on that
-    network answers.
-    `peer_outranks`: the peer's (epoch, preference) beats mine. `machine`: the peer's base address answers.
-    `settled`: LOST for longer than D + claim + 2 beats with my control ok. `released`: a valid release to me, or BYE.
-    `one_way_steady`: not heard two-way for D. `fenced`: LOST, and the operator vouched that this incarnation is off.
-    `fencing`: a heavy group, whose lost owner can be switched off; then nothing is presumed.
-    `just_released`: I gave it away, and it is still the peer's to take (ownership.hold_off).
-    `claim_knows`: what the peer says knows of my right; else its claim may be from before that.
-    `peer_known`: a MAC of the peer was learned once, so an answer can be told to be its.
+    Attributes:
+        peer: The state of heartbeat contact with the peer.
+        connectivity: The result of this node's connectivity check on the group's network.
+        vip: Who answers for the group's addresses.
+        peer_host_alive: The peer's own address answered a probe within the deadtime, or cannot be probed. None if
+            there is no recent probe.
+        light: The group is non-exclusive.
+        has_ownership: Ownership is assigned to this node, though it may be unconfirmed.
+        peer_released: The peer has made a valid release to this node, or has just left.
+        connectivity_stable: The connectivity check has succeeded without interruption for one deadtime.
+        peer_holds: The peer reports that it holds the group.
+        peer_claims: The peer reports that it is claiming the group.
+        peer_knows_epoch: The peer's report has at least this node's epoch. If not, the peer's claim may predate this
+            node's ownership.
+        peer_outranks: The peer has a higher epoch, or the same epoch and is the preferred node.
+        peer_only_ping_replies: The number of consecutive ping replies that the peer received more than one deadtime
+            after this node's last reply.
+        peer_ready: The peer reports that it can start the group.
+        peer_host_reachable: The peer's own address answered a probe within the lease time.
+        neighbour_reachable: Some host on the group's network has answered recently.
+        peer_loss_settled: The peer is lost, and has been silent for a deadtime plus the claim time plus two heartbeat
+            intervals, at which point this node had connectivity.
+        one_way_for_deadtime: There has been no two-way contact for one deadtime.
+        fenced: The peer is lost, and a fencing device or the operator has confirmed that this incarnation is off.
+        needs_fencing: The group is exclusive, and the peer is lost and can be fenced. It is then never presumed dead.
+        peer_mac_known: A MAC address of the peer is known, so a probe reply can be attributed to it.
+        in_hold_off: This node has released the group, and the peer may still take it
+            (`ownership_transfer.begin_hold_off`).
     """
 
-    peer: Peer
-    control: Verdict
-    vip: Vip
-    machine: bool | None
+    peer: PeerState
+    connectivity: Connectivity
+    vip: VipStatus
+    peer_host_alive: bool | None
     light: bool
-    right: bool = False
-    released: bool = False
-    control_steady: bool = False
+    has_ownership: bool = False
+    peer_released: bool = False
+    connectivity_stable: bool = False
     peer_holds: bool = False
     peer_claims: bool = False
-    claim_knows: bool = False
+    peer_knows_epoch: bool = False
     peer_outranks: bool = False
-    peer_control_beats: int = 0
+    peer_only_ping_replies: int = 0
     peer_ready: bool = False
-    base_answers: bool = False
-    neighbour: bool = False
-    settled: bool = False
-    one_way_steady: bool = False
+    peer_host_reachable: bool = False
+    neighbour_reachable: bool = False
+    peer_loss_settled: bool = False
+    one_way_for_deadtime: bool = False
     fenced: bool = False
-    fencing: bool = False
-    peer_known: bool = True
-    just_released: bool = False
+    needs_fencing: bool = False
+    peer_mac_known: bool = True
+    in_hold_off: bool = False
 
     @property
-    def heard(self) -> bool:
-        return self.peer in (Peer.TWO_WAY, Peer.ONE_WAY)
+    def peer_heard(self) -> bool:
+        return self.peer in (PeerState.TWO_WAY, PeerState.ONE_WAY)
 
     @property
-    def control_ok(self) -> bool:
-        """No control configured counts as ok: nothing can veto then, which is hole H3."""
-        return self.control in (Verdict.OK, Verdict.NONE)
+    def connectivity_ok(self) -> bool:
+        """True if the check succeeds, or if there is no ping target and thus no veto (protection gap H3)."""
+        return self.connectivity in (Connectivity.OK, Connectivity.NONE)
 
 
-class Row(Struct, frozen=True):
+class DecisionRow(Struct, frozen=True):
+    """One row of the table. `name` is its label in safety.md 4; a label can cover several rows."""
+
     name: str
-    when: Callable[[Inputs], bool]
-    act: Act
+    condition: Callable[[DecisionInputs], bool]
+    action: TableAction
 
 
-OWNER: tuple[Row, ...] = (
-    Row("O2", lambda i: i.heard and i.peer_holds and i.peer_outranks, Act.YIELD),
-    Row(
+OWNER_ROWS: tuple[DecisionRow, ...] = (
+    DecisionRow("O2", lambda i: i.peer_heard and i.peer_holds and i.peer_outranks, TableAction.YIELD),
+    DecisionRow(
         "O5",
-        lambda i: i.peer is Peer.ONE_WAY and i.peer_claims and (i.claim_knows or i.one_way_steady),
-        Act.RELEASE,
+        lambda i: i.peer is PeerState.ONE_WAY and i.peer_claims and (i.peer_knows_epoch or i.one_way_for_deadtime),
+        TableAction.RELEASE,
     ),
-    Row(
+    DecisionRow(
         "O3",
-        lambda i: i.peer is Peer.TWO_WAY and i.control is Verdict.NO and i.peer_control_beats >= 2 and i.peer_ready,
-        Act.HAND_OVER,
+        lambda i: (
+            i.peer is PeerState.TWO_WAY
+            and i.connectivity is Connectivity.FAILED
+            and i.peer_only_ping_replies >= 2
+            and i.peer_ready
+        ),
+        TableAction.HAND_OVER,
     ),
-    Row("O1", lambda i: i.peer is Peer.TWO_WAY, Act.KEEP),
-    Row(
-        "O7", lambda i: (i.settled or i.peer is Peer.BYE) and i.control is Verdict.NO and i.neighbour, Act.KEEP_ALARMED
+    DecisionRow("O1", lambda i: i.peer is PeerState.TWO_WAY, TableAction.KEEP),
+    DecisionRow(
+        "O7",
+        lambda i: (
+            (i.peer_loss_settled or i.peer is PeerState.LEFT)
+            and i.connectivity is Connectivity.FAILED
+            and i.neighbour_reachable
+        ),
+        TableAction.KEEP_WITH_ALARM,
     ),
-    Row("O7", lambda i: alone(i) and i.control is Verdict.NO, Act.ISOLATED),
-    Row("O8", lambda i: i.control is Verdict.SUSPENDED and i.neighbour, Act.KEEP),
-    Row("O4", lambda i: i.control_ok or i.base_answers, Act.KEEP),
-    Row("O6", lambda i: True, Act.AWAIT_LAPSE),
+    DecisionRow("O7", lambda i: is_alone(i) and i.connectivity is Connectivity.FAILED, TableAction.ISOLATED),
+    DecisionRow("O8", lambda i: i.connectivity is Connectivity.SUSPENDED and i.neighbour_reachable, TableAction.KEEP),
+    DecisionRow("O4", lambda i: i.connectivity_ok or i.peer_host_reachable, TableAction.KEEP),
+    DecisionRow("O6", lambda i: True, TableAction.AWAIT_LEASE_EXPIRY),
 )
 
 
-def may_run_there(i: Inputs) -> bool:
-    """The other machine lives, and no address tells whether it still runs the group."""
-    return (not i.light or i.vip is Vip.NONE) and i.machine is True
+def may_still_run_on_peer(inputs: DecisionInputs) -> bool:
+    """True if the peer's host is alive and an address probe cannot show that the group has stopped there."""
+    return (not inputs.light or inputs.vip is VipStatus.NONE) and inputs.peer_host_alive is True
 
 
-OTHER: tuple[Row, ...] = (
-    Row("S2", lambda i: i.released, Act.START),
-    Row("S1", lambda i: i.peer is Peer.TWO_WAY and i.right, Act.START),
-    Row("S1", lambda i: i.peer is Peer.TWO_WAY, Act.WAIT),
-    Row("S2", lambda i: i.just_released, Act.WAIT),
-    Row(
+NON_OWNER_ROWS: tuple[DecisionRow, ...] = (
+    DecisionRow("S2", lambda i: i.peer_released, TableAction.START),
+    DecisionRow("S1", lambda i: i.peer is PeerState.TWO_WAY and i.has_ownership, TableAction.START),
+    DecisionRow("S1", lambda i: i.peer is PeerState.TWO_WAY, TableAction.WAIT),
+    DecisionRow("S2", lambda i: i.in_hold_off, TableAction.WAIT),
+    DecisionRow(
         "S3",
         lambda i: (
-            i.peer is Peer.ONE_WAY and i.one_way_steady and not i.peer_holds and not i.peer_claims and may_claim(i)
+            i.peer is PeerState.ONE_WAY
+            and i.one_way_for_deadtime
+            and not i.peer_holds
+            and not i.peer_claims
+            and can_claim(i)
         ),
-        Act.CLAIM,
+        TableAction.CLAIM,
     ),
-    Row("S3", lambda i: i.peer is not Peer.LOST, Act.WAIT),
-    Row("F1", lambda i: i.fenced and not (i.vip is Vip.PEER and i.peer_known) and not may_run_there(i), Act.CLAIM),
-    Row("F2", lambda i: i.fencing and not i.fenced and control_lasts(i), Act.FENCE),
-    Row("S6", lambda i: i.vip is Vip.PEER, Act.VETO),
-    Row("S4", lambda i: not control_lasts(i), Act.WITHHOLD),
-    Row("S9", lambda i: i.vip is Vip.FOREIGN, Act.CONFLICT),
-    Row("S0", lambda i: i.vip is Vip.UNKNOWN or i.machine is None, Act.WAIT),
-    Row("S7", may_run_there, Act.BLOCK),
-    Row("S8", lambda i: i.vip is Vip.NONE, Act.CLAIM),
-    Row("S5", lambda i: True, Act.CLAIM),
+    DecisionRow("S3", lambda i: i.peer is not PeerState.LOST, TableAction.WAIT),
+    DecisionRow(
+        "F1",
+        lambda i: i.fenced and not (i.vip is VipStatus.PEER and i.peer_mac_known) and not may_still_run_on_peer(i),
+        TableAction.CLAIM,
+    ),
+    DecisionRow("F2", lambda i: i.needs_fencing and not i.fenced and has_stable_connectivity(i), TableAction.FENCE),
+    DecisionRow("S6", lambda i: i.vip is VipStatus.PEER, TableAction.VETO),
+    DecisionRow("S4", lambda i: not has_stable_connectivity(i), TableAction.WITHHOLD),
+    DecisionRow("S9", lambda i: i.vip is VipStatus.FOREIGN, TableAction.CONFLICT),
+    DecisionRow("S0", lambda i: i.vip is VipStatus.UNKNOWN or i.peer_host_alive is None, TableAction.WAIT),
+    DecisionRow("S7", may_still_run_on_peer, TableAction.BLOCK),
+    DecisionRow("S8", lambda i: i.vip is VipStatus.NONE, TableAction.CLAIM),
+    DecisionRow("S5", lambda i: True, TableAction.CLAIM),
 )
 
 
-def alone(i: Inputs) -> bool:
-    """Nobody else can be meant to run it: settled, or the peer left (row O7)."""
-    return i.settled or i.peer is Peer.BYE
+def is_alone(inputs: DecisionInputs) -> bool:
+    """True if the peer cannot be taking over: its loss has settled, or it has left (row O7)."""
+    return inputs.peer_loss_settled or inputs.peer is PeerState.LEFT
 
 
-def control_lasts(i: Inputs) -> bool:
-    """Control ok without a break for D, or suspended while my own network shows life (rows S4, S5)."""
-    return (i.control is Verdict.SUSPENDED and i.neighbour) or (i.control_ok and i.control_steady)
-
-
-def may_claim(i: Inputs) -> bool:
-    """What S5 asks, for S3, which claims "as S5"."""
-    return (
-        control_lasts(i)
-        and i.machine is not None
-        and (i.vip is Vip.FREE or i.vip is Vip.NONE)
-        and (i.machine is False or (i.light and i.vip is Vip.FREE))
+def has_stable_connectivity(inputs: DecisionInputs) -> bool:
+    """True if connectivity has been OK for a deadtime, or is suspended while a neighbour answers (rows S4, S5)."""
+    return (inputs.connectivity is Connectivity.SUSPENDED and inputs.neighbour_reachable) or (
+        inputs.connectivity_ok and inputs.connectivity_stable
     )
 
 
-def decide(owner: bool, inputs: Inputs) -> Row:
-    """The first row that matches; the last row of each half always does."""
-    return next(row for row in (OWNER if owner else OTHER) if row.when(inputs))
+def can_claim(inputs: DecisionInputs) -> bool:
+    """True if the conditions for a takeover in row S5 hold. Row S3 applies them to a one-way peer."""
+    return (
+        has_stable_connectivity(inputs)
+        and inputs.peer_host_alive is not None
+        and (inputs.vip is VipStatus.FREE or inputs.vip is VipStatus.NONE)
+        and (inputs.peer_host_alive is False or (inputs.light and inputs.vip is VipStatus.FREE))
+    )
+
+
+def select_row(is_owner: bool, inputs: DecisionInputs) -> DecisionRow:
+    """Return the first matching row. The last row of each half of the table always matches."""
+    return next(row for row in (OWNER_ROWS if is_owner else NON_OWNER_ROWS) if row.condition(inputs))

@@ -1,8 +1,7 @@
-"""Pulse's pure core: what the next beat says, for how long a silent daemon is vouched for and each lease lasts.
+"""The pulse state machine: schedule heartbeats and pings, renew leases, and forward events to the daemon.
 
-Owns the rhythm of heartbeats. What each other node proved is peer_session.py's, what the daemon said
-daemon_liveness.py's, whether this machine may speak duplicate_name.py's, and the leases are leases.py's. Invariant: it
-beats if and only if it vouches and renews. Must not know sockets, files, clocks, the table.
+Sending heartbeats and renewing leases go together: pulse does both while the daemon is presumed alive, and stops both
+when it is not (docs/internals/safety.md, section 7). Only the final heartbeats that announce this are sent afterwards.
 """
 
 from __future__ import annotations
@@ -12,422 +11,552 @@ from collections import OrderedDict
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.engine.pulse.daemon_liveness import OwnDaemon
-from hbcore.engine.pulse.duplicate_name import OwnName
-from hbcore.engine.pulse.effects import AskPing, PulseEffect, Send, TakeOff, Tell
-from hbcore.engine.pulse.elections import Claim, Elections
-from hbcore.engine.pulse.leases import Answers, Lease, Leases
-from hbcore.engine.pulse.peer_session import Class, Correspondent, Kept
-from hbcore.engine.pulse.ping_schedule import Pings
-from hbcore.engine.pulse.stall_detector import Standstill
-from hbcore.engine.pulse.steady_state import Quiet
+from hbcore.engine.pulse.daemon_liveness import DaemonLiveness
+from hbcore.engine.pulse.duplicate_name import DuplicateNameDetector
+from hbcore.engine.pulse.effects import ForwardEvent, PulseEffect, RemoveAddresses, SendHeartbeat, SendPing
+from hbcore.engine.pulse.elections import ElectionClaim, Elections
+from hbcore.engine.pulse.leases import Lease, LeaseTable, RenewalResults
+from hbcore.engine.pulse.peer_session import HeartbeatClass, PeerSession, SavedPeerSession
+from hbcore.engine.pulse.ping_schedule import PingSchedule
+from hbcore.engine.pulse.stall_detector import StallDetector
+from hbcore.engine.pulse.steady_state import SteadyStateFilter
 from hbcore.model.config import NEVER, SECOND, Timing
-from hbcore.model.effects import Hold, Prove, Say
-from hbcore.model.events import Abandoned, Answered, Elected, Heard, Listened
-from hbcore.model.heartbeat import Beat, Frame, LifeKey, Mode, NodeReport, Stand
-from hbcore.model.tcp_flows import Page
-from hbcore.model.timing import lease_of
+from hbcore.model.effects import PublishReport, ReportEvidence, SetLeases
+from hbcore.model.events import ElectionWon, GroupsAbandoned, HeartbeatReceived, PingReplied, ReceiveQueueDrained
+from hbcore.model.heartbeat import Heartbeat, HeartbeatHeader, IncarnationKey, NodeMode, NodeReport, OwnershipState
+from hbcore.model.tcp_flows import FlowPage
+from hbcore.model.timing import compute_lease_timing
 
-SENT_KEPT = 1024  # own beats whose send time is remembered
-ECHOED = 2**32 - 1  # an echo may name so much of a seq: at ten a second that comes round after thirteen years
-LAST_WORDS = 3  # how often the release of a dead daemon's groups is sent
-REFUSAL_NS = 2 * SECOND  # how often a node that refuses to take part repeats that
-LONG_AGO = 1
-MANY = 8  # other nodes: then the daemon is not woken by each of their heartbeats
+MAX_SEND_TIMES = 1024  # number of recent heartbeats whose send time is remembered
+# An echo may carry only the low 32 bits of a sequence number. At ten heartbeats a second they wrap after 13 years.
+ECHO_SEQ_MASK = 2**32 - 1
+FINAL_HEARTBEATS = 3  # heartbeats that announce the release of a dead daemon's groups
+REFUSAL_INTERVAL_NS = 2 * SECOND  # heartbeat interval of a node that refuses to join because of a duplicate name
+LONG_AGO_NS = 1  # the earliest timestamp that does not mean "never"
+LARGE_CLUSTER_PEERS = 8  # with this many peers or more, routine heartbeats reach the daemon in batches
 
 
 class PulseState(Struct, frozen=True):
-    """The state that a PulseCore passes to its successor in a hot restart. Peers see the same incarnation.
+    """The state that a `PulseCore` passes to its successor in a hot restart. Peers keep seeing the same incarnation.
 
-    `holders`: by group, which node has it, as far as this one knows.
+    Most fields are copies of the attributes of the same name in `PulseCore` and its components.
     """
 
     incarnation: int
     generation: int
     nonce: int
     seq: int
-    sent: dict[int, int]
+    send_times: dict[int, int]
     report: NodeReport | None
-    asked: dict[str, int]
-    released: dict[str, int]
+    last_answered_ns: dict[str, int]
+    released_epochs: dict[str, int]
     leases: dict[str, Lease]
-    speaks_ns: int
-    proved_ns: int
-    controls: tuple[str, ...]
-    others: dict[int, Kept]
-    claims: dict[int, Claim]
-    holders: dict[int, int]
+    send_from_ns: int
+    first_echoed_ns: int
+    ping_targets: tuple[str, ...]
+    peers: dict[int, SavedPeerSession]
+    claims: dict[int, ElectionClaim]
+    owners: dict[int, int]  # group wire ID -> index of the node that owns it, as far as this node knows
     at_risk: tuple[str, ...] | None
 
 
 class PulseCore:
-    """`me`: my index in the sorted names of the `nodes`. `nonce`: drawn by the caller, not 0. `pings`: asked once a
-    keepalive.
+    """The state machine of the pulse process. Methods take the current time and return the effects to execute.
 
-    `resumed`: another pulse died and left groups behind; they are held on by what can be proved at once, without grace.
-    `guard`: why the kernel gives no guard, "" where it does. `majority`: it decides with two nodes, too.
-    `quiet`: the daemon is not told of heartbeats that bring nothing new.
+    Args:
+        node_index: This node's index in the sorted node list.
+        cluster: The cluster identifier for the heartbeat header.
+        incarnation: The incarnation number for the heartbeat header.
+        generation: The generation number for the heartbeat header.
+        nonce: A nonzero random number. A peer's heartbeat is accepted only if it echoes this number.
+        timing: The cluster's timing parameters.
+        ping_targets: The configured ping targets. Each is pinged once per heartbeat interval.
+        now_ns: The current time.
+        resumed: True if a previous pulse process died and may have left groups running. Their leases get no grace
+            period and need evidence at once. The listen period for duplicate names is skipped.
+        guard_error: Why the kernel guard is unavailable, or "" if it is installed.
+        node_count: The number of nodes in the cluster, including this one.
+        force_majority: Decide ownership by vote even with two nodes.
+        filter_steady_state: Do not forward routine heartbeats and ping replies to the daemon in steady state.
     """
 
     def __init__(
-        self, *, me: int, cluster: bytes, incarnation: int, generation: int, nonce: int, timing: Timing,
-        pings: tuple[str, ...], now_ns: int, resumed: bool = False, guard: str = "none", nodes: int = 2,
-        majority: bool = False, quiet: bool = False,
-    ) -> None:  # fmt: skip
-        self.lease = lease_of(timing)
-        self.leases = Leases(self.lease, grace_ns=0 if resumed else self.lease.lease_ns, guard=guard)
-        self.released: dict[str, int] = {}
-        self.name = OwnName(timing, *(LONG_AGO, LONG_AGO) if resumed else (0, 0))
-        self.others = {node: Correspondent(timing) for node in range(nodes) if node != me}
-        self.pings = Pings(pings, dict.fromkeys(pings, now_ns), {})
-        self.daemon = OwnDaemon()
-        self._quorate = majority or nodes > 2
-        self._elections = Elections(me, nodes)
-        self._renewed_ns, self._renew_ns = 0, NEVER  # by votes: when last, and when again
+        self,
+        *,
+        node_index: int,
+        cluster: bytes,
+        incarnation: int,
+        generation: int,
+        nonce: int,
+        timing: Timing,
+        ping_targets: tuple[str, ...],
+        now_ns: int,
+        resumed: bool = False,
+        guard_error: str = "none",
+        node_count: int = 2,
+        force_majority: bool = False,
+        filter_steady_state: bool = False,
+    ) -> None:
+        self.lease_timing = compute_lease_timing(timing)
+        self.leases = LeaseTable(
+            self.lease_timing, grace_ns=0 if resumed else self.lease_timing.lease_ns, guard_error=guard_error
+        )
+        self.released_epochs: dict[str, int] = {}  # group name -> new epoch, for groups that pulse released itself
+        self.duplicate_detector = DuplicateNameDetector(timing, *(LONG_AGO_NS, LONG_AGO_NS) if resumed else (0, 0))
+        self.peers = {node: PeerSession(timing) for node in range(node_count) if node != node_index}
+        self.pings = PingSchedule(ping_targets, dict.fromkeys(ping_targets, now_ns), {})
+        self.daemon = DaemonLiveness()
+        self._uses_majority = force_majority or node_count > 2
+        self._elections = Elections(node_index, node_count)
+        self._last_renewal_ns, self._next_renewal_ns = 0, NEVER  # used in majority mode only
         self._timing = timing
-        self._frame = Frame(cluster, me, incarnation, generation, 0, nonce)  # of my newest beat
-        self._sent: OrderedDict[int, int] = OrderedDict()  # by seq, as far as it is echoed
-        self._standstill = Standstill()
-        self._sent_ns = 0  # when the newest beat was sent
-        self._next_beat_ns = now_ns
-        self._told_ns = now_ns  # when the daemon was told something last
-        self._quiet = Quiet(timing, wanted=quiet)
+        # The header of the latest heartbeat sent.
+        self._frame = HeartbeatHeader(cluster, node_index, incarnation, generation, 0, nonce)
+        self._send_times: OrderedDict[int, int] = OrderedDict()  # keyed by seq & ECHO_SEQ_MASK
+        self._stall_detector = StallDetector()
+        self._last_sent_ns = 0  # when the latest heartbeat was sent
+        self._next_heartbeat_ns = now_ns
+        self._last_received_ns = now_ns  # arrival of the latest valid heartbeat or ping reply
+        self._steady_state = SteadyStateFilter(timing, enabled=filter_steady_state)
 
-    def export(self) -> PulseState:
-        """For the successor; this one is not to beat or renew any more. The successor of one that refused listens for
-        its name again, as a machine that booted.
+    def export_state(self) -> PulseState:
+        """Return the state for a hot restart. This instance must not send heartbeats or renew leases afterwards.
+
+        If this node refused to join because of a duplicate name, the successor listens for its name again, as after a
+        boot.
         """
-        frame, name, daemon = self._frame, self.name, self.daemon
-        report, speaks_ns, proved_ns = daemon.report, name.speaks_ns, name.proved_ns
-        if name.refused:
-            report, speaks_ns, proved_ns = None, 0, 0
+        header, detector, daemon = self._frame, self.duplicate_detector, self.daemon
+        report, send_from_ns, first_echoed_ns = daemon.report, detector.send_from_ns, detector.first_echoed_ns
+        if detector.refused:
+            report, send_from_ns, first_echoed_ns = None, 0, 0
         return PulseState(
-            *frame.life, frame.seq, dict(self._sent), report, dict(self.pings.asked_ns), dict(self.released),
-            dict(self.leases.by_group), speaks_ns, proved_ns, daemon.controls,
-            {node: other.keep() for node, other in self.others.items()},
-            self._elections.claims, self._holders(), daemon.at_risk,
-        )  # fmt: skip
+            *header.incarnation_key,
+            header.seq,
+            dict(self._send_times),
+            report,
+            dict(self.pings.last_answered_ns),
+            dict(self.released_epochs),
+            dict(self.leases.by_group),
+            send_from_ns,
+            first_echoed_ns,
+            daemon.ping_targets,
+            {node: peer.export_state() for node, peer in self.peers.items()},
+            self._elections.claims,
+            self._group_owners(),
+            daemon.at_risk,
+        )
 
-    def _holders(self) -> dict[int, int]:
-        reports = {node: other.report for node, other in self.others.items()} | {self._frame.node: self.daemon.report}
+    def _group_owners(self) -> dict[int, int]:
+        """Map each group's wire ID to the index of the node that reports owning it."""
+        reports = {node: peer.report for node, peer in self.peers.items()} | {self._frame.node: self.daemon.report}
         return {
-            group.group: node for node, report in reports.items() if report is not None
-            for group in report.groups if group.stand is Stand.HOLDS
-        }  # fmt: skip
+            group.group: node
+            for node, report in reports.items()
+            if report is not None
+            for group in report.groups
+            if group.ownership is OwnershipState.HOLDS
+        }
 
-    def adopt(self, state: PulseState, now_ns: int) -> None:
-        """Go on as that one: its daemon ended just now, and is vouched for as any that ended."""
+    def restore_state(self, state: PulseState, now_ns: int) -> None:
+        """Continue from a predecessor's state after a hot restart.
+
+        The predecessor's daemon is treated as having just exited, so the usual grace period starts at `now_ns`.
+        """
         self._frame = replace(
-            self._frame, incarnation=state.incarnation, generation=state.generation, seq=state.seq,
+            self._frame,
+            incarnation=state.incarnation,
+            generation=state.generation,
+            seq=state.seq,
             nonce=state.nonce,
-        )  # fmt: skip
-        for node, kept in state.others.items():
-            self.others[node].go_on(kept)
+        )
+        for node, saved in state.peers.items():
+            self.peers[node].restore_state(saved)
         self._elections.claims = dict(state.claims)
-        self.name.speaks_ns, self.name.proved_ns = state.speaks_ns, state.proved_ns
-        self.daemon = OwnDaemon(state.report, state.controls, state.at_risk, alive_ns=now_ns)
-        self._sent = OrderedDict(state.sent)
-        self._sent_ns = max(state.sent.values(), default=0)  # a claim that comes now is younger than all of those
-        self.pings.asked_ns, self.released = dict(state.asked), dict(state.released)
-        self.daemon.vouched = self.daemon.vouches(now_ns)
-        self.leases.adopt(state.leases)
+        self.duplicate_detector.send_from_ns, self.duplicate_detector.first_echoed_ns = (
+            state.send_from_ns,
+            state.first_echoed_ns,
+        )
+        self.daemon = DaemonLiveness(state.report, state.ping_targets, state.at_risk, last_alive_ns=now_ns)
+        self._send_times = OrderedDict(state.send_times)
+        # A claim made from now on must be newer than every heartbeat that the predecessor sent.
+        self._last_sent_ns = max(state.send_times.values(), default=0)
+        self.pings.last_answered_ns, self.released_epochs = dict(state.last_answered_ns), dict(state.released_epochs)
+        self.daemon.was_alive = self.daemon.is_presumed_alive(now_ns)
+        self.leases.restore_leases(state.leases)
 
-    # -- beats heard ---------------------------------------------------------------------------------------------------
+    # -- Received heartbeats -------------------------------------------------------------------------------------------
 
-    def hear(self, link: str, at_ns: int, beat: Beat) -> tuple[Class, Tell | None]:
-        """Judge one well-formed beat; the event for the daemon where it counts."""
-        frame = beat.frame
-        if frame.node == self._frame.node:
-            return self._hear_my_name(at_ns, beat)
-        other = self.others.get(frame.node)
-        if other is None or self.name.refused:
-            return Class.UNPROVEN, None  # the peer may answer, but I take no part
-        echo = frame.echo(self._frame.node)
+    def receive_heartbeat(
+        self, link: str, at_ns: int, heartbeat: Heartbeat
+    ) -> tuple[HeartbeatClass, ForwardEvent | None]:
+        """Classify a well-formed heartbeat that arrived on `link` at `at_ns`, and update the peer's session.
+
+        Returns:
+            The classification, and the event for the daemon. There is no event if the heartbeat is rejected, or if it
+            is
+            routine and arrives in steady state.
+        """
+        header = heartbeat.header
+        if header.node == self._frame.node:
+            return self._receive_own_name(at_ns, heartbeat)
+        peer = self.peers.get(header.node)
+        if peer is None or self.duplicate_detector.refused:
+            return HeartbeatClass.UNPROVEN, None  # unknown node, or this node has refused to join
+        echo = header.find_echo(self._frame.node)
         if echo is None or echo.nonce != self.nonce:
-            other.unproven(beat, at_ns)
-            return Class.UNPROVEN, None
-        echo_ns = self._sent.get(echo.seq & ECHOED, 0)
-        routine = beat.report is other.report and other.in_time(at_ns)
-        kind = other.hear(link, at_ns, beat, echo_ns)
-        if kind is Class.REPLAYED:
+            peer.receive_unproven(heartbeat, at_ns)
+            return HeartbeatClass.UNPROVEN, None
+        echo_ns = self._send_times.get(echo.seq & ECHO_SEQ_MASK, 0)
+        routine = heartbeat.report is peer.report and peer.is_on_time(at_ns)
+        kind = peer.receive_heartbeat(link, at_ns, heartbeat, echo_ns)
+        if kind is HeartbeatClass.REPLAYED:
             return kind, None
-        self.name.proved_ns = self.name.proved_ns or at_ns
-        self._told_ns = at_ns
+        self.duplicate_detector.first_echoed_ns = self.duplicate_detector.first_echoed_ns or at_ns
+        self._last_received_ns = at_ns
         rtt_ns = max(0, at_ns - echo_ns - echo.age_us * 1000) if echo_ns else 0
-        if routine and self._quiet.calm is not None:
+        if routine and self._steady_state.announced is not None:
             return kind, None
-        first = None if routine else self._quiet.over(at_ns, self.others, self.pings)
-        heard = Heard(link, at_ns, beat, echo_ns, kind is Class.REPEAT, rtt_ns)
-        return kind, Tell(heard, routine and len(self.others) >= MANY, first)
+        steady_state_end = None if routine else self._steady_state.end_steady_state(at_ns, self.peers, self.pings)
+        event = HeartbeatReceived(link, at_ns, heartbeat, echo_ns, kind is HeartbeatClass.REPEAT, rtt_ns)
+        return kind, ForwardEvent(event, routine and len(self.peers) >= LARGE_CLUSTER_PEERS, steady_state_end)
 
-    def _hear_my_name(self, at_ns: int, beat: Beat) -> tuple[Class, Tell | None]:
-        """My own beat, or another machine's that has my name."""
-        if self._is_mine(beat):
-            return Class.OWN, None
-        if not self.name.lives_on(beat, at_ns):
-            return Class.REPLAYED, None
-        met = self.name.meet(at_ns, beat, holds=bool(self.leases.by_group))
-        return Class.NAMESAKE, None if met is None else Tell(met)
+    def _receive_own_name(self, at_ns: int, heartbeat: Heartbeat) -> tuple[HeartbeatClass, ForwardEvent | None]:
+        """Handle a heartbeat in this node's name: a looped-back copy, a replay, or one from a duplicate."""
+        if self._is_own_heartbeat(heartbeat):
+            return HeartbeatClass.OWN, None
+        if not self.duplicate_detector.check_sender_live(heartbeat, at_ns):
+            return HeartbeatClass.REPLAYED, None
+        event = self.duplicate_detector.on_duplicate(at_ns, heartbeat, has_leases=bool(self.leases.by_group))
+        return HeartbeatClass.DUPLICATE_NAME, None if event is None else ForwardEvent(event)
 
-    def _is_mine(self, beat: Beat) -> bool:
-        """Of this life of mine, or of an older one: recordings of it name no card but mine."""
-        if beat.frame.nonce == self.nonce:
+    def _is_own_heartbeat(self, heartbeat: Heartbeat) -> bool:
+        """Return True if this machine sent the heartbeat, in this incarnation or an earlier one.
+
+        A replay from an earlier incarnation lists only local MAC addresses. While those are unknown, every heartbeat in
+        this node's name counts as its own.
+        """
+        if heartbeat.header.nonce == self.nonce:
             return True
         report = self.daemon.report
-        mine = set(report.macs) if report else set()
-        return not mine or mine.issuperset(beat.report.macs)
+        own_macs = set(report.macs) if report else set()
+        return not own_macs or own_macs.issuperset(heartbeat.report.macs)
 
     @property
     def nonce(self) -> int:
         return self._frame.nonce
 
     @property
-    def life(self) -> LifeKey:
-        """What the frames of my beats name."""
-        return self._frame.life
+    def incarnation_key(self) -> IncarnationKey:
+        """The incarnation, generation and nonce in the headers of this node's heartbeats."""
+        return self._frame.incarnation_key
 
-    def whose(self, page: Page) -> Class:
-        """LISTED where it is of another node's present life."""
+    def classify_flow_page(self, page: FlowPage) -> HeartbeatClass:
+        """Classify a page by its sender. Only a page from a peer's current incarnation is a FLOW_PAGE."""
         if page.node == self._frame.node:
-            return Class.OWN
-        other = self.others.get(page.node)
-        return Class.UNPROVEN if other is None else other.whose(page.life)
+            return HeartbeatClass.OWN
+        peer = self.peers.get(page.node)
+        return HeartbeatClass.UNPROVEN if peer is None else peer.classify_flow_page(page.incarnation_key)
 
     @property
-    def heard_ns(self) -> int:
-        """When the newest proven beat of any other node came."""
-        return max(other.heard_ns for other in self.others.values())
+    def last_heard_ns(self) -> int:
+        """The arrival time of the latest accepted heartbeat from any peer."""
+        return max(peer.last_heard_ns for peer in self.peers.values())
 
     @property
-    def silence_ns(self) -> int:
-        """For a daemon that comes now: since when the peer's silence counts (0 = it was never heard). A stop of our own
-        that ended after its newest beat is none of it.
+    def silent_since_ns(self) -> int:
+        """The time from which a newly started daemon measures the peer's silence, or 0 if it was never heard.
+
+        If pulse itself stalled after the peer's latest heartbeat, the silence counts from the end of the stall.
         """
-        heard_ns = self.heard_ns
-        return max(heard_ns, self._standstill.ended_ns) if heard_ns else 0
+        last_heard_ns = self.last_heard_ns
+        return max(last_heard_ns, self._stall_detector.stall_ended_ns) if last_heard_ns else 0
 
     @property
-    def heard_of(self) -> dict[int, tuple[int, bool]]:
-        """By node, for a daemon that comes now: since when its silence counts, as `silence_ns`, and whether it left."""
+    def peer_silence(self) -> dict[int, tuple[int, bool]]:
+        """For a newly started daemon: node index -> (start of silence as in `silent_since_ns`, whether it left)."""
         return {
-            node: (max(other.heard_ns, self._standstill.ended_ns) if other.heard_ns else 0, other.left)
-            for node, other in self.others.items()
+            node: (
+                max(peer.last_heard_ns, self._stall_detector.stall_ended_ns) if peer.last_heard_ns else 0,
+                peer.left,
+            )
+            for node, peer in self.peers.items()
         }
 
     @property
     def votes(self) -> dict[int, int]:
-        """By group: the votes that the heartbeats go on to give. A new daemon begins with them."""
+        """The votes that this node's heartbeats still carry, by group wire ID. A new daemon starts with them."""
         report = self.daemon.report
         return {} if report is None else {group.group: group.vote for group in report.groups if group.vote}
 
     @property
-    def calm(self) -> bool:
-        """All goes on, and the daemon is not told of it."""
-        return self._quiet.calm is not None
+    def in_steady_state(self) -> bool:
+        """True while routine heartbeats and ping replies are withheld from the daemon."""
+        return self._steady_state.announced is not None
 
-    def may_wait(self, now_ns: int) -> bool:
-        """Whether answers of ping nodes may wait until the next heartbeat is read: nobody is late, and if none comes,
-        pulse wakes up for that before a lease ends that an answer can prolong. By what `next_deadline` found last.
+    def can_defer_ping_replies(self, now_ns: int) -> bool:
+        """Return True if ping replies can stay unread until the next heartbeat arrives.
+
+        This holds in steady state if nothing is overdue and, should the heartbeat be lost, pulse still wakes up before
+        the expiry of any lease that a reply could extend. It uses the deadline from the last call of `next_deadline()`.
         """
-        late_ns = self._quiet.late_ns
-        return now_ns < late_ns and late_ns + self._timing.keepalive_ns // 4 < self.leases.answers_by_ns
+        overdue_ns = self._steady_state.deadline_ns
+        return now_ns < overdue_ns and overdue_ns + self._timing.keepalive_ns // 4 < self.leases.ping_reply_deadline_ns
 
-    # -- what the daemon says ------------------------------------------------------------------------------------------
+    # -- Input from the daemon, the kernel and ping targets ------------------------------------------------------------
 
-    def daemon_changed(self, now_ns: int) -> None:
-        """One died, or the next one began. It has the full time to show life."""
-        self._elections.tell_again()
-        self._quiet.over(now_ns, self.others, self.pings)
-        self.daemon.alive_ns = now_ns
+    def on_daemon_changed(self, now_ns: int) -> None:
+        """Note that the daemon exited or that a new one started. This restarts its grace period."""
+        self._elections.reset_reported()
+        self._steady_state.end_steady_state(now_ns, self.peers, self.pings)
+        self.daemon.last_alive_ns = now_ns
 
-    def obey(self, now_ns: int, message: Say | Hold | Prove) -> list[PulseEffect]:
-        """The node's report, leases and evidence from the daemon; an urgent word goes out at once."""
-        self.daemon.alive_ns = now_ns
+    def handle_daemon_message(
+        self, now_ns: int, message: PublishReport | SetLeases | ReportEvidence
+    ) -> list[PulseEffect]:
+        """Apply a report, lease list or piece of evidence from the daemon. An urgent report is sent at once."""
+        self.daemon.last_alive_ns = now_ns
         match message:
-            case Say(report, urgent, controls):
-                self._listen(now_ns, report)
-                self._elections.say(report, self._sent_ns)
-                self.daemon.report, self.daemon.controls, self.daemon.last_words = report, controls, 0
-                self.released.clear()
-                return self._beat(now_ns) if urgent and self.daemon.vouches(now_ns) else []
-            case Hold(held, unsure, at_risk):
-                self._renewed_ns, self.daemon.at_risk = 0, at_risk
-                return self.leases.hold(now_ns, held, unsure)
-            case Prove(group, kind, asked_ns):
-                self.leases.prove(group, kind, asked_ns)
+            case PublishReport(report, urgent, ping_targets):
+                self._start_listen_period(now_ns, report)
+                self._elections.update_claims(report, self._last_sent_ns)
+                self.daemon.report, self.daemon.ping_targets, self.daemon.final_heartbeats_left = (
+                    report,
+                    ping_targets,
+                    0,
+                )
+                self.released_epochs.clear()
+                return self._send_heartbeat(now_ns) if urgent and self.daemon.is_presumed_alive(now_ns) else []
+            case SetLeases(specs, undetermined, at_risk):
+                self._last_renewal_ns, self.daemon.at_risk = 0, at_risk
+                return self.leases.set_leases(now_ns, specs, undetermined)
+            case ReportEvidence(group, kind, sent_ns):
+                self.leases.record_evidence(group, kind, sent_ns)
         return []
 
-    def gated(self, now_ns: int, answers: Answers) -> list[PulseEffect]:
-        """What the kernel made of each Renew."""
-        return self.leases.answered(now_ns, answers)
+    def on_renewal_results(self, now_ns: int, results: RenewalResults) -> list[PulseEffect]:
+        """Process the kernel's results for a `RenewLeases` effect."""
+        return self.leases.on_renewal_results(now_ns, results)
 
-    def answered(self, event: Answered) -> Tell | None:
-        """None where the daemon need not know."""
-        self._told_ns = event.at_ns
-        self.pings.answered(event.ping, event.sent_ns)
-        return Tell(event) if self._quiet.calm is None else None
+    def on_ping_reply(self, event: PingReplied) -> ForwardEvent | None:
+        """Record a ping reply and return the event for the daemon, or None in steady state."""
+        self._last_received_ns = event.at_ns
+        self.pings.record_reply(event.ping, event.sent_ns)
+        return ForwardEvent(event) if self._steady_state.announced is None else None
 
-    # -- time ----------------------------------------------------------------------------------------------------------
+    # -- Timers --------------------------------------------------------------------------------------------------------
 
-    def timer(self, now_ns: int) -> list[PulseEffect]:
-        """Call after everything queued was read: stalls, vouching, leases, beats and pings that are due."""
-        out: list[PulseEffect] = []
+    def on_timer(self, now_ns: int) -> list[PulseEffect]:
+        """Detect stalls, check the daemon's liveness, renew leases, and send the heartbeat and pings that are due.
+
+        Call this only after all queued input has been read.
+        """
+        effects: list[PulseEffect] = []
         daemon = self.daemon
-        if (stalled := self._standstill.over(now_ns, self._timing.keepalive_ns)) is not None:
-            out.append(Tell(stalled, first=self._quiet.over(now_ns, self.others, self.pings)))
-            # I did not listen: that is not the daemon's silence; nor is it a sign of life to come
-            daemon.alive_ns = min(now_ns, daemon.alive_ns + stalled.to_ns - stalled.from_ns)
-        if now_ns >= self._renew_ns:
-            self._renew_ns = NEVER
-        vouches = daemon.vouches(now_ns)
-        if daemon.vouched and not vouches:
-            out += self._abandon()
-            truth = self._quiet.over(now_ns, self.others, self.pings)  # nobody looks any more who is late
-            out += [] if truth is None else [Tell(truth)]
-        daemon.vouched = vouches
-        out += self.leases.mend(now_ns)
-        if vouches and not self.name.refused:
-            out += self._renew(now_ns)
-            out += self._won(now_ns)
-        early_ns = self._early_ns(now_ns)
-        if now_ns >= self._next_beat_ns - early_ns:
-            if vouches or daemon.last_words:
-                out += self._beat(now_ns)
-                daemon.last_words = max(0, daemon.last_words - 1)
-            self._next_beat_ns = (
-                now_ns + REFUSAL_NS if self.name.refused else self._following(self._next_beat_ns, now_ns)
+        if (stall := self._stall_detector.detect_stall(now_ns, self._timing.keepalive_ns)) is not None:
+            effects.append(
+                ForwardEvent(stall, preceded_by=self._steady_state.end_steady_state(now_ns, self.peers, self.pings))
             )
-            if now_ns - self._told_ns >= self._timing.keepalive_ns * 5 // 4:  # not where the next heartbeat is just due
-                out.append(Tell(Listened(now_ns)))
-        out += [AskPing(name) for name in self.pings.take_due(now_ns + early_ns, self._beside_a_beat(now_ns))]
-        if vouches and (said := self._quiet.look(now_ns, self.others, self.pings)) is not None:
-            out.append(Tell(said))
-        return out
+            # Pulse was not listening, so the stall does not count as daemon silence. The cap keeps the timestamp from
+            # moving into the future.
+            daemon.last_alive_ns = min(now_ns, daemon.last_alive_ns + stall.to_ns - stall.from_ns)
+        if now_ns >= self._next_renewal_ns:
+            self._next_renewal_ns = NEVER
+        daemon_alive = daemon.is_presumed_alive(now_ns)
+        if daemon.was_alive and not daemon_alive:
+            effects += self._abandon_groups()
+            # Overdue peers are no longer checked for from here on, so the steady state must end.
+            steady_state_end = self._steady_state.end_steady_state(now_ns, self.peers, self.pings)
+            effects += [] if steady_state_end is None else [ForwardEvent(steady_state_end)]
+        daemon.was_alive = daemon_alive
+        effects += self.leases.rebuild_guard_if_due(now_ns)
+        if daemon_alive and not self.duplicate_detector.refused:
+            effects += self._renew_leases(now_ns)
+            effects += self._report_won_elections(now_ns)
+        early_ns = self._send_ahead_ns(now_ns)
+        if now_ns >= self._next_heartbeat_ns - early_ns:
+            if daemon_alive or daemon.final_heartbeats_left:
+                effects += self._send_heartbeat(now_ns)
+                daemon.final_heartbeats_left = max(0, daemon.final_heartbeats_left - 1)
+            self._next_heartbeat_ns = (
+                now_ns + REFUSAL_INTERVAL_NS
+                if self.duplicate_detector.refused
+                else self._next_heartbeat_time(self._next_heartbeat_ns, now_ns)
+            )
+            # Report that nothing arrived. The extra quarter interval avoids this when a heartbeat is just about due.
+            if now_ns - self._last_received_ns >= self._timing.keepalive_ns * 5 // 4:
+                effects.append(ForwardEvent(ReceiveQueueDrained(now_ns)))
+        effects += [SendPing(target) for target in self.pings.take_due(now_ns + early_ns, self._next_ping_time(now_ns))]
+        if (
+            daemon_alive
+            and (steady_state_event := self._steady_state.check_steady_state(now_ns, self.peers, self.pings))
+            is not None
+        ):
+            effects.append(ForwardEvent(steady_state_event))
+        return effects
 
     @property
-    def _follows(self) -> bool:
-        """Of two nodes the one that runs nothing sends its heartbeats along with those of the other. Then this process
-        wakes up only once for both, and the owner's lease is proved anew as soon as it has sent one: it bears the loss
-        of two in a row.
+    def _follows_peer_schedule(self) -> bool:
+        """True if this node times its heartbeats by the peer's, which applies only with two nodes.
+
+        The node that owns no group follows; if both or neither do, the one with the higher index follows. The follower
+        wakes up only once to receive and send. The owner gets an echo right after each heartbeat, so its lease survives
+        two consecutive losses (docs/decisions/0024-no-news-is-good-news.md).
         """
-        if len(self.others) != 1:
+        if len(self.peers) != 1:
             return False
-        ((number, other),) = self.others.items()
-        theirs = other.report is not None and any(group.stand is Stand.HOLDS for group in other.report.groups)
-        return (theirs, self._frame.node) > (bool(self.leases.by_group), number)
+        ((peer_index, peer),) = self.peers.items()
+        peer_owns_group = peer.report is not None and any(
+            group.ownership is OwnershipState.HOLDS for group in peer.report.groups
+        )
+        return (peer_owns_group, self._frame.node) > (bool(self.leases.by_group), peer_index)
 
-    def _early_ns(self, now_ns: int) -> int:
-        keepalive = self._timing.keepalive_ns
-        return keepalive // 2 if now_ns - self.heard_ns < keepalive // 50 and self._follows else 0
-
-    def _following(self, due_ns: int, now_ns: int) -> int:
-        """The next time of a steady rhythm; times that were missed are not made up for."""
-        keepalive = self._timing.keepalive_ns
-        if self._follows:  # a little later than the other node's next one
-            return now_ns + keepalive * 17 // 16
-        due_ns = max(due_ns + keepalive, now_ns + keepalive // 2)
-        # At full seconds, too: then the daemon has periodic jobs (hbcore/host/timer_alignment.py), and reads what comes
-        # with them. With three nodes and more each has a moment of its own. Containers of one machine share its clock,
-        # and would all send at once. Each heartbeat would then echo the others' last but one, and a lease would bear
-        # one loss less.
-        nodes = len(self.others) + 1
-        place_ns = keepalive * self._frame.node // nodes if nodes > 2 else 0
-        return due_ns - min((due_ns - place_ns) % keepalive, keepalive // 8)
-
-    def _beside_a_beat(self, now_ns: int) -> int:
-        """When to ask a ping node next: with a heartbeat, so that this process has to wake up only once for both."""
-        keepalive = self._timing.keepalive_ns
-        due_ns = self._next_beat_ns
-        if due_ns - now_ns < keepalive // 2:
-            due_ns += keepalive
-        return min(due_ns, now_ns + 3 * keepalive // 2)
-
-    def fit(self, now_ns: int) -> bool:
-        """No heavy group runs here without a valid lease, as far as the daemon said. Else the watchdog is not fed."""
-        leases, at_risk = self.leases.by_group, self.daemon.at_risk
-        return at_risk is not None and all(
-            name in leases and not leases[name].lapsed_ns and now_ns <= leases[name].until_ns for name in at_risk
+    def _send_ahead_ns(self, now_ns: int) -> int:
+        """Return how early a heartbeat may be sent: half an interval if a follower has just heard its peer, else 0."""
+        keepalive_ns = self._timing.keepalive_ns
+        return (
+            keepalive_ns // 2 if now_ns - self.last_heard_ns < keepalive_ns // 50 and self._follows_peer_schedule else 0
         )
 
-    def _renew(self, now_ns: int) -> list[PulseEffect]:
-        others = self.others.values()
-        if not self._quorate:
-            (other,) = others
-            return self.leases.renew(now_ns, other.echo_ns, self.pings.asked_ns, left=other.left)
-        # heartbeats come by the hundred, and each proves a little more: so only now and then, when pulse reads them
-        quarter_ns = self._timing.keepalive_ns // 4
-        due_ns = (self._renewed_ns // quarter_ns + 1) * quarter_ns
-        if now_ns < min([due_ns, *self.leases.next_ns()]):
-            self._renew_ns = due_ns
-            return []
-        self._renewed_ns = now_ns
-        held = [lease.held.number for lease in self.leases.by_group.values() if lease.held.voted]
-        voted = {group: self._elections.voted_ns(group, others) for group in held}
-        return self.leases.renew(now_ns, 0, self.pings.asked_ns, left=False, voted=voted)
+    def _next_heartbeat_time(self, due_ns: int, now_ns: int) -> int:
+        """Return when to send the heartbeat after the one due at `due_ns`. Missed heartbeats are not caught up."""
+        keepalive_ns = self._timing.keepalive_ns
+        if self._follows_peer_schedule:  # slightly after the peer's next heartbeat is expected
+            return now_ns + keepalive_ns * 17 // 16
+        due_ns = max(due_ns + keepalive_ns, now_ns + keepalive_ns // 2)
+        # Drift towards multiples of the interval, so that a heartbeat coincides with the daemon's periodic jobs at full
+        # seconds (hbcore/host/timer_alignment.py) and one wake-up serves both. With three or more nodes, each gets its
+        # own offset: containers on one machine share a clock and would otherwise all send at once. Each heartbeat would
+        # then echo the peers' second-latest one, and a lease would survive one loss fewer.
+        node_count = len(self.peers) + 1
+        offset_ns = keepalive_ns * self._frame.node // node_count if node_count > 2 else 0
+        return due_ns - min((due_ns - offset_ns) % keepalive_ns, keepalive_ns // 8)
 
-    def _won(self, now_ns: int) -> list[PulseEffect]:
-        """What the daemon has to know of the votes; nothing in a cluster of two."""
+    def _next_ping_time(self, now_ns: int) -> int:
+        """Return when to ping next: together with a heartbeat, so that pulse wakes up only once for both."""
+        keepalive_ns = self._timing.keepalive_ns
+        due_ns = self._next_heartbeat_ns
+        if due_ns - now_ns < keepalive_ns // 2:
+            due_ns += keepalive_ns
+        return min(due_ns, now_ns + 3 * keepalive_ns // 2)
+
+    def can_feed_watchdog(self, now_ns: int) -> bool:
+        """Return True if every exclusive group that may be running here has a valid lease.
+
+        The result is False until a daemon has reported which groups those are.
+        """
+        leases, at_risk = self.leases.by_group, self.daemon.at_risk
+        return at_risk is not None and all(
+            name in leases and not leases[name].expired_ns and now_ns <= leases[name].until_ns for name in at_risk
+        )
+
+    def _renew_leases(self, now_ns: int) -> list[PulseEffect]:
+        peers = self.peers.values()
+        if not self._uses_majority:
+            (peer,) = peers
+            return self.leases.renew_leases(now_ns, peer.echo_ns, self.pings.last_answered_ns, peer_left=peer.left)
+        # A large cluster delivers hundreds of heartbeats a second, each extending the leases only slightly. Renew once
+        # per quarter interval, when pulse reads them anyway, or when a lease deadline is reached.
+        quarter_ns = self._timing.keepalive_ns // 4
+        due_ns = (self._last_renewal_ns // quarter_ns + 1) * quarter_ns
+        if now_ns < min([due_ns, *self.leases.deadlines_ns()]):
+            self._next_renewal_ns = due_ns
+            return []
+        self._last_renewal_ns = now_ns
+        wire_ids = [lease.spec.wire_id for lease in self.leases.by_group.values() if lease.spec.needs_majority]
+        majority_ns = {group: self._elections.majority_confirmed_ns(group, peers) for group in wire_ids}
+        return self.leases.renew_leases(
+            now_ns, 0, self.pings.last_answered_ns, peer_left=False, majority_ns=majority_ns
+        )
+
+    def _report_won_elections(self, now_ns: int) -> list[PulseEffect]:
+        """Notify the daemon of newly won majorities. There are none in two-node mode."""
         if not self._elections.claims:
             return []
-        lapsed = {lease.held.number: lease.lapsed_ns for lease in self.leases.by_group.values() if lease.lapsed_ns}
-        won = self._elections.won(now_ns, self.lease.lease_ns, self.others.values(), lapsed)
-        return [Tell(Elected(group, now_ns)) for group in won]
+        expired_ns = {
+            lease.spec.wire_id: lease.expired_ns for lease in self.leases.by_group.values() if lease.expired_ns
+        }
+        won = self._elections.take_new_wins(now_ns, self.lease_timing.lease_ns, self.peers.values(), expired_ns)
+        return [ForwardEvent(ElectionWon(group, now_ns)) for group in won]
 
-    def _abandon(self) -> list[PulseEffect]:
-        """The daemon is gone or hung: light groups are shut and released, heavy ones go on unmanaged; last words."""
+    def _abandon_groups(self) -> list[PulseEffect]:
+        """Give up all leases because the daemon is dead or hung.
+
+        Non-exclusive groups are released and their addresses removed. Exclusive groups keep running unmanaged. The next
+        FINAL_HEARTBEATS heartbeats announce this to the peers.
+        """
         report = self.daemon.report
         assert report is not None
-        light = self.leases.light()
+        non_exclusive = self.leases.non_exclusive_groups()
         groups = []
         for group in report.groups:
-            if group.group in light and group.stand is Stand.HOLDS:
-                self.released[light[group.group]] = group.epoch + 1
-                group = replace(group, stand=Stand.RELEASED, epoch=group.epoch + 1, vote=0)
+            if group.group in non_exclusive and group.ownership is OwnershipState.HOLDS:
+                self.released_epochs[non_exclusive[group.group]] = group.epoch + 1
+                group = replace(group, ownership=OwnershipState.RELEASED, epoch=group.epoch + 1, vote=0)
             groups.append(replace(group, ready=False))
-        report = replace(report, mode=Mode.UNMANAGED, groups=tuple(groups))
-        self._elections.say(report, self._sent_ns)
-        self.daemon.report, self.daemon.last_words = report, LAST_WORDS
-        self.leases.drop()
-        return [TakeOff(tuple(light.values())), Tell(Abandoned(tuple(self.released.items())))]
+        report = replace(report, mode=NodeMode.UNMANAGED, groups=tuple(groups))
+        self._elections.update_claims(report, self._last_sent_ns)
+        self.daemon.report, self.daemon.final_heartbeats_left = report, FINAL_HEARTBEATS
+        self.leases.drop_all()
+        return [
+            RemoveAddresses(tuple(non_exclusive.values())),
+            ForwardEvent(GroupsAbandoned(tuple(self.released_epochs.items()))),
+        ]
 
-    def _listen(self, now_ns: int, report: NodeReport) -> None:
-        """From its first words on, and again once it knows its own cards."""
-        before = self.daemon.report
-        if not self.name.may_speak(now_ns) and (before is None or report.services != before.services):
-            self._next_beat_ns = self.name.listen(now_ns)
+    def _start_listen_period(self, now_ns: int, report: NodeReport) -> None:
+        """Start listening for a duplicate name on the daemon's first report.
 
-    def _beat(self, now_ns: int) -> list[PulseEffect]:
-        """One that refuses echoes nobody, so that it proves nothing to anybody."""
+        The period restarts if the reported interfaces change before it ends, as they do once the daemon has found them.
+        """
+        previous = self.daemon.report
+        if not self.duplicate_detector.can_send(now_ns) and (
+            previous is None or report.interfaces != previous.interfaces
+        ):
+            self._next_heartbeat_ns = self.duplicate_detector.start_listen_period(now_ns)
+
+    def _send_heartbeat(self, now_ns: int) -> list[PulseEffect]:
+        """Build the next heartbeat, unless the listen period is still running.
+
+        A node that has refused to join sends no echoes, so no peer accepts its heartbeats.
+        """
         report = self.daemon.report
         assert report is not None
-        refused, seq = self.name.refused, self._frame.seq + 1
-        if not refused and not self.name.may_speak(now_ns):
+        refused, seq = self.duplicate_detector.refused, self._frame.seq + 1
+        if not refused and not self.duplicate_detector.can_send(now_ns):
             return []
-        self._sent_ns = max(now_ns, self._sent_ns + 1)  # so that a claim begins between two of them
-        self._sent[seq & ECHOED] = self._sent_ns
-        while len(self._sent) > SENT_KEPT:
-            self._sent.popitem(last=False)
-        echoes = () if refused else tuple(
-            echo for node, other in self.others.items() if (echo := other.echo(node, now_ns, seq)) is not None
-        )  # fmt: skip
+        # Send times increase strictly, so that the start of a claim separates earlier heartbeats from later ones.
+        self._last_sent_ns = max(now_ns, self._last_sent_ns + 1)
+        self._send_times[seq & ECHO_SEQ_MASK] = self._last_sent_ns
+        while len(self._send_times) > MAX_SEND_TIMES:
+            self._send_times.popitem(last=False)
+        echoes = (
+            ()
+            if refused
+            else tuple(
+                echo for node, peer in self.peers.items() if (echo := peer.build_echo(node, now_ns, seq)) is not None
+            )
+        )
         self._frame = replace(self._frame, seq=seq, echoes=echoes)
         if refused:
-            report = replace(report, mode=Mode.REFUSED, groups=(), rules=())
-        controls = (*self.daemon.controls, *[""] * len(report.groups))[: len(report.groups)]
-        beat = Beat(self._frame, report, self.pings.ages_ms(controls, now_ns, self.lease.lease_ns))
-        return [Send(beat)]
+            report = replace(report, mode=NodeMode.REFUSED, groups=(), overrides=())
+        ping_targets = (*self.daemon.ping_targets, *[""] * len(report.groups))[: len(report.groups)]
+        heartbeat = Heartbeat(
+            self._frame, report, self.pings.reply_ages_ms(ping_targets, now_ns, self.lease_timing.lease_ns)
+        )
+        return [SendHeartbeat(heartbeat)]
 
-    def say_bye(self, now_ns: int) -> list[PulseEffect]:
-        """One more copy of the last words: sent a few times before a clean exit."""
-        return self._beat(now_ns) if self.daemon.report is not None else []
+    def send_goodbye(self, now_ns: int) -> list[PulseEffect]:
+        """Send the current report once more. The caller repeats this a few times before a clean exit."""
+        return self._send_heartbeat(now_ns) if self.daemon.report is not None else []
 
     def next_deadline(self, now_ns: int) -> int:
-        """When timer() is due at the latest (ns). Call this after each timer(): if the next one comes more than a
-        keepalive later than that, this process stood still.
+        """Return the latest time at which `on_timer()` must be called.
+
+        Call this after every `on_timer()`. It also arms the stall detector: a call that comes more than one heartbeat
+        interval after the deadline is reported as a stall.
         """
-        times = [self._next_beat_ns, self._renew_ns, *self.pings.due_ns.values()]
-        times.append(self._quiet.due_ns(self.others, self.pings))
-        times += self.leases.next_ns()
+        times = [self._next_heartbeat_ns, self._next_renewal_ns, *self.pings.due_ns.values()]
+        times.append(self._steady_state.update_deadline(self.peers, self.pings))
+        times += self.leases.deadlines_ns()
         due_ns = min(times)
-        self._standstill.expect(due_ns)
+        self._stall_detector.expect_wakeup(due_ns)
         return max(due_ns, now_ns)

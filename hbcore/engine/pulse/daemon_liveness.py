@@ -1,4 +1,4 @@
-"""Pulse's view of its daemon: whether to report it as alive (safety.md 7), and when to restart it.
+"""Track whether the daemon counts as alive (docs/internals/safety.md, section 7) and when to restart it.
 
 A daemon that died is restarted at once, then after growing delays, and at most ten times a minute, so that a crash loop
 does not take CPU time from the services.
@@ -10,46 +10,56 @@ from msgspec import Struct
 
 from hbcore.model.config import MS, SECOND
 from hbcore.model.heartbeat import NodeReport
-from hbcore.model.timing import SILENT_NS
+from hbcore.model.timing import DAEMON_GRACE_NS
 
-LIVES = 10  # a minute, safety.md 7
+MAX_STARTS_PER_MINUTE = 10
 MINUTE_NS = 60 * SECOND
-PAUSES_NS = (0, 0, 200 * MS, 500 * MS, SECOND, 2 * SECOND, 4 * SECOND)  # by the number of lives in the last minute
+# Indexed by the number of starts in the last minute.
+RESTART_DELAYS_NS = (0, 0, 200 * MS, 500 * MS, SECOND, 2 * SECOND, 4 * SECOND)
 
 
-class OwnDaemon(Struct):
-    """`controls`: the ping node of each group of the report, "" for none. `at_risk`: the heavy groups that run here,
-    None until a daemon has said it. `alive_ns`: when it last showed life. `vouched`: what was judged last.
-    `last_words`: how often the release of a dead daemon's groups is still to be sent.
+class DaemonLiveness(Struct):
+    """What the daemon last reported, and when it last showed a sign of life.
+
+    Attributes:
+        report: The report that heartbeats carry, or None before the first one.
+        ping_targets: The ping target of each group in the report, or "" for none.
+        at_risk: The exclusive groups that may be running here, or None until a daemon has reported them.
+        last_alive_ns: The start of the current grace period, normally the time of the daemon's last message.
+        was_alive: The result of `is_presumed_alive()` at the last timer run.
+        final_heartbeats_left: How many more heartbeats must announce the release of a dead daemon's groups.
     """
 
     report: NodeReport | None = None
-    controls: tuple[str, ...] = ()
+    ping_targets: tuple[str, ...] = ()
     at_risk: tuple[str, ...] | None = None
-    alive_ns: int = 0
-    vouched: bool = False
-    last_words: int = 0
+    last_alive_ns: int = 0
+    was_alive: bool = False
+    final_heartbeats_left: int = 0
 
-    def vouches(self, now_ns: int) -> bool:
-        """It was alive within 5 s. One that died is replaced in that time, and the next adopts what runs."""
-        return self.report is not None and now_ns - self.alive_ns < SILENT_NS
+    def is_presumed_alive(self, now_ns: int) -> bool:
+        """Return True if there is a report and the daemon was alive within DAEMON_GRACE_NS.
+
+        That is long enough to start a replacement, which adopts the running groups.
+        """
+        return self.report is not None and now_ns - self.last_alive_ns < DAEMON_GRACE_NS
 
 
-class Lives:
-    """Counts them. Times in ns."""
+class RestartThrottle:
+    """Limit the rate of daemon restarts."""
 
     def __init__(self) -> None:
-        self._births: list[int] = []
+        self._start_times: list[int] = []
 
-    def born(self, now_ns: int) -> None:
-        self._births = [*self._recent(now_ns), now_ns]
+    def record_start(self, now_ns: int) -> None:
+        self._start_times = [*self._recent_starts(now_ns), now_ns]
 
-    def next_ns(self, now_ns: int) -> int:
-        """When the next one may begin, where the last one died now."""
-        births = self._recent(now_ns)
-        if len(births) >= LIVES:
-            return births[0] + MINUTE_NS
-        return now_ns + PAUSES_NS[min(len(births), len(PAUSES_NS) - 1)]
+    def next_start_ns(self, now_ns: int) -> int:
+        """Return the earliest time to start a new daemon, given that the previous one died at `now_ns`."""
+        starts = self._recent_starts(now_ns)
+        if len(starts) >= MAX_STARTS_PER_MINUTE:
+            return starts[0] + MINUTE_NS
+        return now_ns + RESTART_DELAYS_NS[min(len(starts), len(RESTART_DELAYS_NS) - 1)]
 
-    def _recent(self, now_ns: int) -> list[int]:
-        return [at for at in self._births if now_ns - at < MINUTE_NS]
+    def _recent_starts(self, now_ns: int) -> list[int]:
+        return [start_ns for start_ns in self._start_times if now_ns - start_ns < MINUTE_NS]

@@ -1,8 +1,8 @@
-"""This node's name: whether this machine may speak in it, or another one has it.
+"""Detect another machine that uses this node's name, such as a cloned virtual machine.
 
-Owns when a machine that booted begins to speak, and who of two machines of one name is the newcomer (safety.md 3,
-decision 14). Invariant: one that refused does so for good; a recording alone makes nobody refuse who takes part. Must
-not know leases or the daemon.
+After a boot, a node listens for its own name before it sends heartbeats. If two machines share a name, the newcomer
+refuses to join the cluster until hbcored is restarted. A replayed heartbeat alone never makes an established member
+refuse. See docs/decisions/0014-two-machines-of-one-name.md.
 """
 
 from __future__ import annotations
@@ -11,53 +11,70 @@ from collections import OrderedDict
 
 from msgspec import Struct, field
 
-from hbcore.engine.pulse.peer_session import LISTEN_BEATS, LIVES_KEPT
+from hbcore.engine.pulse.peer_session import LISTEN_INTERVALS, MAX_INCARNATIONS
 from hbcore.model.config import Timing
-from hbcore.model.events import Namesake
-from hbcore.model.heartbeat import Beat, LifeKey, Mode
+from hbcore.model.events import DuplicateNodeName
+from hbcore.model.heartbeat import Heartbeat, IncarnationKey, NodeMode
 
 
-class OwnName(Struct):
-    """`refused`: a machine that has my name was there before me. `namesake`: when one was last heard, and its MACs.
-    Times in ns, 0 = never.
+class DuplicateNameDetector(Struct):
+    """Decide whether this machine may send heartbeats under its node name.
+
+    Attributes:
+        timing: The cluster's timing parameters.
+        send_from_ns: The end of the listen period, or 0 until the daemon's first report starts it.
+        first_echoed_ns: When a peer first proved that it hears this node.
+        refused: True if another machine had the name first. Never reset.
+        last_duplicate: When a duplicate was last heard, and its MAC addresses.
+        last_reported_ns: When a duplicate was last reported to the daemon.
+        highest_seqs: The highest sequence number seen from each incarnation of a duplicate.
     """
 
     timing: Timing
-    speaks_ns: int  # from when on it may; 0: the daemon's first words are to come
-    proved_ns: int  # when another node first proved that it hears me
+    send_from_ns: int
+    first_echoed_ns: int
     refused: bool = False
-    namesake: tuple[int, tuple[bytes, ...]] = (0, ())
-    met_ns: int = 0  # when one was last told of
-    lives: OrderedDict[LifeKey, int] = field(default_factory=OrderedDict)  # of other machines: their highest seq
+    last_duplicate: tuple[int, tuple[bytes, ...]] = (0, ())
+    last_reported_ns: int = 0
+    highest_seqs: OrderedDict[IncarnationKey, int] = field(default_factory=OrderedDict)
 
-    def may_speak(self, now_ns: int) -> bool:
-        return 0 < self.speaks_ns <= now_ns
+    def can_send(self, now_ns: int) -> bool:
+        """Return True once the listen period is over."""
+        return 0 < self.send_from_ns <= now_ns
 
-    def listen(self, now_ns: int) -> int:
-        """Anew, before the first beat; when that is due."""
-        self.speaks_ns = now_ns + LISTEN_BEATS * self.timing.keepalive_ns
-        return self.speaks_ns
+    def start_listen_period(self, now_ns: int) -> int:
+        """Start or restart the listen period, and return when the first heartbeat is due."""
+        self.send_from_ns = now_ns + LISTEN_INTERVALS * self.timing.keepalive_ns
+        return self.send_from_ns
 
-    def lives_on(self, beat: Beat, at_ns: int) -> bool:
-        """Whether that machine says something new: what was recorded ends once. Who boots does not wait for it."""
-        key, seq = beat.frame.life, beat.frame.seq
-        before = self.lives.get(key, 0)
-        self.lives[key] = max(seq, before)
-        while len(self.lives) > LIVES_KEPT:
-            self.lives.popitem(last=False)
-        return seq > before > 0 or not self.may_speak(at_ns)
+    def check_sender_live(self, heartbeat: Heartbeat, at_ns: int) -> bool:
+        """Record a duplicate's sequence number and return True if the sender counts as a running machine.
 
-    def meet(self, at_ns: int, beat: Beat, *, holds: bool) -> Namesake | None:
-        """Two machines of one name. One that holds nothing and has not been heard by the peer yet, or only just, is the
-        newcomer, be it that its network came up late: it refuses, for good. One that takes part goes on, and nothing
-        new is begun while it hears the other take part.
+        The sequence number must advance, which a finite recording cannot keep up. Until the listen period is over, a
+        single heartbeat is enough.
         """
-        self.namesake = at_ns, beat.report.macs
-        if beat.report.mode is Mode.REFUSED:
+        key, seq = heartbeat.header.incarnation_key, heartbeat.header.seq
+        previous_seq = self.highest_seqs.get(key, 0)
+        self.highest_seqs[key] = max(seq, previous_seq)
+        while len(self.highest_seqs) > MAX_INCARNATIONS:
+            self.highest_seqs.popitem(last=False)
+        return seq > previous_seq > 0 or not self.can_send(at_ns)
+
+    def on_duplicate(self, at_ns: int, heartbeat: Heartbeat, *, has_leases: bool) -> DuplicateNodeName | None:
+        """Decide whether this machine is the newcomer, and return the event for the daemon, if any.
+
+        It is the newcomer, and refuses to join, if it is still listening, or if it has no leases and peers have heard
+        it for less than one deadtime. The second case covers a clone whose network came up late. An established member
+        keeps running, but the daemon starts nothing new while the duplicate is active. A duplicate that has itself
+        refused is only recorded.
+        """
+        self.last_duplicate = at_ns, heartbeat.report.macs
+        if heartbeat.report.mode is NodeMode.REFUSED:
             return None
-        heard = self.proved_ns and at_ns - self.proved_ns >= self.timing.deadtime_ns
-        refused = self.refused or not (heard or holds) or not self.may_speak(at_ns)
-        if refused is self.refused and at_ns - self.met_ns < self.timing.keepalive_ns:
-            return None  # a flood of them is no more than one
-        self.refused, self.met_ns = refused, at_ns
-        return Namesake(at_ns, refused)
+        established = self.first_echoed_ns and at_ns - self.first_echoed_ns >= self.timing.deadtime_ns
+        refused = self.refused or not (established or has_leases) or not self.can_send(at_ns)
+        # Rate limit: report an unchanged result at most once per heartbeat interval.
+        if refused is self.refused and at_ns - self.last_reported_ns < self.timing.keepalive_ns:
+            return None
+        self.refused, self.last_reported_ns = refused, at_ns
+        return DuplicateNodeName(at_ns, refused)

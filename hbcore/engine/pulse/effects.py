@@ -1,7 +1,7 @@
-"""What pulse is to do: one closed union, executed in order by its loop.
+"""The effects that `PulseCore` returns. The pulse event loop executes them in order.
 
-Invariant: `RenewAll` is carried out by `leases.renewals` alone, and its answers are told to the core before anything
-else.
+`RenewLeases` must be executed through `leases.run_renewals()`, and its results must be passed to
+`PulseCore.on_renewal_results()` before any other input.
 """
 
 from __future__ import annotations
@@ -9,77 +9,112 @@ from __future__ import annotations
 from msgspec import Struct
 
 from hbcore.model.events import (
-    Abandoned,
-    Answered,
-    Calm,
-    Elected,
-    Guarded,
-    Heard,
-    Lapsed,
-    Listened,
-    Namesake,
-    Stalled,
-    Stirred,
+    DuplicateNodeName,
+    ElectionWon,
+    GroupsAbandoned,
+    GuardStatus,
+    HeartbeatReceived,
+    LeaseExpired,
+    PingReplied,
+    ProcessStalled,
+    ReceiveQueueDrained,
+    SteadyStateBegan,
+    SteadyStateEnded,
 )
-from hbcore.model.heartbeat import Beat
+from hbcore.model.heartbeat import Heartbeat
 
 
-class Send(Struct, frozen=True):
-    """Send this beat on every link, now."""
+class SendHeartbeat(Struct, frozen=True):
+    """Send the heartbeat on every link immediately."""
 
-    beat: Beat
-
-
-class AskPing(Struct, frozen=True):
-    ping: str
+    heartbeat: Heartbeat
 
 
-class Tell(Struct, frozen=True):
-    """An event for the daemon. `calm`: it only says that all goes on, so it may wait for the next of this node's own
-    heartbeats. `first`: what ends a silence comes before it.
+class SendPing(Struct, frozen=True):
+    """Send one echo request to a ping target."""
+
+    target: str
+
+
+class ForwardEvent(Struct, frozen=True):
+    """Send an event to the daemon.
+
+    Attributes:
+        event: The event to send.
+        deferrable: The event is routine and may wait until this node's next heartbeat.
+        preceded_by: If set, this event ends the steady state and must be sent first.
     """
 
     event: (
-        Heard | Answered | Lapsed | Stalled | Abandoned | Elected | Guarded | Listened | Namesake | Calm | Stirred
-    )  # fmt: skip
-    calm: bool = False
-    first: Stirred | None = None
+        HeartbeatReceived
+        | PingReplied
+        | LeaseExpired
+        | ProcessStalled
+        | GroupsAbandoned
+        | ElectionWon
+        | GuardStatus
+        | ReceiveQueueDrained
+        | DuplicateNodeName
+        | SteadyStateBegan
+        | SteadyStateEnded
+    )
+    deferrable: bool = False
+    preceded_by: SteadyStateEnded | None = None
 
 
-class Renew(Struct, frozen=True):
-    """Prolong this group's lease in the kernel to its end. `fresh`: open it, by a right not used before."""
+class LeaseRenewal(Struct, frozen=True):
+    """A request to keep a group's gate in the kernel open until its lease ends.
+
+    Attributes:
+        group: The group name.
+        until_ns: When the lease ends.
+        open_gate: Open the gate even if it is closed. Set for newly granted ownership, and after the gate was recreated
+            under a valid lease.
+    """
 
     group: str
     until_ns: int
-    fresh: bool
+    open_gate: bool
 
 
-class RenewAll(Struct, frozen=True):
-    """All that are due: each step is one transaction of the kernel."""
+class RenewLeases(Struct, frozen=True):
+    """Execute all renewals that are due together, with one kernel transaction per step."""
 
-    renews: tuple[Renew, ...]
-
-
-class Rebuild(Struct, frozen=True):
-    """The guard is gone: install it again, shut, and tell the PulseCore what came of it."""
+    renewals: tuple[LeaseRenewal, ...]
 
 
-class Shut(Struct, frozen=True):
-    """Nobody here has a right to these groups any more: shut their gates."""
-
-    groups: tuple[str, ...]
+class RebuildGuard(Struct, frozen=True):
+    """Reinstall the missing guard with all gates closed, and pass the outcome to `LeaseTable.on_guard_rebuilt()`."""
 
 
-class TakeOff(Struct, frozen=True):
-    """These light groups lapsed, or nobody manages them: shut their gates, take their addresses off the host."""
+class CloseGates(Struct, frozen=True):
+    """Close the gates of groups that this node no longer owns."""
 
     groups: tuple[str, ...]
 
 
-class Refresh(Struct, frozen=True):
-    """The leases of these groups are valid: let their addresses live on (valid_lft, the slow second layer)."""
+class RemoveAddresses(Struct, frozen=True):
+    """Close the gates and remove the addresses of non-exclusive groups that are unmanaged or whose lease expired."""
 
     groups: tuple[str, ...]
 
 
-PulseEffect = Send | AskPing | Tell | RenewAll | Rebuild | Shut | TakeOff | Refresh
+class RefreshAddresses(Struct, frozen=True):
+    """Extend the address lifetime (valid_lft) of groups with a valid lease.
+
+    The limited lifetime is a slower second line of defense behind the guard.
+    """
+
+    groups: tuple[str, ...]
+
+
+PulseEffect = (
+    SendHeartbeat
+    | SendPing
+    | ForwardEvent
+    | RenewLeases
+    | RebuildGuard
+    | CloseGates
+    | RemoveAddresses
+    | RefreshAddresses
+)

@@ -1,8 +1,8 @@
-"""For which groups a majority of the voters votes for this node, and up to when that is known (docs/decisions/0021).
+"""Count the votes for this node in majority mode (docs/decisions/0021-a-majority.md).
 
-Owns the claims that this node's heartbeats make. Invariant: a vote counts only in a heartbeat that echoes one of mine
-which made the present claim; it counts from when I sent that one, never from when the vote came. Must not know whom
-this node votes for, nor what a group is.
+A peer's vote counts only if its heartbeat echoes a heartbeat that carried this node's current claim. The vote is dated
+by the send time of the echoed heartbeat, never by its own arrival, so a delay in the network cannot extend a lease. The
+daemon decides whom this node votes for; this module only counts.
 """
 
 from __future__ import annotations
@@ -11,55 +11,63 @@ from collections.abc import Collection, Mapping
 
 from msgspec import Struct
 
-from hbcore.engine.pulse.peer_session import Correspondent
+from hbcore.engine.pulse.peer_session import PeerSession
 from hbcore.model.heartbeat import NodeReport
 
 
-class Claim(Struct):
-    """This node votes for itself. `since_ns`: the first heartbeat that says so was sent then or later."""
+class ElectionClaim(Struct):
+    """This node's vote for itself as the owner of one group."""
 
-    since_ns: int
-    told_ns: int = 0  # when the daemon was last told of a majority
+    since_ns: int  # heartbeats sent at or after this time carry the claim
+    reported_ns: int = 0  # when a majority was last reported to the daemon
 
 
 class Elections:
-    """`me`: this node's number. `nodes`: how many vote."""
+    """This node's claims and the majorities for them. `node_count` is the number of voters, including this node."""
 
-    def __init__(self, me: int, nodes: int) -> None:
-        self.claims: dict[int, Claim] = {}  # by group
-        self._vote = me + 1
-        self._needed = nodes // 2  # beside my own
+    def __init__(self, node_index: int, node_count: int) -> None:
+        self.claims: dict[int, ElectionClaim] = {}  # by group wire ID
+        self._own_vote = node_index + 1
+        self._peer_votes_needed = node_count // 2  # in addition to this node's own vote
 
-    def say(self, report: NodeReport, sent_ns: int) -> None:
-        """From now on heartbeats say this; the last one before was sent at `sent_ns`."""
-        mine = [group.group for group in report.groups if group.vote == self._vote]
-        self.claims = {group: self.claims.get(group) or Claim(sent_ns + 1) for group in mine}
+    def update_claims(self, report: NodeReport, last_sent_ns: int) -> None:
+        """Take the claims from the report that heartbeats carry from now on.
 
-    def tell_again(self) -> None:
-        """Another daemon comes, and knows nothing."""
+        Existing claims keep their start time. New ones start just after `last_sent_ns`, when the previous heartbeat was
+        sent.
+        """
+        claimed_groups = [group.group for group in report.groups if group.vote == self._own_vote]
+        self.claims = {group: self.claims.get(group) or ElectionClaim(last_sent_ns + 1) for group in claimed_groups}
+
+    def reset_reported(self) -> None:
+        """Report all majorities again, because a new daemon does not know about them."""
         for claim in self.claims.values():
-            claim.told_ns = 0
+            claim.reported_ns = 0
 
-    def voted_ns(self, group: int, others: Collection[Correspondent]) -> int:
-        """The newest moment such that a majority votes for me in heartbeats that echo one I sent then or later; 0 where
-        there is no majority.
+    def majority_confirmed_ns(self, group: int, peers: Collection[PeerSession]) -> int:
+        """Return the latest time at which a majority is known to have voted for this node, or 0 if there is none.
+
+        Each vote of that majority echoes a heartbeat that this node sent at or after the returned time.
         """
         claim = self.claims.get(group)
         if claim is None:
             return 0
-        echoes = [other.voted_ns for other in others if other.votes.get(group) == self._vote]
-        counting = sorted((echo_ns for echo_ns in echoes if echo_ns >= claim.since_ns), reverse=True)
-        return counting[self._needed - 1] if len(counting) >= self._needed else 0
+        echo_times = [peer.votes_echo_ns for peer in peers if peer.votes.get(group) == self._own_vote]
+        valid_times = sorted((echo_ns for echo_ns in echo_times if echo_ns >= claim.since_ns), reverse=True)
+        return valid_times[self._peer_votes_needed - 1] if len(valid_times) >= self._peer_votes_needed else 0
 
-    def won(
-        self, now_ns: int, lease_ns: int, others: Collection[Correspondent], lapsed: Mapping[int, int]
+    def take_new_wins(
+        self, now_ns: int, lease_ns: int, peers: Collection[PeerSession], expired_ns: Mapping[int, int]
     ) -> list[int]:
-        """The groups for which there is a majority that was not told of yet. `lapsed`: when their leases ended."""
-        found = []
+        """Return the groups with an unreported majority less than `lease_ns` old, and mark them as reported.
+
+        `expired_ns` maps a group's wire ID to the time its lease expired. A majority is reported again after an expiry.
+        """
+        won_groups = []
         for group, claim in self.claims.items():
-            if claim.told_ns and claim.told_ns >= lapsed.get(group, 0):
+            if claim.reported_ns and claim.reported_ns >= expired_ns.get(group, 0):
                 continue
-            if self.voted_ns(group, others) + lease_ns > now_ns:
-                claim.told_ns = now_ns
-                found.append(group)
-        return found
+            if self.majority_confirmed_ns(group, peers) + lease_ns > now_ns:
+                claim.reported_ns = now_ns
+                won_groups.append(group)
+        return won_groups

@@ -1,44 +1,54 @@
-"""The other node's list of connections, put together from the pages that came.
-
-Owns which pages are new. Invariant: a list comes out whole and once, never after a later one, and has MAX_FLOWS
-connections at most. It judges a page by its number alone: only those of one life of the other node belong here.
-"""
+"""Reassemble a peer's list of TCP connections from the pages it was sent in."""
 
 from __future__ import annotations
 
 from msgspec import Struct, field
 
-from hbcore.engine.pulse.peer_session import Class
-from hbcore.model.heartbeat import LifeKey
-from hbcore.model.tcp_flows import MAX_FLOWS, Flow, Flows, Page
+from hbcore.engine.pulse.peer_session import HeartbeatClass
+from hbcore.model.heartbeat import IncarnationKey
+from hbcore.model.tcp_flows import MAX_FLOWS, Flow, FlowPage, FlowsByAddress
 
 
-class Gathering(Struct):
-    _life: LifeKey = (0, 0, 0)
-    _number: int = 0
-    _pages: dict[int, Page] = field(default_factory=dict)
+class FlowReassembler(Struct):
+    """Collect the pages of one peer's latest connection list.
 
-    def take(self, page: Page) -> Class:
-        """LISTED where it is new, REPEAT where it came before by another link, REPLAYED where a later list came."""
-        if page.life != self._life:
-            self._life, self._number, self._pages = page.life, 0, {}
-        if page.number < self._number:
-            return Class.REPLAYED
-        if page.number > self._number:
-            self._number, self._pages = page.number, {}
+    A list is delivered complete, at most once, and never after a newer one. Pages are judged only by their numbers, so
+    the caller must check that they come from the peer's current incarnation.
+    """
+
+    _incarnation_key: IncarnationKey = (0, 0, 0)
+    _list_number: int = 0
+    _pages: dict[int, FlowPage] = field(default_factory=dict)
+
+    def add_page(self, page: FlowPage) -> HeartbeatClass:
+        """Store a page if it is new.
+
+        Returns:
+            FLOW_PAGE if it is new, REPEAT if it already arrived (on another link), or REPLAYED if a newer list has
+            begun.
+        """
+        if page.incarnation_key != self._incarnation_key:
+            self._incarnation_key, self._list_number, self._pages = page.incarnation_key, 0, {}
+        if page.seq < self._list_number:
+            return HeartbeatClass.REPLAYED
+        if page.seq > self._list_number:
+            self._list_number, self._pages = page.seq, {}
         if page.part in self._pages:
-            return Class.REPEAT
+            return HeartbeatClass.REPEAT
         self._pages[page.part] = page
-        return Class.LISTED
+        return HeartbeatClass.FLOW_PAGE
 
-    def whole(self) -> Flows | None:
-        """The list, if the page that was new just now completed it."""
+    def assemble_flows(self) -> FlowsByAddress | None:
+        """Return the list, truncated to MAX_FLOWS connections, or None if pages are missing.
+
+        Call this only after `add_page()` returned FLOW_PAGE, so that each list is delivered once.
+        """
         pages = [self._pages[part] for part in sorted(self._pages)]
         if not pages or len(pages) != pages[0].parts:
             return None
-        lists: dict[str, list[Flow]] = {}
-        left = MAX_FLOWS
+        flows_by_address: dict[str, list[Flow]] = {}
+        remaining = MAX_FLOWS
         for ip, flows in (entry for page in pages for entry in page.flows):
-            lists.setdefault(ip, []).extend(flows[:left])
-            left -= len(flows[:left])
-        return tuple((ip, tuple(flows)) for ip, flows in lists.items())
+            flows_by_address.setdefault(ip, []).extend(flows[:remaining])
+            remaining -= len(flows[:remaining])
+        return tuple((ip, tuple(flows)) for ip, flows in flows_by_address.items())

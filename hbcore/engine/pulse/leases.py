@@ -1,8 +1,9 @@
-"""Pulse's leases: up to when each held group may go on, and what the kernel's gate is told of it (safety.md 6).
+"""Track the lease of each owned group and keep the kernel guard's gates in step (docs/internals/safety.md, section 6).
 
-Owns the deadlines, and the order of a renewal: ticket, a look at the clock, one transaction. Invariant: a gate outlives
-its lease by W at most; a lapse is final until the daemon gives a right that is newer; a gate is opened only by such a
-right, or where the guard itself was lost while the lease was valid. Must not know beats, sockets or agents.
+Invariants:
+    - A gate stays open for at most one renewal token lifetime after its lease ends.
+    - An expired lease stays expired until the daemon grants ownership again with a newer timestamp.
+    - A closed gate is opened only by such a grant, or if it was recreated while the lease was valid.
 """
 
 from __future__ import annotations
@@ -12,282 +13,381 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-from hbcore.engine.pulse.effects import PulseEffect, Rebuild, Refresh, Renew, RenewAll, Shut, TakeOff, Tell
+from hbcore.engine.pulse.effects import (
+    CloseGates,
+    ForwardEvent,
+    LeaseRenewal,
+    PulseEffect,
+    RebuildGuard,
+    RefreshAddresses,
+    RemoveAddresses,
+    RenewLeases,
+)
 from hbcore.model.config import MS, NEVER
-from hbcore.model.effects import Held
-from hbcore.model.events import Guarded, Lapsed
-from hbcore.model.timing import Evidence, LeaseTiming, refresh_ns, renewed_until
+from hbcore.model.effects import HeldLease
+from hbcore.model.events import GuardStatus, LeaseExpired
+from hbcore.model.timing import LeaseEvidence, LeaseTiming, address_refresh_ns, compute_lease_expiry
 
-REBUILD_PACE_NS = 20 * MS  # somebody who flushes the ruleset without pause must not keep pulse from its beats
+# A process that flushes the ruleset in a loop must not keep pulse from sending heartbeats.
+MIN_REBUILD_INTERVAL_NS = 20 * MS
 
 
-class Answer(StrEnum):
-    """What the kernel made of a ticket or a swap."""
+class RenewalResult(StrEnum):
+    """The kernel's response to a `RenewalToken` or `GateUpdate` step."""
 
     DONE = "done"
-    LAPSED = "lapsed"  # the ticket or the gate's element had expired: pulse came too late
-    LOST = "lost"  # there is no guard any more: somebody removed it
-    FAILED = "failed"  # another errno
+    EXPIRED = "lapsed"  # the token or the gate's set element had expired: pulse was too late
+    GUARD_MISSING = "lost"  # the guard was removed from the ruleset
+    FAILED = "failed"  # any other errno
 
 
-class Ticket(Struct, frozen=True):
-    """Put the lease's ticket, for so long (W)."""
+class RenewalToken(Struct, frozen=True):
+    """First step of a renewal: add a token to the kernel that expires after `timeout_ns`."""
 
     timeout_ns: int
 
 
-class Swap(Struct, frozen=True):
-    """One transaction: the ticket goes, the lease is open for `remaining_ns`. Not `fresh`: only if it is open now."""
+class GateUpdate(Struct, frozen=True):
+    """Second step of a renewal: in one transaction, delete the token and keep the gate open for `remaining_ns`.
+
+    The transaction fails if the token has expired or, unless `open_gate` is set, if the gate is closed.
+    """
 
     remaining_ns: int
-    fresh: bool
+    open_gate: bool
 
 
-Steps = dict[Renew, Ticket | Swap]
-Answers = dict[Renew, Answer]
+RenewalSteps = dict[LeaseRenewal, RenewalToken | GateUpdate]
+RenewalResults = dict[LeaseRenewal, RenewalResult]
 
 
-def renewal(renew: Renew, ticket_ns: int) -> Generator[Ticket | Swap, tuple[Answer, int], Answer]:
-    """One renewal. Send back the kernel's answer and the time read after it; a pause anywhere makes the kernel refuse.
+def run_renewal(
+    renewal: LeaseRenewal, token_lifetime_ns: int
+) -> Generator[RenewalToken | GateUpdate, tuple[RenewalResult, int], RenewalResult]:
+    """Yield the steps of one renewal and return its result.
 
-    The clock is read after the ticket was put, and the swap works only while the ticket lives: so the gate ends at most
-    W after the lease (`until_ns`), however long this process was stopped in between. What was refused is tried once
-    more: where only the ticket had run out, the gate still stands, and a short pause costs nothing. Not so a `fresh`
-    one: the daemon may have shut it meanwhile, and it would open the gate again.
+    After each step, the caller sends back the kernel's result and a clock reading taken after the step.
+
+    The clock is read after the token was added, and the gate update succeeds only while the token exists. The gate
+    therefore closes at most `token_lifetime_ns` after the lease ends, however long this process is paused between the
+    steps.
+
+    A rejected update is retried once: if only the token expired, the gate is still open and a short pause does no harm.
+    A renewal with `open_gate` is not retried, because it would reopen a gate that the daemon may have closed in the
+    meantime.
     """
-    for _ in range(1 if renew.fresh else 2):
-        answer, now_ns = yield Ticket(ticket_ns)
-        if answer is not Answer.DONE:
-            return answer
-        if now_ns >= renew.until_ns:
-            return Answer.LAPSED
-        answer, _ = yield Swap(renew.until_ns - now_ns, renew.fresh)
-        if answer is not Answer.LAPSED:
-            return answer
-    return Answer.LAPSED
+    for _ in range(1 if renewal.open_gate else 2):
+        result, now_ns = yield RenewalToken(token_lifetime_ns)
+        if result is not RenewalResult.DONE:
+            return result
+        if now_ns >= renewal.until_ns:
+            return RenewalResult.EXPIRED
+        result, _ = yield GateUpdate(renewal.until_ns - now_ns, renewal.open_gate)
+        if result is not RenewalResult.EXPIRED:
+            return result
+    return RenewalResult.EXPIRED
 
 
-def renewals(renews: Iterable[Renew], ticket_ns: int) -> Generator[Steps, tuple[Answers, int], Answers]:
-    """Several renewals, all of them step by step together: so each step of all may be one transaction."""
-    under_way = {renew: renewal(renew, ticket_ns) for renew in renews}
-    steps: Steps = {renew: next(one) for renew, one in under_way.items()}
-    ended: Answers = {}
+def run_renewals(
+    renewals: Iterable[LeaseRenewal], token_lifetime_ns: int
+) -> Generator[RenewalSteps, tuple[RenewalResults, int], RenewalResults]:
+    """Run several renewals in lockstep, so that the caller can batch each round of steps into one transaction.
+
+    The protocol is that of `run_renewal()`, with steps and results keyed by renewal.
+    """
+    generators = {renewal: run_renewal(renewal, token_lifetime_ns) for renewal in renewals}
+    steps: RenewalSteps = {renewal: next(generator) for renewal, generator in generators.items()}
+    results: RenewalResults = {}
     while steps:
-        answers, now_ns = yield steps
-        for renew in list(steps):
+        step_results, now_ns = yield steps
+        for renewal in list(steps):
             try:
-                steps[renew] = under_way[renew].send((answers[renew], now_ns))
+                steps[renewal] = generators[renewal].send((step_results[renewal], now_ns))
             except StopIteration as end:
-                del steps[renew]
-                ended[renew] = end.value
-    return ended
+                del steps[renewal]
+                results[renewal] = end.value
+    return results
 
 
 class Lease(Struct):
-    """A lease: good until `until_ns`. `gate_ns`: up to when the kernel's gate was set (0 = not known to be open).
+    """The lease of one group.
 
-    `reopen`: gates of it came anew under a valid lease. `lapsed_ns`: when it lapsed (0 = it did not).
+    Attributes:
+        spec: The daemon's description of the lease.
+        until_ns: When the lease ends unless it is renewed.
+        gate_until_ns: The expiry time last set on the gate, or 0 if the gate is not known to be open.
+        needs_reopen: The gate was recreated in the closed state while the lease was valid.
+        expired_ns: When the lease expired, or 0 if it has not.
+        refreshed_ns: When the lifetime of the group's addresses was last extended.
+        peer_address_ns: The send time of the latest probe that the peer's own address answered.
+        neighbor_ns: The send time of the latest probe that any neighbor answered.
     """
 
-    held: Held
+    spec: HeldLease
     until_ns: int
-    gate_ns: int = 0
-    reopen: bool = False
-    lapsed_ns: int = 0
+    gate_until_ns: int = 0
+    needs_reopen: bool = False
+    expired_ns: int = 0
     refreshed_ns: int = 0
-    base_ns: int = 0
-    neighbour_ns: int = 0
+    peer_address_ns: int = 0
+    neighbor_ns: int = 0
 
 
-class Leases:
-    """`guard`: why the kernel gives no guard, "" where it does; leases then end by this process' own doing only.
+class LeaseTable:
+    """The leases of all groups that this node owns.
 
-    `grace_ns`: how long a group is good at the first `hold` by being named alone; a full lease later.
+    Args:
+        timing: The lease timing parameters.
+        grace_ns: How long a group that was found running is valid without evidence. Applies to the first call of
+            `set_leases()`; later calls allow a full lease.
+        guard_error: Why the kernel guard is unavailable, or "" if it is installed. Without the guard, only pulse itself
+            enforces the end of a lease.
     """
 
-    def __init__(self, lease: LeaseTiming, *, grace_ns: int, guard: str) -> None:
+    def __init__(self, timing: LeaseTiming, *, grace_ns: int, guard_error: str) -> None:
         self.by_group: dict[str, Lease] = {}
-        self.guard = guard
-        self._lease = lease
+        self.guard_error = guard_error
+        self._timing = timing
         self._grace_ns = grace_ns
-        self._rebuilt_ns = 0  # when it was last begun
-        self._rebuild_ns = 0  # when it is due, 0 = not
-        self._proofs: tuple[int, ...] = ()  # those of the last look at all leases
-        self._quiet_until_ns = 0  # so long nothing but another proof changes a lease
+        self._last_rebuild_ns = 0  # when the latest rebuild of the guard began
+        self._next_rebuild_ns = 0  # when the next one is due; 0 if none is pending
+        self._last_evidence: tuple[int, ...] = ()  # the evidence at the last full pass over the leases
+        self._unchanged_until_ns = 0  # until then, only new evidence can change a lease
 
-    def hold(self, now_ns: int, held: tuple[Held, ...], unsure: tuple[str, ...] = ()) -> list[PulseEffect]:
-        """Keep these leases, and what there is of the `unsure`. One that lapsed stays so, and is told again: who holds
-        it may not have heard.
-        """
-        self._quiet_until_ns = 0
-        old, self.by_group = self.by_group, {}
-        self.by_group |= {name: old.pop(name) for name in unsure if name in old}
-        for one in held:
-            kept = old.pop(one.group, None)
-            if kept is None or one.opened_ns > max(kept.lapsed_ns, kept.held.opened_ns):
-                until_ns = one.opened_ns + self._lease.lease_ns if one.opened_ns else now_ns + self._grace_ns
-                until_ns = now_ns if one.voted else until_ns  # the votes say more at once
-                kept = Lease(one, until_ns)
-            kept.held = one
-            self.by_group[one.group] = kept
-        self._grace_ns = self._lease.lease_ns
-        out: list[PulseEffect] = [Tell(Lapsed(g, r.lapsed_ns)) for g, r in self.by_group.items() if r.lapsed_ns]
-        if given_up := tuple(name for name, r in old.items() if r.held.gated):
-            out.append(Shut(given_up))
-        return out
-
-    def adopt(self, by_group: dict[str, Lease]) -> None:
-        """Those of one that kept them until now. What is first named from now on has a full lease of its own."""
-        self._quiet_until_ns = 0
-        self.by_group = dict(by_group)
-        self._grace_ns = self._lease.lease_ns
-
-    def prove(self, group: str, kind: str, asked_ns: int) -> None:
-        """Evidence that the daemon found: "base" (the peer's base address answered) or "neighbour"."""
-        self._quiet_until_ns = 0
-        if renewed := self.by_group.get(group):
-            if kind == "base":
-                renewed.base_ns = max(renewed.base_ns, asked_ns)
-            else:
-                renewed.neighbour_ns = max(renewed.neighbour_ns, asked_ns)
-
-    def renew(
-        self, now_ns: int, echo_ns: int, asked: dict[str, int], *, left: bool, voted: Mapping[int, int] | None = None
+    def set_leases(
+        self, now_ns: int, specs: tuple[HeldLease, ...], undetermined: tuple[str, ...] = ()
     ) -> list[PulseEffect]:
-        """Prolong all that can be proved, end what cannot. `asked`: newest answered request by control. `voted`: by
-        group, up to when a majority is known to have voted for this node.
+        """Replace the leases with `specs`, and close the gates of the groups that were dropped.
+
+        Existing leases of the `undetermined` groups are kept. An expired lease stays expired unless its spec has a
+        newer grant, and is reported again because the daemon may have missed the first event.
         """
-        voted = voted or {}
-        proofs = (echo_ns, left, *asked.values(), *voted.values())
-        if proofs == self._proofs and now_ns < self._quiet_until_ns:
+        self._unchanged_until_ns = 0
+        previous, self.by_group = self.by_group, {}
+        self.by_group |= {name: previous.pop(name) for name in undetermined if name in previous}
+        for spec in specs:
+            lease = previous.pop(spec.group, None)
+            if lease is None or spec.opened_ns > max(lease.expired_ns, lease.spec.opened_ns):
+                until_ns = spec.opened_ns + self._timing.lease_ns if spec.opened_ns else now_ns + self._grace_ns
+                # In majority mode, the votes extend the lease at the renewal that follows immediately.
+                until_ns = now_ns if spec.needs_majority else until_ns
+                lease = Lease(spec, until_ns)
+            lease.spec = spec
+            self.by_group[spec.group] = lease
+        self._grace_ns = self._timing.lease_ns
+        effects: list[PulseEffect] = [
+            ForwardEvent(LeaseExpired(name, lease.expired_ns))
+            for name, lease in self.by_group.items()
+            if lease.expired_ns
+        ]
+        if released := tuple(name for name, lease in previous.items() if lease.spec.gated):
+            effects.append(CloseGates(released))
+        return effects
+
+    def restore_leases(self, by_group: dict[str, Lease]) -> None:
+        """Adopt a predecessor's leases after a hot restart. Groups added later get a full lease as grace period."""
+        self._unchanged_until_ns = 0
+        self.by_group = dict(by_group)
+        self._grace_ns = self._timing.lease_ns
+
+    def record_evidence(self, group: str, kind: str, sent_ns: int) -> None:
+        """Record a probe that was sent at `sent_ns` and answered.
+
+        `kind` is "base" if the peer's own address answered, or "neighbour" for any other host.
+        """
+        self._unchanged_until_ns = 0
+        if lease := self.by_group.get(group):
+            if kind == "base":
+                lease.peer_address_ns = max(lease.peer_address_ns, sent_ns)
+            else:
+                lease.neighbor_ns = max(lease.neighbor_ns, sent_ns)
+
+    def renew_leases(
+        self,
+        now_ns: int,
+        echo_ns: int,
+        last_answered_ns: dict[str, int],
+        *,
+        peer_left: bool,
+        majority_ns: Mapping[int, int] | None = None,
+    ) -> list[PulseEffect]:
+        """Extend each lease as far as the evidence allows, and expire those that have run out.
+
+        Args:
+            now_ns: The current time.
+            echo_ns: The send time of the latest heartbeat that the peer echoed.
+            last_answered_ns: The send time of the latest answered request, by ping target.
+            peer_left: The peer announced a clean shutdown.
+            majority_ns: The latest time at which a majority is known to have voted for this node, by group wire ID.
+        """
+        majority_ns = majority_ns or {}
+        all_evidence = (echo_ns, peer_left, *last_answered_ns.values(), *majority_ns.values())
+        if all_evidence == self._last_evidence and now_ns < self._unchanged_until_ns:
             return []
-        lapsed: list[Lease] = []
-        for renewed in self.by_group.values():
-            if renewed.lapsed_ns:
+        expired: list[Lease] = []
+        for lease in self.by_group.values():
+            if lease.expired_ns:
                 continue
-            held = renewed.held
-            evidence = Evidence(echo_ns, asked.get(held.control, 0), renewed.base_ns, renewed.neighbour_ns)
-            until_ns = renewed_until(
-                now_ns, self._lease.lease_ns, evidence, alone=held.alone or left, controlled=bool(held.control)
+            spec = lease.spec
+            evidence = LeaseEvidence(
+                echo_ns, last_answered_ns.get(spec.ping_target, 0), lease.peer_address_ns, lease.neighbor_ns
             )
-            if held.voted:
-                until_ns = voted.get(held.number, 0) + self._lease.lease_ns
-            if held.control or held.voted:  # without one the only proof is that this process ran all the time
-                renewed.until_ns = max(renewed.until_ns, until_ns)
-            if now_ns > renewed.until_ns:
-                lapsed.append(renewed)
+            until_ns = compute_lease_expiry(
+                now_ns,
+                self._timing.lease_ns,
+                evidence,
+                alone=spec.alone or peer_left,
+                has_ping_target=bool(spec.ping_target),
+            )
+            if spec.needs_majority:
+                until_ns = majority_ns.get(spec.wire_id, 0) + self._timing.lease_ns
+            # Without a ping target or votes, the only evidence is that pulse ran without interruption. Such a lease is
+            # extended only after the expiry check.
+            if spec.ping_target or spec.needs_majority:
+                lease.until_ns = max(lease.until_ns, until_ns)
+            if now_ns > lease.until_ns:
+                expired.append(lease)
                 continue
-            renewed.until_ns = max(renewed.until_ns, until_ns)
-        out = self._lapse(lapsed, now_ns, refused=False) + self._gates(now_ns) + self._refresh(now_ns)
-        self._proofs, self._quiet_until_ns = proofs, self._next_change_ns()
-        return out
+            lease.until_ns = max(lease.until_ns, until_ns)
+        effects = (
+            self._expire_leases(expired, now_ns, refused=False)
+            + self._renew_gates(now_ns)
+            + self._refresh_addresses(now_ns)
+        )
+        self._last_evidence, self._unchanged_until_ns = all_evidence, self._next_change_ns()
+        return effects
 
     def _next_change_ns(self) -> int:
-        """When a lease ends, or an address is to be refreshed. Without a control time itself prolongs a lease."""
-        running = [r for r in self.by_group.values() if not r.lapsed_ns]
-        if not all(r.held.control and not r.held.voted for r in running):
-            return 0
-        ends = [r.until_ns for r in running]
-        return min(ends + [r.refreshed_ns + refresh_ns(self._lease) for r in running if r.held.light], default=0)
+        """Return when the first lease ends or an address refresh is due.
 
-    def _gates(self, now_ns: int) -> list[PulseEffect]:
-        """The kernel is told of the leases that grew by half a beat; more often would only cost."""
-        grown = self._lease.keepalive_ns // 2
-        due = (
-            Renew(r.held.group, r.until_ns, r.reopen or (not r.gate_ns and r.held.opened_ns > 0))
-            for r in self.by_group.values()
-            if r.held.gated and not r.lapsed_ns and now_ns <= r.until_ns and r.until_ns - r.gate_ns >= grown
-        )
-        return [RenewAll(renews)] if not self.guard and (renews := tuple(due)) else []
-
-    def _refresh(self, now_ns: int) -> list[PulseEffect]:
-        """All together, as soon as one is due."""
-        light = [r for r in self.by_group.values() if r.held.light and not r.lapsed_ns]
-        if all(now_ns - r.refreshed_ns < refresh_ns(self._lease) for r in light):
-            return []
-        for renewed in light:
-            renewed.refreshed_ns = now_ns
-        return [Refresh(tuple(r.held.group for r in light))]
-
-    def _lapse(self, lapsed: list[Lease], now_ns: int, *, refused: bool) -> list[PulseEffect]:
-        out: list[PulseEffect] = []
-        for renewed in lapsed:
-            renewed.lapsed_ns = now_ns
-            out.append(Tell(Lapsed(renewed.held.group, now_ns, refused)))
-        if light := tuple(r.held.group for r in lapsed if r.held.light):  # at once, whatever the daemon is doing
-            out.append(TakeOff(light))
-        return out
-
-    # -- what the kernel said ------------------------------------------------------------------------------------------
-
-    def answered(self, now_ns: int, answers: Answers) -> list[PulseEffect]:
-        """What came of each `Renew`."""
-        self._quiet_until_ns = 0
-        lapsed: list[Lease] = []
-        lost = False
-        for renew, answer in answers.items():
-            renewed = self.by_group.get(renew.group)
-            if renewed is None or renewed.lapsed_ns:
-                continue
-            match answer:
-                case Answer.DONE:
-                    renewed.gate_ns, renewed.reopen = renew.until_ns, False
-                case Answer.LAPSED:
-                    lapsed.append(renewed)
-                case Answer.LOST:
-                    lost = True
-                case Answer.FAILED:
-                    pass  # the gate ends by itself, and the next renewal is refused
-        return self._lapse(lapsed, now_ns, refused=True) + (self.lost(now_ns) if lost else [])
-
-    def lost(self, now_ns: int) -> list[PulseEffect]:
-        """Somebody removed the guard: nothing shuts the addresses until it stands again."""
-        self._rebuild_ns = max(now_ns, self._rebuilt_ns + REBUILD_PACE_NS)
-        return self.mend(now_ns)
-
-    def mend(self, now_ns: int) -> list[PulseEffect]:
-        """Build the guard again, where that is due: nobody tells a second time that it is gone."""
-        if not self._rebuild_ns or now_ns < self._rebuild_ns:
-            return []
-        self._rebuild_ns, self._rebuilt_ns = 0, now_ns
-        return [Rebuild()]
-
-    def rebuilt(self, now_ns: int, trouble: str) -> list[PulseEffect]:
-        """It was installed again, shut; where the lease is valid it is opened as by a new right. Where it could not be,
-        it is tried again, for a tenth of the time at most: what the kernel refuses costs it 16 ms and more.
+        Returns 0, which disables the shortcut in `renew_leases()`, if a lease depends on votes or has no ping target.
+        The latter is extended by the mere passage of time.
         """
-        self._quiet_until_ns = 0
-        out: list[PulseEffect] = [] if self.guard else [Tell(Guarded("lost"))]
-        if not trouble or trouble != self.guard:
-            out.append(Tell(Guarded(trouble)))
-        self.guard = trouble
-        if trouble:
-            self._rebuild_ns = now_ns + max(REBUILD_PACE_NS, 9 * (now_ns - self._rebuilt_ns))
-        self.reopen(self.by_group)
-        return out + self._gates(now_ns)
+        active = [lease for lease in self.by_group.values() if not lease.expired_ns]
+        if not all(lease.spec.ping_target and not lease.spec.needs_majority for lease in active):
+            return 0
+        expiry_times = [lease.until_ns for lease in active]
+        return min(
+            expiry_times
+            + [lease.refreshed_ns + address_refresh_ns(self._timing) for lease in active if lease.spec.light],
+            default=0,
+        )
 
-    def reopen(self, groups: Iterable[str]) -> None:
-        """Gates of these came anew, and shut: the next renewal opens them, as long as the lease is valid."""
-        self._quiet_until_ns = 0
-        for renewed in (self.by_group[name] for name in groups if name in self.by_group):
-            renewed.reopen = renewed.reopen or renewed.gate_ns > 0
-            renewed.gate_ns = 0
+    def _renew_gates(self, now_ns: int) -> list[PulseEffect]:
+        """Renew the gates whose leases grew by at least half a heartbeat interval. Smaller steps only waste CPU."""
+        min_extension_ns = self._timing.keepalive_ns // 2
+        due = (
+            LeaseRenewal(
+                lease.spec.group,
+                lease.until_ns,
+                lease.needs_reopen or (not lease.gate_until_ns and lease.spec.opened_ns > 0),
+            )
+            for lease in self.by_group.values()
+            if lease.spec.gated
+            and not lease.expired_ns
+            and now_ns <= lease.until_ns
+            and lease.until_ns - lease.gate_until_ns >= min_extension_ns
+        )
+        return [RenewLeases(renewals)] if not self.guard_error and (renewals := tuple(due)) else []
 
-    def next_ns(self) -> list[int]:
-        """When leases end, and when the guard is to be built again."""
-        ends = [r.until_ns + 1 for r in self.by_group.values() if not r.lapsed_ns]
-        return [*ends, self._rebuild_ns] if self._rebuild_ns else ends
+    def _refresh_addresses(self, now_ns: int) -> list[PulseEffect]:
+        """Refresh the addresses of all non-exclusive groups together, as soon as one is due."""
+        non_exclusive = [lease for lease in self.by_group.values() if lease.spec.light and not lease.expired_ns]
+        if all(now_ns - lease.refreshed_ns < address_refresh_ns(self._timing) for lease in non_exclusive):
+            return []
+        for lease in non_exclusive:
+            lease.refreshed_ns = now_ns
+        return [RefreshAddresses(tuple(lease.spec.group for lease in non_exclusive))]
+
+    def _expire_leases(self, expired: list[Lease], now_ns: int, *, refused: bool) -> list[PulseEffect]:
+        """Mark leases as expired and notify the daemon. `refused` is True if a gate renewal came too late."""
+        effects: list[PulseEffect] = []
+        for lease in expired:
+            lease.expired_ns = now_ns
+            effects.append(ForwardEvent(LeaseExpired(lease.spec.group, now_ns, refused)))
+        # Remove the addresses at once, without waiting for the daemon.
+        if non_exclusive := tuple(lease.spec.group for lease in expired if lease.spec.light):
+            effects.append(RemoveAddresses(non_exclusive))
+        return effects
+
+    # -- Results from the kernel ---------------------------------------------------------------------------------------
+
+    def on_renewal_results(self, now_ns: int, results: RenewalResults) -> list[PulseEffect]:
+        """Apply the result of each `LeaseRenewal`."""
+        self._unchanged_until_ns = 0
+        expired: list[Lease] = []
+        guard_missing = False
+        for renewal, result in results.items():
+            lease = self.by_group.get(renewal.group)
+            if lease is None or lease.expired_ns:
+                continue
+            match result:
+                case RenewalResult.DONE:
+                    lease.gate_until_ns, lease.needs_reopen = renewal.until_ns, False
+                case RenewalResult.EXPIRED:
+                    expired.append(lease)
+                case RenewalResult.GUARD_MISSING:
+                    guard_missing = True
+                case RenewalResult.FAILED:
+                    pass  # the gate expires by itself, and the kernel then rejects the next renewal
+        return self._expire_leases(expired, now_ns, refused=True) + (
+            self.on_guard_lost(now_ns) if guard_missing else []
+        )
+
+    def on_guard_lost(self, now_ns: int) -> list[PulseEffect]:
+        """Schedule a rebuild of the removed guard. Until it is back, the kernel does not block any address."""
+        self._next_rebuild_ns = max(now_ns, self._last_rebuild_ns + MIN_REBUILD_INTERVAL_NS)
+        return self.rebuild_guard_if_due(now_ns)
+
+    def rebuild_guard_if_due(self, now_ns: int) -> list[PulseEffect]:
+        """Request a pending rebuild once it is due. This must be polled, because the loss is reported only once."""
+        if not self._next_rebuild_ns or now_ns < self._next_rebuild_ns:
+            return []
+        self._next_rebuild_ns, self._last_rebuild_ns = 0, now_ns
+        return [RebuildGuard()]
+
+    def on_guard_rebuilt(self, now_ns: int, error: str) -> list[PulseEffect]:
+        """Process the outcome of `RebuildGuard`; `error` is "" on success.
+
+        The new guard starts with all gates closed, so those with a valid lease are reopened. A failed rebuild is
+        retried, but may use at most a tenth of the time: each transaction that the kernel rejects takes 16 ms or more.
+        """
+        self._unchanged_until_ns = 0
+        effects: list[PulseEffect] = [] if self.guard_error else [ForwardEvent(GuardStatus("lost"))]
+        if not error or error != self.guard_error:
+            effects.append(ForwardEvent(GuardStatus(error)))
+        self.guard_error = error
+        if error:
+            self._next_rebuild_ns = now_ns + max(MIN_REBUILD_INTERVAL_NS, 9 * (now_ns - self._last_rebuild_ns))
+        self.mark_for_reopen(self.by_group)
+        return effects + self._renew_gates(now_ns)
+
+    def mark_for_reopen(self, groups: Iterable[str]) -> None:
+        """Note that these groups' gates were recreated closed. The next renewal opens them if the lease is valid."""
+        self._unchanged_until_ns = 0
+        for lease in (self.by_group[name] for name in groups if name in self.by_group):
+            lease.needs_reopen = lease.needs_reopen or lease.gate_until_ns > 0
+            lease.gate_until_ns = 0
+
+    def deadlines_ns(self) -> list[int]:
+        """Return the expiry time of each active lease, and the time of a pending guard rebuild."""
+        expiry_times = [lease.until_ns + 1 for lease in self.by_group.values() if not lease.expired_ns]
+        return [*expiry_times, self._next_rebuild_ns] if self._next_rebuild_ns else expiry_times
 
     @property
-    def answers_by_ns(self) -> int:
-        """When the first lease ends that an answer of a ping node can prolong."""
-        running = (r for r in self.by_group.values() if r.held.control and not r.held.voted and not r.lapsed_ns)
-        return min((r.until_ns for r in running), default=NEVER)
+    def ping_reply_deadline_ns(self) -> int:
+        """The earliest end of a lease that a ping reply can extend, or NEVER."""
+        active = (
+            lease
+            for lease in self.by_group.values()
+            if lease.spec.ping_target and not lease.spec.needs_majority and not lease.expired_ns
+        )
+        return min((lease.until_ns for lease in active), default=NEVER)
 
-    def light(self) -> dict[int, str]:
-        """Number in beats -> name, of the light groups held."""
-        return {r.held.number: r.held.group for r in self.by_group.values() if r.held.light}
+    def non_exclusive_groups(self) -> dict[int, str]:
+        """Map wire ID to name for the non-exclusive groups in the table."""
+        return {lease.spec.wire_id: lease.spec.group for lease in self.by_group.values() if lease.spec.light}
 
-    def drop(self) -> None:
-        """Nobody is vouched for any more."""
+    def drop_all(self) -> None:
+        """Forget all leases. Their gates expire by themselves."""
         self.by_group = {}

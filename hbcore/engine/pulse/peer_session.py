@@ -1,8 +1,8 @@
-"""Another node as pulse hears it: its lives, which of them is the present one, and what that one proved.
+"""Order one peer's heartbeats, reject replays and detect restarts (docs/internals/safety.md, section 3).
 
-Owns order, replay and restarts of one node's beats (safety.md 3). Invariant: a beat that does not echo my nonce, or was
-seen before, changes nothing but which nonce I echo; a life that ended does not come back. Must not know leases, the
-daemon, or what its report means.
+A heartbeat that does not echo this node's nonce, or that was seen before, is never a sign of life. At most it affects
+which nonce this node echoes, or is recorded as coming from a duplicate. Once an incarnation has been replaced, it is
+not accepted again.
 """
 
 from __future__ import annotations
@@ -13,153 +13,195 @@ from enum import StrEnum
 from msgspec import Struct, field
 
 from hbcore.model.config import Timing
-from hbcore.model.heartbeat import Beat, Echo, LifeKey, Mode, NodeReport
+from hbcore.model.heartbeat import Echo, Heartbeat, IncarnationKey, NodeMode, NodeReport
 
-LIVES_KEPT = 64  # lives of a node remembered for this boot
-CANDIDATES_KEPT = 16
-LISTEN_BEATS = 2  # so long a machine that booted listens for its own name before it speaks
+MAX_INCARNATIONS = 64  # incarnations remembered per node
+MAX_CANDIDATES = 16
+LISTEN_INTERVALS = 2  # heartbeat intervals for which a booted node listens for its own name before it sends
 
 
-class Class(StrEnum):
-    """What a well-formed beat is to me; each datagram is counted in exactly one of these or of the codec's rejects."""
+class HeartbeatClass(StrEnum):
+    """The classification of a well-formed datagram.
+
+    Each datagram is counted exactly once, either under one of these or under one of the codec's rejection reasons.
+    """
 
     ACCEPTED = "accepted"
-    REPEAT = "repeat"  # the same beat by another link
-    OWN = "own"  # my own multicast copy
-    NAMESAKE = "namesake"  # another machine's, that has my name
+    REPEAT = "repeat"  # already received on another link
+    OWN = "own"  # this node's own, such as a looped-back multicast
+    DUPLICATE_NAME = "namesake"  # from another machine with this node's name
     REPLAYED = "replayed"
-    UNPROVEN = "unproven"  # does not echo my nonce
-    LISTED = "listed"  # no beat, but a page of the peer's connections (hbcore/model/tcp_flows.py)
+    UNPROVEN = "unproven"  # does not echo this node's nonce
+    FLOW_PAGE = "listed"  # not a heartbeat, but a page of the peer's connection list (hbcore/model/tcp_flows.py)
 
 
-class Life(Struct):
-    """One life of a node's pulse: its nonce and the highest seq by link."""
+class PeerIncarnation(Struct):
+    """One incarnation of a peer's pulse process, with its highest sequence number overall and per link."""
 
     nonce: int
     seq: int = 0
-    heard_ns: int = 0
-    by_link: dict[str, int] = field(default_factory=dict)
+    last_heard_ns: int = 0
+    seq_by_link: dict[str, int] = field(default_factory=dict)
 
 
-class Kept(Struct, frozen=True):
-    """Of a Correspondent, for a pulse that goes on in the place of this one."""
+class SavedPeerSession(Struct, frozen=True):
+    """The part of a `PeerSession` that survives a hot restart."""
 
-    lives: tuple[tuple[LifeKey, Life], ...]
-    current: LifeKey | None
-    heard_ns: int
+    incarnations: tuple[tuple[IncarnationKey, PeerIncarnation], ...]
+    current: IncarnationKey | None
+    last_heard_ns: int
     echo_ns: int
     left: bool
     votes: dict[int, int]
-    voted_ns: int
+    votes_echo_ns: int
 
 
-class Correspondent(Struct):
-    """Times in ns, 0 = never. `beside`: when a life of its name was last heard that came while the present one lives,
-    and the MACs of that machine.
+class PeerSession(Struct):
+    """The receive state for one peer.
+
+    Attributes:
+        timing: The cluster's timing parameters.
+        incarnations: The incarnations accepted so far, oldest first.
+        current: The key of the current incarnation, or None if the peer was never heard.
+        candidates: New incarnations that can be accepted once they echo this node's nonce.
+        last_heard_ns: The arrival time of the latest accepted heartbeat.
+        echo_ns: The send time of the latest local heartbeat that the peer has echoed.
+        left: The peer announced a clean shutdown.
+        last_duplicate: When another incarnation was last heard while the current one was alive, and its MAC addresses.
+        report: The report in the latest accepted heartbeat.
+        votes: The votes in that report, by group wire ID.
+        votes_echo_ns: The send time of the local heartbeat that the latest accepted one echoes. The votes are at least
+            that recent.
     """
 
     timing: Timing
-    lives: OrderedDict[LifeKey, Life] = field(default_factory=OrderedDict)
-    current: LifeKey | None = None
-    candidates: OrderedDict[LifeKey, Life] = field(default_factory=OrderedDict)  # may begin, once they echo my nonce
-    heard_ns: int = 0  # arrival of its newest proven beat
-    echo_ns: int = 0  # when I sent the newest beat that it echoed
+    incarnations: OrderedDict[IncarnationKey, PeerIncarnation] = field(default_factory=OrderedDict)
+    current: IncarnationKey | None = None
+    candidates: OrderedDict[IncarnationKey, PeerIncarnation] = field(default_factory=OrderedDict)
+    last_heard_ns: int = 0
+    echo_ns: int = 0
     left: bool = False
-    beside: tuple[int, tuple[bytes, ...]] = (0, ())
-    report: NodeReport | None = None  # of its newest beat
-    votes: dict[int, int] = field(default_factory=dict)  # by group, as that report has them
-    voted_ns: int = 0  # when I sent the beat that its newest one echoes: its votes are no older
+    last_duplicate: tuple[int, tuple[bytes, ...]] = (0, ())
+    report: NodeReport | None = None
+    votes: dict[int, int] = field(default_factory=dict)
+    votes_echo_ns: int = 0
 
-    def hear(self, link: str, at_ns: int, beat: Beat, echo_ns: int) -> Class:
-        """Judge a beat that echoes my nonce. `echo_ns`: when I sent the one that it echoes, 0 = too long ago."""
-        frame, key = beat.frame, beat.frame.life
-        life = self.lives.get(key)
-        if life is None:
-            if not self._may_begin(key, at_ns):
-                return Class.REPLAYED
-            life = self.lives[key] = Life(frame.nonce)
-            while len(self.lives) > LIVES_KEPT:
-                self.lives.popitem(last=False)
+    def receive_heartbeat(self, link: str, at_ns: int, heartbeat: Heartbeat, echo_ns: int) -> HeartbeatClass:
+        """Process a heartbeat that echoes this node's nonce, and return ACCEPTED, REPEAT or REPLAYED.
+
+        `echo_ns` is the send time of the echoed heartbeat, or 0 if it is too old to be remembered.
+        """
+        header, key = heartbeat.header, heartbeat.header.incarnation_key
+        incarnation = self.incarnations.get(key)
+        if incarnation is None:
+            if not self._can_accept_incarnation(key, at_ns):
+                return HeartbeatClass.REPLAYED
+            incarnation = self.incarnations[key] = PeerIncarnation(header.nonce)
+            while len(self.incarnations) > MAX_INCARNATIONS:
+                self.incarnations.popitem(last=False)
         elif key != self.current:
-            return Class.REPLAYED  # a life that ended does not come back
-        if frame.seq <= life.by_link.get(link, 0) or frame.seq + self._window() < life.seq:
-            return Class.REPLAYED
+            return HeartbeatClass.REPLAYED
+        if header.seq <= incarnation.seq_by_link.get(link, 0) or header.seq + self._replay_window() < incarnation.seq:
+            return HeartbeatClass.REPLAYED
         self.current = key
         self.candidates.clear()
-        life.by_link[link] = frame.seq
-        repeat = frame.seq <= life.seq
-        life.seq = max(life.seq, frame.seq)
+        incarnation.seq_by_link[link] = header.seq
+        is_repeat = header.seq <= incarnation.seq
+        incarnation.seq = max(incarnation.seq, header.seq)
         self.echo_ns = max(self.echo_ns, echo_ns)
-        if repeat:  # no sign of life beyond the first copy: anybody can send it on a link where it did not come
-            return Class.REPEAT
-        life.heard_ns = self.heard_ns = max(self.heard_ns, at_ns)
-        self.left = beat.report.mode is Mode.BYE
-        self.voted_ns = echo_ns
-        if beat.report is not self.report:
-            self.report = beat.report
-            self.votes = {group.group: group.vote for group in beat.report.groups if group.vote}
-        return Class.ACCEPTED
+        # Only the first copy is a sign of life: an attacker can replay it on a link where it has not arrived yet.
+        if is_repeat:
+            return HeartbeatClass.REPEAT
+        incarnation.last_heard_ns = self.last_heard_ns = max(self.last_heard_ns, at_ns)
+        self.left = heartbeat.report.mode is NodeMode.BYE
+        self.votes_echo_ns = echo_ns
+        if heartbeat.report is not self.report:
+            self.report = heartbeat.report
+            self.votes = {group.group: group.vote for group in heartbeat.report.groups if group.vote}
+        return HeartbeatClass.ACCEPTED
 
-    def keep(self) -> Kept:
-        return Kept(
-            tuple(self.lives.items()), self.current, self.heard_ns, self.echo_ns, self.left, self.votes, self.voted_ns
+    def export_state(self) -> SavedPeerSession:
+        return SavedPeerSession(
+            tuple(self.incarnations.items()),
+            self.current,
+            self.last_heard_ns,
+            self.echo_ns,
+            self.left,
+            self.votes,
+            self.votes_echo_ns,
         )
 
-    def go_on(self, kept: Kept) -> None:
-        self.lives, self.current = OrderedDict(kept.lives), kept.current
-        self.heard_ns, self.echo_ns, self.left = kept.heard_ns, kept.echo_ns, kept.left
-        self.votes, self.voted_ns = kept.votes, kept.voted_ns
+    def restore_state(self, saved: SavedPeerSession) -> None:
+        self.incarnations, self.current = OrderedDict(saved.incarnations), saved.current
+        self.last_heard_ns, self.echo_ns, self.left = saved.last_heard_ns, saved.echo_ns, saved.left
+        self.votes, self.votes_echo_ns = saved.votes, saved.votes_echo_ns
 
-    def unproven(self, beat: Beat, at_ns: int) -> None:
-        """Remember whose nonce to echo, so that a fresh peer can prove itself."""
-        frame = beat.frame
-        if frame.life in self.lives:
+    def receive_unproven(self, heartbeat: Heartbeat, at_ns: int) -> None:
+        """Process a heartbeat that does not echo this node's nonce.
+
+        A new incarnation becomes a candidate, whose nonce is echoed so that it can complete the handshake. If the
+        current incarnation is still alive, the sender is recorded as a duplicate instead.
+        """
+        header = heartbeat.header
+        if header.incarnation_key in self.incarnations:
             return
-        if self._may_begin(frame.life, at_ns):
-            self.candidates.pop(frame.life, None)
-            self.candidates[frame.life] = Life(frame.nonce, frame.seq, at_ns)
-            while len(self.candidates) > CANDIDATES_KEPT:
+        if self._can_accept_incarnation(header.incarnation_key, at_ns):
+            self.candidates.pop(header.incarnation_key, None)
+            self.candidates[header.incarnation_key] = PeerIncarnation(header.nonce, header.seq, at_ns)
+            while len(self.candidates) > MAX_CANDIDATES:
                 self.candidates.popitem(last=False)
         else:
-            self.beside = at_ns, beat.report.macs
+            self.last_duplicate = at_ns, heartbeat.report.macs
 
-    def whose(self, life: LifeKey) -> Class:
-        """LISTED where it is the present life, which has proved itself by its beats."""
-        if life == self.current:
-            return Class.LISTED
-        return Class.REPLAYED if life in self.lives else Class.UNPROVEN
+    def classify_flow_page(self, key: IncarnationKey) -> HeartbeatClass:
+        """Classify a page by its incarnation. Only the current one, proven by its heartbeats, yields FLOW_PAGE."""
+        if key == self.current:
+            return HeartbeatClass.FLOW_PAGE
+        return HeartbeatClass.REPLAYED if key in self.incarnations else HeartbeatClass.UNPROVEN
 
-    def echo(self, node: int, now_ns: int, seq: int) -> Echo | None:
-        """What my beat of this `seq` says of it: its present life; every other time one of those which want to prove
-        themselves, so that strangers with the key cannot come between two nodes that hear each other."""
-        life = self.lives[self.current] if self.current else None
-        if self.candidates and (life is None or seq % 2):
-            key = next(iter(self.candidates))  # each in its turn: one that lives answers, a recorded one never does
+    def build_echo(self, node: int, now_ns: int, seq: int) -> Echo | None:
+        """Return the echo for this peer in the local heartbeat numbered `seq`, or None if it was never heard.
+
+        If there is a current incarnation, candidates get only every other echo. That way, not even a host that has the
+        key can disrupt two nodes that hear each other.
+        """
+        incarnation = self.incarnations[self.current] if self.current else None
+        if self.candidates and (incarnation is None or seq % 2):
+            # Round robin: a running candidate answers its echo, a replayed one never does.
+            key = next(iter(self.candidates))
             self.candidates.move_to_end(key)
-            life = self.candidates[key]
-        if life is None:
+            incarnation = self.candidates[key]
+        if incarnation is None:
             return None
-        return Echo(node, life.nonce, life.seq, min(2**32 - 1, max(0, now_ns - life.heard_ns) // 1000))
+        return Echo(
+            node, incarnation.nonce, incarnation.seq, min(2**32 - 1, max(0, now_ns - incarnation.last_heard_ns) // 1000)
+        )
 
-    def in_time(self, now_ns: int) -> bool:
-        """Its heartbeats come in time."""
-        return now_ns - self.heard_ns < 3 * self.timing.keepalive_ns // 2
+    def is_on_time(self, now_ns: int) -> bool:
+        """Return True if the latest heartbeat is less than 1.5 heartbeat intervals old."""
+        return now_ns - self.last_heard_ns < 3 * self.timing.keepalive_ns // 2
 
-    def links(self, lag: int) -> list[str]:
-        """By which its present life is heard, at most so many heartbeats behind."""
-        life = self.lives[self.current] if self.current else None
-        return [link for link, seq in life.by_link.items() if life.seq - seq <= lag] if life else []
+    def active_links(self, max_lag: int) -> list[str]:
+        """Return the links on which the current incarnation is at most `max_lag` heartbeats behind."""
+        incarnation = self.incarnations[self.current] if self.current else None
+        return (
+            [link for link, seq in incarnation.seq_by_link.items() if incarnation.seq - seq <= max_lag]
+            if incarnation
+            else []
+        )
 
-    def _window(self) -> int:
-        """How far another link may lag behind: the beats of two deadtimes."""
+    def _replay_window(self) -> int:
+        """Return by how many heartbeats a slow link may lag: as many as are sent in two deadtimes."""
         return 2 * self.timing.deadtime_ns // self.timing.keepalive_ns
 
-    def _may_begin(self, key: LifeKey, at_ns: int) -> bool:
-        """Only after the present one fell silent: a newer one for as long as who boots listens, so that a copy of a
-        machine that lives is not followed; an older one (a reinstalled node) for D.
+    def _can_accept_incarnation(self, key: IncarnationKey, at_ns: int) -> bool:
+        """Return True if the current incarnation has been silent long enough to be replaced by `key`.
+
+        A newer incarnation needs silence for the listen period after a boot, so that a clone of a running machine is
+        not accepted. An older one, as from a reinstalled node, needs a full deadtime.
         """
         if self.current is None:
             return True
-        newer = key[:2] > self.current[:2]
-        silent_ns = LISTEN_BEATS * self.timing.keepalive_ns if newer else self.timing.deadtime_ns
-        return at_ns - self.lives[self.current].heard_ns >= silent_ns
+        is_newer = key[:2] > self.current[:2]
+        required_silence_ns = LISTEN_INTERVALS * self.timing.keepalive_ns if is_newer else self.timing.deadtime_ns
+        return at_ns - self.incarnations[self.current].last_heard_ns >= required_silence_ns

@@ -1,8 +1,8 @@
-"""Another list of nodes: what a pulse knows, in the words of the new list (docs/decisions/0022).
+"""Convert the saved pulse state when the node list changes (docs/decisions/0022-the-list-of-nodes.md).
 
-A heartbeat names nodes by their place in the sorted list, and a vote names one of those places. Owns the translation
-for a pulse that goes on with another list, or under another rule for two nodes. Invariant: it proves nothing: no lease
-gets longer, and no vote of another node counts that this one did not hear. Must not know when a list may change.
+Heartbeats and votes identify nodes by their index in the sorted node list, so a hot restart with a different list must
+renumber them. A switch between two-node mode and majority mode is converted here as well. The conversion creates no
+evidence: no lease is extended, and no peer vote counts that this node did not receive.
 """
 
 from __future__ import annotations
@@ -12,56 +12,65 @@ from collections.abc import Mapping
 from msgspec.structs import replace
 
 from hbcore.engine.pulse.core import PulseState
-from hbcore.engine.pulse.elections import Claim
+from hbcore.engine.pulse.elections import ElectionClaim
 from hbcore.engine.pulse.leases import Lease
 from hbcore.model.config import Voters
-from hbcore.model.effects import Held
+from hbcore.model.effects import HeldLease
 from hbcore.model.heartbeat import NodeReport
 
-ECHO_ONLY = "-"  # a control that never answers: then only the other node's echo prolongs a lease
+ECHO_ONLY = "-"  # a ping target that never answers, so that only the peer's echo extends the lease
 
 
-def translated(state: PulseState, me: str, former: Voters, now: Voters) -> PulseState:
-    """The same state for the new list, which has `me`. Who is not in it any more is forgotten.
+def renumber_state(state: PulseState, node_name: str, old_voters: Voters, new_voters: Voters) -> PulseState:
+    """Return `state` converted to `new_voters`, which must include `node_name`. Removed nodes are dropped.
 
-    Where no majority decided before, each node votes for the one that has the group, as far as it knows.
+    On a switch from two-node mode to majority mode, this node votes for each group's last known owner.
     """
-    if former == now:
+    if old_voters == new_voters:
         return state
-    places = {place: now.nodes.index(name) for place, name in enumerate(former.nodes) if name in now.nodes}
+    new_indexes = {
+        index: new_voters.nodes.index(name) for index, name in enumerate(old_voters.nodes) if name in new_voters.nodes
+    }
 
-    def vote(for_place: int) -> int:
-        return places[for_place] + 1 if now.quorate and for_place in places else 0
+    def vote(old_index: int) -> int:
+        return new_indexes[old_index] + 1 if new_voters.uses_majority and old_index in new_indexes else 0
 
-    votes = _votes(state, former)
-    report = state.report and _said(state.report, {group: vote(place) for group, place in votes.items()})
-    mine = [group.group for group in report.groups if group.vote == now.nodes.index(me) + 1] if report else []
-    others = {
-        places[place]: replace(kept, votes={group: vote(one - 1) for group, one in kept.votes.items()})
-        for place, kept in state.others.items() if place in places
-    }  # fmt: skip
+    votes = _own_votes(state, old_voters)
+    report = state.report and _replace_votes(state.report, {group: vote(index) for group, index in votes.items()})
+    claimed_groups = (
+        [group.group for group in report.groups if group.vote == new_voters.nodes.index(node_name) + 1]
+        if report
+        else []
+    )
+    peers = {
+        new_indexes[index]: replace(saved, votes={group: vote(old_vote - 1) for group, old_vote in saved.votes.items()})
+        for index, saved in state.peers.items()
+        if index in new_indexes
+    }
     return replace(
-        state, report=report, others=others,
-        claims={group: state.claims.get(group) or Claim(1) for group in mine},
-        leases={name: _lease(lease, now) for name, lease in state.leases.items()},
-    )  # fmt: skip
+        state,
+        report=report,
+        peers=peers,
+        claims={group: state.claims.get(group) or ElectionClaim(1) for group in claimed_groups},
+        leases={name: _convert_lease(lease, new_voters) for name, lease in state.leases.items()},
+    )
 
 
-def _votes(state: PulseState, former: Voters) -> Mapping[int, int]:
-    """By group, the place of the node that this one votes for."""
-    if not former.quorate:
-        return state.holders
+def _own_votes(state: PulseState, old_voters: Voters) -> Mapping[int, int]:
+    """Map each group's wire ID to the old index of the node that this node votes for."""
+    if not old_voters.uses_majority:
+        return state.owners
     groups = state.report.groups if state.report else ()
     return {group.group: group.vote - 1 for group in groups if group.vote}
 
 
-def _said(report: NodeReport, votes: Mapping[int, int]) -> NodeReport:
+def _replace_votes(report: NodeReport, votes: Mapping[int, int]) -> NodeReport:
     return replace(report, groups=tuple(replace(group, vote=votes.get(group.group, 0)) for group in report.groups))
 
 
-def _lease(lease: Lease, now: Voters) -> Lease:
-    """Until the next daemon says more, it is prolonged by what both rules count."""
-    held: Held = lease.held
-    if now.quorate:
-        return replace(lease, held=replace(held, control="", voted=held.light))
-    return replace(lease, held=replace(held, control=held.control or ECHO_ONLY, voted=False))
+def _convert_lease(lease: Lease, new_voters: Voters) -> Lease:
+    """Restrict a lease to evidence that is valid in both modes, until the next daemon sends its own lease list."""
+    spec: HeldLease = lease.spec
+    if new_voters.uses_majority:
+        return replace(lease, spec=replace(spec, ping_target="", needs_majority=spec.light))
+    return replace(lease, spec=replace(spec, ping_target=spec.ping_target or ECHO_ONLY, needs_majority=False))

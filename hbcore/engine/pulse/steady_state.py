@@ -1,87 +1,109 @@
-"""When pulse need not tell the daemon of each heartbeat: all goes on as it was told last.
+"""Withhold routine heartbeats and ping replies from the daemon while nothing changes.
 
-A daemon that wakes up for each heartbeat costs more than all else on a node at rest. Owns when this silence begins and
-ends, and the truth that ends it. Invariant: while it lasts every node and ping node in `Calm` is heard in time; as
-soon as one is not, the daemon gets the times that it would have had. Must not know the daemon's state.
+On an idle node, waking the daemon for every heartbeat costs more CPU time than everything else. Instead, pulse sends
+`SteadyStateBegan`, which promises that the listed peers and ping targets are being heard on time. As soon as one is
+late or reports a change, `SteadyStateEnded` gives the daemon the timestamps that it would otherwise have had. See
+docs/decisions/0024-no-news-is-good-news.md.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 
-from hbcore.engine.pulse.peer_session import Correspondent
-from hbcore.engine.pulse.ping_schedule import Pings
+from hbcore.engine.pulse.peer_session import PeerSession
+from hbcore.engine.pulse.ping_schedule import PingSchedule
 from hbcore.model.config import NEVER, SECOND, Timing
-from hbcore.model.events import Calm, Stirred
+from hbcore.model.events import SteadyStateBegan, SteadyStateEnded
 
-BEATS = 5  # so many of them without news, and the silence begins
-AGAIN_NS = SECOND  # how often it is said that pulse still listens
-LAG = 2  # heartbeats by which a link may be behind another one
+SETTLE_INTERVALS = 5  # heartbeat intervals without a change before the steady state begins
+CONFIRM_INTERVAL_NS = SECOND  # how often the announcement is repeated, to show that pulse is still listening
+MAX_LINK_LAG = 2  # heartbeats by which a link may trail the fastest one and still count as active
 
 
-class Quiet:
-    """`calm`: what the daemon was told last, None while it is told everything. `late_ns`: what `due_ns` found last, 0
-    while the daemon is told everything.
+class SteadyStateFilter:
+    """Decide when the steady state begins and ends.
+
+    Attributes:
+        announced: The latest announcement, or None outside the steady state.
+        deadline_ns: The latest result of `update_deadline()`, or 0 if that was outside the steady state.
     """
 
-    def __init__(self, timing: Timing, *, wanted: bool) -> None:
-        self.calm: Calm | None = None
-        self.late_ns = 0
+    def __init__(self, timing: Timing, *, enabled: bool) -> None:
+        self.announced: SteadyStateBegan | None = None
+        self.deadline_ns = 0
         self._keepalive_ns, self._deadtime_ns = timing.keepalive_ns, timing.deadtime_ns
-        self._wanted = wanted
-        self._news_ns = 0  # when something else than routine was told last
-        self._look_ns = 0  # when to look again, unless somebody is late before
+        self._enabled = enabled
+        self._last_change_ns = 0  # when the latest non-routine event occurred
+        self._next_check_ns = 0  # when to check again, unless something becomes overdue first
 
-    def over(self, now_ns: int, others: Mapping[int, Correspondent], pings: Pings) -> Stirred | None:
-        """Something is to be told. What comes first, None where there is nothing to make good."""
-        self._news_ns, self._look_ns = now_ns, 0
-        calm, self.calm = self.calm, None
-        if calm is None:
-            return None
-        nodes = dict.fromkeys(node for node, _ in calm.links)
-        heard = tuple((node, others[node].heard_ns, others[node].echo_ns) for node in nodes)
-        return Stirred(heard, tuple((ping, pings.asked_ns.get(ping, 0)) for ping in calm.pings))
+    def end_steady_state(
+        self, now_ns: int, peers: Mapping[int, PeerSession], pings: PingSchedule
+    ) -> SteadyStateEnded | None:
+        """Record a change, which ends the steady state and restarts the settling time.
 
-    def look(self, now_ns: int, others: Mapping[int, Correspondent], pings: Pings) -> Calm | Stirred | None:
-        """What the daemon is to hear of it now."""
-        if not self._wanted or (now_ns < self._look_ns and now_ns < self.due_ns(others, pings)):
+        Returns:
+            The withheld timestamps, which the daemon must get before the change itself, or None if nothing was
+            withheld.
+        """
+        self._last_change_ns, self._next_check_ns = now_ns, 0
+        announced, self.announced = self.announced, None
+        if announced is None:
             return None
-        self._look_ns = now_ns + self._keepalive_ns
-        if self.calm is None and now_ns - self._news_ns < BEATS * self._keepalive_ns:
-            return None
-        found = self._found(now_ns, others, pings)
-        if self.calm is None:
-            self.calm = found
-            return found
-        if found is None or (found.links, found.pings) != (self.calm.links, self.calm.pings):
-            return self.over(now_ns, others, pings)
-        if now_ns // AGAIN_NS == self.calm.at_ns // AGAIN_NS:
-            return None
-        self.calm = found
-        return found
+        nodes = dict.fromkeys(node for node, _ in announced.links)
+        peer_times = tuple((node, peers[node].last_heard_ns, peers[node].echo_ns) for node in nodes)
+        return SteadyStateEnded(
+            peer_times, tuple((ping, pings.last_answered_ns.get(ping, 0)) for ping in announced.pings)
+        )
 
-    def _found(self, now_ns: int, others: Mapping[int, Correspondent], pings: Pings) -> Calm | None:
-        """None where somebody is late, or was just lost."""
+    def check_steady_state(
+        self, now_ns: int, peers: Mapping[int, PeerSession], pings: PingSchedule
+    ) -> SteadyStateBegan | SteadyStateEnded | None:
+        """Begin, confirm or end the steady state, and return the event for the daemon, if any."""
+        if not self._enabled or (now_ns < self._next_check_ns and now_ns < self.update_deadline(peers, pings)):
+            return None
+        self._next_check_ns = now_ns + self._keepalive_ns
+        if self.announced is None and now_ns - self._last_change_ns < SETTLE_INTERVALS * self._keepalive_ns:
+            return None
+        announcement = self._build_announcement(now_ns, peers, pings)
+        if self.announced is None:
+            self.announced = announcement
+            return announcement
+        if announcement is None or (announcement.links, announcement.pings) != (
+            self.announced.links,
+            self.announced.pings,
+        ):
+            return self.end_steady_state(now_ns, peers, pings)
+        if now_ns // CONFIRM_INTERVAL_NS == self.announced.at_ns // CONFIRM_INTERVAL_NS:
+            return None
+        self.announced = announcement
+        return announcement
+
+    def _build_announcement(
+        self, now_ns: int, peers: Mapping[int, PeerSession], pings: PingSchedule
+    ) -> SteadyStateBegan | None:
+        """Return the announcement, or None if no peer is heard, anything is overdue, or a peer was lost recently."""
         links = []
-        for node, other in others.items():
-            if other.in_time(now_ns) and now_ns - other.echo_ns < 3 * self._keepalive_ns:
-                links += [(node, link) for link in other.links(LAG)]
-            elif other.heard_ns and now_ns - other.heard_ns < 4 * self._deadtime_ns:
+        for node, peer in peers.items():
+            if peer.is_on_time(now_ns) and now_ns - peer.echo_ns < 3 * self._keepalive_ns:
+                links += [(node, link) for link in peer.active_links(MAX_LINK_LAG)]
+            elif peer.last_heard_ns and now_ns - peer.last_heard_ns < 4 * self._deadtime_ns:
                 return None
-        if not links or any(now_ns >= self._late_ns(pings.asked_ns.get(ping, 0)) for ping in pings.due_ns):
+        if not links or any(
+            now_ns >= self._ping_overdue_ns(pings.last_answered_ns.get(ping, 0)) for ping in pings.due_ns
+        ):
             return None
-        return Calm(now_ns, tuple(links), tuple(pings.due_ns))
+        return SteadyStateBegan(now_ns, tuple(links), tuple(pings.due_ns))
 
-    def _late_ns(self, asked_ns: int) -> int:
-        """As isolation.Control.late_at_ns."""
-        return asked_ns + 5 * self._keepalive_ns // 2
+    def _ping_overdue_ns(self, last_answered_ns: int) -> int:
+        """Return when the next reply is overdue. Must match the deadline in membership/connectivity.py."""
+        return last_answered_ns + 5 * self._keepalive_ns // 2
 
-    def due_ns(self, others: Mapping[int, Correspondent], pings: Pings) -> int:
-        """When somebody is late who is heard now."""
-        if self.calm is None:
-            self.late_ns = 0
+    def update_deadline(self, peers: Mapping[int, PeerSession], pings: PingSchedule) -> int:
+        """Store and return the time when the first announced peer or ping target becomes overdue, or NEVER."""
+        if self.announced is None:
+            self.deadline_ns = 0
             return NEVER
-        heard_ns = min(others[node].heard_ns for node in {node for node, _ in self.calm.links})
-        late = [self._late_ns(pings.asked_ns.get(ping, 0)) for ping in self.calm.pings]
-        self.late_ns = min([heard_ns + 3 * self._keepalive_ns // 2, *late])
-        return self.late_ns
+        oldest_heard_ns = min(peers[node].last_heard_ns for node in {node for node, _ in self.announced.links})
+        ping_deadlines = [self._ping_overdue_ns(pings.last_answered_ns.get(ping, 0)) for ping in self.announced.pings]
+        self.deadline_ns = min([oldest_heard_ns + 3 * self._keepalive_ns // 2, *ping_deadlines])
+        return self.deadline_ns

@@ -19,7 +19,7 @@ from ipaddress import ip_address
 
 from msgspec import Struct
 
-from hbcore.engine.pulse.leases import Answer, Swap
+from hbcore.engine.pulse.leases import GateUpdate, RenewalResult
 from hbcore.host.firewall import guard_ruleset, guard_update
 from hbcore.host.firewall.guard_ruleset import (
     ALIVE,
@@ -159,14 +159,14 @@ class Guard:
 
     # -- opening -------------------------------------------------------------------------------------------------------
 
-    def ticket(self, leases: Collection[LeasedAddresses], timeout_ns: int) -> Answer:
+    def ticket(self, leases: Collection[LeasedAddresses], timeout_ns: int) -> RenewalResult:
         """Begin renewals or claims: the swap that ends them is refused when this time is over. The first try names the
         ruleset's generation, which saves the question for it.
         """
         self.alone = False
         ms = timeout_ms(timeout_ns)
         if ms < 1:
-            return Answer.LAPSED
+            return RenewalResult.EXPIRED
         wanted, tickets = guard_update.tickets(tuple(leases), ms)
 
         def placed(again: int) -> Step:
@@ -176,10 +176,10 @@ class Guard:
             return without(old) + tickets, self._generation if self.alone else 0
 
         answer = self._settled(placed)
-        self.alone = self.alone and answer is Answer.DONE
+        self.alone = self.alone and answer is RenewalResult.DONE
         return answer
 
-    def swap(self, leases: Mapping[LeasedAddresses, Swap]) -> dict[LeasedAddresses, Answer]:
+    def swap(self, leases: Mapping[LeasedAddresses, GateUpdate]) -> dict[LeasedAddresses, RenewalResult]:
         """Consume the tickets, and leave each of these leases open for its time from now; one transaction for all.
 
         LAPSED is one without a ticket, or with less than 1 ms (a timeout of 0 would be for ever), or one of which not
@@ -197,11 +197,11 @@ class Guard:
             return change.messages, self._kept_at if may_share and change.shares else 0
 
         answer = self._settled(swapped)
-        if answer is Answer.DONE and change.shares:
+        if answer is RenewalResult.DONE and change.shares:
             self._kept = change.kept(self._kept) if may_share and self._kept else None
-        return {lease: Answer.LAPSED if lease in change.lapsed else answer for lease in leases}
+        return {lease: RenewalResult.EXPIRED if lease in change.lapsed else answer for lease in leases}
 
-    def _there(self, leases: Mapping[LeasedAddresses, Swap], again: bool) -> Elements:
+    def _there(self, leases: Mapping[LeasedAddresses, GateUpdate], again: bool) -> Elements:
         """What there is of all that opens, and of tickets. Raises OSError.
 
         At first both sets of IPv4 are believed to have the same, since they are changed together. Where that was wrong,
@@ -230,7 +230,7 @@ class Guard:
             return ticket_ms < self._left_ms(_ALIVE)
         return False
 
-    def shut(self, leases: Iterable[LeasedAddresses]) -> Answer:
+    def shut(self, leases: Iterable[LeasedAddresses]) -> RenewalResult:
         """Close these leases, and refuse a claim or renewal of them that is under way. DONE also where they were."""
         wanted = spots_of(leases, guard_ruleset.SETS)
         wanted |= {KEPT[one]: keys for one, keys in wanted.items() if one in KEPT}
@@ -245,7 +245,7 @@ class Guard:
 
         answer = self._settled(closed)
         self._kept = None
-        return Answer.LOST if answer is Answer.DONE and len(found) < len(wanted) else answer
+        return RenewalResult.GUARD_MISSING if answer is RenewalResult.DONE and len(found) < len(wanted) else answer
 
     def remaining(self, ip: str) -> int | None:
         """Nanoseconds that the kernel still leaves this address open; None where it is shut, or nobody can tell."""
@@ -274,7 +274,7 @@ class Guard:
 
     # -- the kernel ----------------------------------------------------------------------------------------------------
 
-    def _settled(self, look: Callable[[int], Step]) -> Answer:
+    def _settled(self, look: Callable[[int], Step]) -> RenewalResult:
         """Have done what `look` finds necessary, in one transaction; let it look again where the kernel refused.
 
         That takes the kernel 16 ms, and a look some 20 us: where others wait, nothing is tried that must fail.
@@ -285,19 +285,19 @@ class Guard:
                 messages, generation = look(again)
             except OSError as error:
                 if error.errno == errno.ENOENT:
-                    return Answer.LOST
+                    return RenewalResult.GUARD_MISSING
                 code = error.errno or errno.EIO
                 break
             refused = self._commit(messages, generation) if messages else []
             if not refused:
                 self._kept_at += bool(messages)  # where another one committed, too, it is not the kernel's any more
                 self._fine()
-                return Answer.DONE
+                return RenewalResult.DONE
             code = next((r.code for r in refused if r.code not in _CHANGED), 0)
             if code:
                 break
         self._note(code)
-        return Answer.FAILED
+        return RenewalResult.FAILED
 
     def _commit(self, messages: Sequence[Message], generation: int = 0, rehearse: bool = False) -> list[Refused]:
         try:

@@ -15,7 +15,7 @@ from collections.abc import Set as AnySet
 
 from msgspec import Struct
 
-from hbcore.engine.pulse.leases import Swap
+from hbcore.engine.pulse.leases import GateUpdate
 from hbcore.host.firewall.guard_ruleset import ALIVE, KEPT, TICKETS, V4, V6, Set, Version
 from hbcore.host.netlink.nftables import Message
 from hbcore.host.netlink.rtnetlink import packed
@@ -52,7 +52,7 @@ class Change(Struct, frozen=True, dict=True):
         return any(one not in KEPT and one not in TICKETS for one in touched)
 
 
-def guessed(leases: Mapping[LeasedAddresses, Swap], kept: Elements) -> Change | None:
+def guessed(leases: Mapping[LeasedAddresses, GateUpdate], kept: Elements) -> Change | None:
     """The two that are usual, where `kept` is true: no look is needed, and the kernel refuses where they are wrong.
 
     All that is in `kept` comes, and nothing else: then only ALIVE is new. Or one lease that does not share, and is too
@@ -60,7 +60,7 @@ def guessed(leases: Mapping[LeasedAddresses, Swap], kept: Elements) -> Change | 
     """
     times = {timeout_ms(swap.remaining_ns) for swap in leases.values()}
     ms = min(times, default=0)
-    if ms < 1 or max(times) > ms + SPREAD_MS or any(swap.fresh for swap in leases.values()):
+    if ms < 1 or max(times) > ms + SPREAD_MS or any(swap.open_gate for swap in leases.values()):
         return None
     some, none = tuple(leases), frozenset[bytes]()
     places = _all_spots(some)
@@ -82,7 +82,7 @@ def _all_kept(leases: tuple[LeasedAddresses, ...], ms: int) -> Change:
 
 
 def swapped(
-    leases: Mapping[LeasedAddresses, Swap],
+    leases: Mapping[LeasedAddresses, GateUpdate],
     there: Elements,
     outlasts: Callable[[LeasedAddresses], bool],
     *,
@@ -99,7 +99,7 @@ def swapped(
     relying: LeasedAddresses | None = None
     for lease, swap in leases.items():
         ms, places = timeout_ms(swap.remaining_ns), spots(lease)
-        needed = [one for one in places if one in TICKETS or not swap.fresh]
+        needed = [one for one in places if one in TICKETS or not swap.open_gate]
         if ms < 1 or not all(places[one] <= usable[one] for one in needed):
             continue
         times[lease] = ms
@@ -133,10 +133,10 @@ def swapped(
 
 
 def _alike(
-    leases: Mapping[LeasedAddresses, Swap], times: Mapping[LeasedAddresses, int]
+    leases: Mapping[LeasedAddresses, GateUpdate], times: Mapping[LeasedAddresses, int]
 ) -> tuple[set[LeasedAddresses], int]:
     """The renewals that leave most addresses the same time, and the shortest of it."""
-    renewed = {lease: ms for lease, ms in times.items() if not leases[lease].fresh}
+    renewed = {lease: ms for lease, ms in times.items() if not leases[lease].open_gate}
     addresses = Counter[int]()
     for lease, ms in renewed.items():
         addresses[ms] += len(lease)

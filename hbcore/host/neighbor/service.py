@@ -23,7 +23,7 @@ from hbcore.host.neighbor.packet_socket import Port
 from hbcore.host.neighbor.probe import ProbeResult, Round
 from hbcore.host.neighbor.protocol import Spelling
 from hbcore.model.config import MS
-from hbcore.model.events import Seen
+from hbcore.model.events import AddressObserved
 
 WINDOW_NS = 100 * MS
 SEEN_PER_WINDOW = 64  # sightings told per interface and window, and one more for each address; the rest is counted only
@@ -40,7 +40,7 @@ class ArpBook:
     """
 
     def __init__(
-        self, has: Has, on_seen: Callable[[list[Seen]], None], mark: bytes, own: Collection[bytes] = (),
+        self, has: Has, on_seen: Callable[[list[AddressObserved]], None], mark: bytes, own: Collection[bytes] = (),
         silenced: Silenced = lambda ip: False,
     ) -> None:  # fmt: skip
         self._has = has
@@ -52,7 +52,7 @@ class ArpBook:
         self._rounds: defaultdict[str, defaultdict[str, set[Round]]] = defaultdict(lambda: defaultdict(set))
         self._announcing: dict[str, Announcing] = {}
         self._paces: defaultdict[str, Pace] = defaultdict(Pace)
-        self._seen: list[Seen] = []
+        self._seen: list[AddressObserved] = []
         self._telling: asyncio.TimerHandle | None = None
         self._told: dict[str, tuple[int, set[tuple[bytes, str, str]]]] = {}
         self.own = frozenset(own)
@@ -209,12 +209,12 @@ class ArpBook:
                 one.note_sent(port.send(again))
         watched = self._watched.get(port.device, frozenset())
         if spoken.sender in watched:
-            self._sight(Seen(port.device, spoken.sender, spoken.source, "announce", at_ns))
+            self._sight(AddressObserved(port.device, spoken.sender, spoken.source, "announce", at_ns))
         elif spoken.op == REQUEST and spoken.target in watched:
             kind = "probe" if spoken.mark == self._mark else "question"
-            self._sight(Seen(port.device, spoken.target, spoken.source, kind, at_ns))
+            self._sight(AddressObserved(port.device, spoken.target, spoken.source, kind, at_ns))
 
-    def _sight(self, seen: Seen) -> None:
+    def _sight(self, seen: AddressObserved) -> None:
         begun, told = self._told.get(seen.device, (0, set()))
         if seen.at_ns - begun >= WINDOW_NS:
             begun, told = seen.at_ns, set()

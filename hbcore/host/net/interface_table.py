@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable
 from hbcore.host.net import vip_placement
 from hbcore.host.net.vip_placement import HostAddress, Labels, Link, Refused, Resolved
 from hbcore.model.config import Address
-from hbcore.model.heartbeat import MAX_MACS, Service
+from hbcore.model.heartbeat import MAX_MACS, InterfaceInfo
 
 
 class Tables:
@@ -79,18 +79,18 @@ class Tables:
     def macs(self) -> frozenset[bytes]:
         return frozenset(link.mac for link in self.links if link.mac)
 
-    def services(self, wanted: Iterable[Address], devices: Iterable[str] = ()) -> tuple[Service, ...]:
+    def services(self, wanted: Iterable[Address], devices: Iterable[str] = ()) -> tuple[InterfaceInfo, ...]:
         """The interfaces those addresses belong on, then `devices`, each once, with its MAC and our base address: of
         IPv4 where it has any, which every version can ask for.
         """
         bases = {device: self.base(device) for device in self._by_name}
-        found: dict[Service, None] = {}
+        found: dict[InterfaceInfo, None] = {}
         for place in map(self.resolve, wanted):
             if isinstance(place, Resolved) and vip_placement.is_ipv6(place.ip):
                 place = bases[place.device] or place
             if isinstance(place, Resolved) and self.by_index[place.ifindex].mac:
-                found[Service(self.by_index[place.ifindex].mac, place.base)] = None
+                found[InterfaceInfo(self.by_index[place.ifindex].mac, place.base)] = None
         for base in map(bases.get, devices):
             if base is not None and self.by_index[base.ifindex].mac:
-                found[Service(self.by_index[base.ifindex].mac, base.base)] = None
+                found[InterfaceInfo(self.by_index[base.ifindex].mac, base.base)] = None
         return tuple(found)[:MAX_MACS]

@@ -16,7 +16,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing, suppress
 
 from hbcore.host.netlink.rtnetlink import open_socket, packed
-from hbcore.model.tcp_flows import Flow, is_host
+from hbcore.model.tcp_flows import Flow, is_remote_unicast
 
 MOST = 8192  # sockets looked at, of each family: some 20 ms of work; who has more has them told in part
 ANSWER_S = 1.0
@@ -64,7 +64,7 @@ def established(ips: Iterable[str]) -> dict[str, list[Flow]]:
     # a server that listens in IPv6 has its clients of IPv4 there, too
     for family in (socket.AF_INET, socket.AF_INET6) if four else (socket.AF_INET6,):
         for address, flow in _dump(family, program):
-            if (ip := wanted.get(address)) and is_host(flow.client) and flow.client != address:
+            if (ip := wanted.get(address)) and is_remote_unicast(flow.client) and flow.client != address:
                 found[ip].append(flow)
     return found
 

@@ -22,9 +22,9 @@ from hbcore.host.net.vip_placement import HostAddress, Refused, Resolved
 from hbcore.host.netlink.client import Netlink, NetlinkRefused, Put, Report
 from hbcore.host.netlink.dump import Neighbour
 from hbcore.model.config import Address
-from hbcore.model.events import Outcome
+from hbcore.model.events import OperationOutcome
 
-Finding = tuple[Outcome, str, Mapping[str, str]]  # outcome, code for `words`, its arguments
+Finding = tuple[OperationOutcome, str, Mapping[str, str]]  # outcome, code for `words`, its arguments
 Wanted = tuple[Address, int, int | None]  # see Addresses.up
 
 _MAX_ROUTES = 4096
@@ -137,21 +137,25 @@ class Addresses:
         for n, (address, not_after_ns, valid_s) in enumerate(wanted):
             place = host.resolve(address)
             if isinstance(place, Refused):
-                found[n] = Outcome.UNREADY, place.code, dict(place.args)
+                found[n] = OperationOutcome.NOT_READY, place.code, dict(place.args)
                 continue
             here = host.instances(address.ip, place.device)
             right = next((a for a in here if _is_right(a, place, valid_s)), None)
             strays = [a for a in here if a is not right]
             coming[n] = Coming(place, right, strays, not_after_ns or _ANY_TIME, valid_s)
         found |= self._put_on(host, coming)
-        self._announce([one for n, one in coming.items() if found[n][0] is Outcome.OK])
+        self._announce([one for n, one in coming.items() if found[n][0] is OperationOutcome.OK])
         return [found[n] for n in range(len(wanted))]
 
     def _put_on(self, host: Tables, coming: Mapping[int, Coming]) -> dict[int, Finding]:
         ips = [one.place.ip for one in coming.values()]
         if ips and self._gates is not None and (why := self._gates.shut(ips)):
             return {
-                n: (Outcome.FAILED, "address-ungated", {"ip": one.place.ip, "device": one.place.device, "why": why})
+                n: (
+                    OperationOutcome.FAILED,
+                    "address-ungated",
+                    {"ip": one.place.ip, "device": one.place.device, "why": why},
+                )
                 for n, one in coming.items()
             }
         ending = {
@@ -164,12 +168,12 @@ class Addresses:
         for some in (order[at : at + _AT_ONCE] for at in range(0, len(order), _AT_ONCE)):
             now_ns = clock.now_ns()
             late = [n for n in some if coming[n].until_ns < now_ns]
-            found |= {n: (Outcome.LATE, "address-late", {"ip": coming[n].place.ip}) for n in late}
+            found |= {n: (OperationOutcome.LATE, "address-late", {"ip": coming[n].place.ip}) for n in late}
             codes = self._change(host, {n: coming[n].changes for n in some if n not in found})
             found |= {n: _came(coming[n], code) for n, code in codes.items()}
         absent = [
             one.place.ip for n, one in coming.items()
-            if found[n][0] in (Outcome.LATE, Outcome.UNREADY) and not (one.right or one.strays)
+            if found[n][0] in (OperationOutcome.LATE, OperationOutcome.NOT_READY) and not (one.right or one.strays)
         ]  # fmt: skip
         if absent and self._gates is not None:
             self._gates.lift(absent)
@@ -198,7 +202,7 @@ class Addresses:
             self._gates.lift(gone)
         return [
             _refusal(codes[n], one.ip, "any interface") if codes[n]
-            else (Outcome.OK, "address-down" if here[n] else "address-absent", {"ip": one.ip})
+            else (OperationOutcome.OK, "address-down" if here[n] else "address-absent", {"ip": one.ip})
             for n, one in enumerate(wanted)
         ]  # fmt: skip
 
@@ -231,10 +235,12 @@ class Addresses:
         for one in wanted:
             here = next((a for a in host.instances(one.ip, one.device or "") if a.settled), None)
             if here is None:
-                found.append((Outcome.STOPPED, "address-absent", {"ip": one.ip}))
+                found.append((OperationOutcome.STOPPED, "address-absent", {"ip": one.ip}))
             else:
                 name = here.label or host.device(here.ifindex)
-                found.append((Outcome.RUNNING, "address-present", {"address": f"{here.ip}/{here.prefix} {name}"}))
+                found.append(
+                    (OperationOutcome.RUNNING, "address-present", {"address": f"{here.ip}/{here.prefix} {name}"})
+                )
         return found
 
     async def present(self, ips: Mapping[str, str]) -> set[str]:
@@ -292,9 +298,9 @@ def placed(place: Resolved, *, ends: bool) -> HostAddress:
 def _came(one: Coming, code: int) -> Finding:
     place = one.place
     if not code:
-        return Outcome.OK, "address-adopted" if one.right else "address-up", {"address": place.shown}
+        return OperationOutcome.OK, "address-adopted" if one.right else "address-up", {"address": place.shown}
     if code == errno.ENODEV and not one.strays:  # the device went while we were about to
-        return Outcome.UNREADY, "address-refused", _refused(code, place.ip, place.device)
+        return OperationOutcome.NOT_READY, "address-refused", _refused(code, place.ip, place.device)
     return _refusal(code, place.ip, place.device)
 
 
@@ -312,8 +318,10 @@ def _is_right(have: HostAddress, place: Resolved, valid_s: int | None) -> bool:
 
 def _refusal(code: int, ip: str, device: str) -> Finding:
     if code == errno.EACCES and vip_placement.is_ipv6(ip):
-        return Outcome.FAILED, "address-ipv6-off", {"ip": ip, "device": device}
-    outcome = Outcome.UNKNOWN if code == errno.ETIMEDOUT else Outcome.FAILED  # no answer: it may yet be done
+        return OperationOutcome.FAILED, "address-ipv6-off", {"ip": ip, "device": device}
+    outcome = (
+        OperationOutcome.UNKNOWN if code == errno.ETIMEDOUT else OperationOutcome.FAILED
+    )  # no answer: it may yet be done
     return outcome, "address-refused", _refused(code, ip, device)
 
 

@@ -17,7 +17,7 @@ import msgspec
 
 from hbcore.host.storage import atomic_file
 from hbcore.host.storage.atomic_file import Kept
-from hbcore.model.effects import Stored
+from hbcore.model.effects import StoredState
 
 STATE, STATE_FORMAT = "state.json", 1
 INCARNATION, INCARNATION_FORMAT = "incarnation.json", 1
@@ -25,13 +25,13 @@ DISK_S = 2.0  # a disk that stands still delays a start by no more
 LOST = "HBCORE_LOST"  # from hbcored, which reads the files first, to the daemons it starts
 
 
-def load(folder: Path, unix_s: int) -> tuple[Stored, Kept | None]:
+def load(folder: Path, unix_s: int) -> tuple[StoredState, Kept | None]:
     """What the engine stored last. Raises FileTrouble where the file is newer or unreadable, OSError."""
-    stored, kept = atomic_file.recover(folder / STATE, STATE_FORMAT, Stored, unix_s)
-    return stored or Stored(), kept
+    stored, kept = atomic_file.recover(folder / STATE, STATE_FORMAT, StoredState, unix_s)
+    return stored or StoredState(), kept
 
 
-def save(folder: Path, stored: Stored) -> None:
+def save(folder: Path, stored: StoredState) -> None:
     """Blocks until the disk has it. Raises OSError."""
     atomic_file.write(folder / STATE, STATE_FORMAT, stored)
 

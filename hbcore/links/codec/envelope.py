@@ -24,8 +24,8 @@ from enum import StrEnum
 from functools import lru_cache
 
 from hbcore.links.codec import udp_payload
-from hbcore.model.heartbeat import MAX_BYTES, VERSION, Beat
-from hbcore.model.keys import Key, Keyring, Method
+from hbcore.model.heartbeat import MAX_BYTES, VERSION, Heartbeat
+from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 
 
 class Reject(StrEnum):
@@ -48,24 +48,24 @@ _OLD = (b"###", b">>>")  # the two envelopes of heartbeat 2 and 3
 _HEADER = struct.Struct(">4sBBH8s")
 
 
-def encode(beat: Beat, key: Key) -> bytes:
+def encode(beat: Heartbeat, key: AuthKey) -> bytes:
     """The datagram for `beat`, signed with `key`; at most MAX_BYTES long.
 
     Ages are capped and a person's free text is cleaned here. Where the rules do not fit, as many as do go now, the
     others with later beats; a rule that would not fit even alone goes without its reason.
     """
     payload = next(p for p in udp_payload.write(beat) if size(p, key) <= MAX_BYTES)
-    return seal(payload, beat.frame.cluster, key, VERSION)
+    return seal(payload, beat.header.cluster, key, VERSION)
 
 
-def seal(payload: bytes, cluster: bytes, key: Key, version: int, magic: bytes = MAGIC) -> bytes:
+def seal(payload: bytes, cluster: bytes, key: AuthKey, version: int, magic: bytes = MAGIC) -> bytes:
     """Header, digest and payload as one datagram."""
     assert len(cluster) == 8, "a cluster id has 8 bytes"
     header = _HEADER.pack(magic, version, key.id, len(payload), cluster)
     return header + digest_of(key, header + payload) + payload
 
 
-def decode(data: bytes, keyring: Keyring, cluster: bytes, nodes: int) -> Beat | Reject:
+def decode(data: bytes, keyring: Keyring, cluster: bytes, nodes: int) -> Heartbeat | Reject:
     """The beat in a datagram, or the one reason why there is none. `nodes` is how many the configuration has."""
     payload = opened(data, keyring, cluster, MAGIC, VERSION)
     if isinstance(payload, Reject):
@@ -74,7 +74,7 @@ def decode(data: bytes, keyring: Keyring, cluster: bytes, nodes: int) -> Beat | 
         beat = udp_payload.read(payload, cluster)
     except ValueError:  # msgspec's errors and UnicodeDecodeError are ValueErrors, and so are ours
         return Reject.MALFORMED
-    return beat if beat.frame.node < nodes else Reject.UNKNOWN_NODE
+    return beat if beat.header.node < nodes else Reject.UNKNOWN_NODE
 
 
 def opened(data: bytes, keyring: Keyring, cluster: bytes, magic: bytes, version: int) -> bytes | Reject:
@@ -109,11 +109,11 @@ def speaks_for(data: bytes) -> bytes:
 
 # -- signatures --------------------------------------------------------------------------------------------------------
 
-DIGEST_LENGTH = {Method.CRC: 4, Method.MD5: 16, Method.SHA1: 20, Method.SHA256: 32}
+DIGEST_LENGTH = {AuthMethod.CRC: 4, AuthMethod.MD5: 16, AuthMethod.SHA1: 20, AuthMethod.SHA256: 32}
 
 
-def digest_of(key: Key, signed: bytes) -> bytes:
-    if key.method is Method.CRC:
+def digest_of(key: AuthKey, signed: bytes) -> bytes:
+    if key.method is AuthMethod.CRC:
         return zlib.crc32(signed).to_bytes(4, "big")
     code = _keyed(key).copy()
     code.update(signed)
@@ -121,9 +121,9 @@ def digest_of(key: Key, signed: bytes) -> bytes:
 
 
 @lru_cache(maxsize=8)  # making one is most of the work where the processor has just woken up
-def _keyed(key: Key) -> hmac.HMAC:
+def _keyed(key: AuthKey) -> hmac.HMAC:
     return hmac.new(key.secret, digestmod=key.method.value)
 
 
-def size(payload: bytes, key: Key) -> int:
+def size(payload: bytes, key: AuthKey) -> int:
     return _HEADER.size + DIGEST_LENGTH[key.method] + len(payload)

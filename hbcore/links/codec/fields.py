@@ -19,35 +19,35 @@ import msgspec
 from msgspec import Meta
 
 from hbcore.model.heartbeat import (
-    HIDDEN,
     MAX_MACS,
     MAX_NAME,
     MAX_NODES,
+    MAX_OVERRIDES,
     MAX_REASON,
-    MAX_RULES,
-    NAME,
+    NAME_PATTERN,
+    UNSAFE_CHARS,
+    Connectivity,
     GroupReport,
-    Rule,
-    Service,
-    Stand,
-    State,
-    Verdict,
-    is_name,
+    GroupRunState,
+    InterfaceInfo,
+    Override,
+    OwnershipState,
+    is_valid_name,
 )
 
 U16, U32, U48, U63, U64 = (2**bits - 1 for bits in (16, 32, 48, 63, 64))
 MAX_RELEASE = 24
 _LAST_SECOND = 253402300799  # end of the year 9999: the last that datetime can show
 
-_PLAIN = rf"\A[^{HIDDEN}]*\Z"
-_hidden = re.compile(f"[{HIDDEN}]")
+_PLAIN = rf"\A[^{UNSAFE_CHARS}]*\Z"
+_hidden = re.compile(f"[{UNSAFE_CHARS}]")
 
 Number = Annotated[int, Meta(ge=0, le=U32)]
 Long = Annotated[int, Meta(ge=0, le=U63)]
 Nonce = Annotated[int, Meta(ge=1)]  # 0 means "never heard"; msgpack itself ends at 2**64 - 1
 _Second = Annotated[int, Meta(ge=0, le=_LAST_SECOND)]
-_Name = Annotated[str, Meta(max_length=MAX_NAME, pattern=NAME)]
-_Subject = Annotated[str, Meta(min_length=1, max_length=MAX_NAME, pattern=NAME)]
+_Name = Annotated[str, Meta(max_length=MAX_NAME, pattern=NAME_PATTERN)]
+_Subject = Annotated[str, Meta(min_length=1, max_length=MAX_NAME, pattern=NAME_PATTERN)]
 _By = Annotated[str, Meta(max_length=MAX_NAME, pattern=_PLAIN)]
 _Reason = Annotated[str, Meta(max_length=MAX_REASON, pattern=_PLAIN)]
 Release = Annotated[str, Meta(max_length=MAX_RELEASE, pattern=_PLAIN)]
@@ -104,11 +104,11 @@ def clean_enough(release: str) -> bool:
 
 def what_of(word: GroupReport) -> int:
     """All that a group's word says in bits."""
-    bits = word.stand | word.control << 2 | word.state << 4 | _FAILED * word.failed | _READY * word.ready
+    bits = word.ownership | word.connectivity << 2 | word.state << 4 | _FAILED * word.failed | _READY * word.ready
     return bits | word.vote << 9 | _ARMED * word.armed
 
 
-def fitting(rules: tuple[Rule, ...], seq: int) -> Iterator[tuple[WireRule, ...]]:
+def fitting(rules: tuple[Override, ...], seq: int) -> Iterator[tuple[WireRule, ...]]:
     """Choices of these rules, from all to none: the first that fits is sent.
 
     Which rule comes first changes with seq, so that of rules that never fit together each has its turn.
@@ -116,7 +116,7 @@ def fitting(rules: tuple[Rule, ...], seq: int) -> Iterator[tuple[WireRule, ...]]
     if not rules:
         yield ()
         return
-    out = tuple(map(rule_out, rules[:MAX_RULES]))
+    out = tuple(map(rule_out, rules[:MAX_OVERRIDES]))
     turn = zlib.crc32(seq.to_bytes(8, "big")) % len(out)
     out = out[turn:] + out[:turn]
     yield from (out[:count] for count in range(len(out), 0, -1))
@@ -124,8 +124,8 @@ def fitting(rules: tuple[Rule, ...], seq: int) -> Iterator[tuple[WireRule, ...]]
     yield ()
 
 
-def rule_out(rule: Rule) -> WireRule:
-    assert is_name(rule.subject) and (not rule.value or is_name(rule.value)), "a bad name"
+def rule_out(rule: Override) -> WireRule:
+    assert is_valid_name(rule.subject) and (not rule.value or is_valid_name(rule.value)), "a bad name"
     kind = _Kind(rule.kind)
     assert kind not in _VALUES or rule.value in _VALUES[kind], "a rule without meaning"
     return WireRule(
@@ -147,22 +147,22 @@ def group_in(group: int, digest: int, what: int, epoch: int) -> GroupReport:
         raise ValueError
     return GroupReport(
         group=group,
-        stand=Stand(what & _STAND),
+        ownership=OwnershipState(what & _STAND),
         epoch=epoch,
         digest=digest,
         failed=bool(what & _FAILED),
-        state=State((what & _STATE) >> 4),  # a ValueError for the one number without a meaning
+        state=GroupRunState((what & _STATE) >> 4),  # a ValueError for the one number without a meaning
         ready=bool(what & _READY),
-        control=Verdict((what & _CONTROL) >> 2),
+        connectivity=Connectivity((what & _CONTROL) >> 2),
         vote=vote,
         armed=bool(what & _ARMED),
     )
 
 
-def rule_in(rule: WireRule) -> Rule:
+def rule_in(rule: WireRule) -> Override:
     if rule.kind in _VALUES and rule.value not in _VALUES[rule.kind]:
         raise ValueError
-    return Rule(
+    return Override(
         kind=rule.kind.value,
         subject=rule.subject,
         value=rule.value,
@@ -174,7 +174,7 @@ def rule_in(rule: WireRule) -> Rule:
     )
 
 
-def pack_interfaces(services: Sequence[Service]) -> bytes:
+def pack_interfaces(services: Sequence[InterfaceInfo]) -> bytes:
     """A base address of IPv6 goes where there is room for it, else its interface goes without."""
     assert all(len(s.mac) == 6 and not s.mac[0] & 1 for s in services), "a service has the MAC of one machine"
     room = MAX_MACS - len(services)
@@ -195,13 +195,13 @@ def _six_out(ip: str) -> list[bytes]:
     return [_SERVICE.pack(bytes([first]) + piece, _NO_IP) for first, piece in zip(_SIX, pieces, strict=True)]
 
 
-def unpack_interfaces(data: bytes) -> tuple[Service, ...]:
+def unpack_interfaces(data: bytes) -> tuple[InterfaceInfo, ...]:
     """Raises ValueError. Records of an IPv6 address that are not whole, or follow no service, are as wrong as a MAC of
     many machines.
     """
     if len(data) % INTERFACE_SIZE:
         raise ValueError
-    found: list[Service] = []
+    found: list[InterfaceInfo] = []
     spelled = b""
     for mac, ip in _SERVICE.iter_unpack(data):
         if mac[0] & 1:
@@ -211,12 +211,12 @@ def unpack_interfaces(data: bytes) -> tuple[Service, ...]:
             if len(spelled) == len(_SIX) * _PIECE:
                 if any(spelled[16:]):
                     raise ValueError
-                found[-1] = Service(found[-1].mac, inet_ntop(AF_INET6, spelled[:16]))
+                found[-1] = InterfaceInfo(found[-1].mac, inet_ntop(AF_INET6, spelled[:16]))
                 spelled = b""
         elif spelled:
             raise ValueError
         else:
-            found.append(Service(mac, "" if ip == _NO_IP else inet_ntop(AF_INET, ip)))
+            found.append(InterfaceInfo(mac, "" if ip == _NO_IP else inet_ntop(AF_INET, ip)))
     if spelled:
         raise ValueError
     return tuple(found)

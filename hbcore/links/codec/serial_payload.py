@@ -38,8 +38,8 @@ from hbcore.links.codec.fields import (
     rule_out,
     what_of,
 )
-from hbcore.model.heartbeat import MAX_GROUPS, MAX_MACS, Beat, Echo, Frame, Mode, NodeReport
-from hbcore.model.keys import Key, Keyring, Method
+from hbcore.model.heartbeat import MAX_GROUPS, MAX_MACS, Echo, Heartbeat, HeartbeatHeader, NodeMode, NodeReport
+from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 
 VERSION = 1
 MAX_FRAME = 1600  # 64 groups and 8 services with every number at its bound, and room for a rule
@@ -51,20 +51,22 @@ _NOBODY = Echo(0, 0, 0)
 _rule = msgspec.msgpack.Decoder(WireRule).decode
 
 
-def encode(beat: Beat, key: Key, *, rich: bool) -> bytes:
+def encode(beat: Heartbeat, key: AuthKey, *, rich: bool) -> bytes:
     """The frame for `beat`, signed with `key`. `rich`: with what need not be said all the time, where there is room."""
-    frame, words = beat.frame, beat.report
+    frame, words = beat.header, beat.report
     assert frame.node < 32 and key.id < 16, "a beat out of bounds"
     echo = frame.echoes[0] if frame.echoes else _NOBODY
     head = bytes([VERSION << 4 | key.id])
     release = clean(words.release, MAX_RELEASE).encode()
     numbers = (
-        frame.incarnation, frame.generation, frame.seq, echo.seq, cap(echo.age_us, U32), frame.reads,
+        frame.incarnation, frame.generation, frame.seq, echo.seq, cap(echo.age_us, U32), frame.max_version,
         cap(words.deadtime_ms, U32), len(release),
     )  # fmt: skip
-    body = _FIXED.pack(frame.node << 3 | words.mode, frame.nonce, echo.nonce, words.config, words.rules_digest)
+    body = _FIXED.pack(
+        frame.node << 3 | words.mode, frame.nonce, echo.nonce, words.config_digest, words.overrides_digest
+    )
     body += b"".join(map(_number, numbers)) + release + _number(len(words.groups))
-    for word, age_ms in zip(words.groups, beat.control_ages_ms, strict=True):
+    for word, age_ms in zip(words.groups, beat.ping_ages_ms, strict=True):
         body += _GROUP.pack(word.group, word.digest, what_of(word))
         body += _number(age_ms) + _number(cap(word.epoch, U48))
     if rich:
@@ -72,18 +74,18 @@ def encode(beat: Beat, key: Key, *, rich: bool) -> bytes:
     return head + _signature(key, frame.cluster, head + body) + body
 
 
-def _enriched(body: bytes, beat: Beat) -> bytes:
+def _enriched(body: bytes, beat: Heartbeat) -> bytes:
     """With the services, and a rule that changes with seq; or as much of that as fits."""
-    macs = fields.pack_interfaces(beat.report.services[:MAX_MACS])
+    macs = fields.pack_interfaces(beat.report.interfaces[:MAX_MACS])
     with_macs = body + bytes([len(macs)]) + macs
-    if not beat.report.rules:
+    if not beat.report.overrides:
         return with_macs
-    turn = zlib.crc32(beat.frame.seq.to_bytes(8, "big")) % len(beat.report.rules)
-    full = with_macs + msgspec.msgpack.encode(rule_out(beat.report.rules[turn]))
+    turn = zlib.crc32(beat.header.seq.to_bytes(8, "big")) % len(beat.report.overrides)
+    full = with_macs + msgspec.msgpack.encode(rule_out(beat.report.overrides[turn]))
     return full if len(full) <= MAX_FRAME - 1 - _SIGNATURE else with_macs
 
 
-def decode(data: bytes, keyring: Keyring, cluster: bytes, nodes: int) -> Beat | Reject:
+def decode(data: bytes, keyring: Keyring, cluster: bytes, nodes: int) -> Heartbeat | Reject:
     """The beat in a frame, or the one reason why there is none. `nodes` is how many the configuration has."""
     if len(data) > MAX_FRAME:
         return Reject.OVERSIZED
@@ -102,14 +104,14 @@ def decode(data: bytes, keyring: Keyring, cluster: bytes, nodes: int) -> Beat | 
         beat = _beat(_Reader(body), cluster)
     except (ValueError, IndexError, struct.error):
         return Reject.MALFORMED
-    return beat if beat.frame.node < nodes else Reject.UNKNOWN_NODE
+    return beat if beat.header.node < nodes else Reject.UNKNOWN_NODE
 
 
-def _length(key: Key) -> int:
-    return 4 if key.method is Method.CRC else _SIGNATURE
+def _length(key: AuthKey) -> int:
+    return 4 if key.method is AuthMethod.CRC else _SIGNATURE
 
 
-def _signature(key: Key, cluster: bytes, signed: bytes) -> bytes:
+def _signature(key: AuthKey, cluster: bytes, signed: bytes) -> bytes:
     return digest_of(key, _MARK + cluster + signed)[: _length(key)]
 
 
@@ -153,7 +155,7 @@ class _Reader(Struct):
         return self.at < len(self.data)
 
 
-def _beat(reader: _Reader, cluster: bytes) -> Beat:
+def _beat(reader: _Reader, cluster: bytes) -> Heartbeat:
     who, nonce, your_nonce, config, rules_digest = _FIXED.unpack(reader.piece(_FIXED.size))
     incarnation, generation, seq, echo_seq = (reader.number(U63) for _ in range(4))
     echo_age_us, reads, deadtime_ms = (reader.number(most) for most in (U32, 255, U32))
@@ -169,15 +171,15 @@ def _beat(reader: _Reader, cluster: bytes) -> Beat:
     rules = (rule_in(_rule(reader.data[reader.at :])),) if reader.more else ()
     node = who >> 3
     echoes = (Echo(0 if node else 1, your_nonce, echo_seq, echo_age_us),) if your_nonce else ()
-    return Beat(
-        Frame(cluster, node, incarnation, generation, seq, nonce, echoes, reads),
+    return Heartbeat(
+        HeartbeatHeader(cluster, node, incarnation, generation, seq, nonce, echoes, reads),
         NodeReport(
-            mode=Mode(who & 7),
-            config=config,
+            mode=NodeMode(who & 7),
+            config_digest=config,
             groups=tuple(groups),
-            services=fields.unpack_interfaces(macs),
-            rules_digest=rules_digest,
-            rules=rules,
+            interfaces=fields.unpack_interfaces(macs),
+            overrides_digest=rules_digest,
+            overrides=rules,
             release=release,
             deadtime_ms=deadtime_ms,
         ),

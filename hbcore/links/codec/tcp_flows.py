@@ -20,9 +20,9 @@ from msgspec import Meta
 
 from hbcore.links.codec.envelope import Reject, opened, seal, size
 from hbcore.links.codec.fields import U64, Long
-from hbcore.model.heartbeat import MAX_BYTES, LifeKey
-from hbcore.model.keys import Key, Keyring
-from hbcore.model.tcp_flows import MAX_PAGES, Flow, Flows, Page, is_host
+from hbcore.model.heartbeat import MAX_BYTES, IncarnationKey
+from hbcore.model.keys import AuthKey, Keyring
+from hbcore.model.tcp_flows import MAX_PAGES, Flow, FlowPage, FlowsByAddress, is_remote_unicast
 
 MAGIC = b"\x89hbf"
 VERSION = 1
@@ -47,7 +47,9 @@ _pack = msgspec.msgpack.Encoder().encode
 _unpack = msgspec.msgpack.Decoder(_Payload).decode
 
 
-def encode(node: int, life: LifeKey, number: int, flows: Flows, cluster: bytes, key: Key) -> list[bytes]:
+def encode(
+    node: int, life: IncarnationKey, number: int, flows: FlowsByAddress, cluster: bytes, key: AuthKey
+) -> list[bytes]:
     """The datagrams that tell this list, each at most MAX_BYTES long; what does not fit into MAX_PAGES is not told."""
     empty = _Payload(node, *life, number, MAX_PAGES - 1, MAX_PAGES, ())
     shares = list(_shares(flows, MAX_BYTES - size(_pack(empty), key)))[:MAX_PAGES]
@@ -55,7 +57,7 @@ def encode(node: int, life: LifeKey, number: int, flows: Flows, cluster: bytes, 
     return [seal(_pack(page), cluster, key, VERSION, MAGIC) for page in pages]
 
 
-def _shares(flows: Flows, room: int) -> Iterator[tuple[tuple[bytes, bytes], ...]]:
+def _shares(flows: FlowsByAddress, room: int) -> Iterator[tuple[tuple[bytes, bytes], ...]]:
     """The list in pieces that take up `room` bytes at most."""
     share: list[tuple[bytes, bytes]] = []
     left = room
@@ -77,7 +79,7 @@ def _shares(flows: Flows, room: int) -> Iterator[tuple[tuple[bytes, bytes], ...]
         yield tuple(share)
 
 
-def decode(data: bytes, keyring: Keyring, cluster: bytes, nodes: int) -> Page | Reject:
+def decode(data: bytes, keyring: Keyring, cluster: bytes, nodes: int) -> FlowPage | Reject:
     """The page in a datagram that begins with MAGIC, or the one reason why there is none."""
     payload = opened(data, keyring, cluster, MAGIC, VERSION)
     if isinstance(payload, Reject):
@@ -91,7 +93,7 @@ def decode(data: bytes, keyring: Keyring, cluster: bytes, nodes: int) -> Page | 
         return Reject.MALFORMED
     if p.node >= nodes:
         return Reject.UNKNOWN_NODE
-    return Page(p.node, (p.incarnation, p.generation, p.nonce), p.number, p.part, p.parts, flows)
+    return FlowPage(p.node, (p.incarnation, p.generation, p.nonce), p.number, p.part, p.parts, flows)
 
 
 def _flows_in(address: bytes, records: bytes) -> tuple[str, tuple[Flow, ...]]:
@@ -100,6 +102,6 @@ def _flows_in(address: bytes, records: bytes) -> tuple[str, tuple[Flow, ...]]:
     if record is None or len(records) % record.size:
         raise ValueError
     flows = tuple(map(Flow._make, record.iter_unpack(records)))
-    if not all(flow.port and flow.client_port and is_host(flow.client) for flow in flows):
+    if not all(flow.port and flow.client_port and is_remote_unicast(flow.client) for flow in flows):
         raise ValueError
     return inet_ntop(AF_INET if len(address) == 4 else AF_INET6, address), flows

@@ -37,19 +37,19 @@ from hbcore.links.codec.fields import (
     what_of,
 )
 from hbcore.model.heartbeat import (
-    ECHO,
     MAX_BYTES,
     MAX_GROUPS,
     MAX_MACS,
     MAX_NODES,
-    MAX_RULES,
-    Beat,
+    MAX_OVERRIDES,
+    PACKED_ECHO,
     Echo,
-    Frame,
     GroupReport,
-    Mode,
+    Heartbeat,
+    HeartbeatHeader,
+    NodeMode,
     NodeReport,
-    echo_in,
+    decode_echo,
 )
 
 _AGE_MAX_MS = 65504.0  # the largest half-precision number
@@ -67,20 +67,20 @@ class _Payload(msgspec.Struct, array_like=True, forbid_unknown_fields=True, froz
     seq: Long
     nonce: Nonce
     reads: Annotated[int, Meta(ge=1, le=255)]
-    echoes: Annotated[bytes, Meta(max_length=(MAX_NODES - 1) * ECHO.size)]
+    echoes: Annotated[bytes, Meta(max_length=(MAX_NODES - 1) * PACKED_ECHO.size)]
     control_ages_ms: Annotated[bytes, Meta(max_length=MAX_GROUPS * 2)]
     report: Annotated[bytes, Meta(max_length=MAX_BYTES)]
 
 
 class _Report(msgspec.Struct, array_like=True, forbid_unknown_fields=True, frozen=True, gc=False):
-    mode: Mode
+    mode: NodeMode
     config: Number
     rules_digest: Number
     release: Release
     deadtime_ms: Number
     groups: Annotated[bytes, Meta(max_length=MAX_GROUPS * _GROUP.size)]
     services: Annotated[bytes, Meta(max_length=MAX_MACS * fields.INTERFACE_SIZE)]
-    rules: Annotated[tuple[WireRule, ...], Meta(max_length=MAX_RULES)]
+    rules: Annotated[tuple[WireRule, ...], Meta(max_length=MAX_OVERRIDES)]
 
 
 _pack = msgspec.msgpack.Encoder().encode
@@ -88,35 +88,44 @@ _unpack = msgspec.msgpack.Decoder(_Payload).decode
 _unpack_report = msgspec.msgpack.Decoder(_Report).decode
 
 
-def write(beat: Beat) -> Iterator[bytes]:
+def write(beat: Heartbeat) -> Iterator[bytes]:
     """The beat's payloads, from the one with all rules to that without any."""
-    frame, ages = beat.frame, beat.control_ages_ms
+    frame, ages = beat.header, beat.ping_ages_ms
     assert len(ages) == len(beat.report.groups) <= MAX_GROUPS and 0 < frame.nonce <= U64, "a beat out of bounds"
     echoes = b"".join(map(_echo_out, frame.echoes))
-    for rules in fitting(beat.report.rules, frame.seq):
+    for rules in fitting(beat.report.overrides, frame.seq):
         report = _report_out(beat.report, rules)
         yield _pack(
-            _Payload(frame.node, *frame.life[:2], frame.seq, frame.nonce, frame.reads, echoes, _ages_out(ages), report)
+            _Payload(
+                frame.node,
+                *frame.incarnation_key[:2],
+                frame.seq,
+                frame.nonce,
+                frame.max_version,
+                echoes,
+                _ages_out(ages),
+                report,
+            )
         )
 
 
-def read(payload: bytes, cluster: bytes) -> Beat:
+def read(payload: bytes, cluster: bytes) -> Heartbeat:
     """Raises ValueError where it is undecodable or out of bounds."""
     p = _unpack(payload)
-    if p.nonce > U64 or len(p.echoes) % ECHO.size:
+    if p.nonce > U64 or len(p.echoes) % PACKED_ECHO.size:
         raise ValueError
-    if max(p.echoes[_AGE_AT :: ECHO.size], default=0) >= _NO_AGE:
+    if max(p.echoes[_AGE_AT :: PACKED_ECHO.size], default=0) >= _NO_AGE:
         raise ValueError
-    many = p.echoes if len(p.echoes) > _FEW * ECHO.size else b""
-    echoes = () if many else tuple(echo_in(*one) for one in ECHO.iter_unpack(p.echoes))
+    many = p.echoes if len(p.echoes) > _FEW * PACKED_ECHO.size else b""
+    echoes = () if many else tuple(decode_echo(*one) for one in PACKED_ECHO.iter_unpack(p.echoes))
     if not all(echo.nonce for echo in echoes):
         raise ValueError
     report = _report_in(p.report)
     if len(p.control_ages_ms) != 2 * len(report.groups):
         raise ValueError
     ages = struct.unpack(f">{len(report.groups)}H", p.control_ages_ms)
-    frame = Frame(cluster, p.node, p.incarnation, p.generation, p.seq, p.nonce, echoes, p.reads, many)
-    return Beat(frame, report, ages)
+    frame = HeartbeatHeader(cluster, p.node, p.incarnation, p.generation, p.seq, p.nonce, echoes, p.reads, many)
+    return Heartbeat(frame, report, ages)
 
 
 def _ages_out(ages_ms: tuple[int, ...]) -> bytes:
@@ -124,7 +133,7 @@ def _ages_out(ages_ms: tuple[int, ...]) -> bytes:
 
 
 def _echo_out(echo: Echo) -> bytes:
-    return ECHO.pack(echo.node, echo.nonce, echo.seq & U32, min(_AGE_MAX_MS, echo.age_us / 1000))
+    return PACKED_ECHO.pack(echo.node, echo.nonce, echo.seq & U32, min(_AGE_MAX_MS, echo.age_us / 1000))
 
 
 @lru_cache(REPORTS_KEPT)
@@ -132,12 +141,12 @@ def _report_out(report: NodeReport, rules: tuple[WireRule, ...]) -> bytes:
     return _pack(
         _Report(
             mode=report.mode,
-            config=report.config,
-            rules_digest=report.rules_digest,
+            config=report.config_digest,
+            rules_digest=report.overrides_digest,
             release=clean(report.release, MAX_RELEASE),
             deadtime_ms=cap(report.deadtime_ms, U32),
             groups=b"".join(map(_group_out, report.groups)),
-            services=fields.pack_interfaces(report.services[:MAX_MACS]),
+            services=fields.pack_interfaces(report.interfaces[:MAX_MACS]),
             rules=rules,
         )
     )
@@ -156,11 +165,11 @@ def _report_in(data: bytes) -> NodeReport:
     groups = _GROUP.iter_unpack(r.groups)
     return NodeReport(
         mode=r.mode,
-        config=r.config,
-        rules_digest=r.rules_digest,
+        config_digest=r.config,
+        overrides_digest=r.rules_digest,
         release=r.release,
         deadtime_ms=r.deadtime_ms,
         groups=tuple(group_in(name, digest, what, high << 32 | low) for name, digest, what, high, low in groups),
-        services=fields.unpack_interfaces(r.services),
-        rules=tuple(map(rule_in, r.rules)),
+        interfaces=fields.unpack_interfaces(r.services),
+        overrides=tuple(map(rule_in, r.rules)),
     )

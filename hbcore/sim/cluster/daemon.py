@@ -14,31 +14,41 @@ from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
-from hbcore.engine.effect_dispatch import carry_out
+from hbcore.engine.effect_dispatch import dispatch_effects
 from hbcore.engine.engine import Engine
-from hbcore.model.commands import Order, Verb
+from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MS, NEVER, SECOND
-from hbcore.model.effects import Effect, Fence, Hold, Note, Persist, Probe, Prove, Run, Say
+from hbcore.model.effects import (
+    Effect,
+    FenceNode,
+    LogEvent,
+    PersistState,
+    PublishReport,
+    ReportEvidence,
+    RunOperation,
+    SendProbe,
+    SetLeases,
+)
 from hbcore.model.events import (
-    Abandoned,
     Actor,
-    Asked,
-    Done,
+    AddressObserved,
+    CommandReceived,
     Event,
-    Facts,
-    Fenced,
-    GroupFacts,
-    Guarded,
-    Outcome,
-    Persisted,
-    Probed,
-    Seen,
-    Sighting,
+    FenceFinished,
+    GroupEnvironment,
+    GroupsAbandoned,
+    GuardStatus,
+    InterfacesRead,
+    OperationFinished,
+    OperationOutcome,
+    ProbeFinished,
+    ProbeReply,
+    StatePersisted,
     Tick,
-    Wall,
-    Watched,
+    WallClockRead,
+    WatchdogStatus,
 )  # fmt: skip
-from hbcore.model.heartbeat import Service
+from hbcore.model.heartbeat import InterfaceInfo
 from hbcore.sim.cluster.pulse import Pulse
 
 if TYPE_CHECKING:
@@ -81,18 +91,25 @@ class Daemon:
         self.machine = machine
         self.due = NEVER
         self.waiting: deque[Event] = deque()
-        self.said: deque[Say | Hold | Prove] = deque()
+        self.said: deque[PublishReport | SetLeases | ReportEvidence] = deque()
         self._ticket = 0
         heart = pulse.heart
         self.engine = Engine(
-            machine.config, machine.name, machine.kernel.stored, machine.now, born_ns=pulse.born_ns,
-            heard_ns=heart.silence_ns, asked_ns=dict(heart.pings.asked_ns), resumed=resumed, votes=heart.votes,
-            heard_of=heart.heard_of,
-        )  # fmt: skip
-        self.waiting += (Guarded(heart.leases.guard), Wall(UNIX + machine.now))
-        self.waiting.append(Watched("" if machine.config.watchdog else "none"))
-        if heart.released:
-            self.waiting.append(Abandoned(tuple(heart.released.items())))
+            machine.config,
+            machine.name,
+            machine.kernel.stored,
+            machine.now,
+            pulse_started_ns=pulse.born_ns,
+            peer_heard_ns=heart.silent_since_ns,
+            ping_sent_ns=dict(heart.pings.last_answered_ns),
+            resumed=resumed,
+            votes=heart.votes,
+            peer_liveness=heart.peer_silence,
+        )
+        self.waiting += (GuardStatus(heart.leases.guard_error), WallClockRead(UNIX + machine.now))
+        self.waiting.append(WatchdogStatus("" if machine.config.watchdog else "none"))
+        if heart.released_epochs:
+            self.waiting.append(GroupsAbandoned(tuple(heart.released_epochs.items())))
         self._looked = self.engine.definitions
         self.waiting.append(self._facts())
 
@@ -108,10 +125,10 @@ class Daemon:
         self.tell(Tick())
 
     def order(self, verb: str, node: str, group: str, scope: str) -> str:
-        plan = self.engine.plan(self.machine.now, Order(Verb(verb), node, group, scope))
+        plan = self.engine.plan(self.machine.now, Command(CommandVerb(verb), node, group, scope))
         if not plan.refused:
             self._ticket += 1
-            self.tell(Asked(self._ticket, plan, Actor(0, name="root")))
+            self.tell(CommandReceived(self._ticket, plan, Actor(0, name="root")))
         return plan.refused
 
     def step(self) -> None:
@@ -122,69 +139,69 @@ class Daemon:
         effects = self.engine.step(machine.now, *events)
         machine.world.judge.stepped(machine, self.engine, effects)
         before = _before(machine.edge, effects)
-        carry_out(effects[:before], self)
+        dispatch_effects(effects[:before], self)
         if machine.edge is not None and before < len(effects):
             what, machine.edge = machine.edge.what, None
             machine.world.crash(machine, what)
             if not self.alive:
                 return
-            carry_out(effects[before:], self)
+            dispatch_effects(effects[before:], self)
         self.due = machine.true(self.engine.next_deadline()) + 1
         if self._looked != self.engine.definitions:
             self._looked = self.engine.definitions
             self._later(LOOK_NS, lambda: self.tell(self._facts()))
 
-    def _facts(self) -> Facts:
+    def _facts(self) -> InterfacesRead:
         machine = self.machine
         device, pings = machine.world.network.service, machine.config.pings
-        groups = tuple(GroupFacts(g.name, device, machine.base, pings[0] if pings else "") for g in self._looked)
-        return Facts((Service(machine.mac, machine.base),), groups)
+        groups = tuple(GroupEnvironment(g.name, device, machine.base, pings[0] if pings else "") for g in self._looked)
+        return InterfacesRead((InterfaceInfo(machine.mac, machine.base),), groups)
 
-    # -- what the engine wants done (hbcore.engine.effect_dispatch.Hands) ----------------------------------------------
+    # -- Effects (hbcore.engine.effect_dispatch.EffectHandler) ---------------------------------------------------------
 
-    def tell_pulse(self, message: Say | Hold | Prove) -> None:
+    def send_to_pulse(self, message: PublishReport | SetLeases | ReportEvidence) -> None:
         self.said.append(message)
 
-    def fence(self, fence: Fence) -> None:
+    def fence(self, fence: FenceNode) -> None:
         """The machine is off after a while, and soon on again."""
         machine = self.machine
         (target,) = [other for other in machine.others if other.name == fence.node]
-        if fence.look:
+        if fence.status_only:
             error = "it is on" if target.powered else ""
-            self._later(STATUS_NS, partial(self.tell, Fenced(fence.node, fence.life, error)))
+            self._later(STATUS_NS, partial(self.tell, FenceFinished(fence.node, fence.incarnation, error)))
             return
 
         def off() -> None:
             if target.powered:
                 target.power_off()
                 machine.world.later(ON_NS, lambda: None if target.powered else target.boot())
-            self._later(STATUS_NS, partial(self.tell, Fenced(fence.node, fence.life)))
+            self._later(STATUS_NS, partial(self.tell, FenceFinished(fence.node, fence.incarnation)))
 
         machine.later_kernel(OFF_NS, off)
 
     def announce(self, device: str, ips: Sequence[str]) -> None:
         """What is put on is announced there; nothing else hangs on it here."""
 
-    def note(self, note: Note) -> None:
-        self.machine.world.note(self.machine, note)
+    def log_event(self, event: LogEvent) -> None:
+        self.machine.world.note(self.machine, event)
 
-    def leave(self, clean: bool) -> None:
+    def shut_down(self, clean: bool) -> None:
         machine = self.machine
         machine.left = clean
         if clean:
             machine.kernel.fed_ns = 0
         if machine.pulse is not None:
             for _ in range(3):
-                machine.pulse.do(machine.pulse.heart.say_bye(machine.now))
+                machine.pulse.do(machine.pulse.heart.send_goodbye(machine.now))
         machine.later_ours(MS, machine.end_ours)
 
     # -- the disk ------------------------------------------------------------------------------------------------------
 
-    def persist(self, persist: Persist) -> None:
+    def persist(self, persist: PersistState) -> None:
         """The write reaches the disk whole after a while; with the power it is lost, unless it was there already."""
         machine, kernel = self.machine, self.machine.kernel
         if machine.disk_full:
-            self._later(machine.disk_ns, partial(self.tell, Persisted(persist.number, "ENOSPC")))
+            self._later(machine.disk_ns, partial(self.tell, StatePersisted(persist.seq, "ENOSPC")))
             return
 
         def written() -> None:
@@ -195,16 +212,21 @@ class Daemon:
         machine.disk_free_ns = begun + machine.disk_ns
         took = machine.disk_free_ns - machine.world.now
         machine.later_kernel(took - machine.disk_ns // 10, written)
-        self._later(took, partial(self.tell, Persisted(persist.number)))
+        self._later(took, partial(self.tell, StatePersisted(persist.seq)))
 
     # -- agents --------------------------------------------------------------------------------------------------------
 
-    def run_addresses(self, runs: Sequence[Run]) -> None:
+    def run_addresses(self, runs: Sequence[RunOperation]) -> None:
         """All of one operation, and the engine hears of all in one step."""
         machine, kernel = self.machine, self.machine.kernel
         if runs[0].operation == "status":
             there = {run.op: run.resource.name for run in runs if _ip(run) in kernel.addresses}
-            dones = [Done(run.op, Outcome.RUNNING if run.op in there else Outcome.STOPPED, "", MS) for run in runs]
+            dones = [
+                OperationFinished(
+                    run.op, OperationOutcome.RUNNING if run.op in there else OperationOutcome.STOPPED, "", MS
+                )
+                for run in runs
+            ]
             self._later(STATUS_NS, lambda: self.tell(*dones))
             return
         ordered_ns = machine.now
@@ -215,7 +237,7 @@ class Daemon:
 
         machine.later_ours(ADDRESS_NS, act, still=lambda: machine.hung)
 
-    def _address(self, run: Run, ordered_ns: int) -> Done:
+    def _address(self, run: RunOperation, ordered_ns: int) -> OperationFinished:
         """Put it on or take it off."""
         machine, kernel, group, ip = self.machine, self.machine.kernel, run.group, _ip(run)
         if run.operation == "stop":
@@ -223,50 +245,50 @@ class Daemon:
             if not kernel.addresses & machine.world.ips[group]:
                 kernel.lift(group)
         elif run.not_after_ns and machine.now > run.not_after_ns:
-            return Done(run.op, Outcome.LATE)
+            return OperationFinished(run.op, OperationOutcome.LATE)
         else:
             machine.world.judge.order.begins(machine, run, ordered_ns)
-            if any(d.name == group and d.gated for d in self.engine.definitions):
+            if any(d.name == group and d.is_gated for d in self.engine.definitions):
                 kernel.install([group])
             kernel.addresses.add(ip)
             machine.world.judge.answers(machine, group)
             self._broadcast(ip, "announce")
-        return Done(run.op, Outcome.OK, "", ADDRESS_NS)
+        return OperationFinished(run.op, OperationOutcome.OK, "", ADDRESS_NS)
 
-    def run_script(self, run: Run) -> None:
+    def run_script(self, run: RunOperation) -> None:
         machine, kernel, key = self.machine, self.machine.kernel, (run.group, run.resource.name)
         agent = machine.agents.get(key) or Agent()
         if run.operation in agent.hangs:
-            self._done(run.timeout_ns, run, Outcome.UNKNOWN)
+            self._done(run.timeout_ns, run, OperationOutcome.UNKNOWN)
         elif run.operation in agent.fails:
-            self._done(STATUS_NS, run, Outcome.FAILED)
+            self._done(STATUS_NS, run, OperationOutcome.FAILED)
         elif run.operation == "status":
-            self._done(STATUS_NS, run, Outcome.RUNNING if key in kernel.services else Outcome.STOPPED)
+            self._done(STATUS_NS, run, OperationOutcome.RUNNING if key in kernel.services else OperationOutcome.STOPPED)
         elif run.not_after_ns and machine.now > run.not_after_ns:
-            self._done(STATUS_NS, run, Outcome.LATE)
+            self._done(STATUS_NS, run, OperationOutcome.LATE)
         else:
             took = agent.start_ns if run.operation == "start" else agent.stop_ns
             machine.later_kernel(took, partial(machine.ran, run.operation == "start", key, machine.ups))
-            self._done(took + MS, run, Outcome.OK, took)
+            self._done(took + MS, run, OperationOutcome.OK, took)
 
-    def _done(self, after_ns: int, run: Run, outcome: Outcome, took_ns: int = MS) -> None:
-        self._later(after_ns, partial(self.tell, Done(run.op, outcome, "", took_ns)))
+    def _done(self, after_ns: int, run: RunOperation, outcome: OperationOutcome, took_ns: int = MS) -> None:
+        self._later(after_ns, partial(self.tell, OperationFinished(run.op, outcome, "", took_ns)))
 
     # -- probes --------------------------------------------------------------------------------------------------------
 
-    def probe(self, probes: Sequence[Probe]) -> None:
+    def probe(self, probes: Sequence[SendProbe]) -> None:
         for probe in probes:
             self._probe(probe)
 
-    def _probe(self, probe: Probe) -> None:
+    def _probe(self, probe: SendProbe) -> None:
         begun = self.machine.now
         found: dict[str, bytes] = {}
         self._ask(probe, found)
-        if probe.times > 1:
-            self._later((probe.times - 1) * GAP_NS, partial(self._ask, probe, found))
-        self._later(probe.times * GAP_NS + MARGIN_NS, partial(self._probed, probe, begun, found))
+        if probe.attempts > 1:
+            self._later((probe.attempts - 1) * GAP_NS, partial(self._ask, probe, found))
+        self._later(probe.attempts * GAP_NS + MARGIN_NS, partial(self._probed, probe, begun, found))
 
-    def _ask(self, probe: Probe, found: dict[str, bytes]) -> None:
+    def _ask(self, probe: SendProbe, found: dict[str, bytes]) -> None:
         machine, world = self.machine, self.machine.world
         for ip in probe.targets:
             self._broadcast(ip, "probe")
@@ -280,21 +302,21 @@ class Daemon:
                 if answers and not world.frame_lost():
                     found[ip] = other.mac
 
-    def _probed(self, probe: Probe, begun_ns: int, found: dict[str, bytes]) -> None:
+    def _probed(self, probe: SendProbe, begun_ns: int, found: dict[str, bytes]) -> None:
         machine, network = self.machine, self.machine.world.network
-        answers = tuple(Sighting(ip, found[ip], True) for ip in probe.targets if ip in found)
+        answers = tuple(ProbeReply(ip, found[ip], True) for ip in probe.targets if ip in found)
         if FOREIGN in found:
-            answers = (*answers, Sighting(network.foreign, FOREIGN_MAC, False))
+            answers = (*answers, ProbeReply(network.foreign, FOREIGN_MAC, False))
         failed = not network.carrier(machine.number, network.service)
         neighbours = probe.neighbours and network.any_neighbour(machine.number)
-        self.tell(Probed(probe.probe, begun_ns, machine.now, answers, neighbours, failed))
+        self.tell(ProbeFinished(probe.probe, begun_ns, machine.now, answers, neighbours, failed))
 
     def _broadcast(self, ip: str, kind: str) -> None:
         """ARP about an address, heard by the other machines' daemons."""
         machine, network = self.machine, self.machine.world.network
         for other in machine.others:
             if ip in machine.world.group_of and network.asks(machine.number, other.number):
-                other.tell(Seen(network.service, ip, machine.mac, kind, other.now))
+                other.tell(AddressObserved(network.service, ip, machine.mac, kind, other.now))
 
     def _later(self, after_ns: int, call: Callable[[], None]) -> None:
         """For this daemon alone; its queue takes it while it is stopped."""
@@ -313,6 +335,6 @@ def _before(edge: Edge | None, effects: Sequence[Effect]) -> int:
     return len(effects)
 
 
-def _ip(run: Run) -> str:
+def _ip(run: RunOperation) -> str:
     assert run.resource.address is not None
     return run.resource.address.ip

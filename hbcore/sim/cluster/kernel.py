@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from msgspec import Struct, field
 
-from hbcore.engine.pulse.leases import Answer
-from hbcore.model.effects import Stored
+from hbcore.engine.pulse.leases import RenewalResult
+from hbcore.model.effects import StoredState
 
 FOR_EVER = 1 << 62  # an element put without a timeout, or with one of 0, does not expire
 
@@ -27,7 +27,7 @@ class Kernel(Struct):
     gates: dict[str, int] = field(default_factory=dict)
     tickets: dict[str, int] = field(default_factory=dict)
     services: set[tuple[str, str]] = field(default_factory=set)  # (group, resource)
-    stored: Stored = field(default_factory=Stored)
+    stored: StoredState = field(default_factory=StoredState)
     incarnation: int = 0
     fed_ns: int = 0  # when the watchdog was fed last, 0 = it does not run
 
@@ -52,20 +52,20 @@ class Kernel(Struct):
         for held in (self.gated, self.gates, self.tickets):
             held.clear()
 
-    def ticket(self, group: str, now_ns: int, timeout_ns: int) -> Answer:
+    def ticket(self, group: str, now_ns: int, timeout_ns: int) -> RenewalResult:
         if not self.guard:
-            return Answer.LOST
+            return RenewalResult.GUARD_MISSING
         self.tickets[group] = now_ns + timeout_ns
-        return Answer.DONE
+        return RenewalResult.DONE
 
-    def swap(self, group: str, now_ns: int, remaining_ns: int, *, fresh: bool) -> Answer:
+    def swap(self, group: str, now_ns: int, remaining_ns: int, *, fresh: bool) -> RenewalResult:
         if not self.guard:
-            return Answer.LOST
+            return RenewalResult.GUARD_MISSING
         if self.tickets.get(group, 0) <= now_ns or not (fresh or self.open(group, now_ns)):
-            return Answer.LAPSED
+            return RenewalResult.EXPIRED
         del self.tickets[group]
         self.gates[group] = now_ns + remaining_ns if remaining_ns > 0 else FOR_EVER
-        return Answer.DONE
+        return RenewalResult.DONE
 
     def shut(self, group: str) -> None:
         self.gates.pop(group, None)

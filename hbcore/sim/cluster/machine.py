@@ -12,13 +12,13 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from hbcore.engine.engine import Engine
-from hbcore.engine.policy.reconfiguration import refusal
+from hbcore.engine.policy.reconfiguration import check_membership_change
 from hbcore.engine.pulse.core import PulseCore
-from hbcore.engine.pulse.daemon_liveness import Lives
-from hbcore.engine.pulse.renumbering import translated
+from hbcore.engine.pulse.daemon_liveness import RestartThrottle
+from hbcore.engine.pulse.renumbering import renumber_state
 from hbcore.model.config import MS, SECOND, ClusterConfig
-from hbcore.model.events import AddressGone, Event, Leave, Tick
-from hbcore.model.timing import SILENT_NS, WATCHDOG_NS, lease_of
+from hbcore.model.events import AddressRemoved, Event, ShutdownRequested, Tick
+from hbcore.model.timing import DAEMON_GRACE_NS, WATCHDOG_NS, compute_lease_timing
 from hbcore.sim.cluster.daemon import UNIX, Agent, Daemon, Edge
 from hbcore.sim.cluster.kernel import Kernel
 from hbcore.sim.cluster.pulse import Pulse
@@ -49,7 +49,7 @@ class Machine:
         self.name = sorted(world.config.nodes)[number]
         self.mac, self.base = bytes((2, 0, 0, 0, 0, number + 1)), f"base-{number}"
         self.kernel = Kernel()
-        self.lease = lease_of(config.timing)
+        self.lease = compute_lease_timing(config.timing)
         self.agents: dict[tuple[str, str], Agent] = {}
         self.disk_ns, self.disk_full, self.disk_free_ns = MS, False, 0
         self.powered = self.paused = self.frozen = self.hung = self.still = self.returning = False
@@ -63,7 +63,7 @@ class Machine:
         self._ppm, self._offset_ns, self._paused_ns = ppm, offset_ns, 0
         self._stopped_ns = self.woke_ns = 0
         self._lives = self._ours = self._birth = self._generation = self._nonces = 0
-        self._births = Lives()
+        self._births = RestartThrottle()
         self._died_ns = 0
         self._pumping = False
 
@@ -126,7 +126,7 @@ class Machine:
         self._nonces += 1
         self.frozen = self.returning = self.leaving = False
         self.left = None
-        self._births = Lives()  # pulse counts them
+        self._births = RestartThrottle()  # pulse counts them
         self._died_ns = 0
         if resumed:
             self._generation += 1
@@ -151,11 +151,11 @@ class Machine:
         pulse, engine = self.pulse, self.engine
         if pulse is None or engine is None or not self.awake or self.hung or self.still:
             return "no-daemon"
-        if any(group.sequence.busy for group in engine.world.groups.values()):
+        if any(group.lifecycle.busy for group in engine.state.groups.values()):
             return "busy"
-        if code := refusal(engine.world, config.voters, config.digest(), self.now)[0]:
+        if code := check_membership_change(engine.state, config.voters, config.digest(), self.now)[0]:
             return code
-        state = translated(pulse.heart.export(), self.name, self.config.voters, config.voters)
+        state = renumber_state(pulse.heart.export_state(), self.name, self.config.voters, config.voters)
         self.end_ours()
         self.returning = True
 
@@ -164,7 +164,7 @@ class Machine:
             self.config = config
             self.pulse = Pulse(self, nonce=state.nonce, generation=state.generation)
             self.pulse.born_ns = pulse.born_ns
-            self.pulse.heart.adopt(state, self.now)
+            self.pulse.heart.restore_state(state, self.now)
             self._starting = True
             self.later_ours(HANDOVER_NS, lambda: self._daemon_up(resumed=True))
             self.pulse.timer()
@@ -189,24 +189,24 @@ class Machine:
         self.lose_daemon()
         if self.pulse is not None:
             self._died_ns = self.now
-            self.later_ours(self._births.next_ns(self.now) - self.now, partial(self.begin_daemon, resumed=True))
+            self.later_ours(self._births.next_start_ns(self.now) - self.now, partial(self.begin_daemon, resumed=True))
 
     @property
     def speechless(self) -> bool:
         """No daemon for longer than pulse vouches for one: it said so, and is silent by rule (safety.md 7)."""
-        return self.daemon is None and self._died_ns > 0 and self.now - self._died_ns > SILENT_NS
+        return self.daemon is None and self._died_ns > 0 and self.now - self._died_ns > DAEMON_GRACE_NS
 
     def lose_daemon(self) -> None:
         """It is dead, and for now none takes its place."""
         self._end_daemon()
         if self.pulse is not None:
-            self.pulse.heart.daemon_changed(self.now)
+            self.pulse.heart.on_daemon_changed(self.now)
             self.pulse.timer()
 
     def begin_daemon(self, *, resumed: bool) -> None:
         assert self.pulse is not None
         self._starting = True
-        self._births.born(self.now)
+        self._births.record_start(self.now)
         self._birth += 1
         birth = self._birth
         self.pulse.seen_ns = self.now
@@ -217,19 +217,19 @@ class Machine:
         """A daemon that comes ends the scripts of the one before (agents.orphans), and is told what pulse was told."""
         self.ups += 1
         if self.leaving:
-            self.tell(Leave())
+            self.tell(ShutdownRequested())
 
     def _life_sign(self) -> None:
         assert self.pulse is not None
         self.pulse.seen_ns = self.now
-        self.pulse.heart.daemon_changed(self.now)
+        self.pulse.heart.on_daemon_changed(self.now)
         self.pulse.timer()
 
     def _daemon_up(self, resumed: bool) -> None:
         assert self.pulse is not None
         self._starting = False
         self.pulse.seen_ns = self.now
-        self.pulse.heart.daemon_changed(self.now)
+        self.pulse.heart.on_daemon_changed(self.now)
         self.daemon = Daemon(self, self.pulse, resumed=resumed)
         self.world.judge.daemon_began(self)
         self._former()
@@ -350,7 +350,7 @@ class Machine:
         """SIGTERM to pulse."""
         if self.pulse is not None:
             self.leaving = True
-            self.tell(Leave())
+            self.tell(ShutdownRequested())
 
     # -- what the host does --------------------------------------------------------------------------------------------
 
@@ -372,7 +372,7 @@ class Machine:
         """Not by the daemon, which is told by the kernel."""
         if ip in self.kernel.addresses:
             self.kernel.addresses.discard(ip)
-            self.later_kernel(MS, lambda: self.tell(AddressGone(ip, self.now)))
+            self.later_kernel(MS, lambda: self.tell(AddressRemoved(ip, self.now)))
 
     def flush_guard(self) -> None:
         """Somebody's `nft flush ruleset`; the kernel tells pulse, if pulse can hear."""

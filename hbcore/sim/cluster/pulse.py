@@ -14,23 +14,30 @@ from msgspec import Struct
 
 from hbcore.engine.pulse.core import PulseCore
 from hbcore.engine.pulse.effects import (
-    AskPing,
+    CloseGates,
+    ForwardEvent,
+    LeaseRenewal,
     PulseEffect,
-    Rebuild,
-    Refresh,
-    Renew,
-    RenewAll,
-    Send,
-    Shut,
-    TakeOff,
-    Tell,
+    RebuildGuard,
+    RefreshAddresses,
+    RemoveAddresses,
+    RenewLeases,
+    SendHeartbeat,
+    SendPing,
 )
-from hbcore.engine.pulse.leases import Answer, Answers, Steps, Swap, Ticket, renewals
-from hbcore.engine.pulse.peer_session import Class
+from hbcore.engine.pulse.leases import (
+    GateUpdate,
+    RenewalResult,
+    RenewalResults,
+    RenewalSteps,
+    RenewalToken,
+    run_renewals,
+)
+from hbcore.engine.pulse.peer_session import HeartbeatClass
 from hbcore.model.config import NEVER, SECOND
-from hbcore.model.effects import Hold, Prove, Say
-from hbcore.model.events import Answered
-from hbcore.model.heartbeat import Beat
+from hbcore.model.effects import PublishReport, ReportEvidence, SetLeases
+from hbcore.model.events import PingReplied
+from hbcore.model.heartbeat import Heartbeat
 
 if TYPE_CHECKING:
     from hbcore.sim.cluster.machine import Machine
@@ -38,7 +45,7 @@ if TYPE_CHECKING:
 HANG_KILL_NS = 10 * SECOND  # pulse.loop
 INBOX = 4096  # datagrams a socket keeps
 REPLAYED = 64  # beats taken that somebody may send again
-Renewals = Generator[Steps, tuple[Answers, int], Answers]
+Renewals = Generator[RenewalSteps, tuple[RenewalResults, int], RenewalResults]
 
 
 class Halted(Struct):
@@ -47,7 +54,7 @@ class Halted(Struct):
     """
 
     renewals: Renewals
-    steps: Steps
+    steps: RenewalSteps
     rest: list[PulseEffect]
 
 
@@ -59,17 +66,27 @@ class Pulse:
         config, kernel = machine.config, machine.kernel
         self.born_ns = machine.now
         self.heart = PulseCore(
-            me=sorted(config.nodes).index(machine.name), cluster=config.cluster_id, incarnation=kernel.incarnation,
-            generation=generation, nonce=nonce, timing=config.timing, pings=config.pings, now_ns=machine.now,
-            resumed=generation > 0, guard="" if kernel.capable else "EOPNOTSUPP", nodes=len(config.nodes),
-            majority=config.majority, quiet=True, )  # fmt: skip
+            node_index=sorted(config.nodes).index(machine.name),
+            cluster=config.cluster_id,
+            incarnation=kernel.incarnation,
+            generation=generation,
+            nonce=nonce,
+            timing=config.timing,
+            ping_targets=config.pings,
+            now_ns=machine.now,
+            resumed=generation > 0,
+            guard_error="" if kernel.capable else "EOPNOTSUPP",
+            node_count=len(config.nodes),
+            force_majority=config.majority,
+            filter_steady_state=True,
+        )
         self.due = NEVER
         self.seen_ns = machine.now
-        self.taken: deque[tuple[str, Beat]] = deque(maxlen=REPLAYED)
+        self.taken: deque[tuple[str, Heartbeat]] = deque(maxlen=REPLAYED)
         self.pause_ns = 0  # the next renewal is stopped this long between its ticket and its swap
         self.halted: Halted | None = None
-        self._beats: deque[tuple[str, int, Beat]] = deque(maxlen=INBOX)
-        self._answers: deque[Answered] = deque(maxlen=INBOX)
+        self._beats: deque[tuple[str, int, Heartbeat]] = deque(maxlen=INBOX)
+        self._answers: deque[PingReplied] = deque(maxlen=INBOX)
 
     @property
     def alive(self) -> bool:
@@ -78,14 +95,14 @@ class Pulse:
 
     # -- what comes in -------------------------------------------------------------------------------------------------
 
-    def arrive(self, link: str, beat: Beat) -> None:
+    def arrive(self, link: str, beat: Heartbeat) -> None:
         """A datagram is in the socket's queue."""
         self._beats.append((link, self.machine.now, beat))
         self._wake()
 
     def pinged(self, ping: str, sent_ns: int) -> None:
-        self._answers.append(Answered(ping, sent_ns, self.machine.now))
-        if not self.heart.may_wait(self.machine.now):
+        self._answers.append(PingReplied(ping, sent_ns, self.machine.now))
+        if not self.heart.can_defer_ping_replies(self.machine.now):
             self._wake()
 
     def _wake(self) -> None:
@@ -95,26 +112,26 @@ class Pulse:
             self.timer()
 
     def _read(self) -> None:
-        answers = bool(self._beats) or not self.heart.may_wait(self.machine.now)
+        answers = bool(self._beats) or not self.heart.can_defer_ping_replies(self.machine.now)
         while self._beats:
             link, at_ns, beat = self._beats.popleft()
-            kind, tell = self.heart.hear(link, at_ns, beat)
-            if kind in (Class.ACCEPTED, Class.REPEAT):
+            kind, tell = self.heart.receive_heartbeat(link, at_ns, beat)
+            if kind in (HeartbeatClass.ACCEPTED, HeartbeatClass.REPEAT):
                 self.taken.append((link, beat))
             if tell is not None:
                 self._tell(tell)
         while answers and self._answers:
-            if (tell := self.heart.answered(self._answers.popleft())) is not None:
+            if (tell := self.heart.on_ping_reply(self._answers.popleft())) is not None:
                 self._tell(tell)
 
-    def _tell(self, tell: Tell) -> None:
-        if tell.first is not None:
-            self.machine.to_daemon(tell.first)
+    def _tell(self, tell: ForwardEvent) -> None:
+        if tell.preceded_by is not None:
+            self.machine.to_daemon(tell.preceded_by)
         self.machine.to_daemon(tell.event)
 
-    def obey(self, message: Say | Hold | Prove) -> None:
+    def obey(self, message: PublishReport | SetLeases | ReportEvidence) -> None:
         self.seen_ns = self.machine.now
-        self.do(self.heart.obey(self.machine.now, message))
+        self.do(self.heart.handle_daemon_message(self.machine.now, message))
 
     def timer(self) -> None:
         machine = self.machine
@@ -123,8 +140,8 @@ class Pulse:
         if not self._beats:  # else `go_on` reads them
             self._read()
         now = machine.now
-        self.do(self.heart.timer(now))
-        if machine.config.watchdog and self.heart.fit(now):
+        self.do(self.heart.on_timer(now))
+        if machine.config.watchdog and self.heart.can_feed_watchdog(now):
             machine.feed()
         if self.alive and machine.awake:
             self.due = machine.true(self.heart.next_deadline(now)) + 1
@@ -154,34 +171,34 @@ class Pulse:
             if not self.alive:
                 return
             match effect:
-                case Send(beat):
+                case SendHeartbeat(beat):
                     machine.world.send(machine, beat)
-                case AskPing(name):
+                case SendPing(name):
                     machine.world.ping(machine, name)
-                case Tell():
+                case ForwardEvent():
                     self._tell(effect)
-                case RenewAll(renews):
+                case RenewLeases(renews):
                     if not self._renew(renews, effects[at + 1 :]):
                         return
-                case Rebuild():
-                    self.do(self.heart.leases.rebuilt(machine.now, machine.kernel.install(machine.gated())))
-                case Refresh():
+                case RebuildGuard():
+                    self.do(self.heart.leases.on_guard_rebuilt(machine.now, machine.kernel.install(machine.gated())))
+                case RefreshAddresses():
                     pass  # the slow second layer is not simulated: runs must be right without it
-                case Shut(groups):
+                case CloseGates(groups):
                     for group in groups:
                         machine.kernel.shut(group)
-                case TakeOff(groups):
+                case RemoveAddresses(groups):
                     for group in groups:
                         machine.kernel.shut(group)
                         for ip in sorted(machine.world.ips[group]):
                             machine.remove_address(ip)
 
-    def _renew(self, renews: tuple[Renew, ...], rest: list[PulseEffect]) -> bool:
+    def _renew(self, renews: tuple[LeaseRenewal, ...], rest: list[PulseEffect]) -> bool:
         """False where this process was stopped in between."""
         machine = self.machine
-        if fresh := [renew.group for renew in renews if renew.fresh]:
+        if fresh := [renew.group for renew in renews if renew.open_gate]:
             machine.kernel.install(fresh)
-        under_way = renewals(renews, machine.lease.ticket_ns)
+        under_way = run_renewals(renews, machine.lease.token_ns)
         steps = self._step(under_way, next(under_way))
         if not steps or not self.pause_ns:
             self._finish(under_way, steps)
@@ -192,17 +209,17 @@ class Pulse:
         machine.world.later(length_ns, lambda: machine.thaw() if machine.frozen and self.alive else None)
         return False
 
-    def _step(self, under_way: Renewals, steps: Steps) -> Steps:
+    def _step(self, under_way: Renewals, steps: RenewalSteps) -> RenewalSteps:
         """The kernel does these; the next, {} where the renewals are over."""
         machine, kernel = self.machine, self.machine.kernel
-        answers: Answers = {}
+        answers: RenewalResults = {}
         for renew, step in steps.items():
             match step:
-                case Ticket(timeout_ns):
+                case RenewalToken(timeout_ns):
                     answers[renew] = kernel.ticket(renew.group, machine.now, timeout_ns)
-                case Swap(remaining_ns, fresh):
+                case GateUpdate(remaining_ns, fresh):
                     answers[renew] = kernel.swap(renew.group, machine.now, remaining_ns, fresh=fresh)
-                    if answers[renew] is Answer.DONE:
+                    if answers[renew] is RenewalResult.DONE:
                         machine.world.judge.gate(machine, renew)
         try:
             return under_way.send((answers, machine.now))
@@ -210,18 +227,18 @@ class Pulse:
             self._renewed(done.value)
             return {}
 
-    def _finish(self, under_way: Renewals, steps: Steps) -> None:
+    def _finish(self, under_way: Renewals, steps: RenewalSteps) -> None:
         while steps:
             steps = self._step(under_way, steps)
 
-    def _renewed(self, answers: Answers) -> None:
+    def _renewed(self, answers: RenewalResults) -> None:
         for answer in answers.values():
-            if answer is Answer.LAPSED:
+            if answer is RenewalResult.EXPIRED:
                 self.machine.world.judge.count("renewals refused")
-        self.do(self.heart.gated(self.machine.now, answers))
+        self.do(self.heart.on_renewal_results(self.machine.now, answers))
 
     def guard_changed(self) -> None:
         """The kernel says that somebody changed its rules."""
         if not self.machine.kernel.guard:
-            self.do(self.heart.leases.lost(self.machine.now))
+            self.do(self.heart.leases.on_guard_lost(self.machine.now))
             self.machine.pump()

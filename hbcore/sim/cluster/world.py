@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING
 from msgspec import Struct, field
 
 from hbcore.model.config import MS, NEVER, SECOND, ClusterConfig
-from hbcore.model.effects import Note, Stored
-from hbcore.model.heartbeat import Beat
+from hbcore.model.effects import LogEvent, StoredState
+from hbcore.model.heartbeat import Heartbeat
 from hbcore.sim.cluster.daemon import Daemon
 from hbcore.sim.cluster.machine import Machine
 from hbcore.sim.cluster.network import Network, service_of
@@ -67,13 +67,13 @@ class World:
         self.noises = [Noise()]  # the wire's own, then those of faults
         self.ips = {g.name: frozenset(a.ip for a in g.addresses) for g in config.groups}
         self.group_of = {ip: name for name, ips in self.ips.items() for ip in ips}
-        self.gated = {g.name: g.gated for g in config.groups}
+        self.gated = {g.name: g.is_gated for g in config.groups}
         self.by_address = {g.name: g.can_be_gated for g in config.groups}  # light: its services alone serve nobody
         count = len(config.nodes)
         each = zip(configs or (config,) * count, ppm or (0.0,) * count, offset_ns or (0,) * count, strict=True)
         self.machines = [Machine(self, n, own, ppm=drift, offset_ns=off) for n, (own, drift, off) in enumerate(each)]
         self.happened: list[Happened] = []
-        self.first_stored: dict[int, Stored] = {}  # a backup of each disk, taken early
+        self.first_stored: dict[int, StoredState] = {}  # a backup of each disk, taken early
         self._timers = Timers()
         self._beats = Stream(seed, "beats")
         self._frames = Stream(seed, "frames")
@@ -120,7 +120,7 @@ class World:
 
     # -- the wire ------------------------------------------------------------------------------------------------------
 
-    def send(self, source: Machine, beat: Beat) -> None:
+    def send(self, source: Machine, beat: Heartbeat) -> None:
         network = self.network
         loss, twice = (max(getattr(n, what) for n in self.noises) for what in ("loss", "twice"))
         ways = [(target, link) for target in source.others for link in self.config.links]
@@ -133,8 +133,8 @@ class World:
             if twice and self._beats.chance(twice):
                 self.later(self._delay(), partial(self._arrive, target, link.name, beat))
 
-    def _arrive(self, target: Machine, link: str, beat: Beat) -> None:
-        if target.pulse is not None and not target.paused and beat.frame.cluster == target.config.cluster_id:
+    def _arrive(self, target: Machine, link: str, beat: Heartbeat) -> None:
+        if target.pulse is not None and not target.paused and beat.header.cluster == target.config.cluster_id:
             target.pulse.arrive(link, beat)
 
     def _delay(self) -> int:
@@ -168,7 +168,7 @@ class World:
 
     # -- what is told --------------------------------------------------------------------------------------------------
 
-    def note(self, machine: Machine, note: Note) -> None:
+    def note(self, machine: Machine, note: LogEvent) -> None:
         self.judge.noted(machine, note)
         self.tell(machine.name, note.code, note.severity, *note.args)
 

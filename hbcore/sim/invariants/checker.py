@@ -15,15 +15,15 @@ from msgspec import Struct
 
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.group import Group
-from hbcore.engine.groups.lifecycle import Phase
-from hbcore.engine.operator.overrides import MAX_KEPT
-from hbcore.engine.operator.planner import MAX_TICKETS
-from hbcore.engine.pulse.core import SENT_KEPT
-from hbcore.engine.pulse.effects import Renew
-from hbcore.engine.pulse.peer_session import LIVES_KEPT
+from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.operator.overrides import MAX_STORED_OVERRIDES
+from hbcore.engine.operator.planner import MAX_PENDING_COMMANDS
+from hbcore.engine.pulse.core import MAX_SEND_TIMES
+from hbcore.engine.pulse.effects import LeaseRenewal
+from hbcore.engine.pulse.peer_session import MAX_INCARNATIONS
 from hbcore.model.config import MS, SECOND
-from hbcore.model.effects import Effect, Note, Run, Stored
-from hbcore.model.heartbeat import Mode
+from hbcore.model.effects import Effect, LogEvent, RunOperation, StoredState
+from hbcore.model.heartbeat import NodeMode
 from hbcore.sim.invariants.liveness import should
 from hbcore.sim.invariants.ordering import Order
 from hbcore.sim.invariants.outages import Outages
@@ -115,9 +115,9 @@ class Judge:
         if not hole:
             self._break("S1", group, f"both run {group}")
 
-    def gate(self, machine: Machine, renew: Renew) -> None:
+    def gate(self, machine: Machine, renew: LeaseRenewal) -> None:
         """The kernel set a gate."""
-        if renew.fresh:
+        if renew.open_gate:
             self.answers(machine, renew.group)
         self.order.gate(machine, renew)
 
@@ -157,7 +157,7 @@ class Judge:
         """No beat of the other was proved in this life, nor can one be while a direction is cut: nobody's words count,
         and the cut is a full one.
         """
-        return not (machine.heart and machine.heart.heard_ns)
+        return not (machine.heart and machine.heart.last_heard_ns)
 
     def _end_overlaps(self) -> None:
         for overlap in self.overlaps:
@@ -176,18 +176,18 @@ class Judge:
     # -- S2, S7: what a step may do ------------------------------------------------------------------------------------
 
     def stepped(self, machine: Machine, engine: Engine, effects: list[Effect]) -> None:
-        for group in engine.world.groups.values():
+        for group in engine.state.groups.values():
             key = (machine.number, group.name)
-            if group.row != self._rows.get(key, ""):
-                self._rows[key] = group.row
-                self.counts[f"row {group.row}"] += 1
-            mine = group.owner
+            if group.decision != self._rows.get(key, ""):
+                self._rows[key] = group.decision
+                self.counts[f"row {group.decision}"] += 1
+            mine = group.is_owner
             if mine is not self._mine.get(key, False):
                 self._mine[key] = mine
                 if mine:
                     self._licensed(machine, engine, group)
         for effect in effects:
-            if type(effect) is Run and effect.operation == "start":
+            if type(effect) is RunOperation and effect.operation == "start":
                 self._started(machine, engine, effect)
         self.order.stepped(machine, engine, effects)
         if len(effects) > MAX_EFFECTS:
@@ -195,7 +195,7 @@ class Judge:
 
     def _licensed(self, machine: Machine, engine: Engine, group: Group) -> None:
         """A right came to be here: by a row that may give it, and the other node had it no more."""
-        licence = group.right.licence
+        licence = group.ownership.acquired_by
         self.counts[f"right by {licence}"] += 1
         world = self.world
         other = world.machines[1 - machine.number]
@@ -203,17 +203,17 @@ class Judge:
             self._break("S2", group.name, f"{machine.name} has the right, and no row gave it")
         elif licence in CLAIMS:
             self.count("claims")
-            silent = machine.now - engine.world.peer.heard_ns
-            if licence in ("S5", "S8") and engine.world.peer.heard_ns and silent < machine.lease.deadtime_ns:
+            silent = machine.now - engine.state.peer.heard_ns
+            if licence in ("S5", "S8") and engine.state.peer.heard_ns and silent < machine.lease.deadtime_ns:
                 self._break("S2", group.name, f"{licence} after only {silent // MS} ms of silence")
             up = machine.now - (machine.pulse.born_ns if machine.pulse is not None else 0)
-            if licence in ("S5", "S8") and not engine.world.peer.heard_ns and up < machine.config.timing.initdead_ns:
+            if licence in ("S5", "S8") and not engine.state.peer.heard_ns and up < machine.config.timing.initdead_ns:
                 self._break("S2", group.name, f"{licence} only {up // MS} ms after boot")
             if self._woken_for_ns(machine) < machine.lease.deadtime_ns + machine.lease.claim_ns:
                 self._holes["H5", group.name] = world.now  # its clock stood, so an old silence is new to it
         elif licence == "release" and other.engine is not None:
-            theirs = other.engine.world.groups[group.name]
-            if theirs.owner and theirs.right.epoch >= group.right.epoch:
+            theirs = other.engine.state.groups[group.name]
+            if theirs.is_owner and theirs.ownership.epoch >= group.ownership.epoch:
                 if self._woken_for_ns(machine) < self.aftermath_ns:
                     self._holes["H5", group.name] = world.now  # its clock stood, so an old word is new to it
                 else:
@@ -223,15 +223,15 @@ class Judge:
         """Since the hypervisor last paused it; longer than anything that follows from that where it never did."""
         return self.world.now - self._paused.get(machine.number, -self.aftermath_ns)
 
-    def _started(self, machine: Machine, engine: Engine, run: Run) -> None:
-        group = engine.world.groups[run.group]
+    def _started(self, machine: Machine, engine: Engine, run: RunOperation) -> None:
+        group = engine.state.groups[run.group]
         self.count("starts")
-        if not group.owner and group.phase is not Phase.STOPPING:  # a stop may follow in the same step
+        if not group.is_owner and group.phase is not GroupPhase.STOPPING:  # a stop may follow in the same step
             self._break("S2", run.group, f"{machine.name} starts {run.resource.name} without the right")
 
     # -- S6: nothing on a disk goes back -------------------------------------------------------------------------------
 
-    def persisted(self, machine: Machine, old: Stored, new: Stored) -> None:
+    def persisted(self, machine: Machine, old: StoredState, new: StoredState) -> None:
         before = {g.name: g.epoch for g in old.groups}
         self.world.first_stored.setdefault(machine.number, new)
         for group in new.groups:
@@ -247,7 +247,7 @@ class Judge:
 
     # -- what nodes say ------------------------------------------------------------------------------------------------
 
-    def noted(self, machine: Machine, note: Note) -> None:
+    def noted(self, machine: Machine, note: LogEvent) -> None:
         code = note.code
         if name := COUNTED.get(code):
             self.count(name)
@@ -292,7 +292,7 @@ class Judge:
                     self._should_since[key] = world.now
                     continue
                 engine = machine.engine
-                heard = engine is not None and engine.world.peer.heard_ns > 0
+                heard = engine is not None and engine.state.peer.heard_ns > 0
                 bound = self.serve_ns + (0 if heard else world.config.timing.initdead_ns)
                 if world.now - self._should_since.get(key, world.now) > bound:
                     self._should_since[key] = world.now
@@ -310,14 +310,18 @@ class Judge:
         for machine in self.world.machines:
             heart, engine = machine.heart, machine.engine
             if heart is not None and (
-                len(heart._sent) > SENT_KEPT or any(len(o.lives) > LIVES_KEPT for o in heart.others.values())
+                len(heart._send_times) > MAX_SEND_TIMES
+                or any(len(o.incarnations) > MAX_INCARNATIONS for o in heart.peers.values())
             ):
                 self._break("S7", "", f"{machine.name}: heart keeps too much")
             if engine is None:
                 continue
-            world = engine.world
-            kept = len(engine.tickets) <= MAX_TICKETS and len(world.book.all()) <= MAX_KEPT
-            if not kept or world.notes or any(g.notes.waiting for g in world.groups.values()):
+            state = engine.state
+            kept = (
+                len(engine.pending_commands) <= MAX_PENDING_COMMANDS
+                and len(state.overrides.all()) <= MAX_STORED_OVERRIDES
+            )
+            if not kept or state.log or any(g.log.pending for g in state.groups.values()):
                 self._break("S7", "", f"{machine.name}: engine keeps too much")
 
     def late(self) -> None:
@@ -328,8 +332,8 @@ class Judge:
         out = []
         for machine in self.world.machines:
             engine = machine.engine
-            for group in engine.world.groups.values() if engine is not None else ():
-                out.append(f"{machine.name}: {group.name} {group.phase.value} {group.row} owner={group.owner}")
+            for group in engine.state.groups.values() if engine is not None else ():
+                out.append(f"{machine.name}: {group.name} {group.phase.value} {group.decision} owner={group.is_owner}")
             if engine is None:
                 out.append(f"{machine.name}: no daemon")
         return out
@@ -340,13 +344,13 @@ class Judge:
         for machine in world.machines:
             if not machine.awake or machine.engine is None:
                 return False
-            if machine.engine.world.mode() is not Mode.ONLINE:
+            if machine.engine.state.mode() is not NodeMode.ONLINE:
                 return False
         for definition in world.config.groups:
             owners = world.owners(definition.name) if definition.addresses or not world.gated[definition.name] else []
             running = [
                 m.number for m in world.machines
-                if m.engine is not None and m.engine.world.groups[definition.name].phase is Phase.RUNNING
+                if m.engine is not None and m.engine.state.groups[definition.name].phase is GroupPhase.RUNNING
             ]  # fmt: skip
             if len(running) != 1 or owners != running:
                 return False

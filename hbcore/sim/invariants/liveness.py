@@ -8,13 +8,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from hbcore.engine.groups.lifecycle import Phase
+from hbcore.engine.groups.lifecycle import GroupPhase
 
 if TYPE_CHECKING:
     from hbcore.sim.cluster.machine import Machine
     from hbcore.sim.cluster.world import World
 
-STOPPING = (Phase.STOPPING, Phase.BLOCKED)  # a script takes its time, or a stop failed: then nobody may start
+STOPPING = (GroupPhase.STOPPING, GroupPhase.BLOCKED)  # a script takes its time, or a stop failed: then nobody may start
 
 
 def should(world: World, machine: Machine, group: str) -> bool:
@@ -24,12 +24,12 @@ def should(world: World, machine: Machine, group: str) -> bool:
         return False
     if network.controlled and not network.control(machine.number):
         return False
-    own = engine.world.groups[group]
-    if engine.world.cannot_here(own, machine.now) or own.phase is Phase.BLOCKED:
+    own = engine.state.groups[group]
+    if engine.state.find_local_blocker(own, machine.now) or own.phase is GroupPhase.BLOCKED:
         return False  # an operator, or a stop that failed: only an operator knows what is left of it
-    if own.phase is Phase.PROBING and _mute_status(machine, group):
+    if own.phase is GroupPhase.PROBING and _mute_status(machine, group):
         return False  # what a status does not say is unknown, and unknown is never stopped
-    if not world.gated[group] and not engine.world.peer_bases:
+    if not world.gated[group] and not engine.state.peer_base_ips:
         return False  # a machine that was never heard cannot be asked whether it is off: the operator says so
     if not other.powered:
         return True
@@ -50,4 +50,4 @@ def _mute_status(machine: Machine, group: str) -> bool:
 def _lets_go(other: Machine, group: str) -> bool:
     """It lives, nobody reaches it, and nothing keeps it from handing over or from letting its lease end."""
     engine = other.engine
-    return engine is not None and not other.hung and engine.world.groups[group].phase not in STOPPING
+    return engine is not None and not other.hung and engine.state.groups[group].phase not in STOPPING

@@ -9,10 +9,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from hbcore.engine.engine import Engine
-from hbcore.engine.groups.lifecycle import Phase
-from hbcore.engine.pulse.effects import Renew
+from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.pulse.effects import LeaseRenewal
 from hbcore.model.config import SECOND
-from hbcore.model.effects import Effect, Note, Run, Stored
+from hbcore.model.effects import Effect, LogEvent, RunOperation, StoredState
 from hbcore.sim.invariants.checker import Judge
 from hbcore.sim.invariants.ordering import Order
 
@@ -35,7 +35,7 @@ class Majority(Judge):
         lease = machine.lease
         owners = [
             owner for owner in self.world.owners(group)
-            if self.world.now - self._paused.get(owner, -SECOND) > lease.lease_ns + lease.ticket_ns
+            if self.world.now - self._paused.get(owner, -SECOND) > lease.lease_ns + lease.token_ns
         ]  # fmt: skip
         if len(owners) > 1:
             names = ", ".join(self.world.machines[n].name for n in owners)
@@ -59,28 +59,28 @@ class Majority(Judge):
         self.look()
         self.outages.measure(self.world)
 
-    def gate(self, machine: Machine, renew: Renew) -> None:
+    def gate(self, machine: Machine, renew: LeaseRenewal) -> None:
         self.answers(machine, renew.group)
 
     def stepped(self, machine: Machine, engine: Engine, effects: list[Effect]) -> None:
         for effect in effects:
-            if type(effect) is Run and effect.operation == "start":
-                group = engine.world.groups[effect.group]
+            if type(effect) is RunOperation and effect.operation == "start":
+                group = engine.state.groups[effect.group]
                 self.count("starts")
-                if not group.owner and group.phase is not Phase.STOPPING:
+                if not group.is_owner and group.phase is not GroupPhase.STOPPING:
                     self._break("S2", group.name, f"{machine.name} starts it without a majority")
 
-    def noted(self, machine: Machine, note: Note) -> None:
+    def noted(self, machine: Machine, note: LogEvent) -> None:
         self.count(note.code)
 
-    def persisted(self, machine: Machine, old: Stored, new: Stored) -> None:
+    def persisted(self, machine: Machine, old: StoredState, new: StoredState) -> None:
         pass
 
 
 class Unordered(Order):
     """The order of disk, word and start of two nodes alone is not asked for."""
 
-    def gate(self, machine: Machine, renew: Renew) -> None:
+    def gate(self, machine: Machine, renew: LeaseRenewal) -> None:
         pass
 
     def stepped(self, machine: Machine, engine: Engine, effects: list[Effect]) -> None:

@@ -11,12 +11,12 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from hbcore.engine.engine import Engine
-from hbcore.engine.groups.lifecycle import Phase
+from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.ownership import DISK_WAIT_NS
-from hbcore.engine.pulse.effects import Renew
-from hbcore.model.config import CARE, MS, SECOND
-from hbcore.model.effects import Effect, Persist, Run, Say
-from hbcore.model.heartbeat import Stand
+from hbcore.engine.pulse.effects import LeaseRenewal
+from hbcore.model.config import DEFAULT_RESOURCE_POLICY, MS, SECOND
+from hbcore.model.effects import Effect, PersistState, PublishReport, RunOperation
+from hbcore.model.heartbeat import OwnershipState
 
 if TYPE_CHECKING:
     from hbcore.sim.cluster.machine import Machine
@@ -25,7 +25,9 @@ if TYPE_CHECKING:
 
 GUARD_BACK_NS = 100 * MS  # safety.md 6
 SILENT_NS = 3 * SECOND  # so long a node that says it runs a group may be silent for clients
-UNASKED_NS = CARE.monitor_ns + CARE.status_ns  # ... one that serves by a script alone, which is asked now and then
+UNASKED_NS = (
+    DEFAULT_RESOURCE_POLICY.monitor_ns + DEFAULT_RESOURCE_POLICY.status_ns
+)  # ... one that serves by a script alone, which is asked now and then
 TAKEN = frozenset({"S3", "S5", "S8", "F1", "release", "bye"})  # licences whose right must be on the disk first
 
 Key = tuple[int, str]
@@ -46,43 +48,43 @@ class Order:
     def stepped(self, machine: Machine, engine: Engine, effects: list[Effect]) -> None:
         for effect in effects:
             match effect:
-                case Persist(_, stored):
+                case PersistState(_, stored):
                     for kept in stored.groups:
-                        key, right = (machine.number, kept.name), (kept.mine, kept.epoch)
+                        key, right = (machine.number, kept.name), (kept.assigned, kept.epoch)
                         if key not in self._written or self._written[key][0] != right:
                             self._written[key] = right, machine.now
-                case Run(operation="start", group=name):
-                    group = engine.world.groups[name]
+                case RunOperation(operation="start", group=name):
+                    group = engine.state.groups[name]
                     if (
-                        group.owner
-                        and group.right.licence in TAKEN
-                        and not self._kept(machine, name, True, group.right.epoch)
+                        group.is_owner
+                        and group.ownership.acquired_by in TAKEN
+                        and not self._kept(machine, name, True, group.ownership.epoch)
                     ):
                         self._broken("S6", name, f"{machine.name} starts by a right that is not on its disk")
-                case Say(words):
+                case PublishReport(words):
                     for word in words.groups:
-                        self._gave(machine, engine, word.group, word.stand, word.epoch)
+                        self._gave(machine, engine, word.group, word.ownership, word.epoch)
 
-    def _gave(self, machine: Machine, engine: Engine, number: int, stand: Stand, epoch: int) -> None:
-        name = next(g.name for g in engine.world.groups.values() if g.number == number)
-        key, said = (machine.number, name), (stand is Stand.RELEASED, epoch)
+    def _gave(self, machine: Machine, engine: Engine, number: int, stand: OwnershipState, epoch: int) -> None:
+        name = next(g.name for g in engine.state.groups.values() if g.wire_id == number)
+        key, said = (machine.number, name), (stand is OwnershipState.RELEASED, epoch)
         if self._said.get(key) == said:
             return
         self._said[key] = said
-        by_pulse = machine.heart is not None and name in machine.heart.released  # last words of a dead daemon
+        by_pulse = machine.heart is not None and name in machine.heart.released_epochs  # last words of a dead daemon
         if said[0] and not by_pulse and not self._kept(machine, name, False, epoch):
             self._broken("S6", name, f"{machine.name} says it released {name}, and its disk does not know")
 
     def _kept(self, machine: Machine, name: str, mine: bool, epoch: int) -> bool:
         """On the disk, or asked of it for long enough."""
-        if any((g.name, g.mine, g.epoch) == (name, mine, epoch) for g in machine.kernel.stored.groups):
+        if any((g.name, g.assigned, g.epoch) == (name, mine, epoch) for g in machine.kernel.stored.groups):
             return True
         right, at_ns = self._written.get((machine.number, name), ((False, -1), 0))
         return right == (mine, epoch) and (machine.disk_full or machine.now - at_ns >= DISK_WAIT_NS)
 
     # -- in time -------------------------------------------------------------------------------------------------------
 
-    def begins(self, machine: Machine, run: Run, ordered_ns: int) -> None:
+    def begins(self, machine: Machine, run: RunOperation, ordered_ns: int) -> None:
         """A start is carried out now; it was ordered then."""
         late_ns = machine.now - ordered_ns
         if late_ns > machine.lease.lease_ns:
@@ -109,16 +111,16 @@ class Order:
 
     # -- the guard -----------------------------------------------------------------------------------------------------
 
-    def gate(self, machine: Machine, renew: Renew) -> None:
+    def gate(self, machine: Machine, renew: LeaseRenewal) -> None:
         """A gate was set."""
         beyond_ns = machine.kernel.gates[renew.group] - renew.until_ns
-        if beyond_ns > machine.lease.ticket_ns:
+        if beyond_ns > machine.lease.token_ns:
             self._broken("G", renew.group, f"{machine.name}: the gate outlives its lease by {beyond_ns // MS} ms")
 
     def flushed(self, machine: Machine) -> None:
         """Somebody removed the guard."""
         world, pulse = machine.world, machine.pulse
-        held = pulse is not None and any(r.held.gated for r in pulse.heart.leases.by_group.values())
+        held = pulse is not None and any(r.spec.gated for r in pulse.heart.leases.by_group.values())
         if not held or not machine.awake or not machine.kernel.capable:
             return
 
@@ -132,11 +134,13 @@ class Order:
     def sample(self, machine: Machine) -> None:
         """L1: who says that it runs a group is there for its clients."""
         world, engine = machine.world, machine.engine
-        for group in engine.world.groups.values() if engine is not None else ():
+        for group in engine.state.groups.values() if engine is not None else ():
             key = (machine.number, group.name)
-            runs = group.phase is Phase.RUNNING and machine.awake and not machine.hung
+            runs = group.phase is GroupPhase.RUNNING and machine.awake and not machine.hung
             if not runs or world.active(machine, group.name):
                 self._silent.pop(key, None)
-            elif world.now - self._silent.setdefault(key, world.now) > SILENT_NS + UNASKED_NS * (not group.probing.ips):
+            elif world.now - self._silent.setdefault(key, world.now) > SILENT_NS + UNASKED_NS * (
+                not group.address_probe.ips
+            ):
                 self._broken("L1", group.name, f"{machine.name} runs {group.name}, and nobody is answered")
                 del self._silent[key]

@@ -24,9 +24,9 @@ import pytest
 from hbcore.config.load import Loaded, load
 from hbcore.lab.probes import address_owners
 from hbcore.links.link_set import read
-from hbcore.model.heartbeat import Beat
+from hbcore.model.heartbeat import Heartbeat
 from hbcore.model.keys import Keyring
-from hbcore.model.tcp_flows import Page
+from hbcore.model.tcp_flows import FlowPage
 from tests.support.cluster.harness import Cluster, Ran
 from tests.support.cluster.queries import logged, until, write
 from tests.support.cluster.source_copy import copied
@@ -198,9 +198,9 @@ def signers(datagrams: list[str], loaded: Loaded) -> list[tuple[int, int]]:
     for data in datagrams:
         for key in loaded.keys.keys:
             got = read(bytes.fromhex(data), Keyring(key.id, (key,)), loaded.config.cluster_id, 2)
-            lists += isinstance(got, Page)
-            if isinstance(got, Beat):
-                found.append((got.frame.seq, key.id))
+            lists += isinstance(got, FlowPage)
+            if isinstance(got, Heartbeat):
+                found.append((got.header.seq, key.id))
     assert len(found) + lists == len(datagrams)
     return found
 

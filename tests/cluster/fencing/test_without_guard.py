@@ -70,7 +70,7 @@ def hole(c: Cluster, node: str = "node1") -> str:
 
 
 def just_refreshed(c: Cluster) -> None:
-    """Wait until the address has 5 s to live. Pulse refreshes it every 2 s (hbcore.model.timing.refresh_ns)."""
+    """Wait until the address has 5 s to live. Pulse refreshes it every 2 s (`address_refresh_ns`)."""
     until(lambda: "valid_lft 5sec" in c.run("node1", "ip", "-o", "addr", "show", "eth0").out, every=0.02)
 
 

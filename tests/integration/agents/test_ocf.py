@@ -17,7 +17,7 @@ from hbcore.host.net.vip import Addresses
 from hbcore.host.netlink.client import Netlink
 from hbcore.messages import say
 from hbcore.model.config import SECOND, Resource
-from hbcore.model.events import Outcome
+from hbcore.model.events import OperationOutcome
 
 LIMIT = 20 * SECOND
 TELLS = """#!/bin/sh
@@ -67,7 +67,7 @@ def told(*params: str) -> Resource:
 
 async def test_an_agent_is_told_its_parameters_and_nothing_as_an_argument_but_the_action(site: Site) -> None:
     done = await site.runner().run(1, told("device=/dev/sdb1", "options=rw,noatime", "exit=0"), "start", LIMIT)
-    assert done.outcome is Outcome.OK
+    assert done.outcome is OperationOutcome.OK
     for line in (
         f"HA_RSCTMP={site.folder}/rsctmp",
         "OCF_RESKEY_CRM_meta_timeout=20000",
@@ -84,28 +84,30 @@ async def test_an_agent_is_told_its_parameters_and_nothing_as_an_argument_but_th
 @pytest.mark.parametrize(
     ("code", "outcome"),
     [
-        (0, Outcome.RUNNING),
-        (1, Outcome.FAILED),
-        (2, Outcome.FAILED),
-        (3, Outcome.FAILED),
-        (4, Outcome.FAILED),
-        (5, Outcome.STOPPED),
-        (6, Outcome.FAILED),
-        (7, Outcome.STOPPED),
-        (8, Outcome.RUNNING),
-        (9, Outcome.FAILED),
-        (126, Outcome.UNKNOWN),
-        (190, Outcome.RUNNING),
-        (191, Outcome.RUNNING),
+        (0, OperationOutcome.RUNNING),
+        (1, OperationOutcome.FAILED),
+        (2, OperationOutcome.FAILED),
+        (3, OperationOutcome.FAILED),
+        (4, OperationOutcome.FAILED),
+        (5, OperationOutcome.STOPPED),
+        (6, OperationOutcome.FAILED),
+        (7, OperationOutcome.STOPPED),
+        (8, OperationOutcome.RUNNING),
+        (9, OperationOutcome.FAILED),
+        (126, OperationOutcome.UNKNOWN),
+        (190, OperationOutcome.RUNNING),
+        (191, OperationOutcome.RUNNING),
     ],
 )
-async def test_a_monitor_is_judged_by_its_exit_code_alone(site: Site, code: int, outcome: Outcome) -> None:
+async def test_a_monitor_is_judged_by_its_exit_code_alone(site: Site, code: int, outcome: OperationOutcome) -> None:
     site.agent("tells", TELLS + "echo running OK\n")
     assert (await site.runner().run(1, told(f"exit={code}"), "status", LIMIT)).outcome is outcome
 
 
-@pytest.mark.parametrize(("code", "outcome"), [(0, Outcome.OK), (1, Outcome.FAILED), (7, Outcome.FAILED)])
-async def test_start_and_stop_succeed_with_0_alone(site: Site, code: int, outcome: Outcome) -> None:
+@pytest.mark.parametrize(
+    ("code", "outcome"), [(0, OperationOutcome.OK), (1, OperationOutcome.FAILED), (7, OperationOutcome.FAILED)]
+)
+async def test_start_and_stop_succeed_with_0_alone(site: Site, code: int, outcome: OperationOutcome) -> None:
     for operation in ("start", "stop"):
         assert (await site.runner().run(1, told(f"exit={code}"), operation, LIMIT)).outcome is outcome
 
@@ -114,12 +116,12 @@ async def test_start_and_stop_succeed_with_0_alone(site: Site, code: int, outcom
 async def test_debians_own_dummy_from_start_to_stop(site: Site) -> None:
     dummy = Resource("Dummy", "ocf", "heartbeat:Dummy", (f"state={site.folder}/state",))
     run = site.runner(ocf.ROOT).run
-    assert (await run(1, dummy, "status", LIMIT)).outcome is Outcome.STOPPED
-    assert (await run(2, dummy, "start", LIMIT)).outcome is Outcome.OK
+    assert (await run(1, dummy, "status", LIMIT)).outcome is OperationOutcome.STOPPED
+    assert (await run(2, dummy, "start", LIMIT)).outcome is OperationOutcome.OK
     assert (site.folder / "state").exists()
-    assert (await run(3, dummy, "status", LIMIT)).outcome is Outcome.RUNNING
-    assert (await run(4, dummy, "stop", LIMIT)).outcome is Outcome.OK
-    assert (await run(5, dummy, "status", LIMIT)).outcome is Outcome.STOPPED
+    assert (await run(3, dummy, "status", LIMIT)).outcome is OperationOutcome.RUNNING
+    assert (await run(4, dummy, "stop", LIMIT)).outcome is OperationOutcome.OK
+    assert (await run(5, dummy, "status", LIMIT)).outcome is OperationOutcome.STOPPED
 
 
 def test_a_wrapper_of_heartbeat_that_is_not_there_means_the_agent_it_called(site: Site) -> None:

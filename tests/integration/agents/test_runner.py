@@ -14,8 +14,8 @@ from hbcore.agents.output import ROOM, Output, Outputs, path_for, raw_of
 from hbcore.host import clock
 from hbcore.host.netlink.client import Netlink
 from hbcore.model.config import SECOND, Address, Resource
-from hbcore.model.effects import Run
-from hbcore.model.events import Done, Outcome
+from hbcore.model.effects import RunOperation
+from hbcore.model.events import OperationFinished, OperationOutcome
 from tests.support.agents.runner import Place
 from tests.support.wait import async_until
 
@@ -40,14 +40,14 @@ status) if [ -e {flag} ]; then echo "httpd is running"; else echo "httpd is stop
 esac""",
     )
     run = place.runner.run
-    assert (await run(1, httpd, "status", LIMIT)).outcome is Outcome.STOPPED
+    assert (await run(1, httpd, "status", LIMIT)).outcome is OperationOutcome.STOPPED
     started = await run(2, httpd, "start", LIMIT)
-    assert (started.op, started.outcome) == (2, Outcome.OK)
+    assert (started.op, started.outcome) == (2, OperationOutcome.OK)
     assert started.detail == f"{place.resource_d}/httpd start: Starting httpd: [ OK ]"
-    assert 0 < started.took_ns < LIMIT
-    assert (await run(3, httpd, "status", LIMIT)).outcome is Outcome.RUNNING
-    assert (await run(4, httpd, "stop", LIMIT)).outcome is Outcome.OK
-    assert (await run(5, httpd, "status", LIMIT)).outcome is Outcome.STOPPED
+    assert 0 < started.duration_ns < LIMIT
+    assert (await run(3, httpd, "status", LIMIT)).outcome is OperationOutcome.RUNNING
+    assert (await run(4, httpd, "stop", LIMIT)).outcome is OperationOutcome.OK
+    assert (await run(5, httpd, "status", LIMIT)).outcome is OperationOutcome.STOPPED
 
 
 async def test_resource_d_before_init_d_and_each_by_its_own_rules(place: Place) -> None:
@@ -55,14 +55,14 @@ async def test_resource_d_before_init_d_and_each_by_its_own_rules(place: Place) 
     both = place.script("httpd", body)
     place.script("httpd", "exit 0", "init.d")
     only = place.script("mysqld", body, "init.d")
-    assert (await place.runner.run(1, both, "status", LIMIT)).outcome is Outcome.RUNNING  # by its words
-    assert (await place.runner.run(2, only, "status", LIMIT)).outcome is Outcome.STOPPED  # by its exit code
+    assert (await place.runner.run(1, both, "status", LIMIT)).outcome is OperationOutcome.RUNNING  # by its words
+    assert (await place.runner.run(2, only, "status", LIMIT)).outcome is OperationOutcome.STOPPED  # by its exit code
 
 
 async def test_failure_carries_the_last_words(place: Place) -> None:
     bad = place.script("httpd", "echo line one; echo 'no port left' >&2; exit 9")
     done = await place.runner.run(1, bad, "start", LIMIT)
-    assert done.outcome is Outcome.FAILED
+    assert done.outcome is OperationOutcome.FAILED
     assert done.detail.startswith("line one | no port left (") and done.detail.endswith("exit code 9)")
 
 
@@ -70,14 +70,18 @@ async def test_a_script_that_ends_itself_is_told_how(place: Place) -> None:
     """As `killall httpd` does in a script called httpd. Told before: "exit code -15"."""
     bad = place.script("httpd", "[ $1 = start ] && echo starting; kill $$")
     told = {op: await place.runner.run(1, bad, op, LIMIT) for op in ("start", "stop", "status")}
-    assert [done.outcome for done in told.values()] == [Outcome.FAILED, Outcome.FAILED, Outcome.UNKNOWN]
+    assert [done.outcome for done in told.values()] == [
+        OperationOutcome.FAILED,
+        OperationOutcome.FAILED,
+        OperationOutcome.UNKNOWN,
+    ]
     assert all("143, SIGTERM" in done.detail and "killall" in done.detail for done in told.values())
     assert told["start"].detail.startswith("starting (") and "printed nothing" in told["stop"].detail
 
 
 async def test_a_status_that_says_nothing_and_fails_is_told_in_a_sentence(place: Place) -> None:
     done = await place.runner.run(1, place.script("httpd", "exit 4", "init.d"), "status", LIMIT)
-    assert done.outcome is Outcome.UNKNOWN and "status printed nothing, and its exit code 4 " in done.detail
+    assert done.outcome is OperationOutcome.UNKNOWN and "status printed nothing, and its exit code 4 " in done.detail
 
 
 async def test_a_password_that_a_script_prints_is_nowhere_to_be_read(place: Place) -> None:
@@ -90,7 +94,7 @@ async def test_a_password_that_a_script_prints_is_nowhere_to_be_read(place: Plac
 async def test_missing_script(place: Place) -> None:
     gone = Resource("httpd", "script", "httpd")
     outcomes = [(await place.runner.run(1, gone, op, LIMIT)).outcome for op in ("start", "stop", "status")]
-    assert outcomes == [Outcome.FAILED, Outcome.UNKNOWN, Outcome.UNREADY]
+    assert outcomes == [OperationOutcome.FAILED, OperationOutcome.UNKNOWN, OperationOutcome.NOT_READY]
 
 
 async def test_a_service_starts_although_nothing_can_be_kept_of_it(place: Place) -> None:
@@ -98,13 +102,13 @@ async def test_a_service_starts_although_nothing_can_be_kept_of_it(place: Place)
     httpd = place.script("httpd", "echo up")
     for folder in (place.output, place.folder / "scripts"):
         folder.rmdir()
-    assert (await place.runner.run(1, httpd, "start", LIMIT)).outcome is Outcome.OK
+    assert (await place.runner.run(1, httpd, "start", LIMIT)).outcome is OperationOutcome.OK
 
 
 async def test_timeout_is_unknown(place: Place) -> None:
     slow = place.script("httpd", "sleep 300")
     done = await place.runner.run(1, slow, "stop", SECOND // 5, group="web")
-    assert done.outcome is Outcome.UNKNOWN
+    assert done.outcome is OperationOutcome.UNKNOWN
     assert "killed after 0.2 s" in done.detail
     assert "`hbctl group edit web --care httpd:stop=SECONDS`" in done.detail, "a database recovers for minutes"
 
@@ -117,8 +121,8 @@ async def test_a_status_under_way_gives_way(place: Place, operation: str) -> Non
     asked = asyncio.create_task(place.runner.run(1, slow, "status", 3600 * SECOND))
     await async_until(asks.exists)
     done = await asyncio.wait_for(place.runner.run(2, slow, operation, LIMIT), 60)
-    assert done.outcome is Outcome.OK
-    assert (await asked).outcome is Outcome.UNKNOWN
+    assert done.outcome is OperationOutcome.OK
+    assert (await asked).outcome is OperationOutcome.UNKNOWN
 
 
 async def test_permission_to_start_is_looked_at_just_before(place: Place) -> None:
@@ -127,8 +131,8 @@ async def test_permission_to_start_is_looked_at_just_before(place: Place) -> Non
     begun = clock.now_ns()
     first = asyncio.create_task(place.runner.run(1, httpd, "start", LIMIT))
     second = asyncio.create_task(place.runner.run(2, httpd, "start", LIMIT, not_after_ns=begun + SECOND // 10))
-    assert (await first).outcome is Outcome.OK
-    assert (await second).outcome is Outcome.LATE  # its turn came 0.3 s later
+    assert (await first).outcome is OperationOutcome.OK
+    assert (await second).outcome is OperationOutcome.LATE  # its turn came 0.3 s later
     assert mark.read_text() == "x\n"
 
 
@@ -143,27 +147,27 @@ async def test_one_resource_in_order_different_ones_side_by_side(place: Place) -
         place.runner.run(2, first, "stop", LIMIT),
         *(place.runner.run(10 + n, other, "start", LIMIT) for n, other in enumerate(others)),
     )
-    assert {d.outcome for d in dones} == {Outcome.OK}
+    assert {d.outcome for d in dones} == {OperationOutcome.OK}
     assert log.read_text().splitlines() == ["one start begin", "one start end", "one stop begin", "one stop end"]
 
 
-async def asked(place: Place, vip: Resource, operation: str) -> Done:
-    (done,) = await place.runner.run_addresses([Run(7, "web", vip, operation, LIMIT)], {"web": None})
+async def asked(place: Place, vip: Resource, operation: str) -> OperationFinished:
+    (done,) = await place.runner.run_addresses([RunOperation(7, "web", vip, operation, LIMIT)], {"web": None})
     assert done.op == 7
     return done
 
 
 async def test_an_address_nobody_has_is_stopped_and_removing_it_is_fine(place: Place) -> None:
     vip = Resource("192.0.2.1", "address", "IPaddr", address=Address("192.0.2.1"))
-    status: Done = await asked(place, vip, "status")
-    assert (status.outcome, status.detail) == (Outcome.STOPPED, "192.0.2.1 is not on this node")
-    assert (await asked(place, vip, "stop")).outcome is Outcome.OK
+    status: OperationFinished = await asked(place, vip, "status")
+    assert (status.outcome, status.detail) == (OperationOutcome.STOPPED, "192.0.2.1 is not on this node")
+    assert (await asked(place, vip, "stop")).outcome is OperationOutcome.OK
 
 
 async def test_address_without_a_place_is_refused_with_a_reason(place: Place) -> None:
     vip = Resource("ip", "address", "IPaddr", address=Address("192.0.2.1", 24, "nosuch7"))
     done = await asked(place, vip, "start")
-    assert done.outcome is Outcome.UNREADY, "the device may come, so it is no failure"
+    assert done.outcome is OperationOutcome.NOT_READY, "the device may come, so it is no failure"
     assert "no network device nosuch7" in done.detail
 
 
@@ -200,12 +204,12 @@ esac""",
     for number, operation in enumerate(("start", "status", "stop")):
         await run(number, httpd, operation, LIMIT, group="web")
     start, status, stop = outputs.of("web", "httpd")
-    assert (start.operation, start.outcome, start.code) == ("start", Outcome.FAILED, 7)
+    assert (start.operation, start.outcome, start.code) == ("start", OperationOutcome.FAILED, 7)
     lines = start.text.splitlines()
     assert lines[-2:] == ["20000", "port 80 is taken"] and len(lines) > 10_000
     assert 64_000 < len(start.raw) <= 65_536 and len(start.said) < 500
     assert (status.operation, status.text) == ("status", "running")
-    assert (stop.outcome, stop.code, stop.text) == (Outcome.OK, 0, "red\n\nend")
+    assert (stop.outcome, stop.code, stop.text) == (OperationOutcome.OK, 0, "red\n\nend")
     assert begun <= stop.ended_s <= time.time() and 0 < stop.took_ns < LIMIT
     await run(9, place.script("httpd", "exit 0"), "start", LIMIT, group="web")
     assert [o.text for o in outputs.of("web", "httpd", "start")] == [""]
@@ -215,7 +219,7 @@ esac""",
 def test_outputs_are_bounded_and_the_oldest_go_first() -> None:
     outputs = Outputs(room=300_000)
     for number in range(10):
-        one = Output("web", f"r{number}", "start", Outcome.OK, 0, "", 0.0, 0, raw_of("\N{EURO SIGN}" * 30_000))
+        one = Output("web", f"r{number}", "start", OperationOutcome.OK, 0, "", 0.0, 0, raw_of("\N{EURO SIGN}" * 30_000))
         outputs.put(one)
         outputs.put(one)
     assert [n for n in range(10) if outputs.of("web", f"r{n}")] == [6, 7, 8, 9]

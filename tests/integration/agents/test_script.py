@@ -15,7 +15,7 @@ from hbcore.agents import output
 from hbcore.agents.exit_status import Kind
 from hbcore.agents.script import Result, Run, environment
 from hbcore.model.config import SECOND
-from hbcore.model.events import Outcome
+from hbcore.model.events import OperationOutcome
 from tests.support.wait import async_until, later
 
 ENV = environment("node1.xiaofei.com", Path("/etc/ha.d"), {"logfile": "/var/log/ha-log", "debugfile": None})
@@ -65,7 +65,7 @@ def alive(pid: int) -> bool:
 
 async def test_operation_comes_last_after_the_arguments(scripts: Scripts) -> None:
     result = await scripts.run('echo "$#:$1:$2:$3"', "start", args=("/dev/sdb1", "a b"))
-    assert (result.outcome, result.code, result.output) == (Outcome.OK, 0, "3:/dev/sdb1:a b:start")
+    assert (result.outcome, result.code, result.output) == (OperationOutcome.OK, 0, "3:/dev/sdb1:a b:start")
 
 
 async def test_environment_is_heartbeats_and_nothing_of_ours(scripts: Scripts, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -82,19 +82,19 @@ async def test_environment_is_heartbeats_and_nothing_of_ours(scripts: Scripts, m
 
 async def test_status_is_read_from_stdout_only(scripts: Scripts) -> None:
     result = await scripts.run("echo 'not running'; echo 'OK, I am running' >&2; exit 0")
-    assert result.outcome is Outcome.STOPPED
+    assert result.outcome is OperationOutcome.STOPPED
     assert "I am running" in result.output  # yet a person sees both
 
 
 async def test_the_two_classes_read_the_same_answer_differently(scripts: Scripts) -> None:
     body = "echo running; exit 3"
-    assert (await scripts.run(body, kind=Kind.HEARTBEAT)).outcome is Outcome.RUNNING
-    assert (await scripts.run(body, kind=Kind.LSB)).outcome is Outcome.STOPPED
+    assert (await scripts.run(body, kind=Kind.HEARTBEAT)).outcome is OperationOutcome.RUNNING
+    assert (await scripts.run(body, kind=Kind.LSB)).outcome is OperationOutcome.STOPPED
 
 
 async def test_start_that_fails(scripts: Scripts) -> None:
     result = await scripts.run("echo 'port 80 is taken' >&2; exit 7", "start")
-    assert (result.outcome, result.code, result.output) == (Outcome.FAILED, 7, "port 80 is taken")
+    assert (result.outcome, result.code, result.output) == (OperationOutcome.FAILED, 7, "port 80 is taken")
 
 
 async def test_timeout_kills_the_whole_group_and_is_unknown(scripts: Scripts) -> None:
@@ -103,7 +103,12 @@ async def test_timeout_kills_the_whole_group_and_is_unknown(scripts: Scripts) ->
     await async_until(lambda: len(scripts.pids()) == 2)
     later(60)
     result = await running
-    assert (result.outcome, result.code, result.why, result.output) == (Outcome.UNKNOWN, None, "timeout", "begun")
+    assert (result.outcome, result.code, result.why, result.output) == (
+        OperationOutcome.UNKNOWN,
+        None,
+        "timeout",
+        "begun",
+    )
     assert result.took_ns >= 60 * SECOND
     child, own = scripts.pids()
     assert not alive(own)
@@ -123,7 +128,7 @@ async def test_what_a_script_gave_a_process_group_of_its_own_is_killed_with_it(s
 async def test_what_is_left_running_fills_no_memory(scripts: Scripts) -> None:
     """A status that leaves something behind which goes on to write."""
     body = f"(sleep 0.3; head -c 9000000 /dev/zero 2>/dev/null; echo $? > {scripts.folder}/wrote) & echo running"
-    assert (await scripts.run(body)).outcome is Outcome.RUNNING
+    assert (await scripts.run(body)).outcome is OperationOutcome.RUNNING
     wrote = scripts.folder / "wrote"
     await async_until(lambda: wrote.exists() and wrote.read_text())
     assert wrote.read_text() != "0\n"
@@ -131,7 +136,7 @@ async def test_what_is_left_running_fills_no_memory(scripts: Scripts) -> None:
 
 async def test_status_that_hangs_is_unknown_although_it_said_stopped(scripts: Scripts) -> None:
     result = await scripts.run("echo 'not running'; sleep 300", timeout_ns=SECOND // 5)
-    assert (result.outcome, result.why) == (Outcome.UNKNOWN, "timeout")
+    assert (result.outcome, result.why) == (OperationOutcome.UNKNOWN, "timeout")
 
 
 async def test_a_script_that_ignores_sigterm_is_killed_too(scripts: Scripts) -> None:
@@ -145,7 +150,7 @@ async def test_kill(scripts: Scripts) -> None:
     await asyncio.sleep(0)  # it has begun
     one.kill()
     result = await running
-    assert (result.outcome, result.why) == (Outcome.UNKNOWN, "killed")
+    assert (result.outcome, result.why) == (OperationOutcome.UNKNOWN, "killed")
 
 
 async def test_cancelled_run_leaves_no_process(scripts: Scripts) -> None:
@@ -164,20 +169,22 @@ async def test_a_service_left_behind_does_not_hold_us_up_and_may_go_on_talking(s
         f"(while :; do echo still here; echo and here >&2; sleep 0.05; done) & echo $! >> {scripts.folder}/pids\n"
         "echo started; exit 0"
     )
-    assert (await scripts.run(body, "start")).outcome is Outcome.OK, "though it never ends"
+    assert (await scripts.run(body, "start")).outcome is OperationOutcome.OK, "though it never ends"
     kept = output.path_for(scripts.folder, "httpd")
     size = kept.stat().st_size
     await async_until(lambda: kept.stat().st_size > size)
     assert alive(scripts.pids()[0])
-    assert (await scripts.run("echo running")).outcome is Outcome.RUNNING  # and its words are not those of a status
-    assert (await scripts.run("echo 'not running'")).outcome is Outcome.STOPPED
+    assert (
+        await scripts.run("echo running")
+    ).outcome is OperationOutcome.RUNNING  # and its words are not those of a status
+    assert (await scripts.run("echo 'not running'")).outcome is OperationOutcome.STOPPED
 
 
 async def test_output_is_bounded_while_it_runs(scripts: Scripts) -> None:
     kept = output.path_for(scripts.folder, "httpd")
     result = await scripts.run("yes 0123456789 & echo $! >> pids; sleep 0.5; kill $!; wait; echo end; exit 1".replace(
         "pids", f"{scripts.folder}/pids"), "start")  # fmt: skip
-    assert result.outcome is Outcome.FAILED
+    assert result.outcome is OperationOutcome.FAILED
     assert len(result.output) <= output.TAIL
     assert result.output.endswith("end")
     await asyncio.sleep(0.05)
@@ -199,7 +206,7 @@ async def test_control_characters_never_reach_a_person(scripts: Scripts) -> None
 
 async def test_a_script_without_a_first_line_is_a_shell_script(scripts: Scripts) -> None:
     result = await scripts.run('echo "hello $1"', "start", first="")
-    assert (result.outcome, result.output) == (Outcome.OK, "hello start")
+    assert (result.outcome, result.output) == (OperationOutcome.OK, "hello start")
 
 
 @pytest.mark.parametrize(
@@ -213,7 +220,11 @@ async def test_a_script_that_cannot_run(scripts: Scripts, first: str, mode: int,
         result = await Run(path, Kind.HEARTBEAT, (), operation, ENV).result(SECOND)
         assert result.why == why
         outcomes[operation] = result.outcome
-    assert outcomes == {"start": Outcome.FAILED, "stop": Outcome.UNKNOWN, "status": Outcome.UNKNOWN}
+    assert outcomes == {
+        "start": OperationOutcome.FAILED,
+        "stop": OperationOutcome.UNKNOWN,
+        "status": OperationOutcome.UNKNOWN,
+    }
 
 
 async def test_side_by_side(scripts: Scripts) -> None:
@@ -221,7 +232,7 @@ async def test_side_by_side(scripts: Scripts) -> None:
     there = scripts.folder / "there"
     path = scripts.write(f"echo >>{there}; while [ $(wc -l <{there}) -lt 6 ]; do sleep 0.02; done; echo running")
     runs = [Run(path, Kind.HEARTBEAT, (), "status", ENV).result(60 * SECOND) for _ in range(6)]
-    assert {r.outcome for r in await asyncio.gather(*runs)} == {Outcome.RUNNING}
+    assert {r.outcome for r in await asyncio.gather(*runs)} == {OperationOutcome.RUNNING}
 
 
 async def test_no_descriptor_and_no_zombie_is_left(scripts: Scripts) -> None:

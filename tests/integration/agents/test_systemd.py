@@ -11,7 +11,7 @@ from dbus_fast import Message
 from dbus_fast.aio import MessageBus
 
 from hbcore.agents.systemd import BUS, DROP_IN, PATH, SERVICE, Systemd
-from hbcore.model.events import Outcome
+from hbcore.model.events import OperationOutcome
 from tests.support.agents.fake_systemd import UNIT, StandIn, address, job_removed, there, units
 
 __all__ = ["address", "there", "units"]  # fixtures
@@ -22,27 +22,27 @@ pytestmark = pytest.mark.needs("dbus-daemon")
 @pytest.mark.parametrize("early", [False, True])
 async def test_a_unit_from_start_to_stop(units: Systemd, there: StandIn, early: bool) -> None:
     there.early = early
-    assert (await units.run(UNIT, "status", 5))[0] is Outcome.STOPPED
+    assert (await units.run(UNIT, "status", 5))[0] is OperationOutcome.STOPPED
     assert await units.run(UNIT, "start", 5) == (
-        Outcome.OK, "unit-job", {"unit": UNIT, "operation": "start", "result": "done"},
+        OperationOutcome.OK, "unit-job", {"unit": UNIT, "operation": "start", "result": "done"},
     )  # fmt: skip
-    assert (await units.run(UNIT, "status", 5))[0] is Outcome.RUNNING
-    assert (await units.run(UNIT, "stop", 5))[0] is Outcome.OK
-    assert (await units.run(UNIT, "status", 5))[0] is Outcome.STOPPED
+    assert (await units.run(UNIT, "status", 5))[0] is OperationOutcome.RUNNING
+    assert (await units.run(UNIT, "stop", 5))[0] is OperationOutcome.OK
+    assert (await units.run(UNIT, "status", 5))[0] is OperationOutcome.STOPPED
 
 
 @pytest.mark.parametrize("result", ["failed", "dependency", "canceled", "timeout", "skipped"])
 async def test_a_job_that_does_not_end_well_has_failed(units: Systemd, there: StandIn, result: str) -> None:
     there.ends = result
     outcome, _, args = await units.run(UNIT, "start", 5)
-    assert outcome is Outcome.FAILED and args["result"] == result
+    assert outcome is OperationOutcome.FAILED and args["result"] == result
 
 
 async def test_a_job_that_does_not_end_is_unknown(units: Systemd, there: StandIn) -> None:
     there.ends = ""
     for operation in ("start", "stop"):
         outcome, code, args = await units.run(UNIT, operation, 0.2)
-        assert (outcome, code, args["seconds"]) == (Outcome.UNKNOWN, "unit-timeout", "0.2")
+        assert (outcome, code, args["seconds"]) == (OperationOutcome.UNKNOWN, "unit-timeout", "0.2")
 
 
 async def test_the_end_of_a_job_that_another_user_of_the_bus_tells_is_not_believed(
@@ -62,11 +62,11 @@ async def test_the_end_of_a_job_that_another_user_of_the_bus_tells_is_not_believ
             forged.destination = name
             await forger.send(forged)
     await forger.introspect(BUS, where)  # the bus has passed them on
-    assert (await units.run(UNIT, "status", 5))[0] is Outcome.RUNNING  # and they were read before this answer
+    assert (await units.run(UNIT, "status", 5))[0] is OperationOutcome.RUNNING  # and they were read before this answer
     assert not stop.done()
     there.tell(f"{PATH}/job/1", "canceled")
     outcome, _, args = await stop
-    assert (outcome, args["result"]) == (Outcome.FAILED, "canceled")
+    assert (outcome, args["result"]) == (OperationOutcome.FAILED, "canceled")
     forger.disconnect()
 
 
@@ -81,14 +81,16 @@ async def test_a_systemd_that_executed_itself_anew_is_believed_under_its_new_nam
     await there.leave()
     await bus.request_name(SERVICE)
     successor.tell(f"{PATH}/job/1", "done")
-    assert (await stop)[0] is Outcome.OK
-    assert (await units.run(UNIT, "start", 5))[0] is Outcome.OK
+    assert (await stop)[0] is OperationOutcome.OK
+    assert (await units.run(UNIT, "start", 5))[0] is OperationOutcome.OK
     bus.disconnect()
 
 
-@pytest.mark.parametrize(("state", "outcome"), [("active", Outcome.FAILED), ("activating", Outcome.UNKNOWN)])
+@pytest.mark.parametrize(
+    ("state", "outcome"), [("active", OperationOutcome.FAILED), ("activating", OperationOutcome.UNKNOWN)]
+)
 async def test_a_unit_that_runs_again_after_its_stop_is_not_stopped(
-    units: Systemd, there: StandIn, state: str, outcome: Outcome
+    units: Systemd, there: StandIn, state: str, outcome: OperationOutcome
 ) -> None:
     """Its socket, its timer or another user started it."""
     there.again = state
@@ -98,16 +100,16 @@ async def test_a_unit_that_runs_again_after_its_stop_is_not_stopped(
 @pytest.mark.parametrize(
     ("state", "outcome"),
     [
-        ("active", Outcome.RUNNING),
-        ("reloading", Outcome.RUNNING),
-        ("inactive", Outcome.STOPPED),
-        ("failed", Outcome.STOPPED),
-        ("activating", Outcome.UNKNOWN),
-        ("deactivating", Outcome.UNKNOWN),
+        ("active", OperationOutcome.RUNNING),
+        ("reloading", OperationOutcome.RUNNING),
+        ("inactive", OperationOutcome.STOPPED),
+        ("failed", OperationOutcome.STOPPED),
+        ("activating", OperationOutcome.UNKNOWN),
+        ("deactivating", OperationOutcome.UNKNOWN),
     ],
 )
 async def test_what_is_between_two_states_is_not_known(
-    units: Systemd, there: StandIn, state: str, outcome: Outcome
+    units: Systemd, there: StandIn, state: str, outcome: OperationOutcome
 ) -> None:
     there.state = state
     assert (await units.run(UNIT, "status", 5))[0] is outcome
@@ -129,14 +131,14 @@ async def test_what_a_unit_leaves_running_on_purpose_keeps_it_not_from_being_sto
 ) -> None:
     """KillMode=process: sessions of sshd, virtual machines."""
     there.processes = [os.getpid(), 2**22]
-    assert (await units.run(UNIT, "status", 5))[0] is Outcome.STOPPED
-    assert [(await units.run(UNIT, operation, 5))[0] for operation in ("start", "stop")] == [Outcome.OK] * 2
+    assert (await units.run(UNIT, "status", 5))[0] is OperationOutcome.STOPPED
+    assert [(await units.run(UNIT, operation, 5))[0] for operation in ("start", "stop")] == [OperationOutcome.OK] * 2
 
 
 async def test_what_systemd_refuses_is_told_in_its_words(units: Systemd) -> None:
     outcome, code, args = await units.run("no.service", "start", 5)
-    assert (outcome, code, args["why"]) == (Outcome.FAILED, "unit-refused", "Unit no.service not found.")
-    assert (await units.run("no.service", "stop", 5))[0] is Outcome.UNKNOWN
+    assert (outcome, code, args["why"]) == (OperationOutcome.FAILED, "unit-refused", "Unit no.service not found.")
+    assert (await units.run("no.service", "stop", 5))[0] is OperationOutcome.UNKNOWN
 
 
 async def test_a_unit_becomes_ours_once(units: Systemd, there: StandIn, tmp_path: Path) -> None:
@@ -151,12 +153,12 @@ async def test_a_unit_becomes_ours_once(units: Systemd, there: StandIn, tmp_path
 
 async def test_without_a_bus_nothing_is_known_and_with_it_again_all_is_well(tmp_path: Path, address: str) -> None:
     lost = Systemd(f"unix:path={tmp_path}/nowhere", tmp_path)
-    assert (await lost.run(UNIT, "status", 5))[:2] == (Outcome.UNKNOWN, "systemd-unreachable")
-    assert (await lost.run(UNIT, "start", 5))[0] is Outcome.FAILED
+    assert (await lost.run(UNIT, "status", 5))[:2] == (OperationOutcome.UNKNOWN, "systemd-unreachable")
+    assert (await lost.run(UNIT, "start", 5))[0] is OperationOutcome.FAILED
 
 
 async def test_a_bus_that_was_restarted_is_found_again(units: Systemd, there: StandIn) -> None:
     await units.run(UNIT, "status", 5)
     assert units._bus is not None
     units._bus.disconnect()
-    assert (await units.run(UNIT, "start", 5))[0] is Outcome.OK
+    assert (await units.run(UNIT, "start", 5))[0] is OperationOutcome.OK

@@ -19,7 +19,7 @@ from msgspec.structs import replace
 from hbcore.agents.systemd import Systemd
 from hbcore.host.netlink.client import Netlink
 from hbcore.model.config import SECOND
-from hbcore.model.events import Outcome
+from hbcore.model.events import OperationOutcome
 from tests.support.agents.fake_systemd import UNIT, StandIn, address, there, units
 from tests.support.agents.runner import Place
 from tests.support.cluster.harness import Cluster
@@ -95,36 +95,42 @@ async def test_what_hangs_in_the_kernel_is_unknown_until_it_ends(
         "web", f'echo "$*" >>{calls}\ncase "$1" in stop) {WRITES[how].format(disk=disk)};; status) echo stopped;; esac'
     )
     ask = place.runner.run
-    assert (await ask(1, web, "status", LIMIT)).outcome is Outcome.STOPPED
+    assert (await ask(1, web, "status", LIMIT)).outcome is OperationOutcome.STOPPED
     run("fsfreeze", "-f", str(disk))
     try:
         stop = await ask(2, web, "stop", 3 * SECOND // 2)  # on a busy machine it takes a while to get there
-        assert stop.outcome is Outcome.UNKNOWN and "hangs in the kernel" in stop.detail
+        assert stop.outcome is OperationOutcome.UNKNOWN and "hangs in the kernel" in stop.detail
         pids = [int(word) for word in stop.detail.replace(",", " ").split() if word.isdigit()]
         assert pids and states(pids) == {"D"}
         called = calls.read_text()
         for number, (operation, outcome) in enumerate(
-            [("status", Outcome.UNKNOWN), ("start", Outcome.FAILED), ("stop", Outcome.UNKNOWN)]
+            [
+                ("status", OperationOutcome.UNKNOWN),
+                ("start", OperationOutcome.FAILED),
+                ("stop", OperationOutcome.UNKNOWN),
+            ]
         ):
             done = await ask(3 + number, web, operation, LIMIT)
             assert done.outcome is outcome and f"process {pids[0]} of its last stop hangs" in done.detail
-            assert done.took_ns < LIMIT // 2, "nobody waited for it"
+            assert done.duration_ns < LIMIT // 2, "nobody waited for it"
         assert calls.read_text() == called, "nothing was begun beside it"
         other = replace(web, args=("other",))
-        assert (await ask(6, other, "start", LIMIT)).outcome is Outcome.OK, "another service is not held up"
+        assert (await ask(6, other, "start", LIMIT)).outcome is OperationOutcome.OK, "another service is not held up"
 
         again = place.again()
         assert again.end_orphans() == 1
-        assert (await again.run(1, web, "status", LIMIT)).outcome is Outcome.UNKNOWN, "the next daemon knows, too"
+        assert (await again.run(1, web, "status", LIMIT)).outcome is OperationOutcome.UNKNOWN, (
+            "the next daemon knows, too"
+        )
     finally:
         thaw(disk)
     for _ in range(600):
-        if (done := await ask(7, web, "status", LIMIT)).outcome is not Outcome.UNKNOWN:
+        if (done := await ask(7, web, "status", LIMIT)).outcome is not OperationOutcome.UNKNOWN:
             break
         await asyncio.sleep(0.05)
-    assert done.outcome is Outcome.STOPPED
-    assert (await again.run(2, web, "status", LIMIT)).outcome is Outcome.STOPPED
-    assert (await ask(9, web, "stop", LIMIT)).outcome is Outcome.OK and (disk / "file").exists()
+    assert done.outcome is OperationOutcome.STOPPED
+    assert (await again.run(2, web, "status", LIMIT)).outcome is OperationOutcome.STOPPED
+    assert (await ask(9, web, "stop", LIMIT)).outcome is OperationOutcome.OK and (disk / "file").exists()
 
 
 @pytest.mark.needs("dbus-daemon")
@@ -140,14 +146,16 @@ async def test_a_unit_that_systemd_gave_up_is_unknown_while_a_process_of_it_hang
             until(lambda: states([process.pid]) == {"D"})
             there.processes = [os.getpid(), process.pid]
             for operation, outcome in (
-                ("status", Outcome.UNKNOWN), ("start", Outcome.FAILED), ("stop", Outcome.UNKNOWN)
-            ):  # fmt: skip
+                ("status", OperationOutcome.UNKNOWN),
+                ("start", OperationOutcome.FAILED),
+                ("stop", OperationOutcome.UNKNOWN),
+            ):
                 assert await units.run(UNIT, operation, 5) == (
                     outcome, "unit-hangs", {"unit": UNIT, "pids": str(process.pid)},
                 )  # fmt: skip
         finally:
             thaw(disk)
-    assert (await units.run(UNIT, "status", 5))[0] is Outcome.STOPPED
+    assert (await units.run(UNIT, "status", 5))[0] is OperationOutcome.STOPPED
 
 
 @pytest.mark.slow

@@ -18,8 +18,8 @@ from hbcore.alerts.dispatcher import Alerts, Kept
 from hbcore.alerts.incidents import CALM_S, TAKEN, TURN_S
 from hbcore.api.schema import Acknowledged, Alarm, Event, Status
 from hbcore.config.parsers import hbcore_yaml
-from hbcore.model.config import AlertTarget, Severity, Where
-from hbcore.model.effects import Note
+from hbcore.model.config import AlertTarget, Severity, SourceLocation
+from hbcore.model.effects import LogEvent
 from tests.support.daemon.incidents import Watch
 from tests.support.lvs.servers import reserved
 from tests.support.processes.alert_receiver import Letterbox, letters
@@ -195,7 +195,7 @@ def test_many_messages_become_one() -> None:
 def test_each_mistake_has_its_line(line: str, code: str) -> None:
     said, problems = hbcore_yaml.parse(f"schema: 1\nalerts:\n  {line}\n")
     assert [one.code for one in problems] == ([code] if code else []) and len(said.alerts) == (not code)
-    assert all(one.where.line in (2, 3) and one.severity is Severity.ERROR for one in problems)
+    assert all(one.location.line in (2, 3) and one.severity is Severity.ERROR for one in problems)
     assert "hushhush" not in repr(problems)
 
 
@@ -225,10 +225,12 @@ def secret(tmp_path: Path) -> Iterator[Path]:
 async def test_what_could_not_be_sent_comes_later_and_says_so_also_after_a_restart(
     tmp_path: Path, secret: Path, port: int, hurry: None
 ) -> None:
-    box, notes = Letterbox(tmp_path / "letters"), list[Note]()
+    box, notes = Letterbox(tmp_path / "letters"), list[LogEvent]()
     servers = [await asyncio.start_server(box._hook, "127.0.0.1", 0)]
     hook = servers[0].sockets[0].getsockname()[1]
-    target = AlertTarget(f"mailto://127.0.0.1:{port}/ops@example.com?from=cluster@example.com", Where("hbcore.yaml", 4))
+    target = AlertTarget(
+        f"mailto://127.0.0.1:{port}/ops@example.com?from=cluster@example.com", SourceLocation("hbcore.yaml", 4)
+    )
     secret.write_text(f"http://me:wordofsecrecy@127.0.0.1:{hook}/hook\n")  # noqa: ASYNC240
 
     def daemon() -> Alerts:
@@ -259,7 +261,7 @@ async def test_what_could_not_be_sent_comes_later_and_says_so_also_after_a_resta
 
 
 async def test_what_another_node_told_is_not_told_again(tmp_path: Path, hurry: None) -> None:
-    notes = list[Note]()
+    notes = list[LogEvent]()
     one = Alerts(
         (AlertTarget("http://127.0.0.1:9/hook"),), tmp_path / "alerts.json", status=lambda: status(GONE, LOST),
         generation=lambda: 1, standby=lambda _: False, note=notes.append,
@@ -277,12 +279,12 @@ async def test_what_another_node_told_is_not_told_again(tmp_path: Path, hurry: N
 def test_a_file_of_secrets_that_others_may_read_is_not_used(secret: Path) -> None:
     secret.write_text("slack://T1JJ3T3L2/A1BRTD4JD/TIiajkdnlazkcOXrIdevi7FQ\nnosuch://x\n")
     secret.chmod(0o644)
-    targets = (AlertTarget(str(secret), Where("hbcore.yaml", 3)),)
+    targets = (AlertTarget(str(secret), SourceLocation("hbcore.yaml", 3)),)
     (told,) = delivery.problems(targets)
-    assert told.where.line == 3 and "chmod 600" in str(told)
+    assert told.location.line == 3 and "chmod 600" in str(told)
     secret.chmod(0o600)
     (told,) = delivery.problems(targets)
-    assert told.where == Where(str(secret), 2)
+    assert told.location == SourceLocation(str(secret), 2)
     found = delivery.deliver(Errand((AlertTarget("slack://T1JJ3T3L2/A1BRTD4JD/TIiajkdnlazkcOXrIdevi7FQ"),), ()))
     assert "TIiajkdnlazkcOXrIdevi7FQ" not in str(found)
 

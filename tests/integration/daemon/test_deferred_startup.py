@@ -16,15 +16,15 @@ from hbcore.daemon.monitors.host_facts import missing
 from hbcore.daemon.state_writer import Disk
 from hbcore.host.storage import node_state
 from hbcore.links.sockets import LinkError
-from hbcore.model.config import Address, GroupDef, Link, Media, Resource
-from hbcore.model.effects import Stored
+from hbcore.model.config import Address, GroupDef, LinkConfig, Media, Resource
+from hbcore.model.effects import StoredState
 from tests.support.engine.two_nodes import config
 from tests.support.net.netns import in_namespace
 
 LINKS = (
-    Link("eth0", Media.MCAST, "eth0", "225.0.0.1", 694),
-    Link("br7", Media.BCAST, "br7", "", 694),
-    Link("/dev/ttyS0", Media.SERIAL, "/dev/ttyS0", "", 0, baud=19200),
+    LinkConfig("eth0", Media.MCAST, "eth0", "225.0.0.1", 694),
+    LinkConfig("br7", Media.BCAST, "br7", "", 694),
+    LinkConfig("/dev/ttyS0", Media.SERIAL, "/dev/ttyS0", "", 0, baud=19200),
 )
 
 
@@ -51,8 +51,8 @@ async def test_what_the_disk_refuses_is_written_as_soon_as_it_takes_it(tmp_path:
     disk = Disk(place / "hbcore", 7, tell)
     watching = asyncio.create_task(disk.watch(0.02))
     assert await asyncio.wait_for(told.get(), 60) == "persist-failed" and "Not a directory" in disk.error
-    assert await disk.save(Stored(peer_bases=("10.0.0.1",))) == disk.error
-    newest = Stored(peer_bases=("10.0.0.2",))
+    assert await disk.save(StoredState(peer_base_ips=("10.0.0.1",))) == disk.error
+    newest = StoredState(peer_base_ips=("10.0.0.2",))
     await disk.save(newest)
     place.unlink()
     place.mkdir()
@@ -66,13 +66,13 @@ async def test_what_the_disk_refuses_is_written_as_soon_as_it_takes_it(tmp_path:
 def test_a_disk_that_takes_nothing_is_no_reason_not_to_start() -> None:
     """/proc refuses new folders, whoever asks."""
     assert node_state.next_incarnation(Path("/proc/hbcore"), 1000) == (1000, None)
-    assert node_state.load(Path("/proc/hbcore"), 1000) == (Stored(), None)
+    assert node_state.load(Path("/proc/hbcore"), 1000) == (StoredState(), None)
 
 
 @in_namespace
 def test_a_port_is_waited_for_unless_another_cluster_manager_has_it() -> None:
     name, hbcored.RIVAL_S = Path("/proc/self/comm"), 0.1
-    wanted = replace(config(), links=(Link("lo", Media.UCAST, "lo", "127.0.0.1", 694),))
+    wanted = replace(config(), links=(LinkConfig("lo", Media.UCAST, "lo", "127.0.0.1", 694),))
     with contextlib.closing(socket.socket(socket.AF_INET, socket.SOCK_DGRAM)) as other:
         other.bind(("", 694))
         name.write_text("rpc.statd")

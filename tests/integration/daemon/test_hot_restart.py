@@ -11,10 +11,10 @@ from msgspec.structs import replace
 from hbcore.daemon.hot_restart import TOGETHER_NS, HandOver
 from hbcore.daemon.state_writer import Disk
 from hbcore.engine.engine import Engine
-from hbcore.engine.groups.resource_state import Res
+from hbcore.engine.groups.resource_state import ResourcePhase
 from hbcore.ipc.protocol import Retire
 from hbcore.model.config import SECOND
-from hbcore.model.effects import Note, Stored
+from hbcore.model.effects import LogEvent, StoredState
 from hbcore.model.heartbeat import NodeReport
 from tests.support.engine.two_nodes import NAMES, config
 
@@ -26,10 +26,10 @@ class Old:
     """The daemon that is to end, as far as it answers; the service of its group runs."""
 
     def __init__(self, folder: Path) -> None:
-        self.notes: list[Note] = []
-        self.engine = Engine(config(), NAMES[0], Stored(), 0)
-        for member in self.engine.world.groups["web"].sequence.resources:
-            member.state = Res.STARTED
+        self.notes: list[LogEvent] = []
+        self.engine = Engine(config(), NAMES[0], StoredState(), 0)
+        for member in self.engine.state.groups["web"].lifecycle.resources:
+            member.state = ResourcePhase.STARTED
         self.disk = Disk(folder, 1, lambda *_: None)
         self.hand_over = HandOver(self.engine, self.disk, self.notes.append)
 
@@ -66,18 +66,18 @@ async def test_what_runs_and_is_gone_from_its_files_keeps_this_one(old: Old) -> 
 
 
 async def test_one_with_another_list_waits_for_the_other_node_and_not_for_ever(old: Old) -> None:
-    world, agreeing = old.engine.world, replace(config(), majority=True)
+    state, agreeing = old.engine.state, replace(config(), majority=True)
     wanted = Retire(agreeing.groups, 9, agreeing.voters, agreeing.digest())
-    world.peer.heard_ns = now = 9 * SECOND
-    world.peer.two_way_since_ns, world.peer.report = 1, NodeReport(config=world.files.digest)
+    state.peer.heard_ns = now = 9 * SECOND
+    state.peer.two_way_since_ns, state.peer.report = 1, NodeReport(config_digest=state.config_sync.digest)
     old.hand_over.wanted = wanted
     assert (old.hand_over.due(now), old.hand_over.ready_digest) == (None, agreeing.digest())
-    world.peer.heard_ns = late = now + TOGETHER_NS + 1
+    state.peer.heard_ns = late = now + TOGETHER_NS + 1
     due = old.hand_over.due(late)
     assert due is not None and due[1] is not None and due[1].code == "successor-late"
     assert await old.hand_over.agreed(*due[:1], lambda: 0, due[1]) is False
     assert (old.hand_over.ready_digest, old.notes[-1].code) == (0, "successor-late")
     old.hand_over.wanted = wanted
     assert old.hand_over.due(late) is None
-    world.peer.report = NodeReport(config=agreeing.digest())
+    state.peer.report = NodeReport(config_digest=agreeing.digest())
     assert old.hand_over.due(late) == (wanted, None)

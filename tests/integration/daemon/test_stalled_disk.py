@@ -15,7 +15,7 @@ from pathlib import Path
 from hbcore.config.load import load
 from hbcore.daemon.event_log import Journal
 from hbcore.host.process import async_writer
-from hbcore.model.effects import Note
+from hbcore.model.effects import LogEvent
 from hbcore.pulse.loop import Found, Pulse, Start
 from tests.support.daemon.real_node import UP_S, prepared, running
 from tests.support.net.netns import in_namespace
@@ -28,7 +28,7 @@ def test_a_log_that_takes_nothing_does_not_hold_up_its_writer(tmp_path: Path) ->
     os.mkfifo(log)
     journal = Journal("node1", str(log), lambda event: None)
     for _ in range(3):
-        journal.write(Note("leaving"))
+        journal.write(LogEvent("leaving"))
     assert len(journal.events) == 3
     with log.open("rb") as reader:
         assert sum(b": leaving: " in reader.readline() for _ in range(3)) == 3

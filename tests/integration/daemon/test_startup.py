@@ -20,9 +20,9 @@ from hbcore.host import clock
 from hbcore.host.process import async_writer
 from hbcore.ipc import protocol
 from hbcore.model.config import MS, SECOND, ClusterConfig, GroupDef, Resource, Timing
-from hbcore.model.effects import Say
-from hbcore.model.events import Heard
-from hbcore.model.heartbeat import MAX_GROUPS, Beat, Frame, NodeReport
+from hbcore.model.effects import PublishReport
+from hbcore.model.events import HeartbeatReceived
+from hbcore.model.heartbeat import MAX_GROUPS, Heartbeat, HeartbeatHeader, NodeReport
 from tests.support.daemon.pulse_hello import hello
 from tests.support.engine.two_nodes import NAMES, config
 from tests.support.net.netns import in_namespace, ip
@@ -41,7 +41,7 @@ def first_words(cluster: ClusterConfig) -> NodeReport:
             while True:
                 assert select.select([end], [], [], 120)[0], "it says nothing"
                 for message in end.drain():
-                    if isinstance(message, Say):
+                    if isinstance(message, PublishReport):
                         return message.report
                 assert not end.closed, "it ended"
         finally:
@@ -55,7 +55,7 @@ def test_they_name_the_cards() -> None:
     ip("link add eth0 type veth peer name eth1")
     ip("addr add 192.168.100.1/24 dev eth0")
     ip("link set eth0 up")
-    assert [service.ip for service in first_words(config()).services] == ["192.168.100.1"]
+    assert [service.ip for service in first_words(config()).interfaces] == ["192.168.100.1"]
 
 
 @pytest.mark.system
@@ -72,7 +72,7 @@ def test_files_as_long_as_they_may_be_reach_it() -> None:
 def test_one_that_starts_slowly_calls_nobody_lost() -> None:
     """What pulse heard meanwhile waits in the pipe, and counts before anybody is judged."""
     ip("link add eth0 type veth peer name eth1")
-    beat = Beat(Frame(config().cluster_id, 1, 1, 0, 1, 9), NodeReport())
+    beat = Heartbeat(HeartbeatHeader(config().cluster_id, 1, 1, 0, 1, 9), NodeReport())
 
     async def lives_and_leaves(sock: socket.socket, pulse: protocol.Pipe, folder: str) -> None:
         now, deadtime = clock.now_ns(), 60 * SECOND  # after which it would rightly call it lost
@@ -80,7 +80,7 @@ def test_one_that_starts_slowly_calls_nobody_lost() -> None:
         words = replace(hello(cluster, folder), born_ns=now - deadtime, heard_ns=now - deadtime + 50 * MS)
         manager = Manager(sock, words, {"state": folder, "runtime": folder}, [])
         time.sleep(0.1)  # noqa: ASYNC251 -- the deadtime passes
-        pulse.send(Heard("eth0", clock.now_ns(), beat))
+        pulse.send(HeartbeatReceived("eth0", clock.now_ns(), beat))
         pulse.send(protocol.Asked("leave"))
         assert await asyncio.wait_for(manager.run(), 60) == 0
 

@@ -16,7 +16,7 @@ from hbcore.daemon.api.status import Extra, snapshot
 from hbcore.daemon.event_log import Journal
 from hbcore.history import quota, store
 from hbcore.history.store import Chronicle, read
-from hbcore.model.effects import Note
+from hbcore.model.effects import LogEvent
 from tests.support.daemon.real_node import UP_S, running
 from tests.support.engine.single_node import Lone, owner
 from tests.support.net.netns import in_namespace
@@ -105,16 +105,16 @@ async def test_after_a_boot_a_node_still_knows_what_happened_before(tmp_path: Pa
     before, lone = Daemon(tmp_path), owner()
     old = Journal("node2", None, before.chronicle.hear)
     before.look(status_of(lone))
-    old.write(Note("leaving", kind="node", about="node2"))
-    old.write(Note("start-failed", (("group", "vip"),), "error", about="vip"))
+    old.write(LogEvent("leaving", kind="node", about="node2"))
+    old.write(LogEvent("start-failed", (("group", "vip"),), "error", about="vip"))
     before.look(status_of(lone))
     now = Journal("node2", None, lambda event: None)  # the runtime folder is empty after a boot
-    now.write(Note("daemon-started", (("version", "1"),)))
+    now.write(LogEvent("daemon-started", (("version", "1"),)))
     now.remember(await before.chronicle.events())
     now.remember(await before.chronicle.events())
     told = now.since(None, 10, own=True)
     assert [event.code for event in told] == ["leaving", "start-failed", "daemon-started"]
-    now.write(Note("leaving"))
+    now.write(LogEvent("leaving"))
     assert now.events[-1].id == 3, "numbers grow"
     assert now.failures.keys() == {("node2", "vip")}
 

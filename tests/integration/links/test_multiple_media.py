@@ -6,7 +6,7 @@ import time
 from collections.abc import Iterable
 
 from hbcore.links.sockets import broadcast_of
-from hbcore.model.config import Link, Media
+from hbcore.model.config import LinkConfig, Media
 from tests.support.links.udp import (
     BCAST,
     BOTH,
@@ -32,7 +32,7 @@ def names(node: Node, count: int) -> list[str]:
     return sorted(d.link for d in arrived(node, count))
 
 
-def opened_both(a: Net, b: Net, links: Iterable[Link]) -> tuple[Node, Node]:
+def opened_both(a: Net, b: Net, links: Iterable[LinkConfig]) -> tuple[Node, Node]:
     lines = tuple(links)
     return opened(a, *lines), opened(b, *lines)
 
@@ -112,7 +112,7 @@ def test_every_kind_at_once_on_one_port() -> None:
         mcast6(),
         ucast6("fd00::1"),
         ucast6("fd00::2"),
-        Link("2", Media.BCAST, "eth1", "", PORT),
+        LinkConfig("2", Media.BCAST, "eth1", "", PORT),
     )
     node1, node2 = opened_both(a, b, lines)
     everywhere = ["2", "all", "eth0>10.0.0.1", "eth0>fd00::1", "eth0@225.100.0.1", f"eth0@{GROUP6}"]

@@ -7,17 +7,17 @@ from msgspec.structs import replace
 from hbcore.host import clock
 from hbcore.links.codec.envelope import encode
 from hbcore.links.link_set import Carriers
-from hbcore.model.config import ClusterConfig, Link, Media
-from hbcore.model.heartbeat import Beat, Frame, NodeReport
-from hbcore.model.keys import Key, Keyring, Method
+from hbcore.model.config import ClusterConfig, LinkConfig, Media
+from hbcore.model.heartbeat import Heartbeat, HeartbeatHeader, NodeReport
+from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 from tests.support.links.udp import shout
 from tests.support.net.netns import Net, in_namespace, two_nodes
 from tests.support.wait import until
 
-LINK = Link("eth0", Media.BCAST, "eth0", "", 694)
+LINK = LinkConfig("eth0", Media.BCAST, "eth0", "", 694)
 OURS = ClusterConfig("web", ("node1", "node2"), (LINK,), (), ())
 THEIRS = replace(OURS, cluster="mail")
-KEY, OTHER = (Key(1, Method.SHA256, secret * 32) for secret in (b"k", b"o"))
+KEY, OTHER = (AuthKey(1, AuthMethod.SHA256, secret * 32) for secret in (b"k", b"o"))
 
 
 def opened(net: Net) -> Carriers:
@@ -41,8 +41,8 @@ def test_each_reason_is_told_apart_and_names_its_source() -> None:
     a, b = two_nodes()
     node2 = opened(b)
 
-    def beat(config: ClusterConfig) -> Beat:
-        return Beat(Frame(config.cluster_id, 0, 1, 1, 1, 5), NodeReport())
+    def beat(config: ClusterConfig) -> Heartbeat:
+        return Heartbeat(HeartbeatHeader(config.cluster_id, 0, 1, 1, 1, 5), NodeReport())
 
     assert told(a, encode(beat(OURS), OTHER), node2) == ("link-wrong-key", "10.0.0.1", "1")
     assert told(a, encode(beat(OURS), replace(KEY, id=2)), node2) == ("link-unknown-key", "10.0.0.1", "2")

@@ -18,30 +18,30 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from hbcore.engine.pulse.core import PulseCore
-from hbcore.engine.pulse.effects import Send
-from hbcore.engine.pulse.peer_session import Class
+from hbcore.engine.pulse.effects import SendHeartbeat
+from hbcore.engine.pulse.peer_session import HeartbeatClass
 from hbcore.host import clock
 from hbcore.links.codec import cobs, envelope, serial_payload
 from hbcore.links.codec.envelope import Reject
 from hbcore.links.link_set import Carriers
 from hbcore.model import serial_timing
-from hbcore.model.config import MS, SECOND, ClusterConfig, Link, Media, Timing
-from hbcore.model.effects import Say
+from hbcore.model.config import MS, SECOND, ClusterConfig, LinkConfig, Media, Timing
+from hbcore.model.effects import PublishReport
 from hbcore.model.heartbeat import (
     MAX_GROUPS,
-    Beat,
+    Connectivity,
     Echo,
-    Frame,
     GroupReport,
-    Mode,
+    GroupRunState,
+    Heartbeat,
+    HeartbeatHeader,
+    NodeMode,
     NodeReport,
-    Rule,
-    Stand,
-    State,
-    Verdict,
+    Override,
+    OwnershipState,
 )
-from hbcore.model.keys import Key, Keyring, Method
-from hbcore.model.timing import lease_of
+from hbcore.model.keys import AuthKey, AuthMethod, Keyring
+from hbcore.model.timing import compute_lease_timing
 from tests.support.links.heartbeats import CLUSTER, GROUP, RING, RULE, SHA1, YOUNG, longest, with_rules
 from tests.support.net.null_modem import NOISE_BYTES, Cable
 
@@ -76,12 +76,12 @@ def test_what_no_frame_could_have_made_is_told(stuffed: bytes) -> None:
 # -- the compact beat --------------------------------------------------------------------------------------------------
 
 
-def read(data: bytes, ring: Keyring = RING, cluster: bytes = CLUSTER) -> Beat | Reject:
+def read(data: bytes, ring: Keyring = RING, cluster: bytes = CLUSTER) -> Heartbeat | Reject:
     return serial_payload.decode(data, ring, cluster, 2)
 
 
 @pytest.mark.parametrize("key", RING.keys, ids=[key.method.value for key in RING.keys])
-def test_a_rich_beat_says_all_that_a_datagram_says(key: Key) -> None:
+def test_a_rich_beat_says_all_that_a_datagram_says(key: AuthKey) -> None:
     beat = with_rules(RULE)
     assert (
         read(serial_payload.encode(beat, key, rich=True))
@@ -89,41 +89,43 @@ def test_a_rich_beat_says_all_that_a_datagram_says(key: Key) -> None:
         == envelope.decode(envelope.encode(beat, key), RING, CLUSTER, 2)
     )
     plain = read(serial_payload.encode(beat, key, rich=False))
-    assert isinstance(plain, Beat)
-    assert plain.frame == beat.frame
-    assert plain.report == replace(beat.report, services=(), rules=())
+    assert isinstance(plain, Heartbeat)
+    assert plain.header == beat.header
+    assert plain.report == replace(beat.report, interfaces=(), overrides=())
 
 
 def test_every_rule_has_its_turn() -> None:
     rules = tuple(replace(RULE, subject=f"node{n}") for n in range(5))
     said = [read(serial_payload.encode(with_rules(*rules, seq=seq), SHA1, rich=True)) for seq in range(1, 60)]
-    assert {rule for beat in said if isinstance(beat, Beat) for rule in beat.report.rules} == set(rules)
+    assert {rule for beat in said if isinstance(beat, Heartbeat) for rule in beat.report.overrides} == set(rules)
 
 
 def test_it_is_as_small_as_check_believes() -> None:
     """After three months of beats, 16,000 moves of every group, with the longest deadtime."""
-    frame = Frame(CLUSTER, 1, 2_200_000_000, 100, 2**27, 2**64 - 1, (Echo(0, 2**64 - 1, 2**27, 2_000_000),), 2)
+    frame = HeartbeatHeader(
+        CLUSTER, 1, 2_200_000_000, 100, 2**27, 2**64 - 1, (Echo(0, 2**64 - 1, 2**27, 2_000_000),), 2
+    )
     group = replace(GROUP, epoch=16_000)
     for groups in range(MAX_GROUPS + 1):
         words = replace(YOUNG.report, groups=(group,) * groups, deadtime_ms=3_600_000)
-        data = serial_payload.encode(Beat(frame, words, (65535,) * groups), SHA1, rich=False)
+        data = serial_payload.encode(Heartbeat(frame, words, (65535,) * groups), SHA1, rich=False)
         assert len(cobs.frame(data)) <= serial_timing.frame_bytes(groups)
     assert len(cobs.frame(serial_payload.encode(YOUNG, SHA1, rich=False))) < len(envelope.encode(YOUNG, SHA1)) * 2 // 3
 
 
 def test_the_longest_beat_fits() -> None:
     beat = longest()
-    frame = replace(beat.frame, node=1)
+    frame = replace(beat.header, node=1)
     for rich in (False, True):
-        full = replace(beat, frame=frame, report=replace(beat.report, rules=(RULE,)))
+        full = replace(beat, header=frame, report=replace(beat.report, overrides=(RULE,)))
         data = serial_payload.encode(full, SHA1, rich=rich)
         assert len(data) <= serial_payload.MAX_FRAME
-        assert isinstance(read(data), Beat)
+        assert isinstance(read(data), Heartbeat)
 
 
 def test_what_is_no_beat_has_one_reason() -> None:
     data = serial_payload.encode(YOUNG, SHA1, rich=True)
-    other = Key(2, Method.SHA1, b"another")
+    other = AuthKey(2, AuthMethod.SHA1, b"another")
     assert read(b"") is Reject.NOT_OURS
     assert read(data[:9]) is Reject.TRUNCATED
     assert read(bytes(serial_payload.MAX_FRAME + 1)) is Reject.OVERSIZED
@@ -141,14 +143,18 @@ def test_what_is_no_beat_has_one_reason() -> None:
 def test_a_signed_body_of_any_bytes_never_raises(body: bytes) -> None:
     head = bytes([0x10 | SHA1.id])
     data = head + serial_payload._signature(SHA1, CLUSTER, head + body) + body
-    assert isinstance(read(data), (Beat, Reject))
+    assert isinstance(read(data), (Heartbeat, Reject))
 
 
 # -- over a cable ------------------------------------------------------------------------------------------------------
 
-KEY = Key(1, Method.SHA1, b"0576e27920f46d92")
+KEY = AuthKey(1, AuthMethod.SHA1, b"0576e27920f46d92")
 KEYS = Keyring(1, (KEY,))
-WORDS = NodeReport(Mode.ONLINE, 1, (GroupReport(7, Stand.HOLDS, 3, 9, False, State.STARTED, True, Verdict.OK),))
+WORDS = NodeReport(
+    NodeMode.ONLINE,
+    1,
+    (GroupReport(7, OwnershipState.HOLDS, 3, 9, False, GroupRunState.STARTED, True, Connectivity.OK),),
+)
 TIMING = Timing()
 
 
@@ -165,18 +171,18 @@ class Station:
     seqs: list[int] = field(default_factory=list)  # of the beats heard
 
     def __post_init__(self) -> None:
-        link = Link("line", Media.SERIAL, str(self.device), "", 0, baud=self.baud)
+        link = LinkConfig("line", Media.SERIAL, str(self.device), "", 0, baud=self.baud)
         config = ClusterConfig("web", ("node1", "node2"), (link,), (), (), self.timing)
         self.rejects: list[Reject] = []
-        self.rules: set[Rule] = set()
+        self.rules: set[Override] = set()
         self.words = WORDS
         self.links = Carriers(config, clock)
         now = clock.now_ns()
         self.heart = PulseCore(
-            me=self.me, cluster=config.cluster_id, incarnation=1_753_000_000 + self.me, generation=0,
-            nonce=2**63 + self.me, timing=self.timing, pings=(), now_ns=now,
+            node_index=self.me, cluster=config.cluster_id, incarnation=1_753_000_000 + self.me, generation=0,
+            nonce=2**63 + self.me, timing=self.timing, ping_targets=(), now_ns=now,
         )  # fmt: skip
-        self.heart.daemon_changed(now)
+        self.heart.on_daemon_changed(now)
         self.links.open()
 
     @property
@@ -189,17 +195,17 @@ class Station:
             if isinstance(received.beat, Reject):
                 self.rejects.append(received.beat)
                 continue
-            assert isinstance(received.beat, Beat)
-            self.rules |= set(received.beat.report.rules)
-            kind, tell = self.heart.hear(received.link, received.at_ns, received.beat)
-            if kind is Class.ACCEPTED and tell is not None:
+            assert isinstance(received.beat, Heartbeat)
+            self.rules |= set(received.beat.report.overrides)
+            kind, tell = self.heart.receive_heartbeat(received.link, received.at_ns, received.beat)
+            if kind is HeartbeatClass.ACCEPTED and tell is not None:
                 self.heard.append((received.at_ns, getattr(tell.event, "echo_sent_ns", 0)))
-                self.seqs.append(received.beat.frame.seq)
+                self.seqs.append(received.beat.header.seq)
         now = clock.now_ns()
-        self.heart.obey(now, Say(self.words, False))
-        for effect in self.heart.timer(now):
-            if isinstance(effect, Send):
-                self.links.send(effect.beat, self.keys.signer)
+        self.heart.handle_daemon_message(now, PublishReport(self.words, False))
+        for effect in self.heart.on_timer(now):
+            if isinstance(effect, SendHeartbeat):
+                self.links.send(effect.heartbeat, self.keys.signing_key)
 
 
 @pytest.fixture
@@ -249,7 +255,7 @@ def usual_echo_ms(station: Station) -> float:
 @pytest.mark.parametrize("baud", [19200, 115200])
 def test_two_hearts_hear_each_other_two_way_with_half_of_the_line(ends: tuple[Path, Path], baud: int) -> None:
     """Profile standard and the baud rate that applies where none is named."""
-    assert serial_timing.carries(TIMING, 1, baud)
+    assert serial_timing.can_sustain_lease(TIMING, 1, baud)
     with Cable(*ends, baud) as cable:
         stations = [Station(me, end, baud) for me, end in enumerate(ends)]
         run_until(stations, hear_more(stations, 5))
@@ -257,9 +263,11 @@ def test_two_hearts_hear_each_other_two_way_with_half_of_the_line(ends: tuple[Pa
         run_until(stations, hear_more(stations, 25))
         seconds = time.monotonic() - begun
         for sent, was in zip(cable.do("count"), before, strict=True):
-            assert 20 * 70 < sent - was <= seconds * baud / serial_timing.BITS / 2 + serial_timing.frame_bytes(1)
+            assert (
+                20 * 70 < sent - was <= seconds * baud / serial_timing.BITS_PER_BYTE / 2 + serial_timing.frame_bytes(1)
+            )
     for station in stations:
-        assert usual_echo_ms(station) <= lease_of(TIMING).lease_ns / MS
+        assert usual_echo_ms(station) <= compute_lease_timing(TIMING).lease_ns / MS
         assert not station.rejects
 
 
@@ -315,7 +323,7 @@ def test_a_line_that_takes_nothing_is_no_reason_to_wait(pair: tuple[Cable, list[
 def test_wrong_keys_and_other_speeds_are_no_beats(ends: tuple[Path, Path]) -> None:
     with Cable(*ends, 38400):
         stations = [Station(me, end, 38400) for me, end in enumerate(ends)]
-        stations[1].keys = Keyring(1, (Key(1, Method.SHA1, b"another"),))
+        stations[1].keys = Keyring(1, (AuthKey(1, AuthMethod.SHA1, b"another"),))
         run_until(stations, lambda: all(len(station.rejects) > 5 for station in stations))
         assert set(stations[0].rejects) == set(stations[1].rejects) == {Reject.BAD_SIGNATURE}
         assert not stations[0].heard
@@ -349,7 +357,7 @@ def test_a_line_that_comes_late_is_opened(ends: tuple[Path, Path]) -> None:
 
 def test_a_rule_for_the_peer_goes_over_the_line(pair: tuple[Cable, list[Station]]) -> None:
     _, stations = pair
-    stations[0].words = replace(WORDS, rules=(RULE,))
+    stations[0].words = replace(WORDS, overrides=(RULE,))
     run_until(stations, lambda: bool(stations[1].rules))
     assert stations[1].rules == {RULE}
 
@@ -357,20 +365,20 @@ def test_a_rule_for_the_peer_goes_over_the_line(pair: tuple[Cable, list[Station]
 # -- the arithmetic ----------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("baud", serial_timing.BAUDS)
+@pytest.mark.parametrize("baud", serial_timing.BAUD_RATES)
 @pytest.mark.parametrize("groups", [1, 2, 5, 20, 64])
 def test_what_is_offered_holds_and_less_does_not(baud: int, groups: int) -> None:
-    least = serial_timing.least_timing(TIMING, groups, baud)
-    assert serial_timing.carries(least, groups, baud)
-    assert 2 * serial_timing.wire_ns(serial_timing.frame_bytes(groups), baud) <= serial_timing.pace_ns(
-        serial_timing.frame_bytes(groups), baud, least.keepalive_ns
-    )
-    faster = serial_timing.least_baud(TIMING, groups)
+    least = serial_timing.min_timing(TIMING, groups, baud)
+    assert serial_timing.can_sustain_lease(least, groups, baud)
+    assert 2 * serial_timing.transmit_time_ns(
+        serial_timing.frame_bytes(groups), baud
+    ) <= serial_timing.send_interval_ns(serial_timing.frame_bytes(groups), baud, least.keepalive_ns)
+    faster = serial_timing.min_baud(TIMING, groups)
     if faster is not None:
-        assert serial_timing.carries(TIMING, groups, faster)
-        assert serial_timing.carries(TIMING, groups, baud) is (baud >= faster)
+        assert serial_timing.can_sustain_lease(TIMING, groups, faster)
+        assert serial_timing.can_sustain_lease(TIMING, groups, baud) is (baud >= faster)
 
 
 def test_profile_standard_needs_no_faster_line_than_the_default() -> None:
-    assert serial_timing.carries(TIMING, 1, serial_timing.DEFAULT_BAUD)
-    assert not serial_timing.carries(TIMING, 1, 9600)
+    assert serial_timing.can_sustain_lease(TIMING, 1, serial_timing.DEFAULT_BAUD)
+    assert not serial_timing.can_sustain_lease(TIMING, 1, 9600)

@@ -12,9 +12,9 @@ from hbcore.host import clock
 from hbcore.links.codec.envelope import Reject, decode, encode
 from hbcore.links.sockets import IP_MULTICAST_ALL, SO_RCVBUFFORCE, LinkError
 from hbcore.messages.en.links import SENTENCES
-from hbcore.model.config import MS, SECOND, Link, Media, Timing
-from hbcore.model.heartbeat import MAX_BYTES, Beat, Frame, NodeReport
-from hbcore.model.keys import Key, Keyring, Method
+from hbcore.model.config import MS, SECOND, LinkConfig, Media, Timing
+from hbcore.model.heartbeat import MAX_BYTES, Heartbeat, HeartbeatHeader, NodeReport
+from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 from tests.support.links.udp import (
     BOTH,
     GROUP,
@@ -71,14 +71,14 @@ def test_one_descriptor_tells_of_all_sockets_and_stays() -> None:
 def test_each_kind_of_datagram_over_the_wire() -> None:
     a, b = two_nodes()
     node1 = opened(a, *BOTH)
-    cluster, key = b"webpair1", Key(1, Method.SHA1, b"secret")
-    beat = Beat(Frame(cluster, 1, 1, 1, 1, 5), NodeReport())
+    cluster, key = b"webpair1", AuthKey(1, AuthMethod.SHA1, b"secret")
+    beat = Heartbeat(HeartbeatHeader(cluster, 1, 1, 1, 1, 5), NodeReport())
     good = encode(beat, key)
-    sent: dict[bytes, Beat | Reject] = {
+    sent: dict[bytes, Heartbeat | Reject] = {
         good: beat,
-        encode(beat, Key(1, Method.SHA1, b"another")): Reject.BAD_SIGNATURE,
-        encode(beat, Key(2, Method.SHA1, b"secret")): Reject.UNKNOWN_KEY,
-        encode(Beat(Frame(b"another1", 1, 1, 1, 1, 5), NodeReport()), key): Reject.FOREIGN_CLUSTER,
+        encode(beat, AuthKey(1, AuthMethod.SHA1, b"another")): Reject.BAD_SIGNATURE,
+        encode(beat, AuthKey(2, AuthMethod.SHA1, b"secret")): Reject.UNKNOWN_KEY,
+        encode(Heartbeat(HeartbeatHeader(b"another1", 1, 1, 1, 1, 5), NodeReport()), key): Reject.FOREIGN_CLUSTER,
         good[:-1]: Reject.TRUNCATED,
         b"": Reject.TRUNCATED,
         good + bytes(MAX_BYTES): Reject.OVERSIZED,
@@ -180,7 +180,7 @@ def test_own_multicast_comes_back_only_where_loop_is_on() -> None:
 @in_namespace
 def test_time_to_live() -> None:
     a, b = two_nodes()
-    node1 = opened(a, Link("m", Media.MCAST, "eth0", GROUP, PORT, 3, False))
+    node1 = opened(a, LinkConfig("m", Media.MCAST, "eth0", GROUP, PORT, 3, False))
     with b, socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
         sock.setsockopt(socket.IPPROTO_IP, 12, 1)  # IP_RECVTTL, linux/in.h
         member = struct.pack("=4s4si", socket.inet_aton(GROUP), bytes(4), socket.if_nametoindex("eth0"))
@@ -373,7 +373,7 @@ def test_what_found_no_room_is_counted() -> None:
 # -- refusals ----------------------------------------------------------------------------------------------------------
 
 
-def refused(net: Net | contextlib.nullcontext[None], *links: Link) -> LinkError:
+def refused(net: Net | contextlib.nullcontext[None], *links: LinkConfig) -> LinkError:
     try:
         opened(net, *links)
     except LinkError as error:

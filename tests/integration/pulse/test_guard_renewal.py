@@ -7,16 +7,16 @@ from collections.abc import Collection
 from msgspec.structs import replace
 
 from hbcore.daemon.drivers.guard import Gatekeeper
-from hbcore.engine.pulse.effects import Renew, RenewAll
-from hbcore.engine.pulse.leases import Answer, Leases
+from hbcore.engine.pulse.effects import LeaseRenewal, RenewLeases
+from hbcore.engine.pulse.leases import LeaseTable, RenewalResult
 from hbcore.host import clock
 from hbcore.host.firewall.guard import MS, Guard, LeasedAddresses
 from hbcore.ipc.protocol import Place
 from hbcore.links.udp import at_once
 from hbcore.model.config import Address, Resource, Timing
-from hbcore.model.config import Guard as Wanted
-from hbcore.model.effects import Held
-from hbcore.model.timing import lease_of
+from hbcore.model.config import GuardMode as Wanted
+from hbcore.model.effects import HeldLease
+from hbcore.model.timing import compute_lease_timing
 from hbcore.pulse.guard_renewal import Gates
 from tests.support.net.guard_renewal import WEB, W, gates, renewed
 from tests.support.net.guard_testbed import OTHER4, V4, nft, owned_by_another, ruleset
@@ -29,16 +29,16 @@ PATIENT = Timing(deadtime_ns=W)
 def test_an_address_that_is_lifted_leaves_the_rest_of_its_group_open() -> None:
     """It goes first, and the script between them takes its time: the other one is still served."""
     pulse, daemon = gates(), Guard()
-    assert renewed(pulse, fresh=True) is Answer.DONE
+    assert renewed(pulse, fresh=True) is RenewalResult.DONE
     pulse.lifted([OTHER4])
     daemon.lift([OTHER4])
     assert pulse.stands(), "it is not missed"
-    assert renewed(pulse, fresh=False) is Answer.DONE
+    assert renewed(pulse, fresh=False) is RenewalResult.DONE
     assert daemon.remaining(V4) and OTHER4 not in ruleset()
     pulse.lifted([V4])
     daemon.lift([V4])
-    assert renewed(pulse, fresh=False) is Answer.FAILED and "hbcore" not in ruleset(), "none is put back"
-    assert renewed(pulse, fresh=True) is Answer.DONE, "but by a new right"
+    assert renewed(pulse, fresh=False) is RenewalResult.FAILED and "hbcore" not in ruleset(), "none is put back"
+    assert renewed(pulse, fresh=True) is RenewalResult.DONE, "but by a new right"
     assert daemon.remaining(V4) and daemon.remaining(OTHER4)
 
 
@@ -46,20 +46,20 @@ def test_an_address_that_is_lifted_leaves_the_rest_of_its_group_open() -> None:
 def test_an_address_that_is_lifted_in_the_middle_of_a_renewal_makes_the_rest_no_lapse() -> None:
     """The kernel refuses the group as it was; the loop reads then what the daemon lifted, and renews the rest."""
     pulse, daemon = gates(), Guard()
-    assert renewed(pulse, fresh=True) is Answer.DONE
+    assert renewed(pulse, fresh=True) is RenewalResult.DONE
     ticket = pulse._guard.ticket
 
-    def and_lifted(leases: Collection[LeasedAddresses], timeout_ns: int) -> Answer:
+    def and_lifted(leases: Collection[LeasedAddresses], timeout_ns: int) -> RenewalResult:
         daemon.lift([OTHER4])
         return ticket(leases, timeout_ns)
 
     pulse._guard.ticket = and_lifted  # type: ignore[method-assign]
-    renew = Renew("web", clock.now_ns() + 60_000 * MS, fresh=False)
-    assert pulse.renew([renew], W) == {renew: Answer.LAPSED} and not pulse.is_other(renew)
+    renew = LeaseRenewal("web", clock.now_ns() + 60_000 * MS, open_gate=False)
+    assert pulse.renew([renew], W) == {renew: RenewalResult.EXPIRED} and not pulse.is_other(renew)
     pulse.lifted([OTHER4])
     assert pulse.is_other(renew)
     pulse._guard.ticket = ticket  # type: ignore[method-assign]
-    assert renewed(pulse, fresh=False) is Answer.DONE and daemon.remaining(V4)
+    assert renewed(pulse, fresh=False) is RenewalResult.DONE and daemon.remaining(V4)
 
 
 @in_namespace
@@ -68,12 +68,12 @@ def test_groups_are_renewed_together_and_each_has_its_own_answer() -> None:
     pulse, daemon = Gates(at_once), Guard()
     pulse.put([Place(group, 1, ip, 24, gated=True) for group, ip in (("web", V4), ("db", OTHER4))])
     until_ns = clock.now_ns() + 60_000 * MS
-    first = [Renew(group, until_ns, fresh=True) for group in ("web", "db", "away")]
-    assert list(pulse.renew(first, W).values()) == [Answer.DONE, Answer.DONE, Answer.FAILED]
+    first = [LeaseRenewal(group, until_ns, open_gate=True) for group in ("web", "db", "away")]
+    assert list(pulse.renew(first, W).values()) == [RenewalResult.DONE, RenewalResult.DONE, RenewalResult.FAILED]
     pulse.shut(["db"])
     before = generation(daemon)
-    again = [Renew(group, until_ns, fresh=False) for group in ("web", "db", "away")]
-    assert list(pulse.renew(again, W).values()) == [Answer.DONE, Answer.LAPSED, Answer.FAILED]
+    again = [LeaseRenewal(group, until_ns, open_gate=False) for group in ("web", "db", "away")]
+    assert list(pulse.renew(again, W).values()) == [RenewalResult.DONE, RenewalResult.EXPIRED, RenewalResult.FAILED]
     assert generation(daemon) - before == 3, "a ticket for both and one swap; one more ticket for what was refused"
     assert daemon.remaining(V4) and daemon.remaining(OTHER4) is None
 
@@ -87,9 +87,9 @@ def generation(guard: Guard) -> int:
 def test_a_gate_that_could_not_be_installed_is_no_gate() -> None:
     pulse = gates()
     with owned_by_another():
-        assert renewed(pulse, fresh=True) is Answer.LOST, "then it is built again"
+        assert renewed(pulse, fresh=True) is RenewalResult.GUARD_MISSING, "then it is built again"
         assert not pulse.stands() and pulse.rebuild() != ""
-    assert renewed(pulse, fresh=True) is Answer.DONE
+    assert renewed(pulse, fresh=True) is RenewalResult.DONE
     assert pulse.stands() and V4 in nft("list set inet hbcore_guard gated4")
 
 
@@ -117,18 +117,20 @@ def test_the_daemon_gates_by_the_definition_in_use_and_says_where_it_cannot() ->
 def test_an_address_whose_start_came_too_late_is_opened_when_it_is_tried_again() -> None:
     """The daemon lifts its gate, since it is not on the host, and gates it again for the next try by the same right."""
     pulse = gates()
-    leases = Leases(lease_of(PATIENT), grace_ns=0, guard="")
+    leases = LeaseTable(compute_lease_timing(PATIENT), grace_ns=0, guard_error="")
     wide = replace(WEB, resources=tuple(Resource(ip, "address", "IPaddr2", (), Address(ip, 24)) for ip in (V4, OTHER4)))
-    daemon = Gatekeeper(PATIENT, lambda: (wide,), pulse.lifted, lambda ips: leases.reopen(pulse.back(ips)))
+    daemon = Gatekeeper(PATIENT, lambda: (wide,), pulse.lifted, lambda ips: leases.mark_for_reopen(pulse.back(ips)))
     daemon.told("")
 
     def renew() -> None:
         now_ns = clock.now_ns()
-        for effect in leases.renew(now_ns, now_ns, {}, left=False):
-            if isinstance(effect, RenewAll):
-                leases.answered(clock.now_ns(), pulse.renew(effect.renews, W))
+        for effect in leases.renew_leases(now_ns, now_ns, {}, peer_left=False):
+            if isinstance(effect, RenewLeases):
+                leases.on_renewal_results(clock.now_ns(), pulse.renew(effect.renewals, W))
 
-    leases.hold(clock.now_ns(), (Held("web", 0, "", alone=True, light=True, gated=True, opened_ns=clock.now_ns()),))
+    leases.set_leases(
+        clock.now_ns(), (HeldLease("web", 0, "", alone=True, light=True, gated=True, opened_ns=clock.now_ns()),)
+    )
     daemon.shut([V4, OTHER4])
     renew()
     assert not daemon.silenced(V4) and not daemon.silenced(OTHER4)

@@ -12,12 +12,12 @@ import pytest
 
 from hbcore.cli.hbcored import build
 from hbcore.ipc import protocol
-from hbcore.model.keys import Key, Keyring, Method
+from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 from hbcore.pulse.hot_restart import SUCCESSOR, Succession
 from hbcore.pulse.loop import Start, successors_arguments
 from tests.support.engine.two_nodes import config
 
-KEYS = Keyring(1, (Key(1, Method.SHA256, b"k" * 32),))
+KEYS = Keyring(1, (AuthKey(1, AuthMethod.SHA256, b"k" * 32),))
 CONFIG, NODE = config(), "node1"
 CLUSTER = CONFIG.cluster
 GROUP = {"name": "web", "prefer": [NODE, "node2"], "resources": [], "weight": "of another release"}

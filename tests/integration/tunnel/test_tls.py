@@ -8,12 +8,12 @@ import threading
 
 import pytest
 
-from hbcore.model.keys import Key, Keyring, Method
+from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 from hbcore.tunnel.tls import Trust, node_of
 
 CLUSTER = b"12345678"
-FIRST, SECOND, OTHER = (Key(n, Method.SHA256, letter * 40) for n, letter in ((1, b"a"), (2, b"b"), (1, b"c")))
-CRC = Key(3, Method.CRC)
+FIRST, SECOND, OTHER = (AuthKey(n, AuthMethod.SHA256, letter * 40) for n, letter in ((1, b"a"), (2, b"b"), (1, b"c")))
+CRC = AuthKey(3, AuthMethod.CRC)
 
 
 def _meet(server: Trust, client: Trust) -> tuple[str, str]:

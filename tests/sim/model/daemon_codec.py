@@ -6,23 +6,23 @@ Owns how an Engine is taken apart and put together. Invariant: as codec.py's. Mu
 from __future__ import annotations
 
 from hbcore.engine.engine import Engine
-from hbcore.engine.groups.address_probe import Probing
-from hbcore.engine.groups.failback import Failback
+from hbcore.engine.groups.address_probe import AddressProbe
+from hbcore.engine.groups.failback import FailbackLimiter
 from hbcore.engine.groups.group import Group
-from hbcore.engine.groups.lifecycle import Phase, Sequence, Then
-from hbcore.engine.groups.log_buffer import Notes
-from hbcore.engine.groups.ownership import Claim, Right
+from hbcore.engine.groups.lifecycle import AfterStop, GroupLifecycle, GroupPhase
+from hbcore.engine.groups.log_buffer import GroupLog
+from hbcore.engine.groups.ownership import Ownership, TakeoverClaim
 from hbcore.engine.groups.resource_state import ResourceState
-from hbcore.engine.membership.connectivity import Control
-from hbcore.engine.membership.peer import PeerView, Rival
-from hbcore.engine.state import OwnFiles, Presence, PulseTold, World
+from hbcore.engine.membership.connectivity import ConnectivityCheck
+from hbcore.engine.membership.peer import PeerGroupHistory, PeerView
+from hbcore.engine.state import ConfigSync, EngineState, LocalMembership, PulseStatus
 from hbcore.model.heartbeat import NodeReport
 from tests.sim.model.fields import BORN, COUNT, DEAD, EPOCH, LEASE, NOW, OLD, Code, age, get, put, time, until
 from tests.sim.model.heartbeats import Beats
 from tests.sim.model.node import LIFE, TICK, Restless, Settings
 
 GRACE = 51  # ticks: longer than an isolated heavy group is left running (O7)
-ENDS = (Phase.STOPPING, Phase.SHUT, Phase.BLOCKED)
+ENDS = (GroupPhase.STOPPING, GroupPhase.SUSPENDED, GroupPhase.BLOCKED)
 
 
 class DaemonCodec:
@@ -30,25 +30,27 @@ class DaemonCodec:
         self._settings, self._like, self._beats = settings, like, beats
 
     def put(self, engine: Engine, now: int, least: int) -> Code:
-        world = engine.world
-        (group,) = world.groups.values()
-        peer = world.peer
-        control = world.controls.get(self._settings.control)
-        told = control is None or control.asked_ns
+        state = engine.state
+        (group,) = state.groups.values()
+        peer = state.peer
+        control = state.connectivity.get(self._settings.control)
+        told = control is None or control.last_success_ns
         known = bool(peer.heard_ns and peer.two_way_ns and told)  # then its own birth is not asked for any more
-        assert peer.born_ns == peer.began_ns and (control is None or control.born_ns == peer.born_ns)
+        assert peer.pulse_started_ns == peer.created_ns and (
+            control is None or control.started_ns == peer.pulse_started_ns
+        )
         return (
             max(engine._deadline_ns - now, -DEAD * TICK),
-            put(PulseTold, world.pulse, now),
+            put(PulseStatus, state.pulse, now),
             put(PeerView, peer, now),
-            None if known else age(peer.born_ns, now, BORN),
+            None if known else age(peer.pulse_started_ns, now, BORN),
             peer.incarnation - LIFE if peer.incarnation else None,
             self._beats.put_words(peer.report, least) if peer.report.groups else None,
-            None if control is None else put(Control, control, now),
+            None if control is None else put(ConnectivityCheck, control, now),
             (
-                put(Rival, world.rival(group), now),
-                None if world.preferred(group) else age(world.rival(group).able_since_ns, now, OLD),
-                min(2, world.rival(group).control_beats),
+                put(PeerGroupHistory, state.peer_history(group), now),
+                None if state.is_preferred(group) else age(state.peer_history(group).eligible_since_ns, now, OLD),
+                min(2, state.peer_history(group).peer_only_replies),
             ),
             self._put_group(engine, group, now, least),
         )
@@ -57,108 +59,112 @@ class DaemonCodec:
         deadline, told, peer_code, born, incarnation, words, control, rival, group = code
         like, name = self._like[number], self._settings.control
         engine: Engine = get(Restless, (), like)
-        engine._ops = engine._probes = COUNT
+        engine._operation_seq = engine._probe_seq = COUNT
         engine._deadline_ns = NOW + deadline
-        engine.world = world = get(World, (), like.world)
-        world.pulse = get(PulseTold, told, like.world.pulse)
-        world.presence = get(Presence, (), like.world.presence)
-        world.files = get(OwnFiles, (), like.world.files)
-        peer: PeerView = get(PeerView, peer_code, like.world.peer)
-        world.peers = {peer.name: peer}
-        peer.born_ns = peer.began_ns = NOW - BORN * TICK if born is None else time(born)
+        engine.state = state = get(EngineState, (), like.state)
+        state.pulse = get(PulseStatus, told, like.state.pulse)
+        state.membership = get(LocalMembership, (), like.state.membership)
+        state.config_sync = get(ConfigSync, (), like.state.config_sync)
+        peer: PeerView = get(PeerView, peer_code, like.state.peer)
+        state.peers = {peer.name: peer}
+        peer.pulse_started_ns = peer.created_ns = NOW - BORN * TICK if born is None else time(born)
         peer.incarnation = 0 if incarnation is None else LIFE + incarnation
         peer.report = NodeReport() if words is None else self._beats.get_words(words, 1 - number)
-        peer.said = {word.group: word for word in peer.report.groups}
-        (number,) = like.world.peer.rivals
-        known = get(Rival, rival[0], like.world.peer.rival(number))
-        known.able_since_ns, known.control_beats = time(rival[1]), rival[2]
-        peer.rivals = {number: known}
-        world.controls = {} if control is None else {name: get(Control, control, like.world.controls[name])}
-        for one in world.controls.values():
-            one.born_ns = peer.born_ns
-        world.groups = {self._settings.group.name: self._get_group(group, like.world, world)}
+        peer.group_reports = {word.group: word for word in peer.report.groups}
+        (number,) = like.state.peer.group_histories
+        known = get(PeerGroupHistory, rival[0], like.state.peer.group_history(number))
+        known.eligible_since_ns, known.peer_only_replies = time(rival[1]), rival[2]
+        peer.group_histories = {number: known}
+        state.connectivity = (
+            {} if control is None else {name: get(ConnectivityCheck, control, like.state.connectivity[name])}
+        )
+        for one in state.connectivity.values():
+            one.started_ns = peer.pulse_started_ns
+        state.groups = {self._settings.group.name: self._get_group(group, like.state, state)}
         return engine
 
     def _put_group(self, engine: Engine, group: Group, now: int, least: int) -> Code:
-        right, sequence = group.right, group.sequence
-        isolated = GRACE if group.owner and not group.light and group.phase is not Phase.IDLE else 0
+        right, sequence = group.ownership, group.lifecycle
+        isolated = GRACE if group.is_owner and not group.light and group.phase is not GroupPhase.IDLE else 0
         assert (
             not sequence.failed
-            and not right.release_after
-            and all(not one.failures and not one.tries for one in sequence.resources)
+            and not right.release_after_seq
+            and all(not one.failures and not one.stop_failures for one in sequence.resources)
         )
         return (
             put(Group, group, now),
-            (put(Right, right, now), right.epoch - least, until(right.left_until_ns, now)),
-            (put(Failback, group.failback, now), len(group.failback.past_s)),
+            (put(Ownership, right, now), right.epoch - least, until(right.hold_off_until_ns, now)),
+            (put(FailbackLimiter, group.failback, now), len(group.failback.history_s)),
             (
-                age(group.claim.begun_ns, now, OLD) if group.phase is Phase.CLAIMING else None,
-                until(group.claim.backoff_ns, now),
+                age(group.claim.started_ns, now, OLD) if group.phase is GroupPhase.CLAIMING else None,
+                until(group.claim.backoff_until_ns, now),
             ),
             (
-                put(Sequence, sequence, now),
-                (sequence.then, sequence.why[0]) if group.phase in ENDS else None,
+                put(GroupLifecycle, sequence, now),
+                (sequence.after_stop, sequence.stop_reason[0]) if group.phase in ENDS else None,
                 tuple(
-                    (one.state, one.operation if one.op else "", one.op - engine._ops if one.op else None)
+                    (one.state, one.operation if one.op else "", one.op - engine._operation_seq if one.op else None)
                     for one in sequence.resources
                 ),
             ),
-            group.agreed is not None,
-            age(group.isolated_ns, now, isolated),
-            self._put_probing(group.probing, now),
+            group.last_shared is not None,
+            age(group.isolated_since_ns, now, isolated),
+            self._put_probing(group.address_probe, now),
         )
 
-    def _get_group(self, code: Code, like: World, world: World) -> Group:
+    def _get_group(self, code: Code, like: EngineState, state: EngineState) -> Group:
         generic, right, failback, claim, sequence, agreed, isolated, probing = code
         (other,) = like.groups.values()
         group: Group = get(Group, generic, other)
-        group.notes = get(Notes, (), other.notes)
-        group.right = get(Right, right[0], other.right)
-        group.right.epoch, group.right.left_until_ns = EPOCH + right[1], time(right[2])
-        group.failback = get(Failback, failback[0], other.failback)
-        group.failback.past_s = (world.unix_s(NOW),) * failback[1]  # ten minutes are longer than any path
-        group.claim = get(Claim, (), other.claim)
-        group.claim.begun_ns, group.claim.backoff_ns = time(claim[0]), time(claim[1])
-        group.sequence = self._get_sequence(sequence, other.sequence, group.notes)
-        group.agreed = group.written if agreed else None
-        group.isolated_ns = time(isolated)
-        group.probing = self._get_probing(probing, other.probing)
+        group.log = get(GroupLog, (), other.log)
+        group.ownership = get(Ownership, right[0], other.ownership)
+        group.ownership.epoch, group.ownership.hold_off_until_ns = EPOCH + right[1], time(right[2])
+        group.failback = get(FailbackLimiter, failback[0], other.failback)
+        group.failback.history_s = (state.unix_s(NOW),) * failback[1]  # ten minutes are longer than any path
+        group.claim = get(TakeoverClaim, (), other.claim)
+        group.claim.started_ns, group.claim.backoff_until_ns = time(claim[0]), time(claim[1])
+        group.lifecycle = self._get_sequence(sequence, other.lifecycle, group.log)
+        group.last_shared = group.configured if agreed else None
+        group.isolated_since_ns = time(isolated)
+        group.address_probe = self._get_probing(probing, other.address_probe)
         return group
 
-    def _get_sequence(self, code: Code, like: Sequence, notes: Notes) -> Sequence:
+    def _get_sequence(self, code: Code, like: GroupLifecycle, notes: GroupLog) -> GroupLifecycle:
         generic, ends, resources = code
-        sequence: Sequence = get(Sequence, generic, like)
-        sequence.notes, sequence.resources = notes, []
-        sequence.then, sequence.why = (Then.KEEP, ("", ())) if ends is None else (ends[0], (ends[1], ()))
+        sequence: GroupLifecycle = get(GroupLifecycle, generic, like)
+        sequence.log, sequence.resources = notes, []
+        sequence.after_stop, sequence.stop_reason = (
+            (AfterStop.KEEP, ("", ())) if ends is None else (ends[0], (ends[1], ()))
+        )
         for (state, operation, op), old in zip(resources, like.resources, strict=True):
             one: ResourceState = get(ResourceState, (state, operation), old)
             one.op = 0 if op is None else COUNT + op
             sequence.resources.append(one)
         return sequence
 
-    def _put_probing(self, p: Probing, now: int) -> Code:
+    def _put_probing(self, p: AddressProbe, now: int) -> Code:
         end = age(p.round_end_ns, now, LEASE)
         silent = None
-        if p.silent_from_ns and (end is not None or p.vetoed):
-            silent = age(p.silent_from_ns, now, DEAD if p.vetoed else 0)
+        if p.silent_since_ns and (end is not None or p.vetoed):
+            silent = age(p.silent_since_ns, now, DEAD if p.vetoed else 0)
         return (
-            put(Probing, p, now),
-            p.bases if p.asked else None,
-            p.next_ns - now if p.next_ns > now + TICK else None,
+            put(AddressProbe, p, now),
+            p.peer_base_ips if p.pending_id else None,
+            p.next_round_ns - now if p.next_round_ns > now + TICK else None,
             end,
-            age(p.round_begun_ns, now, max(OLD, self._settings.calm + 1)),
+            age(p.round_start_ns, now, max(OLD, self._settings.calm + 1)),
             silent,
             end is not None and p.peer_answered_ns == p.round_end_ns,
-            p.machine if end is not None else None,
+            p.peer_host_answered if end is not None else None,
         )
 
-    def _get_probing(self, code: Code, like: Probing) -> Probing:
+    def _get_probing(self, code: Code, like: AddressProbe) -> AddressProbe:
         generic, bases, after, end, begun, silent, answered, machine = code
-        p: Probing = get(Probing, generic, like)
-        p.bases = bases or ()
-        p.asked, p.asked_at_ns = (COUNT, NOW) if bases is not None else (0, 0)
-        p.next_ns = time(after)
-        p.round_end_ns, p.round_begun_ns, p.silent_from_ns = time(end), time(begun), time(silent)
+        p: AddressProbe = get(AddressProbe, generic, like)
+        p.peer_base_ips = bases or ()
+        p.pending_id, p.requested_ns = (COUNT, NOW) if bases is not None else (0, 0)
+        p.next_round_ns = time(after)
+        p.round_end_ns, p.round_start_ns, p.silent_since_ns = time(end), time(begun), time(silent)
         p.peer_answered_ns = p.round_end_ns if answered else 0
-        p.machine = machine
+        p.peer_host_answered = machine
         return p

@@ -12,23 +12,23 @@ from typing import Any
 
 from msgspec import Struct
 
-from hbcore.engine.groups.address_probe import Probing
-from hbcore.engine.groups.failback import Failback
-from hbcore.engine.groups.group import Conflict, Group
-from hbcore.engine.groups.lifecycle import Sequence
-from hbcore.engine.groups.log_buffer import Notes
-from hbcore.engine.groups.ownership import Claim, Right
+from hbcore.engine.groups.address_probe import AddressProbe
+from hbcore.engine.groups.failback import FailbackLimiter
+from hbcore.engine.groups.group import AddressConflict, Group
+from hbcore.engine.groups.lifecycle import GroupLifecycle
+from hbcore.engine.groups.log_buffer import GroupLog
+from hbcore.engine.groups.ownership import Ownership, TakeoverClaim
 from hbcore.engine.groups.resource_state import ResourceState
-from hbcore.engine.membership.connectivity import Control
-from hbcore.engine.membership.peer import PeerView, Rival, Shot
+from hbcore.engine.membership.connectivity import ConnectivityCheck
+from hbcore.engine.membership.peer import FenceAttempt, PeerGroupHistory, PeerView
 from hbcore.engine.pulse.core import PulseCore
-from hbcore.engine.pulse.daemon_liveness import OwnDaemon
-from hbcore.engine.pulse.duplicate_name import OwnName
-from hbcore.engine.pulse.leases import Lease, Leases
-from hbcore.engine.pulse.peer_session import Correspondent
-from hbcore.engine.pulse.ping_schedule import Pings
-from hbcore.engine.pulse.stall_detector import Standstill
-from hbcore.engine.state import OwnFiles, Presence, PulseTold, World
+from hbcore.engine.pulse.daemon_liveness import DaemonLiveness
+from hbcore.engine.pulse.duplicate_name import DuplicateNameDetector
+from hbcore.engine.pulse.leases import Lease, LeaseTable
+from hbcore.engine.pulse.peer_session import PeerSession
+from hbcore.engine.pulse.ping_schedule import PingSchedule
+from hbcore.engine.pulse.stall_detector import StallDetector
+from hbcore.engine.state import ConfigSync, EngineState, LocalMembership, PulseStatus
 from hbcore.model.config import NEVER
 from tests.sim.model.node import TICK, Node, Restless, Settings
 
@@ -68,110 +68,189 @@ def _fields(
 
 FIELDS: dict[type, Fields] = {
     PulseCore: _fields(
-        same="lease _timing _elections _quorate _quiet",
-        ages={"_told_ns": 1},
-        hand="leases name others pings daemon _frame _sent _next_beat_ns _standstill",
-        reset={"released": dict, "_sent_ns": int, "_renewed_ns": int, "_renew_ns": lambda: NEVER},
-    ),
-    Pings: _fields(same="written", hand="due_ns asked_ns"),
-    OwnDaemon: _fields(
-        same="controls", plain="vouched", hand="report alive_ns", reset={"last_words": int, "at_risk": lambda: None}
-    ),
-    Standstill: _fields(hand="expected_ns", reset={"looked_ns": int, "ended_ns": int}),
-    OwnName: _fields(
-        same="timing refused namesake met_ns", ages={"speaks_ns": 1}, reset={"proved_ns": int, "lives": OrderedDict}
-    ),
-    Correspondent: _fields(
-        same="timing", plain="left", ages={"echo_ns": LEASE}, hand="lives current candidates",
+        same="lease_timing _timing _elections _uses_majority _steady_state",
+        ages={"_last_received_ns": 1},
+        hand="leases duplicate_detector peers pings daemon _frame _send_times _next_heartbeat_ns _stall_detector",
         reset={
-            "heard_ns": int, "beside": lambda: (0, ()), "report": lambda: None, "votes": dict,
-            "voted_ns": int,
+            "released_epochs": dict,
+            "_last_sent_ns": int,
+            "_last_renewal_ns": int,
+            "_next_renewal_ns": lambda: NEVER,
         },
     ),
-    Leases: _fields(
-        same="_lease", plain="guard _grace_ns", hand="by_group",
-        reset={"_rebuilt_ns": int, "_rebuild_ns": int, "_proofs": tuple, "_quiet_until_ns": int},
+    PingSchedule: _fields(same="configured", hand="due_ns last_answered_ns"),
+    DaemonLiveness: _fields(
+        same="ping_targets",
+        plain="was_alive",
+        hand="report last_alive_ns",
+        reset={"final_heartbeats_left": int, "at_risk": lambda: None},
+    ),
+    StallDetector: _fields(hand="expected_ns", reset={"last_wakeup_ns": int, "stall_ended_ns": int}),
+    DuplicateNameDetector: _fields(
+        same="timing refused last_duplicate last_reported_ns",
+        ages={"send_from_ns": 1},
+        reset={"first_echoed_ns": int, "highest_seqs": OrderedDict},
+    ),
+    PeerSession: _fields(
+        same="timing",
+        plain="left",
+        ages={"echo_ns": LEASE},
+        hand="incarnations current candidates",
+        reset={
+            "last_heard_ns": int,
+            "last_duplicate": lambda: (0, ()),
+            "report": lambda: None,
+            "votes": dict,
+            "votes_echo_ns": int,
+        },
+    ),
+    LeaseTable: _fields(
+        same="_timing",
+        plain="guard_error _grace_ns",
+        hand="by_group",
+        reset={"_last_rebuild_ns": int, "_next_rebuild_ns": int, "_last_evidence": tuple, "_unchanged_until_ns": int},
     ),
     Lease: _fields(
-        plain="reopen", hand="held",
-        ages={"until_ns": OLD, "gate_ns": OLD, "lapsed_ns": OLD, "base_ns": LEASE, "neighbour_ns": LEASE},
+        plain="needs_reopen",
+        hand="spec",
+        ages={"until_ns": OLD, "gate_until_ns": OLD, "expired_ns": OLD, "peer_address_ns": LEASE, "neighbor_ns": LEASE},
         reset={"refreshed_ns": int},
     ),
     Restless: _fields(
-        same="_peers_were _shape",
-        hand="world _stored _ops _probes _said _hold _deadline_ns",
+        same="_logged_peer_states _cluster_fingerprint",
+        hand="state _stored _operation_seq _probe_seq _last_report _last_leases _deadline_ns",
         reset={
-            "tickets": dict, "generation": int, "_persisted": int,
-            "_said_ns": int, "_gone": bool, "_scene": lambda: None, "_shapes": dict, "_views": dict,
+            "pending_commands": dict,
+            "generation": int,
+            "_completed_persist_seq": int,
+            "_last_report_ns": int,
+            "_shutdown_emitted": bool,
+            "_shared_inputs": lambda: None,
+            "_group_fingerprints": dict,
+            "_snapshots": dict,
         },
     ),
-    World: _fields(
-        same="me config lease book services former_macs wall_ns version related",
-        hand="peers groups controls files pulse presence",
-        reset={"announce": set, "notes": list, "persists": int, "kept": int},
+    EngineState: _fields(
+        same="node_name config lease overrides interfaces former_macs wall_offset_ns version constraint_index",
+        hand="peers groups connectivity config_sync pulse membership",
+        reset={"pending_announcements": set, "log": list, "persist_seq": int, "durable_seq": int},
     ),
-    OwnFiles: _fields(same="digest next_digest other_list_ns", reset={"differ": bool}),
-    PulseTold: _fields(same="watchdog calm answered", plain="guard", ages={"listened_ns": DEAD + 2}),
-    Presence: _fields(
-        same="refused namesake_ns", reset={"leaving": bool, "left": bool, "mute_until_ns": int}
+    ConfigSync: _fields(same="digest pending_digest node_list_mismatch_ns", reset={"mismatch": bool}),
+    PulseStatus: _fields(
+        same="watchdog_error steady_state initial_ping_sent_ns", plain="guard_error", ages={"drained_ns": DEAD + 2}
+    ),
+    LocalMembership: _fields(
+        same="refused duplicate_seen_ns", reset={"leaving": bool, "left": bool, "abstain_until_ns": int}
     ),
     PeerView: _fields(
-        same="name timing lease macs bases", plain="left", hand="born_ns began_ns incarnation report said rivals",
+        same="name timing lease macs base_ips",
+        plain="left",
+        hand="pulse_started_ns created_ns incarnation report group_reports group_histories",
         ages={
-            "heard_ns": OLD, "two_way_ns": OLD, "two_way_since_ns": OLD, "said_after_ns": DEAD + 1,
-            "awake_ns": OLD, "woken_ns": BORN + 2,
+            "heard_ns": OLD,
+            "two_way_ns": OLD,
+            "two_way_since_ns": OLD,
+            "report_as_of_ns": DEAD + 1,
+            "stall_end_ns": OLD,
+            "first_stall_end_ns": BORN + 2,
         },
         reset={
-            "paths": dict, "news": int, "left_ns": int, "fenced_incarnation": lambda: -1, "shot": Shot,
-            "frame": lambda: None, "_lost_at_ns": int,
+            "links": dict,
+            "change_count": int,
+            "left_ns": int,
+            "fenced_incarnation": lambda: -1,
+            "fence_attempt": FenceAttempt,
+            "frame": lambda: None,
+            "_lost_at_ns": int,
         },
     ),
-    Control: _fields(
-        same="name lease", plain="suspended", hand="born_ns", reset={"rtt_ns": int, "breaks": int},
-        ages={"asked_ns": OLD, "steady_from_ns": DEAD, "both_no_since_ns": DEAD, "peer_alone_since_ns": ALONE},
+    ConnectivityCheck: _fields(
+        same="name lease",
+        plain="suspended",
+        hand="started_ns",
+        reset={"rtt_ns": int, "flap_count": int},
+        ages={
+            "last_success_ns": OLD,
+            "steady_since_ns": DEAD,
+            "both_failing_since_ns": DEAD,
+            "peer_only_since_ns": ALONE,
+        },
     ),
     Group: _fields(
-        same="definition deadtime_ns facts written number digest ballot",
+        same="definition deadtime_ns environment configured wire_id digest ballot",
         plain="settled",
-        hand="right failback claim sequence probing notes agreed isolated_ns",
-        reset={"cleared": int, "row": str, "conflict": Conflict, "rests_until_ns": int, "waits": bool},
+        hand="ownership failback claim lifecycle address_probe log last_shared isolated_since_ns",
+        reset={
+            "cleared_version": int,
+            "decision": str,
+            "conflict": AddressConflict,
+            "idle_until_ns": int,
+            "takeover_delayed": bool,
+        },
     ),
-    Right: _fields(
-        plain="mine confirmed released contested", ages={"passed_ns": OLD, "written_ns": OLD},
-        hand="epoch left_until_ns", reset={"licence": str, "start_after": int, "release_after": int, "held_epoch": int},
+    Ownership: _fields(
+        plain="assigned confirmed released contested",
+        ages={"passed_on_ns": OLD, "persist_requested_ns": OLD},
+        hand="epoch hold_off_until_ns",
+        reset={"acquired_by": str, "start_after_seq": int, "release_after_seq": int, "epoch_before_release": int},
     ),
-    Failback: _fields(plain="manual unplanned", hand="past_s"),
-    Rival: _fields(ages={"control_ns": OLD, "without_ns": OLD}, hand="able_since_ns control_beats"),
-    Claim: _fields(
-        hand="begun_ns backoff_ns",
-        reset={"rivals_ns": int},  # a back-off that is over is forgotten here, so the next is always the first of a row
+    FailbackLimiter: _fields(plain="manual unplanned", hand="history_s"),
+    PeerGroupHistory: _fields(
+        ages={"last_reply_ns": OLD, "not_holding_since_ns": OLD}, hand="eligible_since_ns peer_only_replies"
     ),
-    Notes: _fields(same="group", reset={"waiting": list}),
-    Sequence: _fields(
-        plain="phase shutting", ages={"lapsed_ns": OLD, "opened_ns": OLD + 1}, hand="notes resources then why",
+    TakeoverClaim: _fields(
+        hand="started_ns backoff_until_ns",
+        reset={
+            "contended_since_ns": int
+        },  # a back-off that is over is forgotten here, so the next is always the first of a row
+    ),
+    GroupLog: _fields(same="group", reset={"pending": list}),
+    GroupLifecycle: _fields(
+        plain="phase removing_addresses",
+        ages={"expired_ns": OLD, "opened_ns": OLD + 1},
+        hand="log resources after_stop stop_reason",
         reset={
             "resumed": bool,  # it only counts for a status that says yes to everything, and there is none here
-            "failed": bool, "doubted": bool, "since_ns": int,
+            "failed": bool,
+            "failed_before_restart": bool,
+            "since_ns": int,
         },
     ),
     ResourceState: _fields(
-        same="resource", plain="state operation", hand="op",
+        same="resource",
+        plain="state operation",
+        hand="op",
         reset={
-            "failures": int, "failed_ns": tuple, "proved": bool, "unproved": bool, "doubts": int, "monitor_ns": int,
-            "tries": int,
-            "retry_ns": int, "detail": str, "since_ns": int, "start_took_ns": int,
+            "failures": int,
+            "failure_times_ns": tuple,
+            "status_trusted": bool,
+            "presumed_running": bool,
+            "failed_checks": int,
+            "next_monitor_ns": int,
+            "stop_failures": int,
+            "retry_ns": int,
+            "detail": str,
+            "since_ns": int,
+            "start_took_ns": int,
             "stop_took_ns": int,
         },
     ),
-    Probing: _fields(
-        same="ips deadtime_ns", plain="vetoed", ages={"machine_asked_ns": DEAD + 1, "neighbour_asked_ns": LEASE + 1},
-        hand="asked asked_at_ns next_ns round_end_ns round_begun_ns silent_from_ns peer_answered_ns machine bases",
+    AddressProbe: _fields(
+        same="ips deadtime_ns",
+        plain="vetoed",
+        ages={"peer_host_seen_ns": DEAD + 1, "neighbour_seen_ns": LEASE + 1},
+        hand="pending_id requested_ns next_round_ns round_end_ns round_start_ns silent_since_ns"
+        " peer_answered_ns peer_host_answered peer_base_ips",
         reset={
-            "peer_ever_answered": bool, "expected_rounds": int, "foreign_from_ns": int, "foreign_rounds": int,
-            "foreign_macs": tuple, "answered_macs": tuple,
+            "peer_ever_answered": bool,
+            "expected_rounds": int,
+            "foreign_since_ns": int,
+            "foreign_rounds": int,
+            "foreign_macs": tuple,
+            "peer_macs": tuple,
         },
     ),
-}  # fmt: skip
+}
 FORGOTTEN = (LEASE, LEASE + 1, DEAD + 1)  # ages after which a time is as good as never
 
 
@@ -180,7 +259,7 @@ def unknown_fields() -> set[str]:
     node = Node(Settings("light", "eth1"), 0)
     node.boot(NOW)
     assert node.heart is not None and node.engine is not None
-    plain = {PulseCore: node.heart, Leases: node.heart.leases, Restless: node.engine}
+    plain = {PulseCore: node.heart, LeaseTable: node.heart.leases, Restless: node.engine}
     wrong: set[str] = set()
     for cls, known in FIELDS.items():
         real = [*getattr(cls, "__annotations__", {})] or list(vars(plain[cls]))

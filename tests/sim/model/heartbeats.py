@@ -10,7 +10,17 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from hbcore.model.heartbeat import AGE_MAX_MS, Beat, Echo, Frame, Mode, NodeReport, Stand, State, Verdict
+from hbcore.model.heartbeat import (
+    AGE_MAX_MS,
+    Connectivity,
+    Echo,
+    GroupRunState,
+    Heartbeat,
+    HeartbeatHeader,
+    NodeMode,
+    NodeReport,
+    OwnershipState,
+)
 from tests.sim.model.fields import DEAD, EPOCH, OLD
 from tests.sim.model.node import LIFE, SEQS, TICK, Settings
 
@@ -18,12 +28,12 @@ from tests.sim.model.node import LIFE, SEQS, TICK, Settings
 class Word(NamedTuple):
     """Words of a cluster with one group, without what never changes."""
 
-    mode: Mode
-    stand: Stand
+    mode: NodeMode
+    stand: OwnershipState
     epoch: int
-    state: State
+    state: GroupRunState
     ready: bool
-    control: Verdict
+    control: Connectivity
 
 
 class Said(NamedTuple):
@@ -57,9 +67,9 @@ class Beats:
         self._settings, self._like = settings, like
         self._known: dict[tuple[int, Word], NodeReport] = {}
 
-    def put(self, beat: Beat, now: int, least: int) -> Said:
-        frame = beat.frame
-        echo = frame.echo(1 - frame.node)
+    def put(self, beat: Heartbeat, now: int, least: int) -> Said:
+        frame = beat.header
+        echo = frame.find_echo(1 - frame.node)
         (word,) = beat.report.groups
         tick = tick_of(frame.seq)
         first = tick * SEQS
@@ -70,34 +80,34 @@ class Beats:
             None if echo is None else (echo.nonce - 1) // 10 - LIFE,
             None if echo is None else max(echo.seq - first, -(DEAD + 2) * SEQS),
             self.put_words(beat.report, least),
-            beat.control_ages_ms[0] if word.control is Verdict.OK else AGE_MAX_MS,  # else it is not asked for
+            beat.ping_ages_ms[0] if word.connectivity is Connectivity.OK else AGE_MAX_MS,  # else it is not asked for
         )
 
-    def get(self, said: Said, sender: int, now: int) -> Beat:
+    def get(self, said: Said, sender: int, now: int) -> Heartbeat:
         settings = self._settings
         first = (now // TICK + said.ago) * SEQS
         other = 1 - sender
         echoes = () if said.your is None or said.echo is None else (
             Echo(other, settings.nonce(other, LIFE + said.your), first + said.echo),
         )  # fmt: skip
-        frame = Frame(
+        frame = HeartbeatHeader(
             settings.config.cluster_id, sender, LIFE + said.life, 0, first + said.seq,
             settings.nonce(sender, LIFE + said.life), echoes,
         )  # fmt: skip
-        return Beat(frame, self.get_words(said.word, sender), (said.control_age_ms,))
+        return Heartbeat(frame, self.get_words(said.word, sender), (said.control_age_ms,))
 
     def put_words(self, words: NodeReport, least: int) -> Word:
         (w,) = words.groups
-        assert not w.failed and not words.rules
-        return Word(words.mode, w.stand, w.epoch - least, w.state, w.ready, w.control)
+        assert not w.failed and not words.overrides
+        return Word(words.mode, w.ownership, w.epoch - least, w.state, w.ready, w.connectivity)
 
     def get_words(self, word: Word, sender: int) -> NodeReport:
         known = self._known.get((sender, word))
         if known is None:
             like = self._like[sender]
             group = replace(
-                like.groups[0], stand=word.stand, epoch=EPOCH + word.epoch, state=word.state, ready=word.ready,
-                control=word.control,
+                like.groups[0], ownership=word.stand, epoch=EPOCH + word.epoch, state=word.state, ready=word.ready,
+                connectivity=word.control,
             )  # fmt: skip
             known = self._known[sender, word] = replace(like, mode=word.mode, groups=(group,))
         return known

@@ -18,55 +18,65 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from hbcore.engine import engine
-from hbcore.engine.effect_dispatch import carry_out
+from hbcore.engine.effect_dispatch import dispatch_effects
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.group import Group
 from hbcore.engine.pulse.core import PulseCore
 from hbcore.engine.pulse.effects import (
-    AskPing,
+    CloseGates,
+    ForwardEvent,
+    LeaseRenewal,
     PulseEffect,
-    Rebuild,
-    Refresh,
-    Renew,
-    RenewAll,
-    Send,
-    Shut,
-    TakeOff,
-    Tell,
+    RebuildGuard,
+    RefreshAddresses,
+    RemoveAddresses,
+    RenewLeases,
+    SendHeartbeat,
+    SendPing,
 )
-from hbcore.engine.pulse.leases import Answers, Swap, Ticket, renewals
+from hbcore.engine.pulse.leases import GateUpdate, RenewalResults, RenewalToken, run_renewals
 from hbcore.model.config import (
     MS,
     SECOND,
     Address,
-    Care,
     ClusterConfig,
     GroupDef,
-    Link,
+    LinkConfig,
     Media,
     Resource,
+    ResourcePolicy,
     Timing,
     Weight,
 )
-from hbcore.model.effects import Effect, Fence, Hold, Note, Persist, Probe, Prove, Run, Say
-from hbcore.model.events import (
-    AddressGone,
-    Answered,
-    Done,
-    Event,
-    Facts,
-    GroupFacts,
-    Guarded,
-    Outcome,
-    Persisted,
-    Probed,
-    Seen,
-    Sighting,
-    Tick,
-    Wall,
+from hbcore.model.effects import (
+    Effect,
+    FenceNode,
+    LogEvent,
+    PersistState,
+    PublishReport,
+    ReportEvidence,
+    RunOperation,
+    SendProbe,
+    SetLeases,
 )
-from hbcore.model.heartbeat import Beat, Service
-from hbcore.model.timing import lease_of
+from hbcore.model.events import (
+    AddressObserved,
+    AddressRemoved,
+    Event,
+    GroupEnvironment,
+    GuardStatus,
+    InterfacesRead,
+    OperationFinished,
+    OperationOutcome,
+    PingReplied,
+    ProbeFinished,
+    ProbeReply,
+    StatePersisted,
+    Tick,
+    WallClockRead,
+)
+from hbcore.model.heartbeat import Heartbeat, InterfaceInfo
+from hbcore.model.timing import compute_lease_timing
 from hbcore.sim.cluster.kernel import Kernel
 
 TICK = 100 * MS
@@ -95,30 +105,30 @@ class Settings:
         self, kind: str, device: str, *, controlled: bool = True, paced: bool = False, failback: bool = True
     ) -> None:
         vip = Resource(VIP, "address", "IPaddr", (), Address(VIP, 24, "eth0"))
-        script = Resource("service", "script", "service", care=Care(monitor_ns=0))
+        script = Resource("service", "script", "service", policy=ResourcePolicy(monitor_ns=0))
         parts = {"light": (vip,), "bare": (script,)}.get(kind, (vip, script))
         self.kind, self.link, self.paced = kind, device, paced
         self.light = kind in ("light", "web")
         self.group = GroupDef("web", NAMES, parts, Weight.LIGHT if self.light else Weight.HEAVY)
         pings = (PING,) if controlled else ()
-        links = (Link(device, Media.MCAST, device, "225.100.0.1", 694),)
+        links = (LinkConfig(device, Media.MCAST, device, "225.100.0.1", 694),)
         self.config = ClusterConfig("model", NAMES, links, pings, (self.group,), TIMING, failback)
-        self.lease = lease_of(TIMING)
+        self.lease = compute_lease_timing(TIMING)
         self.control = PING if controlled else ""
         self.ips = frozenset(a.ip for a in self.group.addresses)
-        self.gated = self.group.gated
-        self.calm = engine.HEALTHY_PROBE_NS // TICK if paced else 0
+        self.gated = self.group.is_gated
+        self.calm = engine.NON_OWNER_PROBE_INTERVAL_NS // TICK if paced else 0
 
     @contextmanager
     def in_force(self) -> Iterator[None]:
         """The engine's paces are its module's; within this they are as `paced` says."""
-        before = engine.OWNER_PROBE_NS, engine.HEALTHY_PROBE_NS
+        before = engine.OWNER_PROBE_INTERVAL_NS, engine.NON_OWNER_PROBE_INTERVAL_NS
         if not self.paced:
-            engine.OWNER_PROBE_NS = engine.HEALTHY_PROBE_NS = NEVER
+            engine.OWNER_PROBE_INTERVAL_NS = engine.NON_OWNER_PROBE_INTERVAL_NS = NEVER
         try:
             yield
         finally:
-            engine.OWNER_PROBE_NS, engine.HEALTHY_PROBE_NS = before
+            engine.OWNER_PROBE_INTERVAL_NS, engine.NON_OWNER_PROBE_INTERVAL_NS = before
 
     @staticmethod
     def mac(number: int) -> bytes:
@@ -146,7 +156,7 @@ class Given(Struct):
     """What reaches a node in one tick. `answered`: the ping node did; `vip`, `base`: the other node's answers to the
     question asked in the tick before; `neighbour`: anybody's; `asked`: the other one asked for the address."""
 
-    beats: list[Beat] = field(default_factory=list)
+    beats: list[Heartbeat] = field(default_factory=list)
     answered: bool = False
     vip: bool = False
     base: bool = False
@@ -160,10 +170,10 @@ class Restless(Engine):
     """
 
     def step(self, now_ns: int, *events: Event) -> list[Effect]:
-        self._said_ns = 0
+        self._last_report_ns = 0
         return super().step(now_ns, *events)
 
-    def _rest(self, group: Group, now_ns: int, probe_due_ns: int) -> None:
+    def _update_idle_deadline(self, group: Group, now_ns: int, probe_due_ns: int) -> None:
         pass
 
 
@@ -177,15 +187,15 @@ class Node:
         self.engine: Engine | None = None
         self.run = Running.YES
         self.now = 0
-        self.asked: tuple[Probe, int] | None = None
-        self.runs: list[Run] = []
-        self.inbox: list[tuple[int, Beat]] = []
+        self.asked: tuple[SendProbe, int] | None = None
+        self.runs: list[RunOperation] = []
+        self.inbox: list[tuple[int, Heartbeat]] = []
         self.events: list[Event] = []
-        self.sent: list[Beat] = []
+        self.sent: list[Heartbeat] = []
         self.asks = False
         self._answered = False
-        self.notes: list[Note] = []
-        self._to_pulse: deque[Say | Hold | Prove] = deque()
+        self.notes: list[LogEvent] = []
+        self._to_pulse: deque[PublishReport | SetLeases | ReportEvidence] = deque()
 
     # -- life ----------------------------------------------------------------------------------------------------------
 
@@ -193,14 +203,21 @@ class Node:
         settings, config = self.settings, self.settings.config
         self.now = now
         self.heart = PulseCore(
-            me=self.number, cluster=config.cluster_id, incarnation=LIFE, generation=0,
-            nonce=settings.nonce(self.number, LIFE), timing=config.timing, pings=config.pings, now_ns=now, guard="",
-        )  # fmt: skip
-        self.heart.daemon_changed(now)
-        self.engine = Restless(config, self.name, self.kernel.stored, now, born_ns=now)
-        facts = GroupFacts(settings.group.name, "eth0", settings.base(self.number), settings.control)
-        service = Service(settings.mac(self.number), settings.base(self.number))
-        self.events = [Guarded(""), Wall(WALL + now), Facts((service,), (facts,))]
+            node_index=self.number,
+            cluster=config.cluster_id,
+            incarnation=LIFE,
+            generation=0,
+            nonce=settings.nonce(self.number, LIFE),
+            timing=config.timing,
+            ping_targets=config.pings,
+            now_ns=now,
+            guard_error="",
+        )
+        self.heart.on_daemon_changed(now)
+        self.engine = Restless(config, self.name, self.kernel.stored, now, pulse_started_ns=now)
+        facts = GroupEnvironment(settings.group.name, "eth0", settings.base(self.number), settings.control)
+        service = InterfaceInfo(settings.mac(self.number), settings.base(self.number))
+        self.events = [GuardStatus(""), WallClockRead(WALL + now), InterfacesRead((service,), (facts,))]
 
     def off(self) -> None:
         self.kernel.power_off()
@@ -234,7 +251,7 @@ class Node:
         self._scripts_end()
         self._probe_ends(given)
         if given.asked:
-            self.events.append(Seen("eth0", VIP, self.settings.mac(1 - self.number), "probe", now))
+            self.events.append(AddressObserved("eth0", VIP, self.settings.mac(1 - self.number), "probe", now))
         self.inbox += [(now, beat) for beat in given.beats]
         if self.run is Running.FROZEN:
             self.inbox = [(at, b) for at, b in self.inbox[:-1] if now - at < INBOX * TICK] + self.inbox[-1:]
@@ -244,13 +261,13 @@ class Node:
             self._step()
         self.run = Running.YES
         for at, beat in self.inbox:
-            if (tell := heart.hear(self.settings.link, at, beat)[1]) is not None:
+            if (tell := heart.receive_heartbeat(self.settings.link, at, beat)[1]) is not None:
                 self.events.append(tell.event)
         self.inbox.clear()
         self._obey()
         self._timer(heart)
         self._pump()
-        heart._next_beat_ns = now + TICK  # after a stop its rhythm would run between the ticks
+        heart._next_heartbeat_ns = now + TICK  # after a stop its rhythm would run between the ticks
         heart.pings.due_ns = dict.fromkeys(heart.pings.due_ns, now + TICK)
         heart.next_deadline(now)
 
@@ -270,60 +287,62 @@ class Node:
     def _obey(self) -> None:
         assert self.heart is not None
         while self._to_pulse:
-            self._pulse(self.heart.obey(self.now, self._to_pulse.popleft()))
+            self._pulse(self.heart.handle_daemon_message(self.now, self._to_pulse.popleft()))
 
     def _step(self) -> None:
         assert self.engine is not None
         waiting = tuple(self.events) or (Tick(),)
         self.events.clear()
-        carry_out(self.engine.step(self.now, *waiting), self)
+        dispatch_effects(self.engine.step(self.now, *waiting), self)
 
     # -- pulse ---------------------------------------------------------------------------------------------------------
 
     def _timer(self, heart: PulseCore) -> None:
         """As pulse's loop does: the next time is what tells a stop of this node."""
-        self._pulse(heart.timer(self.now))
+        self._pulse(heart.on_timer(self.now))
         heart.next_deadline(self.now)
 
     def _pulse(self, effects: list[PulseEffect]) -> None:
         assert self.heart is not None
         for effect in effects:
             match effect:
-                case Send(beat):
+                case SendHeartbeat(beat):
                     self.sent.append(beat)
-                case AskPing(name):
+                case SendPing(name):
                     if self._answered:
-                        told = self.heart.answered(Answered(name, self.now, self.now))
+                        told = self.heart.on_ping_reply(PingReplied(name, self.now, self.now))
                         assert told is not None, "this pulse tells everything"
                         self._pulse([told])
-                case Tell(event):
+                case ForwardEvent(event):
                     self.events.append(event)
-                case RenewAll(renews):
+                case RenewLeases(renews):
                     (renew,) = renews
-                    self._pulse(self.heart.gated(self.now, self._renew(renew)))
-                case Rebuild():
-                    self._pulse(self.heart.leases.rebuilt(self.now, self.kernel.install([self.settings.group.name])))
-                case Shut(groups):
+                    self._pulse(self.heart.on_renewal_results(self.now, self._renew(renew)))
+                case RebuildGuard():
+                    self._pulse(
+                        self.heart.leases.on_guard_rebuilt(self.now, self.kernel.install([self.settings.group.name]))
+                    )
+                case CloseGates(groups):
                     for group in groups:
                         self.kernel.shut(group)
-                case TakeOff(groups):
+                case RemoveAddresses(groups):
                     for group in groups:
                         self.kernel.shut(group)
-                    self.events += [AddressGone(ip, self.now) for ip in sorted(self.kernel.addresses)]
+                    self.events += [AddressRemoved(ip, self.now) for ip in sorted(self.kernel.addresses)]
                     self.kernel.addresses.clear()
-                case Refresh():
+                case RefreshAddresses():
                     pass  # the slow second layer is not modelled: all must be right without it
 
-    def _renew(self, renew: Renew) -> Answers:
-        if renew.fresh:
+    def _renew(self, renew: LeaseRenewal) -> RenewalResults:
+        if renew.open_gate:
             self.kernel.install([renew.group])
-        under_way = renewals([renew], self.settings.lease.ticket_ns)
+        under_way = run_renewals([renew], self.settings.lease.token_ns)
         step = next(under_way)[renew]
         while True:
             match step:
-                case Ticket(timeout):
+                case RenewalToken(timeout):
                     answer = self.kernel.ticket(renew.group, self.now, timeout)
-                case Swap(remaining, fresh):
+                case GateUpdate(remaining, fresh):
                     answer = self.kernel.swap(renew.group, self.now, remaining, fresh=fresh)
             try:
                 step = under_way.send(({renew: answer}, self.now))[renew]
@@ -332,41 +351,43 @@ class Node:
 
     # -- the daemon ----------------------------------------------------------------------------------------------------
 
-    def tell_pulse(self, message: Say | Hold | Prove) -> None:
+    def send_to_pulse(self, message: PublishReport | SetLeases | ReportEvidence) -> None:
         self._to_pulse.append(message)
 
-    def run_script(self, run: Run) -> None:
+    def run_script(self, run: RunOperation) -> None:
         if run.operation == "status":
-            self.events.append(Done(run.op, Outcome.RUNNING if self._runs(run) else Outcome.STOPPED))
+            self.events.append(
+                OperationFinished(run.op, OperationOutcome.RUNNING if self._runs(run) else OperationOutcome.STOPPED)
+            )
         else:
             self.runs.append(run)
 
-    def run_addresses(self, runs: Sequence[Run]) -> None:
+    def run_addresses(self, runs: Sequence[RunOperation]) -> None:
         for run in runs:
             self.run_script(run)
 
-    def probe(self, probes: Sequence[Probe]) -> None:
+    def probe(self, probes: Sequence[SendProbe]) -> None:
         (probe,) = probes
         self.asked = probe, self.now
         self.asks = self.asks or VIP in probe.targets
 
-    def persist(self, persist: Persist) -> None:
+    def persist(self, persist: PersistState) -> None:
         self.kernel.stored = persist.stored
-        self.events.append(Persisted(persist.number))
+        self.events.append(StatePersisted(persist.seq))
 
-    def note(self, note: Note) -> None:
-        self.notes.append(note)
+    def log_event(self, event: LogEvent) -> None:
+        self.notes.append(event)
 
-    def fence(self, fence: Fence) -> None:
+    def fence(self, fence: FenceNode) -> None:
         raise AssertionError("no device is configured")
 
     def announce(self, device: str, ips: Sequence[str]) -> None:
         pass
 
-    def leave(self, clean: bool) -> None:
+    def shut_down(self, clean: bool) -> None:
         raise AssertionError("nobody asked it to leave")
 
-    def _runs(self, run: Run) -> bool:
+    def _runs(self, run: RunOperation) -> bool:
         if run.resource.address is not None:
             return run.resource.address.ip in self.kernel.addresses
         return bool(self.kernel.services)
@@ -379,23 +400,23 @@ class Node:
                 self.kernel.services.add((run.group, run.resource.name))
             else:
                 self.kernel.services.discard((run.group, run.resource.name))
-            self.events.append(Done(run.op, Outcome.OK))
+            self.events.append(OperationFinished(run.op, OperationOutcome.OK))
 
     def _addresses(self) -> None:
         """By the daemon's own hand."""
         for run in self.runs:
             assert run.resource.address is not None
-            outcome = Outcome.OK
+            outcome = OperationOutcome.OK
             if run.operation == "stop":
                 self.kernel.addresses.discard(run.resource.address.ip)
                 self.kernel.lift(run.group)
             elif run.not_after_ns and self.now > run.not_after_ns:
-                outcome = Outcome.LATE
+                outcome = OperationOutcome.LATE
             else:
                 if self.settings.gated:
                     self.kernel.install([run.group])
                 self.kernel.addresses.add(run.resource.address.ip)
-            self.events.append(Done(run.op, outcome))
+            self.events.append(OperationFinished(run.op, outcome))
         self.runs.clear()
 
     def _probe_ends(self, given: Given) -> None:
@@ -405,5 +426,5 @@ class Node:
         other = 1 - self.number
         mac = self.settings.mac(other)
         said = {VIP: given.vip, self.settings.base(other): given.base}
-        answers = tuple(Sighting(ip, mac, True) for ip in probe.targets if said.get(ip))
-        self.events.append(Probed(probe.probe, begun, self.now, answers, probe.neighbours and given.neighbour))
+        answers = tuple(ProbeReply(ip, mac, True) for ip in probe.targets if said.get(ip))
+        self.events.append(ProbeFinished(probe.probe, begun, self.now, answers, probe.neighbours and given.neighbour))

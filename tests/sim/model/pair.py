@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from msgspec import Struct, field
 
-from hbcore.model.heartbeat import Beat
+from hbcore.model.heartbeat import Heartbeat
 from tests.sim.model.codec import Codec
 from tests.sim.model.fields import EPOCH, NOW, Code
 from tests.sim.model.heartbeats import Said
@@ -228,7 +228,7 @@ class Pair:
         return self.codec.put(node)
 
 
-def play(nodes: tuple[Node, Node], now: int, first: int, reach: Reach, said: list[Beat]) -> None:
+def play(nodes: tuple[Node, Node], now: int, first: int, reach: Reach, said: list[Heartbeat]) -> None:
     """One tick of two nodes as they are. `said`: by the second one in the tick before."""
     for x in (first, 1 - first):
         me, other = nodes[x], nodes[1 - x]
@@ -249,7 +249,7 @@ def play(nodes: tuple[Node, Node], now: int, first: int, reach: Reach, said: lis
 def _face(node: Node) -> Face:
     row = ""
     if node.engine is not None:
-        row = node.engine.world.groups[node.settings.group.name].row
+        row = node.engine.state.groups[node.settings.group.name].decision
     return Face(
         node.heart is not None, node.run is Running.FROZEN, node.answers_vip, node.serves, node.asks,
         node.asked is not None, row,

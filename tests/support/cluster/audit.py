@@ -17,7 +17,7 @@ from hbcore.cli.diagnose.replay import play, playable
 from hbcore.history import quota
 from hbcore.history.quota import RECORDINGS
 from hbcore.host.storage import atomic_file, node_state
-from hbcore.model.effects import Stored
+from hbcore.model.effects import StoredState
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import HOST, alarms, group, has_address, until, web
 
@@ -80,7 +80,7 @@ class Auditor:
     @staticmethod
     def _state(folder: Path) -> None:
         assert {path.name for path in folder.iterdir()} <= KNOWN, list(folder.iterdir())
-        assert atomic_file.read(folder / node_state.STATE, node_state.STATE_FORMAT, Stored) is not None
+        assert atomic_file.read(folder / node_state.STATE, node_state.STATE_FORMAT, StoredState) is not None
         assert atomic_file.read(folder / node_state.INCARNATION, node_state.INCARNATION_FORMAT, int) is not None
         for part in (folder / quota.HISTORY).iterdir():
             first, whole, _ = part.read_bytes().partition(b"\n")

@@ -32,8 +32,8 @@ def plant(name: str, to: Path) -> Path:
 
 def findings(problems: tuple[Problem, ...]) -> list[str]:
     return [
-        f"{p.where.file}{f':{p.where.line}' if p.where.line else ''} {p.severity} {p.code}"
-        for p in sorted(problems, key=lambda p: (p.where.file, p.where.line, p.code))
+        f"{p.location.file}{f':{p.location.line}' if p.location.line else ''} {p.severity} {p.code}"
+        for p in sorted(problems, key=lambda p: (p.location.file, p.location.line, p.code))
     ]
 
 

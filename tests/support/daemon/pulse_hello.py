@@ -5,10 +5,10 @@ from __future__ import annotations
 from hbcore.host import clock
 from hbcore.ipc import protocol
 from hbcore.model.config import ClusterConfig
-from hbcore.model.keys import Key, Keyring, Method
+from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 from tests.support.engine.two_nodes import NAMES
 
-KEYS = Keyring(1, (Key(1, Method.SHA256, b"k" * 32),))
+KEYS = Keyring(1, (AuthKey(1, AuthMethod.SHA256, b"k" * 32),))
 
 
 def hello(cluster: ClusterConfig, folder: str) -> protocol.Hello:

@@ -7,7 +7,7 @@ from pathlib import Path
 from hbcore.engine.engine import Engine
 from hbcore.history.recorder import Recorder
 from hbcore.history.recording_retention import listed
-from hbcore.model.effects import Stored
+from hbcore.model.effects import StoredState
 from tests.support.engine.single_node import START
 from tests.support.engine.two_nodes import NAMES, config
 
@@ -16,7 +16,7 @@ def begun(folder: Path, engine: Engine | None = None) -> Recorder:
     def told(code: str, args: object, severity: str) -> None:
         raise AssertionError((code, args))
 
-    return Recorder(engine or Engine(config(), NAMES[0], Stored(), START), folder, START, told)
+    return Recorder(engine or Engine(config(), NAMES[0], StoredState(), START), folder, START, told)
 
 
 def files(folder: Path) -> list[Path]:

@@ -8,7 +8,15 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from hbcore.model.config import CARE, Address, Care, ClusterConfig, GroupDef, Resource, Weight
+from hbcore.model.config import (
+    DEFAULT_RESOURCE_POLICY,
+    Address,
+    ClusterConfig,
+    GroupDef,
+    Resource,
+    ResourcePolicy,
+    Weight,
+)
 from tests.support.engine.two_nodes import NAMES, Duo, config
 
 A, B = NAMES
@@ -16,13 +24,15 @@ SECOND_VIP = "192.168.100.101"
 HOME = ({"web"}, {"ftp"})
 
 
-def active(weight: Weight = Weight.LIGHT, *, failback: bool = True, care: Care = CARE) -> ClusterConfig:
+def active(
+    weight: Weight = Weight.LIGHT, *, failback: bool = True, care: ResourcePolicy = DEFAULT_RESOURCE_POLICY
+) -> ClusterConfig:
     """Each group is an address and a script, which is looked after so."""
     one = config(weight, failback=failback)
     (web,) = one.groups
     vip = Resource(SECOND_VIP, "address", SECOND_VIP, (), Address(SECOND_VIP, 24, "eth0"))
-    web = replace(web, resources=(web.resources[0], replace(web.resources[1], care=care)))
-    ftp = GroupDef("ftp", (B, A), (vip, Resource("ftpd", "script", "ftpd", care=care)), weight)
+    web = replace(web, resources=(web.resources[0], replace(web.resources[1], policy=care)))
+    ftp = GroupDef("ftp", (B, A), (vip, Resource("ftpd", "script", "ftpd", policy=care)), weight)
     return replace(one, groups=(web, ftp))
 
 

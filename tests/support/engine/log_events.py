@@ -8,10 +8,10 @@ from __future__ import annotations
 import re
 import string
 
-from hbcore.engine.policy.two_node_table import OTHER, OWNER
+from hbcore.engine.policy.two_node_table import NON_OWNER_ROWS, OWNER_ROWS
 from hbcore.messages import CATALOGUE
 from hbcore.model.config import ClusterConfig
-from hbcore.model.effects import Note
+from hbcore.model.effects import LogEvent
 
 SAYS = """
 persist-failed      error    failure  error
@@ -86,7 +86,7 @@ MAY_BE_EMPTY = {"detail", "node"}  # who started it is the node that says so
 NUMBER, MAC, IP = r"\d+", r"([0-9a-f]{2}:){5}[0-9a-f]{2}", r"[0-9a-f.:]+(, [0-9a-f.:]+)*"
 
 
-def assert_fit(note: Note, me: str, config: ClusterConfig) -> None:
+def assert_fit(note: LogEvent, me: str, config: ClusterConfig) -> None:
     """Raises AssertionError."""
     severity, kind, names = TABLE[note.code]
     args = dict(note.args)
@@ -96,7 +96,7 @@ def assert_fit(note: Note, me: str, config: ClusterConfig) -> None:
     peer = next(node for node in config.nodes if node != me)
     allowed = {
         "group": groups, "node": {peer, ""}, "to": {peer}, "peer": {peer}, "device": devices,
-        "row": {row.name for row in (*OWNER, *OTHER)}, "verb": {note.code.removeprefix("asked-")},
+        "row": {row.name for row in (*OWNER_ROWS, *NON_OWNER_ROWS)}, "verb": {note.code.removeprefix("asked-")},
         "scope": {"all", "foreign", "local", "failback", ""}, "about": {*groups, *config.nodes},
         "resource": {resource.name for group in config.groups for resource in group.resources},
         "why": {code.removeprefix("cause-") for code in CATALOGUE if code.startswith("cause-")},

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from msgspec.structs import replace
 
-from hbcore.model.commands import Order, Plan, Verb
+from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.config import GroupDef, Resource, Weight
 from tests.support.engine.two_nodes import NAMES, Duo, config
 
@@ -112,15 +112,15 @@ ASKED = (
 )  # fmt: skip
 
 
-def order_of(text: str) -> Order:
+def order_of(text: str) -> Command:
     verb, *rest = text.split()
     if verb == "cleanup":
-        return Order(Verb(verb), "", "".join(rest))
+        return Command(CommandVerb(verb), "", "".join(rest))
     if verb in ("move", "start", "stop", "clear"):
         group, node = [*rest, ""][:2]
-        return Order(Verb(f"group-{verb}"), node, group)
+        return Command(CommandVerb(f"group-{verb}"), node, group)
     node, scope = [*rest, *["", "all"][len(rest) :]]
-    return Order(Verb(verb), node, scope=scope)
+    return Command(CommandVerb(verb), node, scope=scope)
 
 
 def in_state(state: str) -> Duo:
@@ -129,7 +129,7 @@ def in_state(state: str) -> Duo:
     return duo
 
 
-def plans(duo: Duo, number: int) -> dict[str, Plan]:
+def plans(duo: Duo, number: int) -> dict[str, CommandPlan]:
     """What node `number` answers to each of ASKED."""
     machine = duo.world.machines[number]
     assert machine.engine is not None

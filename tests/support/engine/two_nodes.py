@@ -9,11 +9,23 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from hbcore.engine.engine import Engine
+from hbcore.engine.groups.group import Group
 from hbcore.engine.pulse.core import PulseCore
-from hbcore.model.commands import Order, Plan, Verb
-from hbcore.model.config import MS, SECOND, Address, ClusterConfig, GroupDef, Link, Media, Resource, Timing, Weight
-from hbcore.model.effects import Note, Stored
-from hbcore.model.events import Actor, Asked, Event
+from hbcore.model.commands import Command, CommandPlan, CommandVerb
+from hbcore.model.config import (
+    MS,
+    SECOND,
+    Address,
+    ClusterConfig,
+    GroupDef,
+    LinkConfig,
+    Media,
+    Resource,
+    Timing,
+    Weight,
+)
+from hbcore.model.effects import LogEvent, StoredState
+from hbcore.model.events import Actor, CommandReceived, Event
 from hbcore.sim.cluster.daemon import Agent
 from hbcore.sim.cluster.machine import Machine
 from hbcore.sim.cluster.world import World
@@ -32,21 +44,21 @@ def config(
     vip = Resource(VIP, "address", VIP, (), Address(VIP, 24, "eth0"))
     web = Resource("httpd", "script", "httpd")
     group = GroupDef("web", NAMES, (web,) if bare else (vip, web), weight)
-    link = Link("eth0", Media.MCAST, "eth0", "225.100.0.1", 694)
+    link = LinkConfig("eth0", Media.MCAST, "eth0", "225.100.0.1", 694)
     return ClusterConfig("test", NAMES, (link,), pings, (group,), Timing(), failback)
 
 
 class Watching(Judge):
     """Keeps what the nodes say, and holds it against the table of what may be said."""
 
-    def noted(self, machine: Machine, note: Note) -> None:
+    def noted(self, machine: Machine, note: LogEvent) -> None:
         super().noted(machine, note)
         assert_fit(note, machine.name, machine.config)
         self.said.setdefault(machine.number, []).append(note)
 
     def __init__(self) -> None:
         super().__init__(accurate=False)
-        self.said: dict[int, list[Note]] = {}
+        self.said: dict[int, list[LogEvent]] = {}
 
 
 class Running:
@@ -92,7 +104,7 @@ class Box:
         return self.machine.engine
 
     @property
-    def notes(self) -> list[Note]:
+    def notes(self) -> list[LogEvent]:
         return self._duo.judge.said.setdefault(self.number, [])
 
     @property
@@ -100,11 +112,11 @@ class Box:
         return self.machine.left
 
     @property
-    def disk(self) -> Stored:
+    def disk(self) -> StoredState:
         return self.machine.kernel.stored
 
     @disk.setter
-    def disk(self, stored: Stored) -> None:
+    def disk(self, stored: StoredState) -> None:
         self.machine.kernel.stored = stored
 
     @property
@@ -185,13 +197,13 @@ class Duo:
 
     # -- operators -----------------------------------------------------------------------------------------------------
 
-    def order(self, number: int, verb: str, node: str = "", group: str = "", scope: str = "all") -> Plan:
+    def order(self, number: int, verb: str, node: str = "", group: str = "", scope: str = "all") -> CommandPlan:
         self._settle()
         machine = self.world.machines[number]
         assert machine.engine is not None
-        plan = machine.engine.plan(machine.now, Order(Verb(verb), node, group, scope))
+        plan = machine.engine.plan(machine.now, Command(CommandVerb(verb), node, group, scope))
         if not plan.refused:
-            machine.tell(Asked(self.now, plan, Actor(0, name="root")))
+            machine.tell(CommandReceived(self.now, plan, Actor(0, name="root")))
         return plan
 
     def leave(self, number: int) -> None:
@@ -261,7 +273,7 @@ def up(duo: Duo | None = None) -> Duo:
     return duo
 
 
-def group(duo: Duo, number: int):  # type: ignore[no-untyped-def]
+def group(duo: Duo, number: int) -> Group:
     engine = duo.boxes[number].engine
     assert engine is not None
-    return engine.world.groups["web"]
+    return engine.state.groups["web"]

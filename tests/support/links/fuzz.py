@@ -9,49 +9,49 @@ import msgspec
 from hbcore.links.codec.envelope import seal
 from hbcore.model.heartbeat import (
     MAX_BYTES,
-    Beat,
+    Connectivity,
     Echo,
-    Frame,
     GroupReport,
-    Mode,
+    GroupRunState,
+    Heartbeat,
+    HeartbeatHeader,
+    InterfaceInfo,
+    NodeMode,
     NodeReport,
-    Rule,
-    Service,
-    Stand,
-    State,
-    Verdict,
+    Override,
+    OwnershipState,
 )
-from hbcore.model.keys import Key, Method
+from hbcore.model.keys import AuthKey, AuthMethod
 
 CLUSTER = b"webpair1"
 HEADER = 16
 
 
-def some_beat(rng: random.Random) -> Beat:
+def some_beat(rng: random.Random) -> Heartbeat:
     u63 = [0, 1, 127, 128, 65536, 2**32, 2**63 - 1]
     groups = tuple(
         GroupReport(
             rng.getrandbits(32),
-            rng.choice(list(Stand)),
+            rng.choice(list(OwnershipState)),
             rng.getrandbits(rng.choice([4, 20, 48])),
             rng.getrandbits(32),
             rng.random() < 0.5,
-            rng.choice(list(State)),
+            rng.choice(list(GroupRunState)),
             rng.random() < 0.5,
-            rng.choice(list(Verdict)),
+            rng.choice(list(Connectivity)),
         )
         for _ in range(rng.choice([0, 1, 1, 2, 5, 64]))
     )
     services = tuple(
-        Service(b"\x02" + rng.randbytes(5), rng.choice(["", "10.0.0.1", "2001:db8::1"]))
+        InterfaceInfo(b"\x02" + rng.randbytes(5), rng.choice(["", "10.0.0.1", "2001:db8::1"]))
         for _ in range(rng.randrange(4))
     )
     rules = tuple(
-        Rule("pin", f"group{i}", rng.choice(["node1", ""]), rng.choice(u63), 1, 2, "anna", "é" * rng.randrange(120))
+        Override("pin", f"group{i}", rng.choice(["node1", ""]), rng.choice(u63), 1, 2, "anna", "é" * rng.randrange(120))
         for i in range(rng.choice([0, 0, 1, 3]))
     )
-    return Beat(
-        Frame(
+    return Heartbeat(
+        HeartbeatHeader(
             CLUSTER,
             rng.choice([0, 1, 2]),
             rng.choice(u63),
@@ -61,7 +61,7 @@ def some_beat(rng: random.Random) -> Beat:
             (Echo(rng.randrange(2), 7, 9, rng.getrandbits(32)),) * rng.choice([0, 1, 1, 2]),
             rng.choice([2, 3]),
         ),
-        NodeReport(rng.choice(list(Mode)), 1, groups, services, 2, rules, "0.1.0"),
+        NodeReport(rng.choice(list(NodeMode)), 1, groups, services, 2, rules, "0.1.0"),
         tuple(rng.getrandbits(16) for _ in groups),
     )
 
@@ -128,7 +128,7 @@ def misused(payload: bytes, rng: random.Random) -> bytes:
     return msgspec.msgpack.encode(fields)
 
 
-def unsigned(data: bytes, key: Key, rng: random.Random) -> bytes:
+def unsigned(data: bytes, key: AuthKey, rng: random.Random) -> bytes:
     """What someone without the key can send."""
     match rng.randrange(8):
         case 0:
@@ -138,7 +138,7 @@ def unsigned(data: bytes, key: Key, rng: random.Random) -> bytes:
         case 2:
             return data + rng.randbytes(rng.randrange(1, 2 * MAX_BYTES))
         case 3:
-            return seal(data[HEADER + 32 :], CLUSTER, Key(key.id, Method.SHA256, rng.randbytes(8)), data[4])
+            return seal(data[HEADER + 32 :], CLUSTER, AuthKey(key.id, AuthMethod.SHA256, rng.randbytes(8)), data[4])
         case 4:
             return data[:4] + bytes([rng.randrange(256)]) + data[5:]
         case 5:

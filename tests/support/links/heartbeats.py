@@ -7,47 +7,65 @@ from msgspec.structs import replace
 from hbcore.model.heartbeat import (
     MAX_GROUPS,
     MAX_MACS,
-    Beat,
+    Connectivity,
     Echo,
-    Frame,
     GroupReport,
-    Mode,
+    GroupRunState,
+    Heartbeat,
+    HeartbeatHeader,
+    InterfaceInfo,
+    NodeMode,
     NodeReport,
-    Rule,
-    Service,
-    Stand,
-    State,
-    Verdict,
+    Override,
+    OwnershipState,
 )
-from hbcore.model.keys import Key, Keyring, Method
+from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 
 CLUSTER = b"webpair1"
-SHA1 = Key(2, Method.SHA1, b"0576e27920f46d92")
-KEYS = (Key(1, Method.CRC), SHA1, Key(3, Method.MD5, b"old"), Key(4, Method.SHA256, b"k" * 32))
+SHA1 = AuthKey(2, AuthMethod.SHA1, b"0576e27920f46d92")
+KEYS = (AuthKey(1, AuthMethod.CRC), SHA1, AuthKey(3, AuthMethod.MD5, b"old"), AuthKey(4, AuthMethod.SHA256, b"k" * 32))
 RING = Keyring(2, KEYS)
-GROUP = GroupReport(0xDEADBEEF, Stand.HOLDS, 7, 0xCAFEBABE, False, State.STARTED, True, Verdict.OK)
-YOUNG = Beat(
-    Frame(CLUSTER, 1, 1_753_000_000, 1, 5, 2**63 + 5, (Echo(0, 2**62 + 77, 5, 45_000),), 2),
+GROUP = GroupReport(
+    0xDEADBEEF, OwnershipState.HOLDS, 7, 0xCAFEBABE, False, GroupRunState.STARTED, True, Connectivity.OK
+)
+YOUNG = Heartbeat(
+    HeartbeatHeader(CLUSTER, 1, 1_753_000_000, 1, 5, 2**63 + 5, (Echo(0, 2**62 + 77, 5, 45_000),), 2),
     NodeReport(
-        Mode.ONLINE, 0xABCDEF12, (GROUP,), (Service(b"\x02\0\0\0\0\1", "10.0.0.1"),), 0xABCDEF01, (), "0.1.0", 500
+        NodeMode.ONLINE,
+        0xABCDEF12,
+        (GROUP,),
+        (InterfaceInfo(b"\x02\0\0\0\0\1", "10.0.0.1"),),
+        0xABCDEF01,
+        (),
+        "0.1.0",
+        500,
     ),
     (312,),
 )
-RULE = Rule("mode", "node1", "standby", 4, 1_753_000_000, 0, "anna", "kernel update")
+RULE = Override("mode", "node1", "standby", 4, 1_753_000_000, 0, "anna", "kernel update")
 
 
-def with_rules(*rules: Rule, seq: int = 5) -> Beat:
-    return replace(YOUNG, frame=replace(YOUNG.frame, seq=seq), report=replace(YOUNG.report, rules=rules))
+def with_rules(*rules: Override, seq: int = 5) -> Heartbeat:
+    return replace(YOUNG, header=replace(YOUNG.header, seq=seq), report=replace(YOUNG.report, overrides=rules))
 
 
-def longest() -> Beat:
-    group = GroupReport(2**32 - 1, Stand.RELEASED, 2**48 - 1, 2**32 - 1, True, State.UNKNOWN, True, Verdict.SUSPENDED)
-    service = Service(b"\xfe" * 6, "255.255.255.255")
+def longest() -> Heartbeat:
+    group = GroupReport(
+        2**32 - 1,
+        OwnershipState.RELEASED,
+        2**48 - 1,
+        2**32 - 1,
+        True,
+        GroupRunState.UNKNOWN,
+        True,
+        Connectivity.SUSPENDED,
+    )
+    service = InterfaceInfo(b"\xfe" * 6, "255.255.255.255")
     n = 2**63 - 1
-    return Beat(
-        Frame(CLUSTER, 255, n, n, n, 2**64 - 1, (Echo(0, 2**64 - 1, 2**32 - 1, 65_504_000),), 2),
+    return Heartbeat(
+        HeartbeatHeader(CLUSTER, 255, n, n, n, 2**64 - 1, (Echo(0, 2**64 - 1, 2**32 - 1, 65_504_000),), 2),
         NodeReport(
-            Mode.UNMANAGED,
+            NodeMode.UNMANAGED,
             2**32 - 1,
             (group,) * MAX_GROUPS,
             (service,) * MAX_MACS,

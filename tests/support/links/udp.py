@@ -10,7 +10,7 @@ from hbcore.host import clock
 from hbcore.links.sockets import LOOK_NS, Clock
 from hbcore.links.stats import Datagram
 from hbcore.links.udp import UdpLinks
-from hbcore.model.config import SECOND, Link, Media, Timing
+from hbcore.model.config import SECOND, LinkConfig, Media, Timing
 from tests.support.net.netns import Net, ip
 from tests.support.wait import until
 
@@ -20,12 +20,12 @@ STANDARD = Timing()
 LOOK_S = 1.1 * LOOK_NS / SECOND
 
 
-def ucast(target: str, device: str = "eth0", port: int = PORT) -> Link:
-    return Link(f"{device}>{target}", Media.UCAST, device, target, port)
+def ucast(target: str, device: str = "eth0", port: int = PORT) -> LinkConfig:
+    return LinkConfig(f"{device}>{target}", Media.UCAST, device, target, port)
 
 
-def mcast(device: str = "eth0", group: str = GROUP, loop: bool = False) -> Link:
-    return Link(f"{device}@{group}", Media.MCAST, device, group, PORT, 1, loop)
+def mcast(device: str = "eth0", group: str = GROUP, loop: bool = False) -> LinkConfig:
+    return LinkConfig(f"{device}@{group}", Media.MCAST, device, group, PORT, 1, loop)
 
 
 BOTH = (ucast("10.0.0.1"), ucast("10.0.0.2"))  # as an ha.cf that is the same on both nodes
@@ -35,7 +35,11 @@ class Node(UdpLinks):
     """The links of a process that lives in `net`, as pulse lives on its node: what it opens, it opens there."""
 
     def __init__(
-        self, net: Net | contextlib.nullcontext[None], *links: Link, timing: Timing = STANDARD, clock: Clock = clock
+        self,
+        net: Net | contextlib.nullcontext[None],
+        *links: LinkConfig,
+        timing: Timing = STANDARD,
+        clock: Clock = clock,
     ) -> None:
         super().__init__(links, timing, clock)
         self._net = net
@@ -50,7 +54,7 @@ class Node(UdpLinks):
 
 
 def opened(
-    net: Net | contextlib.nullcontext[None], *links: Link, timing: Timing = STANDARD, clock: Clock = clock
+    net: Net | contextlib.nullcontext[None], *links: LinkConfig, timing: Timing = STANDARD, clock: Clock = clock
 ) -> Node:
     node = Node(net, *links, timing=timing, clock=clock)
     node.open()
@@ -84,7 +88,7 @@ def shout(net: Net, data: bytes, target: str, device: str | None = None, port: i
 
 
 GROUP6 = "ff05::694"
-BCAST = Link("all", Media.BCAST, "eth0", "", PORT)
+BCAST = LinkConfig("all", Media.BCAST, "eth0", "", PORT)
 
 
 def six(net: Net, host: int, device: str = "eth0") -> str:
@@ -95,9 +99,9 @@ def six(net: Net, host: int, device: str = "eth0") -> str:
     return f"fe80::{host}"
 
 
-def ucast6(target: str, device: str = "eth0") -> Link:
-    return Link(f"{device}>{target}", Media.UCAST6, device, target, PORT)
+def ucast6(target: str, device: str = "eth0") -> LinkConfig:
+    return LinkConfig(f"{device}>{target}", Media.UCAST6, device, target, PORT)
 
 
-def mcast6(device: str = "eth0", group: str = GROUP6) -> Link:
-    return Link(f"{device}@{group}", Media.MCAST6, device, group, PORT)
+def mcast6(device: str = "eth0", group: str = GROUP6) -> LinkConfig:
+    return LinkConfig(f"{device}@{group}", Media.MCAST6, device, group, PORT)

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from hbcore.engine.pulse.effects import Renew
-from hbcore.engine.pulse.leases import Answer
+from hbcore.engine.pulse.effects import LeaseRenewal
+from hbcore.engine.pulse.leases import RenewalResult
 from hbcore.host import clock
 from hbcore.host.firewall.guard import MS
 from hbcore.ipc.protocol import Place
@@ -22,6 +22,6 @@ def gates() -> Gates:
     return made
 
 
-def renewed(hand: Gates, *, fresh: bool) -> Answer:
-    renew = Renew("web", clock.now_ns() + 60_000 * MS, fresh)
+def renewed(hand: Gates, *, fresh: bool) -> RenewalResult:
+    renew = LeaseRenewal("web", clock.now_ns() + 60_000 * MS, fresh)
     return hand.renew([renew], W)[renew]

@@ -19,7 +19,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import TypeVar
 
-from hbcore.engine.pulse.leases import Answer, Swap
+from hbcore.engine.pulse.leases import GateUpdate, RenewalResult
 from hbcore.host.firewall.guard import MS, Gate, Guard
 from hbcore.host.neighbor import arp_frames
 from tests.support import programs
@@ -51,16 +51,16 @@ def as_integer(address: str) -> str:
     return "0x" + socket.inet_pton(socket.AF_INET6, address).hex()
 
 
-def ticket(guard: Guard, ips: Sequence[str], ns: int) -> Answer:
+def ticket(guard: Guard, ips: Sequence[str], ns: int) -> RenewalResult:
     return guard.ticket([tuple(ips)], ns)
 
 
-def swap(guard: Guard, ips: Sequence[str], ns: int, *, fresh: bool) -> Answer:
+def swap(guard: Guard, ips: Sequence[str], ns: int, *, fresh: bool) -> RenewalResult:
     """Of these addresses as one lease."""
-    return guard.swap({tuple(ips): Swap(ns, fresh)})[tuple(ips)]
+    return guard.swap({tuple(ips): GateUpdate(ns, fresh)})[tuple(ips)]
 
 
-def shut(guard: Guard, ips: Sequence[str]) -> Answer:
+def shut(guard: Guard, ips: Sequence[str]) -> RenewalResult:
     return guard.shut([tuple(ips)])
 
 
@@ -385,10 +385,10 @@ def guarded(world: World, *gates: Gate) -> Guard:
 
 
 def opened(guard: Guard, *ips: str, ns: int = LONG) -> None:
-    assert ticket(guard, ips, LONG) is Answer.DONE
-    assert swap(guard, ips, ns, fresh=True) is Answer.DONE
+    assert ticket(guard, ips, LONG) is RenewalResult.DONE
+    assert swap(guard, ips, ns, fresh=True) is RenewalResult.DONE
 
 
-def renewed(guard: Guard, *ips: str, ns: int = LONG) -> Answer:
-    assert ticket(guard, ips, LONG) is Answer.DONE
+def renewed(guard: Guard, *ips: str, ns: int = LONG) -> RenewalResult:
+    assert ticket(guard, ips, LONG) is RenewalResult.DONE
     return swap(guard, ips, ns, fresh=False)

@@ -35,7 +35,7 @@ from hbcore.host.netlink.client import Netlink
 from hbcore.host.process.run import end
 from hbcore.messages import say
 from hbcore.model.config import MS, Address
-from hbcore.model.events import Seen
+from hbcore.model.events import AddressObserved
 from tests.support.paths import ROOT, module_name
 from tests.support.wait import async_until
 
@@ -127,7 +127,7 @@ class Host:
         self.peer = Peer(plays)
         self.netlink = Netlink()
         self.addresses = Addresses(self.netlink, vips)
-        self.seen: list[Seen] = []
+        self.seen: list[AddressObserved] = []
         self.arp = ArpBook(self.addresses.present, self.seen.extend, MARK)
         self.addresses.announcers = (self.arp,)
 

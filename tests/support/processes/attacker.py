@@ -30,9 +30,9 @@ from hbcore.links.codec import tcp_flows
 from hbcore.links.codec.envelope import decode, encode, seal
 from hbcore.links.link_set import read
 from hbcore.model.config import ClusterConfig
-from hbcore.model.heartbeat import Beat, Echo, GroupReport, Mode, Stand, State, Verdict
+from hbcore.model.heartbeat import Connectivity, Echo, GroupReport, GroupRunState, Heartbeat, NodeMode, OwnershipState
 from hbcore.model.keys import Keyring
-from hbcore.model.tcp_flows import Page
+from hbcore.model.tcp_flows import FlowPage
 from tests.support.links.fuzz import damaged, misused, some_beat, unsigned
 from tests.support.links.tcp_flows import some
 
@@ -84,10 +84,10 @@ def counted(datagrams: Iterable[bytes], config: ClusterConfig, keys: Keyring) ->
         total += 1
         got = read(data, keys, config.cluster_id, len(nodes))
         for me, node in enumerate(nodes):
-            if isinstance(got, Beat):
-                mine = "namesake" if got.report.services else "own"  # no card that is drawn is the node's
-                classes[node][mine if got.frame.node == me else "unproven"] += 1
-            elif isinstance(got, Page):
+            if isinstance(got, Heartbeat):
+                mine = "namesake" if got.report.interfaces else "own"  # no card that is drawn is the node's
+                classes[node][mine if got.header.node == me else "unproven"] += 1
+            elif isinstance(got, FlowPage):
                 classes[node]["own" if got.node == me else "unproven"] += 1
             else:
                 classes[node][got.value] += 1
@@ -101,7 +101,7 @@ def fuzzed(count: int, seed: int, config: ClusterConfig, keys: Keyring) -> Itera
     for key in keys.keys:
         for _ in range(100):
             beat = some_beat(rng)
-            pool.append((encode(replace(beat, frame=replace(beat.frame, cluster=config.cluster_id)), key), key))
+            pool.append((encode(replace(beat, header=replace(beat.header, cluster=config.cluster_id)), key), key))
         for _ in range(20):
             life = rng.getrandbits(63), 0, 1 + rng.getrandbits(63)
             listed = tcp_flows.encode(
@@ -122,36 +122,42 @@ def forged(seconds: float, seed: int, wire: Wire, config: ClusterConfig, keys: K
     """Beats in the name of either node, newer than its own, that echo what the other one wants to see; whatever they
     say is within the bounds and about the group that there is."""
     rng = random.Random(seed)
-    heard: dict[int, Beat] = {}
+    heard: dict[int, Heartbeat] = {}
     end = time.monotonic() + seconds
     sequence = 0
     while time.monotonic() < end:
         for data in wire.hear(0.002):
             beat = decode(data, keys, config.cluster_id, len(config.nodes))
-            if isinstance(beat, Beat):
-                heard[beat.frame.node] = beat
+            if isinstance(beat, Heartbeat):
+                heard[beat.header.node] = beat
         if len(heard) < 2:
             continue
         name = rng.randrange(2)
         real, other = heard[name], heard[1 - name]
         sequence += rng.choice([1, 1, 1, 5])
         frame = replace(
-            real.frame,
-            incarnation=real.frame.incarnation + 1,
+            real.header,
+            incarnation=real.header.incarnation + 1,
             seq=sequence,
-            echoes=(Echo(other.frame.node, other.frame.nonce, other.frame.seq - rng.randrange(3)),),
+            echoes=(Echo(other.header.node, other.header.nonce, other.header.seq - rng.randrange(3)),),
         )
         epoch = max((g.epoch for beat in heard.values() for g in beat.report.groups), default=0)
         words = tuple(
             GroupReport(
-                g.group, rng.choice(list(Stand)), max(0, epoch + rng.randrange(-2, 4)), rng.choice([g.digest, 1]),
-                rng.random() < 0.2, rng.choice(list(State)), rng.random() < 0.5, rng.choice(list(Verdict)),
+                g.group,
+                rng.choice(list(OwnershipState)),
+                max(0, epoch + rng.randrange(-2, 4)),
+                rng.choice([g.digest, 1]),
+                rng.random() < 0.2,
+                rng.choice(list(GroupRunState)),
+                rng.random() < 0.5,
+                rng.choice(list(Connectivity)),
             )
             for g in real.report.groups
-        )  # fmt: skip
-        said = replace(real.report, mode=rng.choice(list(Mode)), groups=words)
+        )
+        said = replace(real.report, mode=rng.choice(list(NodeMode)), groups=words)
         ages_ms = tuple(rng.randrange(2000) for _ in words)
-        yield encode(Beat(frame, said, ages_ms), keys.signer)
+        yield encode(Heartbeat(frame, said, ages_ms), keys.signing_key)
 
 
 def main(word: str, *arguments: str) -> None:

@@ -21,14 +21,22 @@ from pathlib import Path
 from msgspec.structs import asdict
 
 from hbcore.config.load import load
-from hbcore.engine.operator.overrides import RuleBook
+from hbcore.engine.operator.overrides import OverrideSet
 from hbcore.engine.pulse.core import PulseCore
-from hbcore.engine.pulse.effects import Send
+from hbcore.engine.pulse.effects import SendHeartbeat
 from hbcore.host import clock
 from hbcore.links.codec.envelope import Reject, decode, encode
 from hbcore.model.config import SECOND, ClusterConfig
-from hbcore.model.effects import Say
-from hbcore.model.heartbeat import GroupReport, Mode, NodeReport, Service, Stand, State, Verdict
+from hbcore.model.effects import PublishReport
+from hbcore.model.heartbeat import (
+    Connectivity,
+    GroupReport,
+    GroupRunState,
+    InterfaceInfo,
+    NodeMode,
+    NodeReport,
+    OwnershipState,
+)
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import until, write
 from tests.tools.bench import idle
@@ -42,13 +50,13 @@ def words(config: ClusterConfig, node: int) -> NodeReport:
     own = node == OWNER
     groups = tuple(
         GroupReport(
-            zlib.crc32(g.name.encode()), Stand.HOLDS if own else Stand.NONE, 1, g.digest(), False,
-            State.STARTED if own else State.STOPPED, True, Verdict.NONE, OWNER + 1,
+            zlib.crc32(g.name.encode()), OwnershipState.HOLDS if own else OwnershipState.NONE, 1, g.digest(), False,
+            GroupRunState.STARTED if own else GroupRunState.STOPPED, True, Connectivity.NONE, OWNER + 1,
         )
         for g in config.groups
     )  # fmt: skip
-    cards = (Service(bytes((2, 0, 0, 1, 0, node)), ""),)
-    return NodeReport(Mode.ONLINE, config.digest(), groups, cards, RuleBook().digest(), (), "0.1.0", 500)
+    cards = (InterfaceInfo(bytes((2, 0, 0, 1, 0, node)), ""),)
+    return NodeReport(NodeMode.ONLINE, config.digest(), groups, cards, OverrideSet().digest(), (), "0.1.0", 500)
 
 
 def play(folder: str) -> None:
@@ -59,8 +67,8 @@ def play(folder: str) -> None:
     count, now = len(config.nodes), clock.now_ns()
     cores = [
         PulseCore(
-            me=n, cluster=config.cluster_id, incarnation=int(time.time()), generation=0, nonce=n + 1,
-            timing=config.timing, pings=(), now_ns=now, nodes=count,
+            node_index=n, cluster=config.cluster_id, incarnation=int(time.time()), generation=0, nonce=n + 1,
+            timing=config.timing, ping_targets=(), now_ns=now, node_count=count,
         )
         for n in range(1, count)
     ]  # fmt: skip
@@ -76,21 +84,21 @@ def play(folder: str) -> None:
         if now - said_ns > SECOND:  # each one's daemon lives
             said_ns = now
             for n, (core, ahead) in enumerate(zip(cores, clocks, strict=True), 1):
-                core.obey(now + ahead, Say(words(config, n)))
+                core.handle_daemon_message(now + ahead, PublishReport(words(config, n)))
         due = min(core.next_deadline(now + ahead) - ahead for core, ahead in zip(cores, clocks, strict=True))
         sock.settimeout(max(0.0005, (due - now) / 1e9))
         try:
             beat = decode(sock.recv(2000), keys, config.cluster_id, count)
             if not isinstance(beat, Reject):
                 for core, ahead in zip(cores, clocks, strict=True):
-                    core.hear("eth0", clock.now_ns() + ahead, beat)
+                    core.receive_heartbeat("eth0", clock.now_ns() + ahead, beat)
         except TimeoutError:
             pass
         now = clock.now_ns()
         for core, ahead in zip(cores, clocks, strict=True):
-            for effect in core.timer(now + ahead) if core.next_deadline(now + ahead) <= now + ahead else ():
-                if isinstance(effect, Send):
-                    sock.sendto(encode(effect.beat, keys.signer), (GROUP, PORT))
+            for effect in core.on_timer(now + ahead) if core.next_deadline(now + ahead) <= now + ahead else ():
+                if isinstance(effect, SendHeartbeat):
+                    sock.sendto(encode(effect.heartbeat, keys.signing_key), (GROUP, PORT))
 
 
 def main() -> None:

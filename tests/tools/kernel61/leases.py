@@ -14,7 +14,7 @@ import struct
 import sys
 import time
 
-from hbcore.engine.pulse.leases import Answer, Swap
+from hbcore.engine.pulse.leases import GateUpdate, RenewalResult
 from hbcore.host.firewall.guard import MS, Gate, Guard
 
 V4, V6 = "10.9.0.100", "fd09::100"
@@ -66,17 +66,17 @@ def silent() -> bool:
     return not answers(V4) and not answers(V6)
 
 
-def claim(guard: Guard, ns: int) -> Answer:
+def claim(guard: Guard, ns: int) -> RenewalResult:
     guard.ticket([BOTH], _PATIENT_NS)
-    return guard.swap({BOTH: Swap(ns, fresh=True)})[BOTH]
+    return guard.swap({BOTH: GateUpdate(ns, open_gate=True)})[BOTH]
 
 
-def renew(guard: Guard, pause_ns: int, ns: int) -> tuple[Answer, int]:
+def renew(guard: Guard, pause_ns: int, ns: int) -> tuple[RenewalResult, int]:
     """The answer, and what really passed between the ticket and the swap."""
     begun = time.monotonic_ns()
     guard.ticket([BOTH], W_NS)
     time.sleep(pause_ns / 1e9)
-    answer = guard.swap({BOTH: Swap(ns, fresh=False)})[BOTH]
+    answer = guard.swap({BOTH: GateUpdate(ns, open_gate=False)})[BOTH]
     return answer, time.monotonic_ns() - begun
 
 
@@ -91,7 +91,10 @@ def outlives_its_first_term(guard: Guard) -> bool:
         while True:
             begun_ns = time.monotonic_ns()
             guard.ticket([BOTH], _PATIENT_NS)
-            if guard.swap({BOTH: Swap(lease_ns, fresh=False)})[BOTH] is not Answer.DONE or not both_answer():
+            if (
+                guard.swap({BOTH: GateUpdate(lease_ns, open_gate=False)})[BOTH] is not RenewalResult.DONE
+                or not both_answer()
+            ):
                 break
             if begun_ns > first_ns + 2 * lease_ns:
                 return True
@@ -104,17 +107,17 @@ def outlives_its_first_term(guard: Guard) -> bool:
 
 def one_lease(guard: Guard, number: int) -> None:
     say(silent(), f"lease {number}: silent before it")
-    say(claim(guard, _PATIENT_NS) is Answer.DONE and both_answer(), f"lease {number}: opened")
+    say(claim(guard, _PATIENT_NS) is RenewalResult.DONE and both_answer(), f"lease {number}: opened")
     say(outlives_its_first_term(guard), f"lease {number}: renewals keep it open {guard.trouble}")
     claim(guard, LEASE_NS)
     answer, took_ns = renew(guard, 55 * MS, _PATIENT_NS)
     left = guard.remaining(V4) or 0
-    say(answer is Answer.LAPSED and left <= LEASE_NS, f"lease {number}: pause of {took_ns // MS} ms: {answer}")
+    say(answer is RenewalResult.EXPIRED and left <= LEASE_NS, f"lease {number}: pause of {took_ns // MS} ms: {answer}")
     time.sleep(LEASE_NS / 1e9)
     say(silent() and guard.remaining(V4) is None, f"lease {number}: silent after its end")
     guard.ticket([BOTH], _PATIENT_NS)
     say(
-        guard.swap({BOTH: Swap(LEASE_NS, fresh=False)})[BOTH] is Answer.LAPSED,
+        guard.swap({BOTH: GateUpdate(LEASE_NS, open_gate=False)})[BOTH] is RenewalResult.EXPIRED,
         f"lease {number}: a late renewal does not open it",
     )
 
@@ -126,7 +129,7 @@ def granularity(guard: Guard) -> str:
         longest = 0
         for _ in range(8):
             guard.ticket([BOTH], _PATIENT_NS)
-            guard.swap({BOTH: Swap(asked_ms * MS, fresh=True)})[BOTH]
+            guard.swap({BOTH: GateUpdate(asked_ms * MS, open_gate=True)})[BOTH]
             begun_ns = asked_ns = last_ns = time.monotonic_ns()
             while answers(V4):
                 last_ns, asked_ns = asked_ns, time.monotonic_ns()
@@ -143,7 +146,10 @@ def main() -> int:
     put_on()
     for number in range(1, LEASES + 1):
         one_lease(guard, number)
-    say(claim(guard, _PATIENT_NS) is Answer.DONE and claim(guard, 100 * MS) is Answer.DONE, "claimed while open")
+    say(
+        claim(guard, _PATIENT_NS) is RenewalResult.DONE and claim(guard, 100 * MS) is RenewalResult.DONE,
+        "claimed while open",
+    )
     time.sleep(0.15)
     say(silent(), "a claim of what is open gives it the new time, not the old one")
     print("ms asked -> longest open:", granularity(guard), flush=True)

@@ -14,7 +14,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 
-from hbcore.engine.pulse.leases import Answer, Swap
+from hbcore.engine.pulse.leases import GateUpdate, RenewalResult
 from hbcore.host.firewall.guard import MS, Gate, Guard
 from hbcore.host.process import realtime
 from tests.support.net.guard_testbed import shut, swap, ticket
@@ -37,11 +37,11 @@ def timed(act: Callable[[], object], expected: object) -> float:
 
 
 def opened(guard: Guard, ips: list[str]) -> None:
-    assert ticket(guard, ips, 1_000 * MS) is Answer.DONE
-    assert swap(guard, ips, 60_000 * MS, fresh=True) is Answer.DONE
+    assert ticket(guard, ips, 1_000 * MS) is RenewalResult.DONE
+    assert swap(guard, ips, 60_000 * MS, fresh=True) is RenewalResult.DONE
 
 
-def renewed(guard: Guard, ips: list[str]) -> Answer:
+def renewed(guard: Guard, ips: list[str]) -> RenewalResult:
     ticket(guard, ips, 1_000 * MS)
     return swap(guard, ips, 60_000 * MS, fresh=False)
 
@@ -50,22 +50,22 @@ def renewals(guard: Guard, ips: list[str]) -> list[float]:
     opened(guard, ips)
     found = []
     for _ in range(RENEWALS):
-        found.append(timed(lambda: renewed(guard, ips), Answer.DONE))
+        found.append(timed(lambda: renewed(guard, ips), RenewalResult.DONE))
         time.sleep(0.002)
     return found
 
 
 def closed(guard: Guard) -> float:
     opened(guard, V4)
-    return timed(lambda: shut(guard, V4), Answer.DONE)
+    return timed(lambda: shut(guard, V4), RenewalResult.DONE)
 
 
 def refused(guard: Guard) -> float:
     """A renewal of what lapsed: the kernel undoes what it had begun, and waits for a grace period."""
     opened(guard, V4)
     subprocess.run(["nft", f"delete element inet hbcore_guard open4 {{ {V4[0]} }}"], check=True)
-    assert ticket(guard, V4, 1_000 * MS) is Answer.DONE
-    return timed(lambda: swap(guard, V4, L, fresh=False), Answer.LAPSED)
+    assert ticket(guard, V4, 1_000 * MS) is RenewalResult.DONE
+    return timed(lambda: swap(guard, V4, L, fresh=False), RenewalResult.EXPIRED)
 
 
 def back(guard: Guard) -> float:
@@ -100,10 +100,10 @@ def many(guard: Guard) -> Iterator[str]:
         spans: dict[bool, list[float]] = {True: [], False: []}
         for turn in range(TURNS):
             begun = time.process_time_ns()
-            assert guard.ticket(leases, 1_000 * MS) is Answer.DONE
-            said = guard.swap(dict.fromkeys(leases, Swap(60_000 * MS, fresh=turn == 0)))
+            assert guard.ticket(leases, 1_000 * MS) is RenewalResult.DONE
+            said = guard.swap(dict.fromkeys(leases, GateUpdate(60_000 * MS, open_gate=turn == 0)))
             spans[turn == 0].append((time.process_time_ns() - begun) / MS)
-            assert set(said.values()) == {Answer.DONE}
+            assert set(said.values()) == {RenewalResult.DONE}
             time.sleep(0.01)
         looks = []
         for _ in range(TURNS):
@@ -143,7 +143,7 @@ def waited(guard: Guard, script: str) -> float:
         feeder.start()
         while loader.poll() is None:
             begun = time.perf_counter_ns()
-            if renewed(guard, V4) is not Answer.DONE:
+            if renewed(guard, V4) is not RenewalResult.DONE:
                 opened(guard, V4)
             worst = max(worst, (time.perf_counter_ns() - begun) / MS)
             time.sleep(0.005)

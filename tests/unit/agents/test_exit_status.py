@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from hbcore.agents.exit_status import Kind, of_exit, of_status
-from hbcore.model.events import Outcome
+from hbcore.model.events import OperationOutcome
 
-RUNNING, STOPPED, UNKNOWN = Outcome.RUNNING, Outcome.STOPPED, Outcome.UNKNOWN
+RUNNING, STOPPED, UNKNOWN = OperationOutcome.RUNNING, OperationOutcome.STOPPED, OperationOutcome.UNKNOWN
 
 
 @pytest.mark.parametrize(
@@ -54,7 +54,7 @@ RUNNING, STOPPED, UNKNOWN = Outcome.RUNNING, Outcome.STOPPED, Outcome.UNKNOWN
         ("", 126, UNKNOWN),
     ],
 )
-def test_heartbeat_status(said: str, code: int, meant: Outcome) -> None:
+def test_heartbeat_status(said: str, code: int, meant: OperationOutcome) -> None:
     assert of_status(Kind.HEARTBEAT, code, said) is meant
 
 
@@ -62,17 +62,17 @@ def test_heartbeat_status(said: str, code: int, meant: Outcome) -> None:
     ("code", "meant"),
     [(0, RUNNING), (1, STOPPED), (2, STOPPED), (3, STOPPED), (4, UNKNOWN), (5, UNKNOWN), (150, UNKNOWN), (-9, UNKNOWN)],
 )
-def test_lsb_status_is_the_exit_code(code: int, meant: Outcome) -> None:
+def test_lsb_status_is_the_exit_code(code: int, meant: OperationOutcome) -> None:
     for said in ("running", "not running", "NOT OK"):
         assert of_status(Kind.LSB, code, said) is meant
 
 
 def test_an_init_script_that_says_yes_without_a_word_may_have_no_status() -> None:
     for said in ("", "Usage: /etc/init.d/floating {start|stop}\n"):
-        assert of_status(Kind.LSB, 0, said) is Outcome.UNPROVED
+        assert of_status(Kind.LSB, 0, said) is OperationOutcome.RUNNING_UNVERIFIED
         assert of_status(Kind.LSB, 3, said) is STOPPED
 
 
 def test_start_and_stop_are_judged_by_exit_code() -> None:
-    assert of_exit(0) is Outcome.OK
-    assert [of_exit(code) for code in (1, 5, 127, -9)] == [Outcome.FAILED] * 4
+    assert of_exit(0) is OperationOutcome.OK
+    assert [of_exit(code) for code in (1, 5, 127, -9)] == [OperationOutcome.FAILED] * 4

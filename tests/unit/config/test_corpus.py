@@ -135,14 +135,14 @@ def test_no_word_of_a_damaged_configuration_goes_unseen(seed: int, tmp_path: Pat
     examined = examine(directory, here=False)
     lines = {p: (directory / p).read_bytes().count(b"\n") + 1 for p in PARTS if (directory / p).exists()}
     for problem in examined.problems:
-        assert problem.where.file in PARTS
-        assert 0 <= problem.where.line <= lines.get(problem.where.file, 0), problem
+        assert problem.location.file in PARTS
+        assert 0 <= problem.location.line <= lines.get(problem.location.file, 0), problem
     for line in render(examined.problems):
         assert line.isprintable() and "{" not in line.replace("{{", "")
     assert len(as_json(examined.problems)) == len(examined.problems)
-    told = {(p.where.file, p.where.line) for p in examined.problems}
+    told = {(p.location.file, p.location.line) for p in examined.problems}
     # a word that was said twice is told at its second place, with the first
-    told |= {(p.where.file, int(value)) for p in examined.problems for key, value in p.args if key == "other"}
+    told |= {(p.location.file, int(value)) for p in examined.problems for key, value in p.args if key == "other"}
     unseen = [*_ha_cf(directory, told), *_haresources(directory, told), *_authkeys(directory, told)]
     assert unseen == [], (damage.__name__, part)
     if damage in (strange_word, strange_line) and part != "haresources":
@@ -196,7 +196,7 @@ def _ha_cf(directory: Path, told: Told) -> list[str]:
         if not words or ("ha.cf", number) in told:
             continue
         option, values = words[0], [v for w in words[1:] for v in w.split(",") if v]
-        links = [link for link in read.links if link.where.line == number]
+        links = [link for link in read.links if link.location.line == number]
         match option:
             case "node":
                 seen = [v.lower() for v in values] == [n.word for n in read.nodes if n.line == number]
@@ -284,6 +284,6 @@ def _authkeys(directory: Path, told: Told) -> list[str]:
         if not words or words[0].startswith("#") or ("authkeys", number) in told:
             continue
         counts = next((n for n, w in enumerate(words) if w.startswith("#")), len(words))
-        if tuple(words[:counts]) not in listed | {("auth", str(keys.sign))}:
+        if tuple(words[:counts]) not in listed | {("auth", str(keys.signing_key_id))}:
             unseen.append(f"authkeys:{number}")
     return unseen

@@ -48,7 +48,7 @@ def test_every_directive_of_heartbeat_has_an_answer(word: str) -> None:
     _, problems = ha_cf.parse(f"{word} 1 2 3\n")
     assert not any(p.code.startswith("unknown") for p in problems)
     if word in IDLE or word in REFUSED:
-        assert [p.where.line for p in problems if p.where.line] == [1]
+        assert [p.location.line for p in problems if p.location.line] == [1]
         sentence = next(line for line in render(problems) if line.startswith("ha.cf:1: "))
         assert any(advice in sentence for advice in ("write ", "remove ", "has no effect: ")), sentence
 
@@ -151,7 +151,7 @@ def test_e2_order_and_words(text: str, line: int, word: str, tmp_path: Path) -> 
 def test_e2_a_number_sign_within_a_key_is_part_of_it_and_0_is_a_number(tmp_path: Path) -> None:
     text = f"# the keys\nauth 0\n0 sha256 {KEY}#{KEY}\n"
     examined = examine(write(tmp_path / "ha.d", {**BASE, "authkeys": text}), here=False)
-    assert examined.keys is not None and examined.keys.signer.secret == f"{KEY}#{KEY}".encode()
+    assert examined.keys is not None and examined.keys.signing_key.secret == f"{KEY}#{KEY}".encode()
 
 
 # heartbeat looks at the read bits of group and others alone: 0620 and 0601 passed
@@ -237,7 +237,7 @@ def test_the_files_of_heartbeats_own_sanity_check(tmp_path: Path) -> None:
         "haresources": "dummy IPaddr::10.253.252.251/30\n",
     }
     examined = examine(write(tmp_path / "ha.d", files), here=False)
-    errors = [(p.where.file, p.where.line) for p in examined.problems if p.severity is Severity.ERROR]
+    errors = [(p.location.file, p.location.line) for p in examined.problems if p.severity is Severity.ERROR]
     assert [(file, line) for file, line in errors if line != 6] == [("ha.cf", 5), ("ha.cf", 7), ("haresources", 1)]
     assert examined.keys is not None and [k.id for k in examined.keys.keys] == [1, 2, 3]
     assert any(line.startswith("authkeys:4: warning: key 3 is crc") for line in render(examined.problems))

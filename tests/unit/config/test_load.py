@@ -12,14 +12,14 @@ from hbcore.config.load import MAX_FILE, Loaded, load
 from hbcore.config.parsers import authkeys
 from hbcore.config.syntax.lines import MAX_PROBLEMS
 from hbcore.model.config import Severity
-from hbcore.model.keys import Key, Keyring, Method
+from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 from tests.support.config.invalid_configs import BASE, write
 
 HEX = "0576e27920f46d92"
 
 
 def errors(loaded: Loaded) -> list[tuple[str, int, str]]:
-    return [(p.where.file, p.where.line, p.code) for p in loaded.problems if p.severity is Severity.ERROR]
+    return [(p.location.file, p.location.line, p.code) for p in loaded.problems if p.severity is Severity.ERROR]
 
 
 @pytest.fixture
@@ -83,7 +83,7 @@ def test_keys_of_another_user_are_refused(directory: Path) -> None:
 
 def test_a_file_that_all_may_write_is_warned_of(directory: Path) -> None:
     (directory / "haresources").chmod(0o666)
-    assert [(p.where.file, p.code) for p in load(directory).problems] == [("haresources", "file-writable")]
+    assert [(p.location.file, p.code) for p in load(directory).problems] == [("haresources", "file-writable")]
 
 
 def test_what_is_no_file_is_refused_without_waiting(directory: Path) -> None:
@@ -110,7 +110,7 @@ def test_the_size_of_a_file_is_bounded(directory: Path) -> None:
 @pytest.mark.system
 def test_the_number_of_problems_is_bounded(directory: Path) -> None:
     (directory / "ha.cf").write_text("x\n" * (MAX_FILE // 2))
-    problems = [p for p in load(directory).problems if p.where.file == "ha.cf"]
+    problems = [p for p in load(directory).problems if p.location.file == "ha.cf"]
     assert len(problems) == MAX_PROBLEMS + 1
     (more,) = [p for p in problems if p.code == "more-problems"]
     assert dict(more.args)["count"] == str(MAX_FILE // 2 - MAX_PROBLEMS)
@@ -122,7 +122,7 @@ def test_encodings(directory: Path) -> None:
     gbk = BASE["ha.cf"] + "# 心跳\n"
     (directory / "ha.cf").write_bytes(gbk.encode("gbk"))
     loaded = load(directory)
-    assert [(p.where.line, p.code) for p in loaded.problems] == [(10, "not-utf8-comment")]
+    assert [(p.location.line, p.code) for p in loaded.problems] == [(10, "not-utf8-comment")]
     assert loaded.config is not None
     (directory / "ha.cf").write_bytes(BASE["ha.cf"].replace("\n", "\r\n").encode())
     assert load(directory).config == loaded.config
@@ -148,7 +148,7 @@ def test_problems_are_sorted_by_file_and_line(directory: Path) -> None:
     (directory / "ha.cf").write_text("x\n" + BASE["ha.cf"] + "y\n")
     (directory / "haresources").write_text("node9 httpd\n")
     (directory / "authkeys").write_text("auth 1\n1 md6 x\n")
-    places = [(p.where.file, p.where.line) for p in load(directory).problems]
+    places = [(p.location.file, p.location.line) for p in load(directory).problems]
     assert places == [("authkeys", 2), ("ha.cf", 1), ("ha.cf", 11), ("haresources", 1)]
 
 
@@ -161,10 +161,10 @@ def test_every_listed_key_verifies_and_one_signs() -> None:
     assert keys == Keyring(
         3,
         (
-            Key(0, Method.SHA1, HEX.encode()),
-            Key(1, Method.CRC),
-            Key(2, Method.MD5, b"a#b"),
-            Key(3, Method.SHA256, (HEX + HEX).encode()),
+            AuthKey(0, AuthMethod.SHA1, HEX.encode()),
+            AuthKey(1, AuthMethod.CRC),
+            AuthKey(2, AuthMethod.MD5, b"a#b"),
+            AuthKey(3, AuthMethod.SHA256, (HEX + HEX).encode()),
         ),
     )
 
@@ -183,13 +183,13 @@ def test_the_length_of_a_key_is_bounded() -> None:
     assert authkeys.parse("auth 1\n1 sha1 " + "x" * 256 + "\n")[0] is not None
     keys, problems = authkeys.parse("auth 1\n1 sha1 " + "x" * 257 + "\n")
     assert keys is None
-    assert [(p.where.line, p.code) for p in problems] == [(2, "key-long")]
+    assert [(p.location.line, p.code) for p in problems] == [(2, "key-long")]
 
 
 def test_weak_keys_are_warned_of_in_their_lines() -> None:
     text = f"auth 1\n1 crc\n2 sha1 {HEX}\n3 sha1 {HEX}{HEX}\n4 sha1 {'x' * 22}\n5 md5 {'x' * 21}\n"
     _, problems = authkeys.parse(text)
-    assert [(p.where.line, p.code, dict(p.args).get("bits")) for p in problems] == [
+    assert [(p.location.line, p.code, dict(p.args).get("bits")) for p in problems] == [
         (2, "key-crc", None),
         (3, "key-weak", "64"),
         (6, "key-weak", "126"),

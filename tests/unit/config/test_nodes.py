@@ -77,7 +77,7 @@ def test_each_number_of_nodes_loads_in_one_line_or_in_many(tmp_path: Path, count
     lines = read(tmp_path / "lines", cluster(count), f"NODE{count}")
     one = read(tmp_path / "one", files(f"node {' '.join(names(count))}\n" + MCAST))
     assert lines.nodes == one.nodes == tuple(names(count)) and lines.digest() == one.digest()
-    assert (lines.quorate, lines.runners, lines.witness) == (count > 2, lines.nodes, ())
+    assert (lines.uses_majority, lines.resource_nodes, lines.witnesses) == (count > 2, lines.nodes, ())
     assert lines.groups[0].prefer == lines.nodes
 
 
@@ -106,8 +106,8 @@ def test_33_nodes_are_too_many(tmp_path: Path) -> None:
 def test_who_takes_a_group(tmp_path: Path, home: str, yaml: str, order: str) -> None:
     config = read(tmp_path / "ha.d", cluster(5, yaml, f"{home} 10.0.0.100/24 httpd\n"))
     assert config.groups[0].prefer == tuple(f"node{number}" for number in order.split())
-    assert set(config.groups[0].prefer) == set(config.runners)
-    assert set(config.witness) == set(config.nodes) - set(config.runners)
+    assert set(config.groups[0].prefer) == set(config.resource_nodes)
+    assert set(config.witnesses) == set(config.nodes) - set(config.resource_nodes)
 
 
 def examples() -> Iterator[dict[str, str]]:
@@ -132,8 +132,8 @@ def test_the_documents_examples_are_right(tmp_path: Path) -> None:
         ("node1", "node3", "node2"), ("node2", "node1", "node3"),
     ]  # fmt: skip
     config = load(tmp_path / "witness").config
-    assert config is not None and (config.witness, config.runners) == (("node3",), ("node1", "node2"))
-    assert config.groups[0].prefer == config.runners
+    assert config is not None and (config.witnesses, config.resource_nodes) == (("node3",), ("node1", "node2"))
+    assert config.groups[0].prefer == config.resource_nodes
 
 
 # -- what is told ----------------------------------------------------------------------------------------------------

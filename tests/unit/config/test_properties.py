@@ -20,7 +20,7 @@ from hbcore.config.syntax import address
 from hbcore.config.syntax.lines import MAX_PROBLEMS
 from hbcore.config.syntax.values import Fault, spell, time_ns
 from hbcore.model.config import MS, Media, Problem, Severity
-from hbcore.model.keys import Key, Keyring, Method
+from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 from tests.support.config.invalid_configs import BASE, MISTAKES
 
 pytestmark = pytest.mark.system
@@ -57,7 +57,7 @@ def sane(problems: tuple[Problem, ...], text: str) -> None:
     """Bounded, placed within the file, sayable on one line."""
     assert len(problems) <= MAX_PROBLEMS + 1
     lines = text.count("\n") + 1
-    assert all(0 <= p.where.line <= lines for p in problems)
+    assert all(0 <= p.location.line <= lines for p in problems)
     for line in render(problems):
         assert "\n" not in line
         assert line.isprintable()
@@ -172,8 +172,8 @@ def test_a_valid_authkeys_reads_back(data: st.DataObject) -> None:
     numbers = data.draw(st.lists(st.integers(0, 15), min_size=1, max_size=16, unique=True))
     keys = []
     for number in numbers:
-        method = data.draw(st.sampled_from(Method))
-        keys.append(Key(number, method, b"" if method is Method.CRC else data.draw(KEY_TEXT).encode()))
+        method = data.draw(st.sampled_from(AuthMethod))
+        keys.append(AuthKey(number, method, b"" if method is AuthMethod.CRC else data.draw(KEY_TEXT).encode()))
     lines = [["auth", str(numbers[-1])]]
     lines += [[str(k.id), str(k.method), *([k.secret.decode()] if k.secret else [])] for k in keys]
     text = data.draw(written(lines, st.sampled_from(["\n", "\r\n", " \n", "\n\n", "\n  # a comment\n"])))

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from hbcore.admin.check.preflight import render
 from hbcore.config.syntax import values
-from hbcore.model.config import MS, SECOND, Chosen, Guard, Severity, Timing
+from hbcore.model.config import MS, SECOND, AppliedDefault, GuardMode, Severity, Timing
 from hbcore.model.timing import PROFILES
 from tests.support.config.profiles import accepted, read, told
 
@@ -24,15 +24,15 @@ from tests.support.config.profiles import accepted, read, told
 def test_a_profile_gives_all_times_and_is_named(profile: str) -> None:
     config = accepted("", f"profile: {profile}\n")
     assert config.timing == PROFILES[profile]
-    assert {c.profile for c in config.chosen} == {profile}
-    assert [c.option for c in config.chosen] == [
+    assert {c.profile for c in config.applied_defaults} == {profile}
+    assert [c.option for c in config.applied_defaults] == [
         "keepalive", "warntime", "deadtime", "initdead", "deadping", "auto_failback",
     ]  # fmt: skip
 
 
 def test_without_one_it_is_standard() -> None:
     assert accepted("", "").timing == PROFILES["standard"] == Timing()
-    assert {c.profile for c in accepted("", "").chosen} == {"standard"}
+    assert {c.profile for c in accepted("", "").applied_defaults} == {"standard"}
     assert accepted("", "").digest() == accepted("", "profile: standard\n").digest()
 
 
@@ -43,9 +43,9 @@ def test_the_files_may_refine_a_profile_and_say_its_own_times() -> None:
         60 * MS, 30 * SECOND, SECOND,
     )  # fmt: skip
     assert (times.timing.keepalive_ns, times.timing.deadtime_ns) == (fast.keepalive_ns, fast.deadtime_ns)
-    assert (times.timing.ticket_ns, times.timing.slack_ns, times.timing.longest_ns) == (15 * MS, 10 * MS, 50 * MS)
-    assert times.chosen == (
-        Chosen("deadtime", "100 ms", "30 s", "fast"), Chosen("auto_failback", "on", "legacy", "fast"),
+    assert (times.timing.token_ns, times.timing.slack_ns, times.timing.max_lease_ns) == (15 * MS, 10 * MS, 50 * MS)
+    assert times.applied_defaults == (
+        AppliedDefault("deadtime", "100 ms", "30 s", "fast"), AppliedDefault("auto_failback", "on", "legacy", "fast"),
     )  # fmt: skip
 
 
@@ -80,7 +80,7 @@ def test_times_may_stand_in_either_file() -> None:
     both = accepted("keepalive 200ms\n", "timing:\n  deadtime: 2\n  initdead: 20\n")
     assert both.timing == accepted("keepalive 200ms\ndeadtime 2\ninitdead 20\n", "").timing
     assert both.digest() == accepted("", "timing: {keepalive: 200ms, deadtime: 2, initdead: 20}\n").digest()
-    assert [c.option for c in both.chosen] == ["warntime", "deadping", "auto_failback"]
+    assert [c.option for c in both.applied_defaults] == ["warntime", "deadping", "auto_failback"]
 
 
 def test_a_time_is_said_in_one_file() -> None:
@@ -173,12 +173,12 @@ def time(word: str) -> int:
 MIXED = "node1 10.0.0.1 httpd\nnode2 10.0.0.2 mysql\nnode1 named\n"  # light, heavy, without an address
 
 
-def guards(yaml: str, groups: str = MIXED) -> list[Guard]:
+def guards(yaml: str, groups: str = MIXED) -> list[GuardMode]:
     return [g.guard for g in accepted("", yaml, groups).groups]
 
 
 def test_a_guard_is_used_where_it_can_unless_another_is_asked_for() -> None:
-    auto, required, off = Guard.AUTO, Guard.REQUIRED, Guard.OFF
+    auto, required, off = GuardMode.AUTO, GuardMode.REQUIRED, GuardMode.OFF
     assert guards("") == guards("guard: auto\n") == [auto, auto, auto]
     assert guards("guard: required\n") == [required, auto, auto]  # the others cannot be gated
     assert guards("guard: off\n") == [off, off, off]
@@ -208,6 +208,6 @@ def test_a_guard_is_part_of_the_definition() -> None:
         config = accepted("", yaml)
         return config.digest(), config.groups[0].digest()
 
-    found = [digests(f"guard: {guard}\n") for guard in Guard]
+    found = [digests(f"guard: {guard}\n") for guard in GuardMode]
     assert all(a[0] != b[0] and a[1] != b[1] for a, b in itertools.combinations(found, 2))
     assert digests("") == digests("guard: auto\n")

@@ -13,8 +13,8 @@ import pytest
 
 from hbcore.admin.check.preflight import as_json, examine, render
 from hbcore.config.load import load
-from hbcore.model.config import MS, SECOND, Address, Chosen, Media, Timing, Weight
-from hbcore.model.keys import Method
+from hbcore.model.config import MS, SECOND, Address, AppliedDefault, Media, Timing, Weight
+from hbcore.model.keys import AuthMethod
 from tests.support.paths import ROOT
 
 TUTORIAL = ROOT / "tests/data/tutorial"
@@ -70,7 +70,7 @@ def test_httpd_means_what_it_says(tmp_path: Path) -> None:
     assert config.timing == Timing(100 * MS, 250 * MS, 500 * MS, 12 * SECOND, 500 * MS)
     (link,) = config.links
     assert (link.name, link.media, link.device, link.target) == ("eth0", Media.MCAST, "eth0", "225.100.0.1")
-    assert (link.port, link.ttl, link.loop, link.where.line) == (694, 1, False, 2)
+    assert (link.port, link.ttl, link.loop, link.location.line) == (694, 1, False, 2)
     (group,) = config.groups
     assert (group.name, group.prefer) == ("192.168.100.100", ("node1.xiaofei.com", "node2.xiaofei.com"))
     assert (group.weight, group.weight_why) == (Weight.LIGHT, "weight-known-light")
@@ -78,19 +78,23 @@ def test_httpd_means_what_it_says(tmp_path: Path) -> None:
     assert address.address == Address("192.168.100.100", 24, "eth0", "192.168.100.255")
     assert (httpd.name, httpd.agent, httpd.kind, httpd.args) == ("httpd", "script", "httpd", ())
     assert examined.scripts == {"httpd": directory / "resource.d" / "httpd"}
-    assert (keys.sign, keys.signer.method, keys.signer.secret) == (2, Method.SHA1, b"0576e27920f46d92")
+    assert (keys.signing_key_id, keys.signing_key.method, keys.signing_key.secret) == (
+        2,
+        AuthMethod.SHA1,
+        b"0576e27920f46d92",
+    )
 
 
 def test_httpd_says_which_values_are_ours(tmp_path: Path) -> None:
     examined = examine(tutorial("1-httpd/ha.d", tmp_path / "ha.d", "httpd"), here=False)
     assert examined.config is not None
-    assert examined.config.chosen == (
-        Chosen("keepalive", "100 ms", "1 s"),
-        Chosen("warntime", "250 ms", "15 s"),
-        Chosen("deadtime", "500 ms", "30 s"),
-        Chosen("initdead", "12 s", "30 s"),
-        Chosen("deadping", "500 ms", "30 s"),
-        Chosen("auto_failback", "on", "legacy"),
+    assert examined.config.applied_defaults == (
+        AppliedDefault("keepalive", "100 ms", "1 s"),
+        AppliedDefault("warntime", "250 ms", "15 s"),
+        AppliedDefault("deadtime", "500 ms", "30 s"),
+        AppliedDefault("initdead", "12 s", "30 s"),
+        AppliedDefault("deadping", "500 ms", "30 s"),
+        AppliedDefault("auto_failback", "on", "legacy"),
     )
     told = render(examined.problems)
     assert any(
@@ -122,7 +126,7 @@ def test_crm_is_refused_by_name(tmp_path: Path) -> None:
     assert examined.config is None
     assert any(line.startswith("ha.cf:13: error: crm on") and "Pacemaker" in line for line in render(examined.problems))
     assert examined.keys is not None
-    assert examined.keys.signer.secret == b"9fe252b0cf5ba0d3"  # what follows the key begins with #
+    assert examined.keys.signing_key.secret == b"9fe252b0cf5ba0d3"  # what follows the key begins with #
 
 
 ESCAPED = (23, 25, 27, 31, 33, 35, 37, 39, 47, 49, 55, 59, 61, 63, 65, 67)

@@ -7,8 +7,8 @@ from msgspec.structs import replace
 
 from hbcore.daemon.hot_restart import orphaned
 from hbcore.engine.groups.group import Group
-from hbcore.engine.groups.resource_state import Res
-from hbcore.model.config import SECOND, Address, Care, GroupDef, Resource
+from hbcore.engine.groups.resource_state import ResourcePhase
+from hbcore.model.config import SECOND, Address, GroupDef, Resource, ResourcePolicy
 from tests.support.engine.two_nodes import NAMES
 
 VIP = Resource("10.0.0.1", "address", "IPaddr", (), Address("10.0.0.1", 24, "eth0"))
@@ -16,14 +16,14 @@ DISK = Resource("Filesystem", "script", "Filesystem", ("/dev/sdb1", "/srv", "ext
 HTTPD = Resource("httpd", "script", "httpd")
 WEB = GroupDef("10.0.0.1", NAMES, (VIP, DISK, HTTPD))
 WIDER = Resource("10.0.0.1", "address", "IPaddr2", (), Address("10.0.0.1", 16))
-OFTEN = replace(HTTPD, care=Care(monitor_ns=SECOND))
+OFTEN = replace(HTTPD, policy=ResourcePolicy(monitor_ns=SECOND))
 
 
-def running(**states: Res) -> Group:
+def running(**states: ResourcePhase) -> Group:
     """All of it, but for these."""
-    group = Group.of(WEB, SECOND)
-    for member in group.sequence.resources:
-        member.state = states.get(member.resource.kind, Res.STARTED)
+    group = Group.from_definition(WEB, SECOND)
+    for member in group.lifecycle.resources:
+        member.state = states.get(member.resource.kind, ResourcePhase.STARTED)
     return group
 
 
@@ -44,12 +44,14 @@ def test_what_runs_and_is_not_named_any_more(resources: tuple[Resource, ...], lo
     assert orphaned([running()], named) == ([("10.0.0.1", lost)] if lost else [])
 
 
-@pytest.mark.parametrize("state", [Res.UNKNOWN, Res.STARTING, Res.STOPPING, Res.FAILED])
-def test_what_is_not_known_to_be_stopped_counts_as_running(state: Res) -> None:
-    one = running(httpd=state, IPaddr=Res.STOPPED, Filesystem=Res.STOPPED)
+@pytest.mark.parametrize(
+    "state", [ResourcePhase.UNKNOWN, ResourcePhase.STARTING, ResourcePhase.STOPPING, ResourcePhase.FAILED]
+)
+def test_what_is_not_known_to_be_stopped_counts_as_running(state: ResourcePhase) -> None:
+    one = running(httpd=state, IPaddr=ResourcePhase.STOPPED, Filesystem=ResourcePhase.STOPPED)
     assert orphaned([one], []) == [("10.0.0.1", ("httpd",))]
 
 
 def test_a_group_at_rest_may_go() -> None:
-    assert orphaned([running(**{r.kind: Res.STOPPED for r in WEB.resources})], []) == []
+    assert orphaned([running(**{r.kind: ResourcePhase.STOPPED for r in WEB.resources})], []) == []
     assert orphaned([running()], []) == [("10.0.0.1", ("10.0.0.1", "Filesystem", "httpd"))]

@@ -9,20 +9,20 @@ import pytest
 from hbcore.daemon import event_log
 from hbcore.daemon.event_log import KINDS, MOST_ORDERED_REPEATS, MOST_REPEATS, PERIOD_S, Journal, Repeats
 from hbcore.host.process import async_writer
-from hbcore.model.effects import Note
+from hbcore.model.effects import LogEvent
 from hbcore.model.events import Actor
 
 
-def conflict(number: int, about: str = "web") -> Note:
+def conflict(number: int, about: str = "web") -> LogEvent:
     mac = number.to_bytes(6, "big").hex(":")
-    return Note("vip-conflict", (("group", about), ("mac", mac), ("ip", "10.0.0.1")), "error", "failure", about)
+    return LogEvent("vip-conflict", (("group", about), ("mac", mac), ("ip", "10.0.0.1")), "error", "failure", about)
 
 
 def test_a_host_with_ever_new_hardware_addresses_fills_neither_log_nor_memory(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     journal = Journal("node1", str(tmp_path / "ha-log"), lambda event: None)
-    journal.write(Note("leaving"))
+    journal.write(LogEvent("leaving"))
     for number in range(50_000):
         journal.write(conflict(number))
     assert [event.code for event in journal.events] == ["leaving", *["vip-conflict"] * MOST_REPEATS]
@@ -36,7 +36,7 @@ def test_a_host_with_ever_new_hardware_addresses_fills_neither_log_nor_memory(
 
 def test_an_operator_is_heard_longer_and_each_thing_has_its_own_count() -> None:
     seen = Repeats()
-    ours = Note("asked-standby", actor=Actor(uid=0))
+    ours = LogEvent("asked-standby", actor=Actor(uid=0))
     assert sum(seen.tells(ours, 0.0) for _ in range(2 * MOST_ORDERED_REPEATS)) == MOST_ORDERED_REPEATS
     assert all(seen.tells(conflict(0, f"group{n}"), 0.0) for n in range(KINDS - 1) for _ in range(MOST_REPEATS))
     assert sum(seen.tells(conflict(0, f"stranger{n}"), 0.0) for n in range(KINDS)) == MOST_REPEATS

@@ -9,35 +9,35 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.engine import event_handlers
-from hbcore.engine.groups.group import CONFLICT_OVER_NS
-from hbcore.engine.groups.lifecycle import Phase
+from hbcore.engine.groups.group import CONFLICT_EXPIRY_NS
+from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.policy import two_node
-from hbcore.engine.policy.two_node_table import Peer, Vip
+from hbcore.engine.policy.two_node_table import PeerState, VipStatus
 from hbcore.model.config import MS, SECOND, Weight
 from hbcore.model.effects import (
-    Announce,
-    Note,
-    Prove,
-    Run,
+    AnnounceAddress,
+    LogEvent,
+    ReportEvidence,
+    RunOperation,
 )
 from hbcore.model.events import (
-    AddressGone,
-    Carrier,
-    Done,
+    AddressObserved,
+    AddressRemoved,
+    CarrierChanged,
     Event,
-    Facts,
-    GroupFacts,
-    Guarded,
-    Lapsed,
-    Outcome,
-    Persisted,
-    Probed,
-    Seen,
-    Sighting,
-    Stalled,
+    GroupEnvironment,
+    GuardStatus,
+    InterfacesRead,
+    LeaseExpired,
+    OperationFinished,
+    OperationOutcome,
+    ProbeFinished,
+    ProbeReply,
+    ProcessStalled,
+    StatePersisted,
     Tick,
 )  # fmt: skip
-from hbcore.model.heartbeat import Mode, Service, Stand, State, Verdict
+from hbcore.model.heartbeat import Connectivity, GroupRunState, InterfaceInfo, NodeMode, OwnershipState
 from tests.support.engine.single_node import BASE, MINE, PEERS, START, Lone, found, owner, resting, standby
 from tests.support.engine.two_nodes import PING, VIP
 
@@ -46,66 +46,74 @@ from tests.support.engine.two_nodes import PING, VIP
 
 @pytest.mark.rule("probe")
 def test_an_own_stall_or_a_carrier_change_begins_the_proofs_anew() -> None:
-    for trouble in (Stalled(START + 4 * SECOND, START + 5 * SECOND), Carrier("eth0", True)):
+    for trouble in (ProcessStalled(START + 4 * SECOND, START + 5 * SECOND), CarrierChanged("eth0", True)):
         lone = standby()
         lone.run(300)
-        world = lone.engine.world
-        assert world.controls[PING].steady(lone.now) and lone.group.probing.vip(lone.now) is Vip.FREE
-        event_handlers.lengthen(lone.engine.world, lone.now, lone.now) if isinstance(trouble, Stalled) else lone.step(
-            trouble
+        state = lone.engine.state
+        assert (
+            state.connectivity[PING].is_steady(lone.now)
+            and lone.group.address_probe.address_status(lone.now) is VipStatus.FREE
         )
-        assert not world.controls[PING].steady(lone.now) and lone.group.probing.vip(lone.now) is Vip.UNKNOWN
+        event_handlers.extend_timeouts(lone.engine.state, lone.now, lone.now) if isinstance(
+            trouble, ProcessStalled
+        ) else lone.step(trouble)
+        assert (
+            not state.connectivity[PING].is_steady(lone.now)
+            and lone.group.address_probe.address_status(lone.now) is VipStatus.UNKNOWN
+        )
 
 
 def test_a_daemon_that_was_stopped_judges_nobody_on_waking() -> None:
     lone = standby()
     lone.now += 3 * SECOND
     lone.step(Tick())  # before pulse told of anything
-    assert lone.engine.world.peer.state(lone.now) is Peer.ONE_WAY and "peer-lost" not in lone.codes
+    assert lone.engine.state.peer.state(lone.now) is PeerState.ONE_WAY and "peer-lost" not in lone.codes
 
 
 @pytest.mark.rule("probe")
 def test_a_round_that_did_not_leave_says_nothing() -> None:
     lone = standby()
     lone.run(300)
-    lone.group.probing.forget()
-    number = lone.group.probing.asked or 77
-    lone.group.probing.asked = number
-    lone.step(Probed(number, lone.now - 95 * MS, lone.now, failed=True))
-    assert lone.group.probing.vip(lone.now) is Vip.UNKNOWN
+    lone.group.address_probe.discard_results()
+    number = lone.group.address_probe.pending_id or 77
+    lone.group.address_probe.pending_id = number
+    lone.step(ProbeFinished(number, lone.now - 95 * MS, lone.now, failed=True))
+    assert lone.group.address_probe.address_status(lone.now) is VipStatus.UNKNOWN
 
 
 def test_a_stall_longer_than_a_beat_is_told_with_its_length_and_where() -> None:
     lone = owner()
     for ms in (50, 100, 101, 2500):
-        lone.step(Stalled(lone.now - ms * MS, lone.now))
+        lone.step(ProcessStalled(lone.now - ms * MS, lone.now))
     told = [
-        (note.about, dict(note.args)["ms"]) for note in lone.out if isinstance(note, Note) and note.code == "stalled"
+        (note.about, dict(note.args)["ms"])
+        for note in lone.out
+        if isinstance(note, LogEvent) and note.code == "stalled"
     ]
     assert told == [("node1", "101"), ("node1", "2500")]
 
 
 def test_an_owner_whose_card_is_plugged_in_announces_its_address_again() -> None:
     for lone, device, told in ((owner(), "eth0", [VIP]), (owner(), "eth1", []), (standby(), "eth0", [])):
-        lone.step(Carrier(device, False))
-        assert [e for e in lone.engine.step(lone.now, Tick()) if isinstance(e, Announce)] == []
-        effects = lone.step(Carrier(device, True))
-        assert [e.ip for e in effects if isinstance(e, Announce)] == told
+        lone.step(CarrierChanged(device, False))
+        assert [e for e in lone.engine.step(lone.now, Tick()) if isinstance(e, AnnounceAddress)] == []
+        effects = lone.step(CarrierChanged(device, True))
+        assert [e.ip for e in effects if isinstance(e, AnnounceAddress)] == told
 
 
 def test_a_stop_that_fails_is_tried_ten_times_more_a_second_apart_then_blocked() -> None:
     lone = owner()
-    lone.stop, lone.status = Outcome.FAILED, Outcome.RUNNING
-    lone.engine.world.book.put("run", "web", "stopped", now_s=0)
+    lone.stop, lone.status = OperationOutcome.FAILED, OperationOutcome.RUNNING
+    lone.engine.state.overrides.put("run", "web", "stopped", now_s=0)
     begun = len(lone.out)
     at: list[int] = []
     for _ in range(15 * 50):
         lone.run(20, lone.beat(epoch=4))
-        tried = [e for e in lone.out[begun:] if isinstance(e, Run) and e.operation == "stop"]
+        tried = [e for e in lone.out[begun:] if isinstance(e, RunOperation) and e.operation == "stop"]
         at += [lone.now] * (len(tried) - len(at))
-        if lone.group.phase is Phase.BLOCKED:
+        if lone.group.phase is GroupPhase.BLOCKED:
             break
-    assert len(at) == 11 == lone.group.sequence.resources[1].failures
+    assert len(at) == 11 == lone.group.lifecycle.resources[1].failures
     assert lone.codes.count("stop-failed") == 11 and lone.codes.count("stop-blocked") == 1
     assert all(SECOND <= b - a <= SECOND + 40 * MS for a, b in pairwise(at))
     lone.run(5000, lone.beat(epoch=4))
@@ -115,51 +123,55 @@ def test_a_stop_that_fails_is_tried_ten_times_more_a_second_apart_then_blocked()
 def test_the_guard_is_told_lost_missing_and_restored_once_each_and_where() -> None:
     lone = Lone()
     for trouble in ("", "lost", "EPERM", "lost", "", ""):
-        lone.step(Guarded(trouble))
-    told = [(note.code, note.about) for note in lone.out if isinstance(note, Note) and note.code.startswith("guard")]
+        lone.step(GuardStatus(trouble))
+    told = [
+        (note.code, note.about) for note in lone.out if isinstance(note, LogEvent) and note.code.startswith("guard")
+    ]
     assert told == [(f"guard-{what}", "node1") for what in ("lost", "none", "lost", "restored")]
 
 
 def test_a_start_that_fails_is_told_counted_and_given_to_the_other() -> None:
     lone = Lone()
-    lone.start = Outcome.FAILED
-    lone.run(200, lone.beat(Stand.RELEASED, 4))
+    lone.start = OperationOutcome.FAILED
+    lone.run(200, lone.beat(OwnershipState.RELEASED, 4))
     lone.run(300, lone.beat(epoch=4))
     assert (
-        [m.failures for m in lone.group.sequence.resources] == [1, 0]
-        and lone.group.sequence.failed
-        and not lone.group.owner
+        [m.failures for m in lone.group.lifecycle.resources] == [1, 0]
+        and lone.group.lifecycle.failed
+        and not lone.group.is_owner
     )
-    assert lone.codes.count("start-failed") == 1 and lone.said().stand is Stand.RELEASED
-    assert lone.group.sequence.why == ("start-failed", (("resource", VIP), ("detail", "")))
-    lone.group.sequence.failed, lone.group.sequence.resources[0].failures = False, 7
-    lone.run(300, lone.beat(Stand.RELEASED, 9))
-    assert lone.group.sequence.resources[0].failures == 8
+    assert lone.codes.count("start-failed") == 1 and lone.said().ownership is OwnershipState.RELEASED
+    assert lone.group.lifecycle.stop_reason == ("start-failed", (("resource", VIP), ("detail", "")))
+    lone.group.lifecycle.failed, lone.group.lifecycle.resources[0].failures = False, 7
+    lone.run(300, lone.beat(OwnershipState.RELEASED, 9))
+    assert lone.group.lifecycle.resources[0].failures == 8
 
 
 def test_an_address_that_somebody_took_off_is_put_on_again_and_told() -> None:
     lone = owner()
-    lone.step(AddressGone("192.168.100.77", lone.now))
+    lone.step(AddressRemoved("192.168.100.77", lone.now))
     assert "address-gone" not in lone.codes
-    lone.step(AddressGone(VIP, lone.now - SECOND))
+    lone.step(AddressRemoved(VIP, lone.now - SECOND))
     assert lone.codes.count("address-gone") == 1
-    assert lone.ran("start") == [VIP, "httpd", VIP] and lone.group.phase is Phase.RUNNING
+    assert lone.ran("start") == [VIP, "httpd", VIP] and lone.group.phase is GroupPhase.RUNNING
     shut = owner()
     shut.slow = True
-    shut.step(Lapsed("web", shut.now))
-    assert not shut.group.sequence.address_gone(VIP, shut.now) and not shut.group.sequence.address_gone("", shut.now)
-    assert shut.group.phase is Phase.SHUT
+    shut.step(LeaseExpired("web", shut.now))
+    assert not shut.group.lifecycle.record_address_loss(VIP, shut.now) and not shut.group.lifecycle.record_address_loss(
+        "", shut.now
+    )
+    assert shut.group.phase is GroupPhase.SUSPENDED
 
 
 # -- what is told ------------------------------------------------------------------------------------------------------
 
 
 def told(lone: Lone, *events: Event) -> list[tuple[str, dict[str, str], str]]:
-    return [(n.code, dict(n.args), n.about) for n in lone.step(*events) if isinstance(n, Note)]
+    return [(n.code, dict(n.args), n.about) for n in lone.step(*events) if isinstance(n, LogEvent)]
 
 
 def test_a_disk_that_refuses_is_told() -> None:
-    assert told(owner(), Persisted(1, "ENOSPC")) == [("persist-failed", {"error": "ENOSPC"}, "")]
+    assert told(owner(), StatePersisted(1, "ENOSPC")) == [("persist-failed", {"error": "ENOSPC"}, "")]
 
 
 def test_a_restart_of_the_peer_is_told_once() -> None:
@@ -173,7 +185,8 @@ def test_configurations_that_differ_are_told_when_it_begins_and_ends() -> None:
     lone = owner()
     same = lone.beat(epoch=4)
     other, none = (
-        replace(same, beat=replace(same.beat, report=replace(same.beat.report, config=digest))) for digest in (1, 0)
+        replace(same, heartbeat=replace(same.heartbeat, report=replace(same.heartbeat.report, config_digest=digest)))
+        for digest in (1, 0)
     )
     codes = [[code for code, _, _ in told(lone, beat)] for beat in (same, other, other, same, other, none)]
     assert codes == [[], ["config-differs-now"], [], ["config-agrees"], ["config-differs-now"], ["config-agrees"]]
@@ -182,19 +195,24 @@ def test_configurations_that_differ_are_told_when_it_begins_and_ends() -> None:
 
 def test_two_owners_are_told_when_it_begins_and_ends() -> None:
     lone = owner()
-    holds, none = lone.beat(Stand.HOLDS, 3, state=State.STARTED), lone.beat(epoch=3)
+    holds, none = lone.beat(OwnershipState.HOLDS, 3, state=GroupRunState.STARTED), lone.beat(epoch=3)
     codes = [[code for code, _, _ in told(lone, beat)] for beat in (holds, holds, none, none)]
-    assert codes == [["both-hold"], [], ["contest-over"], []] and lone.group.owner
+    assert codes == [["both-hold"], [], ["contest-over"], []] and lone.group.is_owner
 
 
 def test_a_status_that_says_nothing_is_told_with_the_resource() -> None:
     lone = Lone(slow=True)
-    (first, *_) = told(lone, Done(1, Outcome.UNKNOWN, "no answer"))
+    (first, *_) = told(lone, OperationFinished(1, OperationOutcome.UNKNOWN, "no answer"))
     assert first == ("status-unknown", {"group": "web", "resource": VIP, "detail": "no answer"}, "web")
-    address, httpd = lone.group.sequence.resources
-    assert address.detail == "no answer" and not lone.group.done(lone.now, Done(99, Outcome.OK))
+    address, httpd = lone.group.lifecycle.resources
+    assert address.detail == "no answer" and not lone.group.record_result(
+        lone.now, OperationFinished(99, OperationOutcome.OK)
+    )
     httpd.detail = "as it was"
-    assert lone.group.done(lone.now, Done(httpd.op, Outcome.STOPPED)) and httpd.detail == "as it was"
+    assert (
+        lone.group.record_result(lone.now, OperationFinished(httpd.op, OperationOutcome.STOPPED))
+        and httpd.detail == "as it was"
+    )
 
 
 # -- the control -------------------------------------------------------------------------------------------------------
@@ -204,9 +222,9 @@ def proved(lone: Lone) -> list[tuple[str, int]]:
     """What the next round proves, and since when (ns)."""
     lone.run(3000)
     lone.out.clear()
-    while not (proofs := [e for e in lone.out if isinstance(e, Prove)]):
+    while not (proofs := [e for e in lone.out if isinstance(e, ReportEvidence)]):
         lone.run(20)
-    return [(e.kind, lone.now - e.asked_ns) for e in proofs]
+    return [(e.kind, lone.now - e.sent_ns) for e in proofs]
 
 
 @pytest.mark.rule("guard")
@@ -238,9 +256,9 @@ def test_a_new_daemon_does_not_compare_with_answers_that_nobody_could_tell_it(
 @pytest.mark.rule("O7")
 def test_a_control_that_could_not_answer_yet_isolates_nobody() -> None:
     lone = found()
-    lone.step(lone.beat(epoch=4, mode=Mode.BYE))
+    lone.step(lone.beat(epoch=4, mode=NodeMode.BYE))
     lone.run(300)
-    assert lone.group.phase is Phase.FOUND and "isolated" not in lone.codes
+    assert lone.group.phase is GroupPhase.FOUND and "isolated" not in lone.codes
     lone.run(20)
     assert "isolated" in lone.codes
 
@@ -248,9 +266,13 @@ def test_a_control_that_could_not_answer_yet_isolates_nobody() -> None:
 def test_a_gateway_that_is_new_isolates_nobody_either() -> None:
     lone = owner()
     lone.run(3000)
-    lone.step(Facts((Service(MINE, "192.168.100.1"),), (GroupFacts("web", "eth0", BASE, "192.168.100.253"),)))
+    lone.step(
+        InterfacesRead(
+            (InterfaceInfo(MINE, "192.168.100.1"),), (GroupEnvironment("web", "eth0", BASE, "192.168.100.253"),)
+        )
+    )
     lone.run(240)
-    assert lone.group.phase is Phase.RUNNING
+    assert lone.group.phase is GroupPhase.RUNNING
     lone.run(100)
     assert "isolated" in lone.codes, "but in the end it is a control as any other"
 
@@ -259,40 +281,40 @@ def test_a_gateway_that_is_new_isolates_nobody_either() -> None:
 def test_only_while_both_are_heard_time_counts_towards_the_suspension() -> None:
     lone = owner()
     lone.control = False
-    lone.run(400, lone.beat(epoch=4, control=Verdict.NO))
+    lone.run(400, lone.beat(epoch=4, control=Connectivity.FAILED))
     lone.run(600)
-    lone.run(300, lone.beat(epoch=4, control=Verdict.NO))
-    assert lone.engine.world.verdict(lone.group, lone.now) is Verdict.NO
-    lone.run(500, lone.beat(epoch=4, control=Verdict.NO))
-    assert lone.engine.world.verdict(lone.group, lone.now) is Verdict.SUSPENDED
+    lone.run(300, lone.beat(epoch=4, control=Connectivity.FAILED))
+    assert lone.engine.state.group_connectivity(lone.group, lone.now) is Connectivity.FAILED
+    lone.run(500, lone.beat(epoch=4, control=Connectivity.FAILED))
+    assert lone.engine.state.group_connectivity(lone.group, lone.now) is Connectivity.SUSPENDED
 
 
 @pytest.mark.rule("0003.2", "takeover")
 def test_one_answer_of_the_peers_control_counts_once() -> None:
     lone = owner()
     lone.control = False
-    lone.run(700, lone.beat(epoch=4, control=Verdict.NO))
+    lone.run(700, lone.beat(epoch=4, control=Connectivity.FAILED))
     answered = lone.now
     for ms in (20, 40, 60):
         lone.now = answered + ms * MS
         lone.step(lone.beat(epoch=4, age_ms=ms))
-    assert lone.group.phase is Phase.RUNNING and lone.engine.world.rival(lone.group).control_beats == 1
+    assert lone.group.phase is GroupPhase.RUNNING and lone.engine.state.peer_history(lone.group).peer_only_replies == 1
     lone.now = answered + 69 * MS
     lone.step(lone.beat(epoch=4, age_ms=20))
-    assert lone.engine.world.rival(lone.group).control_beats == 1, "half a beat later is another"
+    assert lone.engine.state.peer_history(lone.group).peer_only_replies == 1, "half a beat later is another"
     lone.now = answered + 70 * MS
     lone.step(lone.beat(epoch=4, age_ms=20))
-    assert "moving" in lone.codes and lone.said().stand is Stand.RELEASED
+    assert "moving" in lone.codes and lone.said().ownership is OwnershipState.RELEASED
 
 
 def test_a_group_without_a_control_does_not_hide_the_others() -> None:
     lone = owner()
     other = deepcopy(lone.group)
-    other.facts = replace(other.facts, control="")
-    lone.engine.world.groups = {"aside": other, **lone.engine.world.groups}
-    lone.engine.world.rival(lone.group).control_beats = 2
-    lone.step(lone.beat(epoch=4, control=Verdict.NO))
-    assert lone.engine.world.rival(lone.group).control_beats == 0
+    other.environment = replace(other.environment, ping_target="")
+    lone.engine.state.groups = {"aside": other, **lone.engine.state.groups}
+    lone.engine.state.peer_history(lone.group).peer_only_replies = 2
+    lone.step(lone.beat(epoch=4, control=Connectivity.FAILED))
+    assert lone.engine.state.peer_history(lone.group).peer_only_replies == 0
 
 
 def test_a_heavy_group_has_its_grace_from_when_it_is_isolated() -> None:
@@ -307,30 +329,32 @@ def test_a_heavy_group_has_its_grace_from_when_it_is_isolated() -> None:
 @pytest.mark.parametrize(
     ("control", "theirs", "ready", "passes"),
     [
-        (False, Verdict.OK, True, True),
-        (False, Verdict.NO, True, False),
-        (False, Verdict.OK, False, False),
-        (True, Verdict.OK, True, False),
+        (False, Connectivity.OK, True, True),
+        (False, Connectivity.FAILED, True, False),
+        (False, Connectivity.OK, False, False),
+        (True, Connectivity.OK, True, False),
     ],
 )
 def test_who_rests_and_is_heard_one_way_leaves_it_to_who_has_a_control(
-    control: bool, theirs: Verdict, ready: bool, passes: bool
+    control: bool, theirs: Connectivity, ready: bool, passes: bool
 ) -> None:
     lone = resting()
     lone.control = control
     heard = lone.beat(epoch=4, two_way=False, control=theirs)
-    words = replace(heard.beat.report, groups=(replace(heard.beat.report.groups[0], ready=ready),))
-    lone.run(1500, replace(heard, beat=replace(heard.beat, report=words)))
+    words = replace(heard.heartbeat.report, groups=(replace(heard.heartbeat.report.groups[0], ready=ready),))
+    lone.run(1500, replace(heard, heartbeat=replace(heard.heartbeat, report=words)))
     assert ("right-passed" in lone.codes) is passes
 
 
-@pytest.mark.parametrize(("ago_ns", "stops"), [(two_node.HEAVY_GRACE_NS - 1, False), (two_node.HEAVY_GRACE_NS, True)])
+@pytest.mark.parametrize(
+    ("ago_ns", "stops"), [(two_node.EXCLUSIVE_GRACE_NS - 1, False), (two_node.EXCLUSIVE_GRACE_NS, True)]
+)
 def test_an_isolated_heavy_group_is_stopped_after_its_grace(ago_ns: int, stops: bool) -> None:
     lone = owner(Weight.HEAVY)
-    world, group = lone.engine.world, lone.group
-    group.isolated_ns = lone.now - ago_ns
-    two_node._isolated(world, group, world.inputs(group, lone.now), lone.now)
-    assert (group.phase is Phase.STOPPING) is stops
+    state, group = lone.engine.state, lone.group
+    group.isolated_since_ns = lone.now - ago_ns
+    two_node._stop_if_isolated(state, group, state.decision_inputs(group, lone.now), lone.now)
+    assert (group.phase is GroupPhase.STOPPING) is stops
 
 
 def test_an_idle_owner_that_is_cut_off_from_its_control_passes_the_right_on() -> None:
@@ -338,25 +362,25 @@ def test_an_idle_owner_that_is_cut_off_from_its_control_passes_the_right_on() ->
     lone.control = False
     for _ in range(10):
         lone.run(100, lone.beat(epoch=4))
-    assert not lone.group.owner
-    assert "right-passed" in lone.codes and lone.said().stand is Stand.RELEASED
+    assert not lone.group.is_owner
+    assert "right-passed" in lone.codes and lone.said().ownership is OwnershipState.RELEASED
 
 
 def test_an_idle_owner_that_is_cut_off_keeps_the_right_while_the_other_is_in_standby() -> None:
     lone = resting()
     lone.control = False
     for _ in range(20):
-        lone.run(100, lone.beat(epoch=4, mode=Mode.STANDBY))
-    assert lone.group.row == "O3" and lone.group.owner
+        lone.run(100, lone.beat(epoch=4, mode=NodeMode.STANDBY))
+    assert lone.group.decision == "O3" and lone.group.is_owner
 
 
 @pytest.mark.parametrize(("stopped", "ago", "passes"), [(True, 0, True), (True, 1, False), (False, 0, False)])
 def test_a_right_is_not_passed_on_twice_in_two_deadtimes(stopped: bool, ago: int, passes: bool) -> None:
     lone = resting() if stopped else owner()
-    lone.group.right.passed_ns = lone.now - 2 * lone.engine.world.lease.deadtime_ns + ago
-    two_node._pass_on(lone.engine.world, lone.group, "isolated-handover", lone.now)
-    assert lone.group.owner is not passes
-    assert [dict(n.args) for n in lone.group.notes.waiting] == [
+    lone.group.ownership.passed_on_ns = lone.now - 2 * lone.engine.state.lease.deadtime_ns + ago
+    two_node._release_idle_group(lone.engine.state, lone.group, "isolated-handover", lone.now)
+    assert lone.group.is_owner is not passes
+    assert [dict(n.args) for n in lone.group.log.pending] == [
         {"group": "web", "to": "node2", "why": "isolated-handover"}
     ] * passes
 
@@ -369,9 +393,9 @@ def test_nothing_is_started_beside_an_answer() -> None:
     lone = resting()
     lone.vip = True
     lone.run(2000)
-    lone.engine.world.book.put("run", "web", "", now_s=0)
+    lone.engine.state.overrides.put("run", "web", "", now_s=0)
     lone.run(1000)
-    assert lone.group.owner and lone.group.phase is Phase.IDLE
+    assert lone.group.is_owner and lone.group.phase is GroupPhase.IDLE
     lone.vip = False
     lone.run(1000)
     assert lone.group.phase.value == "running"
@@ -387,8 +411,8 @@ def test_an_answer_of_the_peer_after_its_release_stops_and_alarms() -> None:
 
 def answered(lone: Lone, begun_ns: int) -> bool:
     """Whether it stops for an answer of the peer to what was asked then."""
-    lone.group.probing.asked = 77
-    lone.step(Probed(77, begun_ns, lone.now, (Sighting(VIP, PEERS, True),)))
+    lone.group.address_probe.pending_id = 77
+    lone.step(ProbeFinished(77, begun_ns, lone.now, (ProbeReply(VIP, PEERS, True),)))
     return "peer-answers" in lone.codes
 
 
@@ -396,7 +420,7 @@ def answered(lone: Lone, begun_ns: int) -> bool:
 @pytest.mark.parametrize(("after_ns", "stops"), [(-1, False), (0, True)])
 def test_an_answer_from_before_the_peer_said_that_it_has_it_not_says_nothing(after_ns: int, stops: bool) -> None:
     lone = owner()
-    lone.run(100, lone.beat(Stand.HOLDS, 3, state=State.STARTED))  # a partition healed, and it yields
+    lone.run(100, lone.beat(OwnershipState.HOLDS, 3, state=GroupRunState.STARTED))  # a partition healed, and it yields
     said_ns = lone.now
     lone.step(lone.beat(epoch=4))
     lone.run(60)
@@ -407,14 +431,14 @@ def test_an_answer_from_before_the_peer_said_that_it_has_it_not_says_nothing(aft
 def test_what_a_lost_peer_said_last_says_nothing() -> None:
     lone = owner()
     lone.run(1000)
-    assert lone.engine.world.peer.state(lone.now) is Peer.LOST
+    assert lone.engine.state.peer.state(lone.now) is PeerState.LOST
     assert not answered(lone, lone.now - MS)
 
 
 @pytest.mark.rule("S2")
 def test_a_peer_that_is_stopping_it_may_still_answer() -> None:
     lone = owner()
-    lone.run(300, lone.beat(epoch=4, state=State.STOPPING))
+    lone.run(300, lone.beat(epoch=4, state=GroupRunState.STOPPING))
     assert not answered(lone, lone.now - MS)
     lone.run(100, lone.beat(epoch=4))
     assert answered(lone, lone.now)
@@ -427,8 +451,8 @@ def test_a_foreign_holder_is_told_when_it_begins_and_again_after_ten_quiet_secon
     def seen(mac: bytes, after_ns: int) -> int:
         lone.now += after_ns
         before = lone.codes.count("vip-conflict")
-        lone.step(Seen("eth0", VIP, mac, "announce", lone.now))
+        lone.step(AddressObserved("eth0", VIP, mac, "announce", lone.now))
         return lone.codes.count("vip-conflict") - before
 
-    assert [seen(other, ns) for ns in (0, SECOND, CONFLICT_OVER_NS - 1, CONFLICT_OVER_NS)] == [1, 0, 0, 1]
+    assert [seen(other, ns) for ns in (0, SECOND, CONFLICT_EXPIRY_NS - 1, CONFLICT_EXPIRY_NS)] == [1, 0, 0, 1]
     assert [seen(third, SECOND), seen(third, SECOND), seen(other, SECOND)] == [1, 0, 1]

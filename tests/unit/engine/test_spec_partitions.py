@@ -11,8 +11,8 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.model.config import SECOND, ClusterConfig, Timing
-from hbcore.model.effects import Stored
-from hbcore.model.events import Wall
+from hbcore.model.effects import StoredState
+from hbcore.model.events import WallClockRead
 from hbcore.model.timing import PROFILES
 from hbcore.sim.cluster.daemon import UNIX
 from hbcore.sim.cluster.world import Noise
@@ -145,7 +145,7 @@ def test_e12_it_flaps_for_less_than_two_keepalives(ms: int) -> None:
 @pytest.mark.parametrize("number", [0, 1])
 def test_e15_a_clock_that_is_set_moves_nothing_and_loses_nobody(number: int, hours: int) -> None:
     duo = up()
-    duo.step(number, Wall(UNIX + duo.now + hours * 3600 * SECOND))
+    duo.step(number, WallClockRead(UNIX + duo.now + hours * 3600 * SECOND))
     stays(duo, *HOME, 3)
     assert not moved(duo) and not any("peer-lost" in box.codes() for box in duo.boxes)
     duo.power_off(1 - number)
@@ -209,7 +209,7 @@ def test_e15_a_node_whose_incarnation_is_lower_is_taken_once_its_old_life_is_sil
     before = kernel.incarnation
     duo.power_off(0)
     comes(duo, NONE, ALL, 2)
-    kernel.incarnation, kernel.stored = 0, Stored()
+    kernel.incarnation, kernel.stored = 0, StoredState()
     duo.boot(0)
     comes(duo, *HOME, 5)
     assert kernel.incarnation < before

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.engine.policy.two_node import why_not
+from hbcore.engine.policy.two_node import explain_not_running
 from hbcore.model.config import SECOND
 from tests.support.engine.active_active import HOME, A, B, active, comes, held, once, stays, up
 from tests.support.engine.two_nodes import Duo
@@ -153,7 +153,7 @@ def test_e9_the_taker_dies_while_the_whole_node_goes_into_standby(moment: str) -
     engine = duo.boxes[0].engine
     assert held(duo) == (NONE, NONE) and engine is not None
     now = duo.boxes[0].machine.now
-    assert {why_not(engine.world, g, now) for g in engine.world.groups.values()} == {"standby-here"}
+    assert {explain_not_running(engine.state, g, now) for g in engine.state.groups.values()} == {"standby-here"}
     assert not duo.order(0, "online", node=A).refused
     comes(duo, ALL, NONE, 5)
     once(duo)

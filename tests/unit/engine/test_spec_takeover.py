@@ -9,11 +9,11 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine.groups.lifecycle import STOP_RETRIES, Phase
-from hbcore.engine.policy.protection_gaps import holes
-from hbcore.engine.policy.two_node import why_not
-from hbcore.model.config import SECOND, Care, ClusterConfig, Resource, Weight
-from hbcore.model.events import Outcome
+from hbcore.engine.groups.lifecycle import STOP_RETRIES, GroupPhase
+from hbcore.engine.policy.protection_gaps import find_protection_gaps
+from hbcore.engine.policy.two_node import explain_not_running
+from hbcore.model.config import SECOND, ClusterConfig, Resource, ResourcePolicy, Weight
+from hbcore.model.events import OperationOutcome
 from tests.support.engine.active_active import A, active, comes, held, once, stays, up
 from tests.support.engine.single_node import owner
 from tests.support.engine.two_nodes import VIP, Box, Duo, config
@@ -21,7 +21,7 @@ from tests.support.engine.two_nodes import VIP, Box, Duo, config
 pytestmark = pytest.mark.system
 
 WHOLE = {VIP, "httpd", "late"}
-SHORT = Care(start_ns=3 * SECOND, stop_ns=SECOND)  # timeouts (60 s each, where nothing is said)
+SHORT = ResourcePolicy(start_ns=3 * SECOND, stop_ns=SECOND)  # timeouts (60 s each, where nothing is said)
 TRIES = STOP_RETRIES + 1
 
 
@@ -30,27 +30,27 @@ def middle() -> ClusterConfig:
     one = config()
     (web,) = one.groups
     vip, httpd = web.resources
-    three = (vip, replace(httpd, care=SHORT), Resource("late", "script", "late"))
+    three = (vip, replace(httpd, policy=SHORT), Resource("late", "script", "late"))
     return replace(one, groups=(replace(web, resources=three),))
 
 
-def phase(duo: Duo, number: int, group: str = "web") -> Phase:
+def phase(duo: Duo, number: int, group: str = "web") -> GroupPhase:
     engine = duo.boxes[number].engine
     assert engine is not None
-    return engine.world.groups[group].phase
+    return engine.state.groups[group].phase
 
 
 def reason(duo: Duo, number: int, group: str = "web") -> str:
     """Why it does not run here."""
     engine = duo.boxes[number].engine
     assert engine is not None
-    return why_not(engine.world, engine.world.groups[group], duo.boxes[number].machine.now)
+    return explain_not_running(engine.state, engine.state.groups[group], duo.boxes[number].machine.now)
 
 
 def shown_holes(duo: Duo, number: int, group: str = "web") -> set[str]:
     engine = duo.boxes[number].engine
     assert engine is not None
-    found = holes(engine.world, engine.world.groups[group], 256, duo.boxes[number].machine.now)
+    found = find_protection_gaps(engine.state, engine.state.groups[group], 256, duo.boxes[number].machine.now)
     return {code for code, _ in found}
 
 
@@ -118,11 +118,11 @@ def test_e5_a_node_where_a_start_failed_gets_it_back_after_a_boot_only_if_somebo
 def test_e5_a_stop_that_fails_of_what_does_not_run_any_more_is_a_stop() -> None:
     """heartbeat asked only after eleven tries; here the status is asked after the first."""
     lone = owner()
-    lone.stop = Outcome.FAILED
+    lone.stop = OperationOutcome.FAILED
     lone.up.clear()  # it says that it failed, and yet nothing runs
-    lone.engine.world.book.put("run", "web", "stopped", now_s=0)
+    lone.engine.state.overrides.put("run", "web", "stopped", now_s=0)
     lone.run(300, lone.beat(epoch=4))
-    assert lone.group.phase is Phase.IDLE and "stop-blocked" not in lone.codes
+    assert lone.group.phase is GroupPhase.IDLE and "stop-blocked" not in lone.codes
     assert lone.ran("stop") == ["httpd", VIP]
 
 
@@ -145,7 +145,7 @@ def test_e5_a_stop_that_hangs_is_never_passed_on_and_ends_in_a_blocked_group() -
     duo.run(2)
     duo.boxes[0].hangs = {"stop httpd"}
     duo.order(0, "standby", node=A)
-    took = duo.until(lambda: phase(duo, 0) is Phase.BLOCKED, 30)
+    took = duo.until(lambda: phase(duo, 0) is GroupPhase.BLOCKED, 30)
     assert 2 * TRIES - 1 <= took <= 2.1 * TRIES
     assert duo.boxes[0].codes().count("stop-failed") == TRIES
     assert not duo.boxes[1].running and "httpd" in duo.boxes[0].running
@@ -297,7 +297,7 @@ def test_e14_sigterm_during_a_takeover(into_ms: int) -> None:
     duo = up()
     duo.boxes[1].start_ns = SECOND // 3
     duo.power_off(0)
-    duo.until(lambda: phase(duo, 1) is Phase.CLAIMING, 2)
+    duo.until(lambda: phase(duo, 1) is GroupPhase.CLAIMING, 2)
     duo.run(into_ms / 1000)
     duo.leave(1)
     assert duo.until(lambda: duo.boxes[1].gone is True, 5) < 2

@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine.groups.blockers import Obstacle
-from hbcore.engine.policy.two_node_table import Inputs
+from hbcore.engine.groups.blockers import Blocker
+from hbcore.engine.policy.two_node_table import DecisionInputs
 from hbcore.engine.state import NEIGHBOUR_FRESH_NS
 from hbcore.model.config import MS, SECOND
-from hbcore.model.effects import Note, Stored, StoredGroup
-from hbcore.model.events import Outcome, Probed, Sighting
-from hbcore.model.heartbeat import Mode, Stand, State
+from hbcore.model.effects import LogEvent, StoredGroup, StoredState
+from hbcore.model.events import OperationOutcome, ProbeFinished, ProbeReply
+from hbcore.model.heartbeat import GroupRunState, NodeMode, OwnershipState
 from tests.support.engine.single_node import KNOWN, PEERS, Lone, owner, standby
 from tests.support.engine.two_nodes import PING, VIP
 
@@ -25,57 +25,63 @@ from tests.support.engine.two_nodes import PING, VIP
 def test_who_said_nothing_of_its_files_defines_nothing_differently(has: str, config: int, differs: bool) -> None:
     lone = Lone()
     heard = lone.beat(digest=7 if has == "other" else None)
-    words = replace(heard.beat.report, config=config)
+    words = replace(heard.heartbeat.report, config_digest=config)
     if has == "none":
         words = replace(words, groups=())
-    lone.step(replace(heard, beat=replace(heard.beat, report=words)))
-    assert lone.engine.world.mismatch(lone.group) is differs
-    assert (lone.group.agreed == lone.group.written) is (has == "same")
+    lone.step(replace(heard, heartbeat=replace(heard.heartbeat, report=words)))
+    assert lone.engine.state.has_definition_mismatch(lone.group) is differs
+    assert (lone.group.last_shared == lone.group.configured) is (has == "same")
 
 
 def test_a_first_claim_of_all_begins_at_one() -> None:
-    lone = Lone(stored=Stored())
-    while not lone.group.owner:
+    lone = Lone(stored=StoredState())
+    while not lone.group.is_owner:
         lone.run(100)
-    assert lone.group.right.epoch == 1
+    assert lone.group.ownership.epoch == 1
 
 
 def test_a_machine_that_cannot_be_asked_counts_as_alive_and_an_answer_for_a_deadtime() -> None:
     lone = standby()
-    world, probing = lone.engine.world, lone.group.probing
+    state, probing = lone.engine.state, lone.group.address_probe
 
     def machine() -> bool | None:
-        return world._machine(lone.group, lone.now)
+        return state._is_peer_host_alive(lone.group, lone.now)
 
-    probing.machine, probing.machine_asked_ns, probing.round_end_ns = False, 0, lone.now
+    probing.peer_host_answered, probing.peer_host_seen_ns, probing.round_end_ns = False, 0, lone.now
     assert machine() is False
-    probing.machine_asked_ns = lone.now - 500 * MS
+    probing.peer_host_seen_ns = lone.now - 500 * MS
     assert machine() is True
-    probing.machine_asked_ns -= 1
+    probing.peer_host_seen_ns -= 1
     assert machine() is False
     probing.round_end_ns = lone.now - 10 * SECOND
     assert machine() is None, "that round was long ago"
-    for facts, bases in ((replace(lone.group.facts, device=""), world.peer_bases), (lone.group.facts, ())):
-        lone.group.facts, world.peer.bases = facts, bases
+    for facts, bases in (
+        (replace(lone.group.environment, device=""), state.peer_base_ips),
+        (lone.group.environment, ()),
+    ):
+        lone.group.environment, state.peer.base_ips = facts, bases
         assert machine() is True
 
 
 @pytest.mark.parametrize(
     ("mode", "two_way", "codes"),
     [
-        (Mode.ONLINE, True, ["peer-lost"]),
-        (Mode.ONLINE, False, ["peer-one-way", "peer-lost"]),
-        (Mode.BYE, True, ["peer-left-cleanly"]),
+        (NodeMode.ONLINE, True, ["peer-lost"]),
+        (NodeMode.ONLINE, False, ["peer-one-way", "peer-lost"]),
+        (NodeMode.BYE, True, ["peer-left-cleanly"]),
     ],
 )
 def test_the_peer_is_told_otherwise_heard_by_name_and_on_its_way_to_lost_not_as_one_way(
-    mode: Mode, two_way: bool, codes: list[str]
+    mode: NodeMode, two_way: bool, codes: list[str]
 ) -> None:
     lone = standby()
     lone.out.clear()
-    lone.run(600 if two_way else 2600, lone.beat(Stand.HOLDS, 4, state=State.STARTED, mode=mode, two_way=two_way))
+    lone.run(
+        600 if two_way else 2600,
+        lone.beat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED, mode=mode, two_way=two_way),
+    )
     lone.run(700)
-    told = [n for n in lone.out if isinstance(n, Note) and n.code.startswith("peer-")]
+    told = [n for n in lone.out if isinstance(n, LogEvent) and n.code.startswith("peer-")]
     assert [n.code for n in told] == codes and {n.about for n in told} == {"node1"}
 
 
@@ -83,35 +89,35 @@ def test_the_peer_is_told_otherwise_heard_by_name_and_on_its_way_to_lost_not_as_
 def test_who_is_lost_for_long_is_settled(ms: int, settled: bool) -> None:
     lone = owner()
     lone.run(500, lone.beat(epoch=4))
-    silent_from = lone.engine.world.peer.lost_at_ns() - 500 * MS
-    lone.run((silent_from + lone.engine.world.lease.settled_ns - lone.now) // MS - 100 + ms)
+    silent_from = lone.engine.state.peer.lost_at_ns() - 500 * MS
+    lone.run((silent_from + lone.engine.state.lease.settled_ns - lone.now) // MS - 100 + ms)
     assert lone.group.settled is settled
 
 
 def test_an_answer_from_before_it_was_mine_was_the_owners() -> None:
     for before_ns, stops in ((1, False), (0, True)):
         lone = owner()
-        lone.group.probing.asked = 77
-        begun_ns = lone.group.right.written_ns - before_ns
-        lone.step(Probed(77, begun_ns, lone.now, (Sighting(VIP, PEERS, True),)))
+        lone.group.address_probe.pending_id = 77
+        begun_ns = lone.group.ownership.persist_requested_ns - before_ns
+        lone.step(ProbeFinished(77, begun_ns, lone.now, (ProbeReply(VIP, PEERS, True),)))
         assert ("peer-answers" in lone.codes) is stops
 
 
 # -- what the table is asked -------------------------------------------------------------------------------------------
 
 
-def inputs(lone: Lone) -> Inputs:
-    return lone.engine.world.inputs(lone.group, lone.now)
+def inputs(lone: Lone) -> DecisionInputs:
+    return lone.engine.state.decision_inputs(lone.group, lone.now)
 
 
 def test_who_has_the_right_and_who_was_given_it() -> None:
-    assert inputs(owner()).right and not inputs(standby()).right and not inputs(owner()).released
-    lone = Lone(status=Outcome.UNKNOWN)  # else it had taken it at once
-    lone.run(100, lone.beat(Stand.RELEASED, 9))
-    assert inputs(lone).released and not inputs(lone).right
-    assert not inputs(lone).just_released
-    lone.group.right.left_until_ns = lone.now + 1
-    assert inputs(lone).just_released
+    assert inputs(owner()).has_ownership and not inputs(standby()).has_ownership and not inputs(owner()).peer_released
+    lone = Lone(status=OperationOutcome.UNKNOWN)  # else it had taken it at once
+    lone.run(100, lone.beat(OwnershipState.RELEASED, 9))
+    assert inputs(lone).peer_released and not inputs(lone).has_ownership
+    assert not inputs(lone).in_hold_off
+    lone.group.ownership.hold_off_until_ns = lone.now + 1
+    assert inputs(lone).in_hold_off
 
 
 @pytest.mark.parametrize(
@@ -121,28 +127,28 @@ def test_who_has_the_right_and_who_was_given_it() -> None:
 def test_of_two_rights_the_higher_epoch_counts_and_of_equal_ones_the_node_where_it_is_at_home(
     me: int, epoch: int, knows: bool, outranks: bool
 ) -> None:
-    lone = Lone(stored=replace(KNOWN, groups=(StoredGroup("web", 4, mine=True),)), me=me)
-    lone.step(lone.beat(Stand.CLAIMS, epoch, two_way=False))
+    lone = Lone(stored=replace(KNOWN, groups=(StoredGroup("web", 4, assigned=True),)), me=me)
+    lone.step(lone.beat(OwnershipState.CLAIMS, epoch, two_way=False))
     i = inputs(lone)
-    assert (i.peer_claims, i.claim_knows, i.peer_outranks) == (True, knows, outranks)
+    assert (i.peer_claims, i.peer_knows_epoch, i.peer_outranks) == (True, knows, outranks)
 
 
 def test_of_whom_nothing_is_heard_no_right_is_known() -> None:
-    lone = Lone(stored=replace(KNOWN, groups=(StoredGroup("web", 1, mine=True),)))
-    assert not inputs(lone).claim_knows and inputs(lone).peer_known
-    assert not inputs(Lone(stored=Stored())).peer_known
+    lone = Lone(stored=replace(KNOWN, groups=(StoredGroup("web", 1, assigned=True),)))
+    assert not inputs(lone).peer_knows_epoch and inputs(lone).peer_mac_known
+    assert not inputs(Lone(stored=StoredState())).peer_mac_known
 
 
 def test_the_peers_machine_and_a_neighbour_count_from_when_they_were_asked() -> None:
     lone = owner()
-    probing, lease_ns = lone.group.probing, lone.engine.world.lease.lease_ns
+    probing, lease_ns = lone.group.address_probe, lone.engine.state.lease.lease_ns
     found = []
     for asked_ns in (0, lone.now - lease_ns - 1, lone.now - lease_ns, lone.now):
-        probing.machine_asked_ns = asked_ns
-        found.append(inputs(lone).base_answers)
+        probing.peer_host_seen_ns = asked_ns
+        found.append(inputs(lone).peer_host_reachable)
     assert found == [False, False, True, True]
-    probing.neighbour_asked_ns = lone.now
-    assert inputs(lone).neighbour
+    probing.neighbour_seen_ns = lone.now
+    assert inputs(lone).neighbour_reachable
 
 
 # -- the network -------------------------------------------------------------------------------------------------------
@@ -150,34 +156,34 @@ def test_the_peers_machine_and_a_neighbour_count_from_when_they_were_asked() -> 
 
 def test_the_network_is_proved_by_the_control_or_in_suspension_by_a_neighbour() -> None:
     lone = owner()
-    world, group = lone.engine.world, lone.group
-    control = world.controls[PING]
-    control.asked_ns, group.probing.neighbour_asked_ns = lone.now - 100 * MS, lone.now - 50 * MS
-    assert world.network_proved_ns(group, lone.now) == lone.now - 100 * MS
+    state, group = lone.engine.state, lone.group
+    control = state.connectivity[PING]
+    control.last_success_ns, group.address_probe.neighbour_seen_ns = lone.now - 100 * MS, lone.now - 50 * MS
+    assert state.network_verified_ns(group, lone.now) == lone.now - 100 * MS
     control.suspended = True
-    assert world.network_proved_ns(group, lone.now) == lone.now - 50 * MS
-    control.asked_ns = lone.now - 20 * MS
-    assert world.network_proved_ns(group, lone.now) == lone.now - 20 * MS
-    group.facts = replace(group.facts, control="")
-    assert world.network_proved_ns(group, lone.now) == lone.now, "nothing can be asked"
+    assert state.network_verified_ns(group, lone.now) == lone.now - 50 * MS
+    control.last_success_ns = lone.now - 20 * MS
+    assert state.network_verified_ns(group, lone.now) == lone.now - 20 * MS
+    group.environment = replace(group.environment, ping_target="")
+    assert state.network_verified_ns(group, lone.now) == lone.now, "nothing can be asked"
 
 
 def test_a_neighbours_answer_counts_for_four_rounds() -> None:
     lone = owner()
     found = []
     for asked_ns in (0, lone.now - NEIGHBOUR_FRESH_NS - 1, lone.now - NEIGHBOUR_FRESH_NS, lone.now):
-        lone.group.probing.neighbour_asked_ns = asked_ns
-        found.append(lone.engine.world.neighbour(lone.group, lone.now))
+        lone.group.address_probe.neighbour_seen_ns = asked_ns
+        found.append(lone.engine.state.has_recent_neighbour_reply(lone.group, lone.now))
     assert found == [False, False, True, True]
 
 
 def test_a_control_is_steady_from_when_it_is_first_asked_at_the_earliest() -> None:
     lone = Lone(asked_ms=10)
-    control = lone.engine.world.controls[PING]
-    assert control.ok(lone.now) and not control.steady(lone.now)
-    assert not inputs(lone).control_steady
+    control = lone.engine.state.connectivity[PING]
+    assert control.is_ok(lone.now) and not control.is_steady(lone.now)
+    assert not inputs(lone).connectivity_stable
     lone.run(500)
-    assert inputs(lone).control_steady
+    assert inputs(lone).connectivity_stable
 
 
 # -- its files and the peer's ------------------------------------------------------------------------------------------
@@ -185,25 +191,28 @@ def test_a_control_is_steady_from_when_it_is_first_asked_at_the_earliest() -> No
 
 def test_at_rest_it_goes_by_what_both_had_last_and_by_its_own_again_when_they_agree() -> None:
     lone = standby()
-    written = lone.group.written
+    written = lone.group.configured
     both = replace(written, resources=written.resources[:1])
-    lone.group.agreed = both
-    assert (lone.group.stored().agreed, lone.group.stored().used) == (both, None)
-    beat = lone.beat(Stand.HOLDS, 4, state=State.STARTED, digest=7)
+    lone.group.last_shared = both
+    assert (lone.group.to_stored().last_shared, lone.group.to_stored().active_definition) == (both, None)
+    beat = lone.beat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED, digest=7)
     lone.step(beat)
     assert lone.group.definition == both and not lone.ran("status")[2:], "it knows all that is left"
-    assert lone.group.stored().used == both and lone.group.facts.problem == Obstacle.UNSEEN
-    lone.group.agreed, lone.group.sequence.resources[0].op = written, 99
+    assert (
+        lone.group.to_stored().active_definition == both
+        and lone.group.environment.problem == Blocker.HOST_NOT_INSPECTED
+    )
+    lone.group.last_shared, lone.group.lifecycle.resources[0].op = written, 99
     lone.step(beat)
     assert lone.group.definition == both, "not in the middle of something"
-    lone.group.sequence.resources[0].op, lone.slow = 0, True
-    lone.step(lone.beat(Stand.HOLDS, 4, state=State.STARTED))
+    lone.group.lifecycle.resources[0].op, lone.slow = 0, True
+    lone.step(lone.beat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED))
     assert lone.group.definition == written and lone.ran("status")[2:] == ["httpd"], "what is new is asked about"
 
 
 @pytest.mark.parametrize("agreed", [False, True])
 def test_files_that_differ_keep_a_group_from_starting_unless_both_had_something(agreed: bool) -> None:
-    lone = Lone(stored=Stored())
-    lone.run(100, lone.beat(Stand.RELEASED, 4, digest=7))
-    lone.group.agreed = lone.group.written if agreed else None
-    assert lone.engine.world.cannot_here(lone.group, lone.now) == ("" if agreed else "config-differs")
+    lone = Lone(stored=StoredState())
+    lone.run(100, lone.beat(OwnershipState.RELEASED, 4, digest=7))
+    lone.group.last_shared = lone.group.configured if agreed else None
+    assert lone.engine.state.find_local_blocker(lone.group, lone.now) == ("" if agreed else "config-differs")

@@ -5,18 +5,18 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine.groups.blockers import Obstacle
-from hbcore.engine.groups.lifecycle import Phase
-from hbcore.engine.policy.two_node_table import Peer
+from hbcore.engine.groups.blockers import Blocker
+from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.model.config import SECOND, Address, GroupDef, Resource, Weight
-from hbcore.model.effects import Stored
-from hbcore.model.events import Guarded, Wall
-from hbcore.model.heartbeat import Verdict
+from hbcore.model.effects import StoredState
+from hbcore.model.events import GuardStatus, WallClockRead
+from hbcore.model.heartbeat import Connectivity
 from tests.support.engine.two_nodes import NAMES, VIP, Duo, config, group, up
 
 
 def row(duo: Duo, number: int) -> str:
-    return str(group(duo, number).row)
+    return str(group(duo, number).decision)
 
 
 def test_who_dies_just_after_a_planned_move_is_followed_as_soon_as_any_other() -> None:
@@ -113,8 +113,8 @@ def test_the_ping_node_gone_for_a_minute_moves_nothing() -> None:
     duo.control = {0: False, 1: False}
     duo.run(60)
     assert len(duo.owners) == before
-    verdicts = [b.engine.world.verdict(group(duo, b.number), duo.now) for b in duo.boxes if b.engine]
-    assert verdicts == [Verdict.SUSPENDED, Verdict.SUSPENDED]
+    verdicts = [b.engine.state.group_connectivity(group(duo, b.number), duo.now) for b in duo.boxes if b.engine]
+    assert verdicts == [Connectivity.SUSPENDED, Connectivity.SUSPENDED]
     duo.heal()
     duo.run(3)
     assert len(duo.owners) == before
@@ -203,7 +203,7 @@ def test_a_pin_expires() -> None:
     duo.run(5)
     assert duo.where() == (1,)
     for number in (0, 1):
-        duo.step(number, Wall(1_700_000_000 * SECOND + duo.now + 8 * 3600 * SECOND))
+        duo.step(number, WallClockRead(1_700_000_000 * SECOND + duo.now + 8 * 3600 * SECOND))
     duo.until(lambda: duo.where() == (0,), 5)
 
 
@@ -248,7 +248,7 @@ def test_a_stop_that_fails_blocks_and_keeps_the_right() -> None:
     duo.boxes[0].fails.add("stop httpd")
     duo.order(1, "standby", node="node1")
     duo.run(20)
-    assert duo.where() == (0,) and group(duo, 0).phase is Phase.BLOCKED and "httpd" not in duo.boxes[1].running
+    assert duo.where() == (0,) and group(duo, 0).phase is GroupPhase.BLOCKED and "httpd" not in duo.boxes[1].running
     duo.boxes[0].fails.clear()
     duo.order(1, "group-clear", group="web")
     duo.until(lambda: duo.where() == (1,), 5)
@@ -262,7 +262,7 @@ def test_a_new_daemon_adopts_what_runs() -> None:
     duo.run(0.4)
     duo.new_daemon(0)
     duo.run(5)
-    assert len(duo.owners) == before and group(duo, 0).phase is Phase.RUNNING
+    assert len(duo.owners) == before and group(duo, 0).phase is GroupPhase.RUNNING
 
 
 @pytest.mark.rule("processes")
@@ -272,7 +272,7 @@ def test_a_daemon_that_stays_away_is_abandoned_by_pulse() -> None:
     assert box.heart is not None
     duo.lose_daemon(0)
     duo.until(lambda: duo.where() == (1,), 7)
-    assert not duo.twice() and box.heart.released == {"web": group(duo, 1).right.epoch}
+    assert not duo.twice() and box.heart.released_epochs == {"web": group(duo, 1).ownership.epoch}
 
 
 @pytest.mark.rule("boot")
@@ -377,15 +377,15 @@ def test_epochs_never_go_back_over_reboots() -> None:
     for _ in range(3):
         duo.order(1, "group-move", group="web", node="node2")
         duo.run(3)
-        seen.append(group(duo, 1).right.epoch)
+        seen.append(group(duo, 1).ownership.epoch)
         duo.order(1, "group-move", group="web", node="node1")
         duo.run(3)
-        seen.append(group(duo, 0).right.epoch)
+        seen.append(group(duo, 0).ownership.epoch)
     assert seen == sorted(set(seen)) and not duo.twice()
     for box in duo.boxes:
         assert box.engine is not None
-        box.engine.world.refresh(duo.now)
-        assert box.engine.world.peer.state(duo.now) is Peer.TWO_WAY
+        box.engine.state.extend_steady_state(duo.now)
+        assert box.engine.state.peer.state(duo.now) is PeerState.TWO_WAY
 
 
 @pytest.mark.rule("disk")
@@ -468,9 +468,11 @@ def test_nothing_starts_by_a_definition_the_host_was_not_looked_at_for() -> None
     duo = up()
     engine = duo.boxes[1].engine
     assert engine is not None
-    group = engine.world.groups["web"]
-    group.use(MOVED)
-    assert engine.definitions == (MOVED,) and engine.world.cannot_here(group, duo.now) == Obstacle.UNSEEN
+    group = engine.state.groups["web"]
+    group.use_definition(MOVED)
+    assert (
+        engine.definitions == (MOVED,) and engine.state.find_local_blocker(group, duo.now) == Blocker.HOST_NOT_INSPECTED
+    )
     assert VIP in {a.ip for d in group.definitions for a in d.addresses}, "and it is still known as a virtual one"
 
 
@@ -557,7 +559,7 @@ def test_a_node_that_lost_its_disk_can_still_hand_over() -> None:
     duo.power_off(0)
     duo.run(2)
     duo.power_off(1)
-    duo.boxes[1].disk = Stored()
+    duo.boxes[1].disk = StoredState()
     duo.boot(1)
     duo.until(lambda: duo.where() == (1,), 20)
     isolate(duo, 1)
@@ -573,7 +575,7 @@ def test_a_pin_that_expires_by_two_clocks_moves_once() -> None:
     duo = up()
     duo.order(1, "takeover")
     duo.until(lambda: duo.where() == (1,), 2)
-    duo.step(1, Wall(1_700_000_000 * SECOND + duo.now + 9 * 3600 * SECOND))  # this clock is an hour ahead
+    duo.step(1, WallClockRead(1_700_000_000 * SECOND + duo.now + 9 * 3600 * SECOND))  # this clock is an hour ahead
     duo.run(10)
     assert duo.where() == (0,)
     assert [n.code for b in duo.boxes for n in b.notes].count("moving") == 2
@@ -705,9 +707,9 @@ def test_nothing_fails_back_to_files_that_differ() -> None:
 
 def test_a_guard_that_comes_back_after_a_failed_rebuild_is_told() -> None:
     duo = up()
-    duo.step(0, Guarded(""))
+    duo.step(0, GuardStatus(""))
     for trouble in ("lost", "EBUSY", ""):
-        duo.step(0, Guarded(trouble))
+        duo.step(0, GuardStatus(trouble))
     said = [code for code in duo.boxes[0].codes() if code.startswith("guard")]
     assert said[-3:] == ["guard-lost", "guard-none", "guard-restored"]
 

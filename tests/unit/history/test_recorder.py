@@ -14,10 +14,19 @@ from hbcore.engine.engine import Engine
 from hbcore.history import recorder as module
 from hbcore.history.recording_format import GZIP
 from hbcore.history.recording_retention import FILE_S, LAST_S, Recording, dispensable
-from hbcore.model.config import SECOND, AlertTarget, Device, Resource, Respawn
-from hbcore.model.effects import Stored
-from hbcore.model.events import Done, Facts, GroupFacts, Heard, Leave, Outcome, Tick, Wall
-from hbcore.model.heartbeat import Beat, Frame, NodeReport
+from hbcore.model.config import SECOND, AlertTarget, FenceDevice, Resource, Respawn
+from hbcore.model.effects import StoredState
+from hbcore.model.events import (
+    GroupEnvironment,
+    HeartbeatReceived,
+    InterfacesRead,
+    OperationFinished,
+    OperationOutcome,
+    ShutdownRequested,
+    Tick,
+    WallClockRead,
+)
+from hbcore.model.heartbeat import Heartbeat, HeartbeatHeader, NodeReport
 from tests.support.daemon.recorder import begun, files
 from tests.support.engine.single_node import START
 from tests.support.engine.two_nodes import NAMES, PING, config
@@ -28,7 +37,7 @@ SECRET = "hunter2"
 def test_what_it_keeps_can_be_played_and_is_for_its_owner_alone(tmp_path: Path) -> None:
     recorder = begun(tmp_path)
     for second in range(5):
-        recorder.step(START + second * SECOND, Leave() if second == 3 else Tick())
+        recorder.step(START + second * SECOND, ShutdownRequested() if second == 3 else Tick())
     recorder.close()
     (path,) = files(tmp_path)
     played = play(path)
@@ -46,11 +55,15 @@ def test_no_secret_is_in_it(tmp_path: Path) -> None:
         groups=(replace(group, resources=(*group.resources, secretive)),),
         alerts=(AlertTarget(f"mailto://me:{SECRET}@example.org"),),
         respawn=(Respawn("root", ("/bin/watch", SECRET)),),
-        fencing=(Device(NAMES[1], "fence_ipmilan", (("password", SECRET),), (("token", f"/etc/{SECRET}"),)),),
+        fencing=(FenceDevice(NAMES[1], "fence_ipmilan", (("password", SECRET),), (("token", f"/etc/{SECRET}"),)),),
     )
-    recorder = begun(tmp_path, Engine(whole, NAMES[0], Stored(), START))
-    runs = recorder.step(START, Wall(START), Facts((), (GroupFacts("web", "eth0", "192.168.100.1", PING),)))
-    recorder.step(START + SECOND, *(Done(number, Outcome.RUNNING) for number in range(1, len(runs) + 1)))
+    recorder = begun(tmp_path, Engine(whole, NAMES[0], StoredState(), START))
+    runs = recorder.step(
+        START, WallClockRead(START), InterfacesRead((), (GroupEnvironment("web", "eth0", "192.168.100.1", PING),))
+    )
+    recorder.step(
+        START + SECOND, *(OperationFinished(number, OperationOutcome.RUNNING) for number in range(1, len(runs) + 1))
+    )
     recorder.close()
     (path,) = files(tmp_path)
     text = zlib.decompressobj(GZIP).decompress(path.read_bytes())  # it has no end, as a daemon leaves it
@@ -61,9 +74,9 @@ def test_no_secret_is_in_it(tmp_path: Path) -> None:
 
 def test_a_step_that_ended_the_daemon_is_in_it(tmp_path: Path) -> None:
     recorder = begun(tmp_path)
-    unheard_of = Frame(b"", 9, 1, 1, 1, 1)
+    unheard_of = HeartbeatHeader(b"", 9, 1, 1, 1, 1)
     with pytest.raises(IndexError):
-        recorder.step(START, Heard("eth0", START, Beat(unheard_of, NodeReport())))
+        recorder.step(START, HeartbeatReceived("eth0", START, Heartbeat(unheard_of, NodeReport())))
     recorder.close()
     (path,) = files(tmp_path)
     played = play(path)
@@ -73,7 +86,7 @@ def test_a_step_that_ended_the_daemon_is_in_it(tmp_path: Path) -> None:
 def test_a_disk_that_refuses_costs_the_recording_alone(tmp_path: Path) -> None:
     (tmp_path / "recordings").write_text("in the way")
     recorder = begun(tmp_path)
-    recorder.step(START, Leave())
+    recorder.step(START, ShutdownRequested())
     recorder.step(START + 2 * SECOND, Tick())
     recorder._thread.submit(int).result()
     (tmp_path / "recordings").unlink()
@@ -87,7 +100,7 @@ def test_a_disk_that_refuses_costs_the_recording_alone(tmp_path: Path) -> None:
 def test_a_disk_that_stands_still_costs_no_more_memory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "MOST_STEPS", 50)
     recorder = begun(tmp_path)
-    recorder.step(START, Leave())
+    recorder.step(START, ShutdownRequested())
     moves_again = threading.Event()
     recorder._thread.submit(moves_again.wait)
     for second in range(1, 200):

@@ -6,19 +6,19 @@ import msgspec
 from msgspec.structs import replace
 
 from hbcore.ipc import protocol
-from hbcore.model.events import Heard
+from hbcore.model.events import HeartbeatReceived
 from tests.support.links.heartbeats import RULE, YOUNG, with_rules
 
 
 def test_a_heartbeat_without_news_brings_the_same_report_again() -> None:
-    first = Heard("eth0", 10**15, YOUNG, 10**15 - 5, rtt_ns=3)
-    again = replace(first, at_ns=10**15 + 7, repeat=True, beat=replace(YOUNG, control_ages_ms=(8,)))
-    news = replace(first, beat=with_rules(RULE))
+    first = HeartbeatReceived("eth0", 10**15, YOUNG, 10**15 - 5, rtt_ns=3)
+    again = replace(first, at_ns=10**15 + 7, duplicate=True, heartbeat=replace(YOUNG, ping_ages_ms=(8,)))
+    news = replace(first, heartbeat=with_rules(RULE))
     got = []
     for event in (first, again, news, first):
         packet = protocol.encode(event)
         assert packet == msgspec.msgpack.encode(event), "the cached encoding equals the plain one"
         told = protocol.decode(packet)
-        assert isinstance(told, Heard) and told == event
-        got.append(told.beat.report)
+        assert isinstance(told, HeartbeatReceived) and told == event
+        got.append(told.heartbeat.report)
     assert got[0] is got[1] is got[3] is not got[2]

@@ -11,7 +11,16 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from hbcore.model.config import MS, SECOND, ClusterConfig, Timing
-from hbcore.model.timing import PROFILES, SILENT_NS, STANDARD, LeaseTiming, lease_of, real_time, timeout_ms, valid_s
+from hbcore.model.timing import (
+    DAEMON_GRACE_NS,
+    PROFILES,
+    STANDARD,
+    LeaseTiming,
+    address_lifetime_s,
+    compute_lease_timing,
+    needs_realtime,
+    timeout_ms,
+)
 
 HOUR = 3600 * SECOND
 PPM = 1_000_000
@@ -26,7 +35,7 @@ PAIRS = st.builds(lambda d, share: (max(10 * MS, d * share // 10_000), d), DEADT
 def accepted(pair: tuple[int, int], base: Timing = STANDARD) -> LeaseTiming:
     """The lease of a keepalive and a deadtime; other pairs are none of the test's."""
     try:
-        return lease_of(replace(base, keepalive_ns=pair[0], deadtime_ns=pair[1]))
+        return compute_lease_timing(replace(base, keepalive_ns=pair[0], deadtime_ns=pair[1]))
     except ValueError:
         assume(False)
         raise
@@ -39,7 +48,7 @@ def gate_end(until_ns: int, lease: LeaseTiming) -> int:
     renewal lands W late at most, with what was left when the lease was looked at. The kernel's own grain, a jiffy, is
     slack's.
     """
-    return until_ns + lease.ticket_ns
+    return until_ns + lease.token_ns
 
 
 def assert_out_in_time(lease: LeaseTiming) -> None:
@@ -61,14 +70,14 @@ def test_the_gate_is_shut_before_the_peer_may_presume(pair: tuple[int, int]) -> 
 
 @given(PAIRS)
 def test_the_gate_is_shut_in_time_with_the_figures_of_profile_fast(pair: tuple[int, int]) -> None:
-    assert_out_in_time(accepted(pair, replace(PROFILES["fast"], longest_ns=0)))
+    assert_out_in_time(accepted(pair, replace(PROFILES["fast"], max_lease_ns=0)))
 
 
 @given(PAIRS)
 def test_the_parts_fit_into_the_deadtime(pair: tuple[int, int]) -> None:
     lease = accepted(pair)
-    assert lease.lease_ns + lease.ticket_ns + lease.keepalive_ns + lease.slack_ns <= lease.deadtime_ns == pair[1]
-    assert lease.lease_ns >= lease.keepalive_ns + lease.ticket_ns
+    assert lease.lease_ns + lease.token_ns + lease.keepalive_ns + lease.slack_ns <= lease.deadtime_ns == pair[1]
+    assert lease.lease_ns >= lease.keepalive_ns + lease.token_ns
     assert lease.slack_ns * PPM >= 2 * DRIFT * lease.deadtime_ns
 
 
@@ -79,17 +88,19 @@ def test_the_parts_fit_into_the_deadtime(pair: tuple[int, int]) -> None:
 )  # fmt: skip
 def test_the_profiles(profile: str, keepalive: int, deadtime: int, length: int, ticket: int, slack: int) -> None:
     timing = PROFILES[profile]
-    assert lease_of(timing) == LeaseTiming(length * MS, ticket * MS, keepalive * MS, slack * MS, deadtime * MS)
-    assert real_time(timing) is (profile == "fast")
+    assert compute_lease_timing(timing) == LeaseTiming(
+        length * MS, ticket * MS, keepalive * MS, slack * MS, deadtime * MS
+    )
+    assert needs_realtime(timing) is (profile == "fast")
     assert timing.warntime_ns == timing.deadtime_ns // 2 and timing.deadping_ns == timing.deadtime_ns
     assert timing.initdead_ns == 12 * SECOND
-    assert_out_in_time(lease_of(timing))
+    assert_out_in_time(compute_lease_timing(timing))
 
 
 def test_nodes_compare_all_that_makes_a_lease() -> None:
     fast = PROFILES["fast"]
-    timings = [Timing(), fast, replace(fast, ticket_ns=16 * MS), replace(fast, slack_ns=11 * MS),
-               replace(fast, longest_ns=0)]  # fmt: skip
+    timings = [Timing(), fast, replace(fast, token_ns=16 * MS), replace(fast, slack_ns=11 * MS),
+               replace(fast, max_lease_ns=0)]  # fmt: skip
     digests = {ClusterConfig("c", ("a", "b"), (), (), (), timing).digest() for timing in timings}
     assert len(digests) == len(timings)
 
@@ -97,9 +108,9 @@ def test_nodes_compare_all_that_makes_a_lease() -> None:
 @given(PAIRS)
 def test_an_address_outlives_its_gate_and_a_hung_daemon(pair: tuple[int, int]) -> None:
     lease = accepted(pair)
-    assert valid_s(lease) * SECOND >= max(SILENT_NS, 4 * lease.deadtime_ns)
-    assert (valid_s(lease) - 1) * SECOND < max(SILENT_NS, 4 * lease.deadtime_ns)
-    assert valid_s(lease) * SECOND > gate_end(lease.lease_ns, lease)
+    assert address_lifetime_s(lease) * SECOND >= max(DAEMON_GRACE_NS, 4 * lease.deadtime_ns)
+    assert (address_lifetime_s(lease) - 1) * SECOND < max(DAEMON_GRACE_NS, 4 * lease.deadtime_ns)
+    assert address_lifetime_s(lease) * SECOND > gate_end(lease.lease_ns, lease)
 
 
 @given(st.integers(0, HOUR), st.integers(0, 2 * HOUR))

@@ -282,7 +282,7 @@ def test_an_ipv6_address_on_this_machine(tmp_path: Path) -> None:
     for value, due in (("0", []), ("1", ["ipv6-off"])):
         (conf / "disable_ipv6").write_text(value + "\n")
         problems = [p for p in examine(directory, "node1", proc=tmp_path).problems if p.severity is Severity.WARNING]
-        assert [(p.where.line, p.code) for p in problems] == [*((1, code) for code in due), (2, "vip-no-subnet")]
+        assert [(p.location.line, p.code) for p in problems] == [*((1, code) for code in due), (2, "vip-no-subnet")]
 
 
 def test_the_real_kernel_agrees() -> None:
@@ -302,10 +302,10 @@ def test_who_wrote_no_times_gets_those_that_the_serial_line_carries(tmp_path: Pa
         if loaded.config is not None:
             timing = loaded.config.timing
             assert (
-                serial_timing.carries(timing, 10, serial_timing.DEFAULT_BAUD)
+                serial_timing.can_sustain_lease(timing, 10, serial_timing.DEFAULT_BAUD)
                 and timing.deadtime_ns > STANDARD.deadtime_ns
             )
-            assert loaded.config.chosen[0].profile == "standard, as slow as /dev/ttyS0 at 19200 baud,"
+            assert loaded.config.applied_defaults[0].profile == "standard, as slow as /dev/ttyS0 at 19200 baud,"
 
 
 @pytest.mark.parametrize(
@@ -319,7 +319,7 @@ def test_who_wrote_no_times_gets_those_that_the_serial_line_carries(tmp_path: Pa
 def test_serial_lines_are_looked_at(tmp_path: Path, device: str, code: str | None, severity: Severity | None) -> None:
     text = BASE["ha.cf"].replace("eth0", "lo") + f"baud 115200\nserial {device}\n"
     directory = write(tmp_path / "ha.d", BASE | {"ha.cf": text, "haresources": "node1 192.168.100.100/24/lo httpd\n"})
-    found = [(p.code, p.severity, p.where.line) for p in examine(directory, "node1").problems if "serial" in p.code]
+    found = [(p.code, p.severity, p.location.line) for p in examine(directory, "node1").problems if "serial" in p.code]
     assert found == ([] if code is None else [(code, severity, 11)])
 
 
@@ -344,7 +344,7 @@ def test_a_peer_that_is_not_on_the_wire(tmp_path: Path, line: str, astray: bool)
     (proc / "net" / "if_inet6").write_text("20010db8000000000000000000000001 02 40 00 80     eth0\n")
     text = BASE["ha.cf"] + line + "\n"
     directory = write(tmp_path / "ha.d", BASE | {"ha.cf": text})
-    found = [p.where.line for p in examine(directory, "node1", proc=proc).problems if p.code == "ucast-no-subnet"]
+    found = [p.location.line for p in examine(directory, "node1", proc=proc).problems if p.code == "ucast-no-subnet"]
     assert found == ([10] if astray else [])
 
 

@@ -35,9 +35,9 @@ from hbcore.daemon.api.config_worker import ConfigFiles
 from hbcore.daemon.api.peer_clients import OtherNodes
 from hbcore.daemon.drivers.lvs import Directors
 from hbcore.daemon.event_log import Journal
-from hbcore.engine.operator.planner import Ticket
+from hbcore.engine.operator.planner import PendingCommand
 from hbcore.history.store import Chronicle
-from hbcore.model.keys import Key, Keyring, Method
+from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 from tests.support.api.memory_backend import Cluster, Raw, raw, status
 from tests.support.engine.single_node import Lone
 from tests.support.engine.two_nodes import NAMES
@@ -209,22 +209,22 @@ async def test_a_client_that_reads_no_answers_has_little_waiting(cluster: Watche
 async def test_a_thousand_who_wait_for_the_same_do_not_look_a_thousand_times_as_often(tmp_path: Path) -> None:
     looks = 0
 
-    class Tickets(dict[int, Ticket]):
+    class Tickets(dict[int, PendingCommand]):
         def get(self, key: int, default: Any = None) -> Any:
             nonlocal looks
             looks += 1
             return super().get(key, default)
 
     engine = Lone().engine
-    engine.tickets = Tickets({7: Ticket(0, ())})
-    keys = Keyring(1, (Key(1, Method.CRC),))
+    engine.pending_commands = Tickets({7: PendingCommand(0, ())})
+    keys = Keyring(1, (AuthKey(1, AuthMethod.CRC),))
     journal = Journal(NAMES[0], None, lambda _: None)
     backend = Backend(
         engine, journal, status, lambda _: None, Outputs(), Catalogue(Places(tmp_path), (), {}, tmp_path),
         OtherNodes(
-            NAMES[0], engine.world.config, keys, tmp_path, heard=journal.hear, met=lambda _: None, told=lambda *_: None
+            NAMES[0], engine.state.config, keys, tmp_path, heard=journal.hear, met=lambda _: None, told=lambda *_: None
         ),
-        ConfigFiles(tmp_path, tmp_path, NAMES[0], ""), Directors(engine.world.config, tmp_path, tmp_path, {}, print),
+        ConfigFiles(tmp_path, tmp_path, NAMES[0], ""), Directors(engine.state.config, tmp_path, tmp_path, {}, print),
         Chronicle(NAMES[0], tmp_path, tmp_path),
     )  # fmt: skip
     waiting = [asyncio.create_task(backend.settled(7, 0.5)) for _ in range(1000)]

@@ -100,7 +100,7 @@ def test_three_nodes_and_a_witness(place: Path) -> None:
     assert done.returncode == 0 and "for n in root@node2 root@node3 root@arbiter; do" in done.stdout
     config = load(place).config
     assert config is not None
-    assert (config.nodes, config.witness) == (("node1", "node2", "node3", "arbiter"), ("arbiter",))
+    assert (config.nodes, config.witnesses) == (("node1", "node2", "node3", "arbiter"), ("arbiter",))
     again = hbctl("init", str(place), *PLAIN)
     assert again.returncode == 1 and "hbcore.yaml already" in again.stderr
 

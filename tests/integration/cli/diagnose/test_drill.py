@@ -321,7 +321,7 @@ from hbcore.cli.hbctl import main
 from hbcore.engine.membership.peer import PeerView
 
 def lost_at_ns(peer):  # a node that boots does not wait for initdead, nor anybody for deadtime
-    return max(peer.heard_ns or peer.born_ns, peer.awake_ns) + peer.timing.keepalive_ns
+    return max(peer.heard_ns or peer.pulse_started_ns, peer.stall_end_ns) + peer.timing.keepalive_ns
 
 PeerView.lost_at_ns = lost_at_ns
 sys.exit(main(sys.argv[1:]))

@@ -16,8 +16,8 @@ from msgspec.structs import replace
 
 from hbcore import __version__
 from hbcore.history.recording_format import Beginning, Step, Writer, read
-from hbcore.model.effects import Note
-from hbcore.model.events import Leave, Tick
+from hbcore.model.effects import LogEvent
+from hbcore.model.events import ShutdownRequested, Tick
 from tests.support.daemon.recorder import begun, files
 from tests.support.engine.single_node import START
 from tests.support.forking import run_module
@@ -32,7 +32,7 @@ def replay(*words: str | Path, state: Path | None = None) -> subprocess.Complete
 def recording(tmp_path: Path) -> Path:
     """A daemon that was told to leave."""
     recorder = begun(tmp_path)
-    for event in (Tick(), Leave(), Tick()):
+    for event in (Tick(), ShutdownRequested(), Tick()):
         recorder.step(START, event)
     recorder.close()
     (path,) = files(tmp_path)
@@ -66,7 +66,7 @@ def test_another_release_that_decides_otherwise_is_told_of_and_not_refused(recor
     def older(one: Beginning | Step) -> Beginning | Step:
         if isinstance(one, Beginning):
             return replace(one, release="0.0.9")
-        return replace(one, effects=[Note("guard-lost") if isinstance(e, Note) else e for e in one.effects])
+        return replace(one, effects=[LogEvent("guard-lost") if isinstance(e, LogEvent) else e for e in one.effects])
 
     done = replay(changed(recording, older))
     assert (done.returncode, done.stderr) == (1, "")
@@ -116,7 +116,7 @@ def test_what_is_no_recording_is_refused_in_a_sentence(data: bytes, tmp_path: Pa
 
 def test_a_state_of_another_shape_is_told_of(recording: Path) -> None:
     def empty(one: Beginning | Step) -> Beginning | Step:
-        return replace(one, checkpoint=msgspec.Raw(b'{"world":{}}')) if isinstance(one, Beginning) else one
+        return replace(one, checkpoint=msgspec.Raw(b'{"state":{}}')) if isinstance(one, Beginning) else one
 
     done = replay(changed(recording, empty))
     assert done.returncode == 1 and "It could not be played to its end: ValidationError: " in done.stdout

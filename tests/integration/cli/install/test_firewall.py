@@ -21,7 +21,7 @@ from hbcore.cli.install import firewall
 from hbcore.host import clock
 from hbcore.host.firewall.inspect_nftables import Packet
 from hbcore.links.ping import Pinger
-from hbcore.model.config import ClusterConfig, Link, Media
+from hbcore.model.config import ClusterConfig, LinkConfig, Media
 from tests.support.forking import run_module
 from tests.support.links.udp import (
     BCAST,
@@ -44,7 +44,7 @@ from tests.support.wait import until
 
 pytestmark = pytest.mark.system
 
-LINE = Link("ttyS0", Media.SERIAL, "/dev/ttyS0", "", 0, baud=19200)
+LINE = LinkConfig("ttyS0", Media.SERIAL, "/dev/ttyS0", "", 0, baud=19200)
 PAIRS = {  # of each medium the line of node1 and of node2
     "mcast": (mcast(), mcast()),
     "ucast": (ucast("10.0.0.2"), ucast("10.0.0.1")),
@@ -62,7 +62,7 @@ ALERT = bytes.fromhex("0000050200000100")  # hop-by-hop: router alert for MLD, w
 DISCOVERY = "{ nd-neighbor-solicit, nd-neighbor-advert }"
 
 
-def wanted(*links: Link, own: Sequence[str] = ()) -> list[Packet]:
+def wanted(*links: LinkConfig, own: Sequence[str] = ()) -> list[Packet]:
     return firewall.openings(ClusterConfig("test", ("node1", "node2"), links, (), ()), set(own))
 
 

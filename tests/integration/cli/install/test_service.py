@@ -14,7 +14,7 @@ from hbcore.cli.parser import build
 from hbcore.config.parsers import ha_cf_directives
 from hbcore.daemon.event_log import Journal
 from hbcore.host.process import async_writer
-from hbcore.model.effects import Note
+from hbcore.model.effects import LogEvent
 from tests.support.api.hbctl import hbctl
 from tests.support.paths import ROOT
 
@@ -97,11 +97,11 @@ def test_a_log_that_was_moved_away_is_begun_anew(tmp_path: Path) -> None:
     """As logrotate does it with what we install: rename, and tell nobody."""
     log, old = tmp_path / "ha-log", tmp_path / "ha-log.1"
     journal = Journal("node1", str(log), lambda event: None)
-    journal.write(Note("leaving"))
+    journal.write(LogEvent("leaving"))
     assert async_writer.drained(60)
     log.rename(old)
-    journal.write(Note("leaving"))
-    journal.write(Note("leaving"))
+    journal.write(LogEvent("leaving"))
+    journal.write(LogEvent("leaving"))
     assert async_writer.drained(60)
     assert [len(path.read_text().splitlines()) for path in (old, log)] == [1, 2]
     assert log.stat().st_mode & 0o777 == 0o640

@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 
 from hbcore.daemon.drivers import fencing
-from hbcore.model.config import SECOND, Device
-from hbcore.model.effects import Fence
-from hbcore.model.events import Event, Fenced
+from hbcore.model.config import SECOND, FenceDevice
+from hbcore.model.effects import FenceNode
+from hbcore.model.events import Event, FenceFinished
 
 AGENT = """#!/bin/sh
 read -r action; cat >"$0.given"; echo "$action" >>"$0.log"
@@ -35,19 +35,19 @@ def agent(folder: Path, name: str = "fence_a", status: int = 2, off: str = "exit
     return path
 
 
-async def fenced(*devices: Device) -> Fenced:
+async def fenced(*devices: FenceDevice) -> FenceFinished:
     said: list[Event] = []
     jobs: list[Coroutine[Any, Any, None]] = []
-    fencing.Power(devices, lambda *facts: said.extend(facts), jobs.append).fence(Fence("node1", 7))
+    fencing.Power(devices, lambda *facts: said.extend(facts), jobs.append).fence(FenceNode("node1", 7))
     await jobs[0]
     (event,) = said
-    assert isinstance(event, Fenced)
+    assert isinstance(event, FenceFinished)
     return event
 
 
 async def test_off_then_asked_then_on_again(bin: Path) -> None:
     agent(bin)
-    assert await fenced(Device("node1", "fence_a", (("ip", "10.0.0.11"),))) == Fenced("node1", 7)
+    assert await fenced(FenceDevice("node1", "fence_a", (("ip", "10.0.0.11"),))) == FenceFinished("node1", 7)
     assert (bin / "fence_a.log").read_text().split() == ["action=off", "action=status", "action=on"]
     assert (bin / "fence_a.given").read_text() == "nodename=node1\nip=10.0.0.11\n"
 
@@ -55,15 +55,15 @@ async def test_off_then_asked_then_on_again(bin: Path) -> None:
 async def test_a_device_that_says_it_is_still_on_is_not_believed_and_the_next_is_tried(bin: Path) -> None:
     agent(bin, status=0)
     agent(bin, "fence_b")
-    assert (await fenced(Device("node1", "fence_a"))).error == "fence_a: the device says that the node is on"
-    assert (await fenced(Device("node1", "fence_a"), Device("node1", "fence_b", reboot=False))).error == ""
+    assert (await fenced(FenceDevice("node1", "fence_a"))).error == "fence_a: the device says that the node is on"
+    assert (await fenced(FenceDevice("node1", "fence_a"), FenceDevice("node1", "fence_b", reboot=False))).error == ""
     assert "action=on" not in (bin / "fence_b.log").read_text()
 
 
 async def test_two_power_supplies_are_off_together_or_both_on(bin: Path) -> None:
     agent(bin)
     agent(bin, "fence_b")
-    pair = Device("node1", "fence_a", together=5), Device("node1", "fence_b", together=5)
+    pair = FenceDevice("node1", "fence_a", batch=5), FenceDevice("node1", "fence_b", batch=5)
     assert (await fenced(*pair)).error == ""
     off, on = ["action=off", "action=status"], ["action=on"]
     assert [(bin / f"fence_{name}.log").read_text().split() for name in "ab"] == [off + on] * 2
@@ -76,7 +76,7 @@ async def test_a_secret_is_read_from_its_file_and_never_shown(bin: Path) -> None
     agent(bin, off='cat "$0.given" >&2; exit 1')
     secret = bin / "secret"
     secret.write_text("hunter2\n")
-    device = Device("node1", "fence_a", secrets=(("password", str(secret)),))
+    device = FenceDevice("node1", "fence_a", secrets=(("password", str(secret)),))
     assert "others may read it" in (await fenced(device)).error
     secret.chmod(0o600)
     error = (await fenced(device)).error
@@ -86,9 +86,9 @@ async def test_a_secret_is_read_from_its_file_and_never_shown(bin: Path) -> None
 
 async def test_one_that_hangs_is_ended(bin: Path) -> None:
     agent(bin, off="sleep 60")
-    assert "no answer within 0.2 s" in (await fenced(Device("node1", "fence_a", timeout_ns=SECOND // 5))).error
+    assert "no answer within 0.2 s" in (await fenced(FenceDevice("node1", "fence_a", timeout_ns=SECOND // 5))).error
 
 
 async def test_without_an_agent_the_node_is_not_off(bin: Path) -> None:
-    assert "there is no fence_c" in (await fenced(Device("node1", "fence_c"))).error
+    assert "there is no fence_c" in (await fenced(FenceDevice("node1", "fence_c"))).error
     assert (await fenced()).error == "no device"

@@ -24,7 +24,7 @@ from hbcore.host.net import tcp_tickle
 from hbcore.ipc.protocol import Clients
 from hbcore.messages import say
 from hbcore.model.config import MS, Address, GroupDef, Resource, Timing, Weight
-from hbcore.model.tcp_flows import Flow, Flows
+from hbcore.model.tcp_flows import Flow, FlowsByAddress
 from tests.support.net.guard_testbed import swap, ticket
 from tests.support.net.tcp import CLIENT, FOUR, SIX, TCP_REPAIR, Server, ip, put
 from tests.support.paths import ROOT, module_name
@@ -38,7 +38,7 @@ class Host:
 
     def __init__(self, silenced: Callable[[str], bool] = lambda ip: False) -> None:
         self.held: set[str] = set()
-        self.sent: list[Flows] = []
+        self.sent: list[FlowsByAddress] = []
         self.told: list[tuple[str, Mapping[str, str], str]] = []
         self.here = True
         self.old = OldConnections(

@@ -10,7 +10,7 @@ import time
 from collections import Counter
 from collections.abc import Callable, Sequence
 
-from hbcore.engine.pulse.leases import Answer, Swap
+from hbcore.engine.pulse.leases import GateUpdate, RenewalResult
 from hbcore.host.firewall.guard import MS, Gate, Guard
 from hbcore.host.netlink.nftables import Message
 from hbcore.host.netlink.nftables_socket import Refused
@@ -62,10 +62,10 @@ def test_a_gated_address_is_silent_until_it_is_opened() -> None:
     assert world.asked() == set()
     opened(guard, *BOTH)
     exactly(every(*BOTH), world.asked)
-    assert shut(guard, BOTH) is Answer.DONE
+    assert shut(guard, BOTH) is RenewalResult.DONE
     assert world.asked() == set()
     exactly(every(NODE4, NODE6), lambda: world.asked(NODE4, NODE6))  # the node's own addresses never noticed
-    assert shut(guard, BOTH) is Answer.DONE
+    assert shut(guard, BOTH) is RenewalResult.DONE
 
 
 @in_namespace
@@ -127,9 +127,9 @@ def test_it_closes_by_itself_at_the_time_given() -> None:
     for address in BOTH:
         for given_ms in (301, 202, 99):
             with Echoes(world, address) as echoes:
-                assert ticket(guard, [address], LONG) is Answer.DONE
+                assert ticket(guard, [address], LONG) is RenewalResult.DONE
                 before = time.monotonic_ns()
-                assert swap(guard, [address], given_ms * MS + 999_999, fresh=True) is Answer.DONE
+                assert swap(guard, [address], given_ms * MS + 999_999, fresh=True) is RenewalResult.DONE
                 after = time.monotonic_ns()
                 until(lambda echoes=echoes, end=after + given_ms * MS: echoes.sent[-1:] > [end])  # type: ignore[misc]
             last = echoes.sent[max(echoes.answered, default=0)]
@@ -150,7 +150,7 @@ def test_renewals_prolong_and_lose_no_packet() -> None:
     with Echoes(world, V4) as four, Echoes(world, V6) as six:
         end = time.monotonic_ns() + lease
         while min(four.sent[-1:], six.sent[-1:]) <= [end]:
-            assert renewed(guard, *BOTH, ns=lease) is Answer.DONE
+            assert renewed(guard, *BOTH, ns=lease) is RenewalResult.DONE
             time.sleep(0.002)
     for echoes in (four, six):
         assert echoes.answered == set(range(len(echoes.sent)))
@@ -165,27 +165,27 @@ def test_a_pause_between_ticket_and_swap_renews_within_w_and_is_refused_beyond()
     guard = guarded(world)
     world.configure()
 
-    def paused_ms(seconds: float) -> tuple[float, Answer]:
+    def paused_ms(seconds: float) -> tuple[float, RenewalResult]:
         opened(guard, *BOTH)
         before = time.monotonic_ns()
-        assert ticket(guard, BOTH, W) is Answer.DONE
+        assert ticket(guard, BOTH, W) is RenewalResult.DONE
         time.sleep(seconds)
         answer = swap(guard, BOTH, 5_000 * MS, fresh=False)
         return (time.monotonic_ns() - before) / MS, answer
 
     for pause in (0, 0.02, 0.03):  # 10 ms are left for the calls: an emulated machine takes 5 and more
         tries = (paused_ms(pause) for _ in range(50))
-        assert next(answer for took, answer in tries if took < 40) is Answer.DONE
+        assert next(answer for took, answer in tries if took < 40) is RenewalResult.DONE
         for address in BOTH:
             assert (left := guard.remaining(address)) is not None and left <= 5_000 * MS
     for pause in (0.0501, 0.055, 0.1):
-        assert paused_ms(pause)[1] is Answer.LAPSED
+        assert paused_ms(pause)[1] is RenewalResult.EXPIRED
         for address in BOTH:  # refused wholly
             assert (left := guard.remaining(address)) is not None and left > 50_000 * MS
     opened(guard, *BOTH, ns=L)
-    assert ticket(guard, BOTH, W) is Answer.DONE
+    assert ticket(guard, BOTH, W) is RenewalResult.DONE
     time.sleep(0.055)
-    assert swap(guard, BOTH, 60_000 * MS, fresh=False) is Answer.LAPSED
+    assert swap(guard, BOTH, 60_000 * MS, fresh=False) is RenewalResult.EXPIRED
     time.sleep(L / 1e9)
     assert world.asked() == set()
 
@@ -197,14 +197,14 @@ def test_no_call_reopens_what_lapsed_without_a_new_claim() -> None:
     world.configure()
     opened(guard, *BOTH, ns=30 * MS)
     time.sleep(0.04)
-    assert renewed(guard, V4) is Answer.LAPSED
-    assert swap(guard, [V6], L, fresh=True) is Answer.LAPSED  # a claim has no ticket yet
-    assert ticket(guard, [V4], W) is Answer.DONE
+    assert renewed(guard, V4) is RenewalResult.EXPIRED
+    assert swap(guard, [V6], L, fresh=True) is RenewalResult.EXPIRED  # a claim has no ticket yet
+    assert ticket(guard, [V4], W) is RenewalResult.DONE
     for short in (999_999, 0, -1, -L):
-        assert swap(guard, [V4], short, fresh=True) is Answer.LAPSED
-        assert ticket(guard, [V4], short) is Answer.LAPSED
-    assert shut(guard, [V4]) is Answer.DONE  # takes the ticket of a claim under way, too
-    assert swap(guard, [V4], L, fresh=True) is Answer.LAPSED
+        assert swap(guard, [V4], short, fresh=True) is RenewalResult.EXPIRED
+        assert ticket(guard, [V4], short) is RenewalResult.EXPIRED
+    assert shut(guard, [V4]) is RenewalResult.DONE  # takes the ticket of a claim under way, too
+    assert swap(guard, [V4], L, fresh=True) is RenewalResult.EXPIRED
     assert guard.install([Gate(V4), Gate(V6)]) == ""
     assert guard.remaining(V4) is guard.remaining(V6) is None
     assert world.asked() == set()
@@ -217,7 +217,7 @@ def test_one_lapsed_address_of_a_group_refuses_the_whole_renewal() -> None:
     opened(guard, V4, ns=60_000 * MS)
     opened(guard, V6, ns=30 * MS)
     time.sleep(0.04)
-    assert renewed(guard, V4, V6, ns=1_000 * MS) is Answer.LAPSED
+    assert renewed(guard, V4, V6, ns=1_000 * MS) is RenewalResult.EXPIRED
     assert (left := guard.remaining(V4)) is not None and left > 50_000 * MS
 
 
@@ -232,9 +232,9 @@ def test_one_lapsed_lease_costs_no_other() -> None:
     time.sleep(0.02)
     refusals = refused_by(guard)
     for _ in range(2):  # again, as `leases.renewal` does: the ticket of the one that lapsed is still there
-        assert guard.ticket([good, lapsed], LONG) is Answer.DONE
-        answers = guard.swap(dict.fromkeys((good, lapsed), Swap(5_000 * MS, fresh=False)))
-        assert answers == {good: Answer.DONE, lapsed: Answer.LAPSED}
+        assert guard.ticket([good, lapsed], LONG) is RenewalResult.DONE
+        answers = guard.swap(dict.fromkeys((good, lapsed), GateUpdate(5_000 * MS, open_gate=False)))
+        assert answers == {good: RenewalResult.DONE, lapsed: RenewalResult.EXPIRED}
     assert all((left := guard.remaining(ip)) and left <= 5_000 * MS for ip in good)
     assert guard.remaining(V6) is None and refusals == [0] * 4
 
@@ -261,10 +261,10 @@ def test_a_lease_that_ends_between_the_look_and_the_commit_costs_no_other() -> N
     assert guard.install([Gate(V4), Gate(V6)]) == ""
     opened(guard, V4)
     opened(guard, V6)
-    assert guard.ticket([(V4,), (V6,)], LONG) is Answer.DONE
+    assert guard.ticket([(V4,), (V6,)], LONG) is RenewalResult.DONE
     refusals = refused_by(guard, lambda: nft(f"delete element inet hbcore_guard open6 {{ {as_integer(V6)} }}"))
-    answers = guard.swap({(V4,): Swap(L, fresh=False), (V6,): Swap(L, fresh=False)})
-    assert answers == {(V4,): Answer.DONE, (V6,): Answer.LAPSED}
+    answers = guard.swap({(V4,): GateUpdate(L, open_gate=False), (V6,): GateUpdate(L, open_gate=False)})
+    assert answers == {(V4,): RenewalResult.DONE, (V6,): RenewalResult.EXPIRED}
     assert refusals == [1, 0]
 
 
@@ -276,9 +276,9 @@ def test_an_address_of_two_leases_hinders_neither() -> None:
     one, other = (V4, OTHER4), (V4, V6)
     refusals = refused_by(guard)
     for fresh in (True, False):
-        assert guard.ticket([one, other], LONG) is Answer.DONE
-        answers = guard.swap(dict.fromkeys((one, other), Swap(60_000 * MS, fresh)))
-        assert answers == {one: Answer.DONE, other: Answer.DONE}
+        assert guard.ticket([one, other], LONG) is RenewalResult.DONE
+        answers = guard.swap(dict.fromkeys((one, other), GateUpdate(60_000 * MS, fresh)))
+        assert answers == {one: RenewalResult.DONE, other: RenewalResult.DONE}
     assert refusals == [0] * 4 and all(map(guard.remaining, (V4, OTHER4, V6)))
 
 
@@ -292,12 +292,12 @@ def test_thousands_of_addresses_are_one_lease_and_each_can_go_for_itself() -> No
     world.configure(V4, OTHER4, V6)
     assert world.asked(V4, OTHER4, V6) == set()
     opened(guard, *ips)
-    assert renewed(guard, *ips) is Answer.DONE and guard.stands()
+    assert renewed(guard, *ips) is RenewalResult.DONE and guard.stands()
     exactly(every(V4, OTHER4, V6), lambda: world.asked(V4, OTHER4, V6))
     world.unconfigure(OTHER4)
     assert guard.lift([OTHER4]) == "" and guard.stands()
     rest = tuple(ip for ip in ips if ip != OTHER4)
-    assert renewed(guard, *ips) is Answer.LAPSED and renewed(guard, *rest) is Answer.DONE
+    assert renewed(guard, *ips) is RenewalResult.EXPIRED and renewed(guard, *rest) is RenewalResult.DONE
     assert guard.remaining(many[0])
     exactly(every(*BOTH), world.asked)
     assert guard.lift(rest) == "" and "hbcore" not in ruleset()
@@ -321,10 +321,10 @@ def test_a_claim_of_what_is_open_gives_it_the_new_time() -> None:
 def test_an_old_ticket_is_replaced() -> None:
     guard = Guard()
     assert guard.install([Gate(V4)]) == ""
-    assert ticket(guard, [V4], 60_000 * MS) is Answer.DONE
-    assert ticket(guard, [V4], W) is Answer.DONE
+    assert ticket(guard, [V4], 60_000 * MS) is RenewalResult.DONE
+    assert ticket(guard, [V4], W) is RenewalResult.DONE
     time.sleep(0.055)
-    assert swap(guard, [V4], L, fresh=True) is Answer.LAPSED
+    assert swap(guard, [V4], L, fresh=True) is RenewalResult.EXPIRED
 
 
 @in_namespace
@@ -333,11 +333,11 @@ def test_no_address_and_one_named_twice() -> None:
     assert guard.install([]) == "" and ruleset() == ""
     assert guard.install([Gate(V6), Gate(V6)]) == ""
     for ips in ([], [V6, V6], [V6, "fd09:0::0:100"], [V6]):
-        assert ticket(guard, ips, LONG) is Answer.DONE
-        assert ticket(guard, ips, LONG) is Answer.DONE
-        assert swap(guard, ips, LONG, fresh=True) is Answer.DONE
-        assert renewed(guard, *ips) is Answer.DONE
-        assert shut(guard, ips) is Answer.DONE
+        assert ticket(guard, ips, LONG) is RenewalResult.DONE
+        assert ticket(guard, ips, LONG) is RenewalResult.DONE
+        assert swap(guard, ips, LONG, fresh=True) is RenewalResult.DONE
+        assert renewed(guard, *ips) is RenewalResult.DONE
+        assert shut(guard, ips) is RenewalResult.DONE
     assert guard.lift([]) == guard.lift([V6, V6]) == "" and ruleset() == ""
 
 
@@ -357,7 +357,7 @@ def test_neighbours_only_gates_arp_and_ndp_and_lets_packets_pass() -> None:
     assert guard.install([Gate(V4), Gate(V6)]) == ""  # now wholly
     assert guard.install([Gate(V4, True), Gate(V6, True)]) == ""  # and back; what is open stays so
     assert guard.remaining(V4) is not None and guard.remaining(V6) is not None
-    assert shut(guard, BOTH) is Answer.DONE
+    assert shut(guard, BOTH) is RenewalResult.DONE
     exactly(every(*BOTH) - neighbours, world.asked)
     with world.node:
         nft(f"add element inet hbcore_guard gated4 {{ {V4} }}")
@@ -385,16 +385,16 @@ def test_commits_of_its_own_are_no_news() -> None:
     assert not guard.changed()
     assert guard.install([Gate(V4)]) == ""
     opened(guard, V4)
-    assert renewed(guard, V4) is Answer.DONE
+    assert renewed(guard, V4) is RenewalResult.DONE
     assert guard.lift([OTHER4]) == "" and guard.stands()
     assert not guard.changed() and other.changed() and not other.changed()
-    assert renewed(other, V4) is Answer.DONE
-    assert renewed(guard, V4) is Answer.DONE  # one of each: the number alone would not tell
+    assert renewed(other, V4) is RenewalResult.DONE
+    assert renewed(guard, V4) is RenewalResult.DONE  # one of each: the number alone would not tell
     assert not guard.alone, "the ticket said so, too"
     assert guard.changed() and not guard.changed() and other.changed() and not other.changed()
-    assert renewed(guard, V4) is Answer.DONE and guard.alone and not guard.changed()
+    assert renewed(guard, V4) is RenewalResult.DONE and guard.alone and not guard.changed()
     assert other.changed()
-    assert swap(guard, [V4], L, fresh=False) is Answer.LAPSED  # refused: no commit, no news
+    assert swap(guard, [V4], L, fresh=False) is RenewalResult.EXPIRED  # refused: no commit, no news
     with Net():
         nft("add table ip somebody")  # in another network namespace
     assert not guard.changed() and not other.changed()
@@ -424,7 +424,7 @@ def test_translated_packets_are_gated_on_both_ways() -> None:
 @in_namespace
 def test_what_others_do_is_noticed_and_lost_is_told_from_lapsed() -> None:
     """Each: what somebody does, whether all stands after it, and how a renewal then ends."""
-    done, lapsed, lost = Answer.DONE, Answer.LAPSED, Answer.LOST
+    done, lapsed, lost = RenewalResult.DONE, RenewalResult.EXPIRED, RenewalResult.GUARD_MISSING
     harms = [
         ("flush ruleset", False, lost),
         ("delete table inet hbcore_guard", False, lost),
@@ -560,7 +560,7 @@ def test_a_large_load_of_others_cannot_make_the_gate_outlive_the_lease() -> None
     opened(guard, V4, ns=L)
     bound = time.monotonic_ns() + L
     worst = 0
-    answers = Counter[Answer]()
+    answers = Counter[RenewalResult]()
     with Echoes(world, V4) as echoes, world.node:
         with subprocess.Popen([NFT, "-f", "-"], stdin=subprocess.PIPE, text=True) as loader:
             assert loader.stdin is not None
@@ -568,12 +568,12 @@ def test_a_large_load_of_others_cannot_make_the_gate_outlive_the_lease() -> None
             while loader.poll() is None:
                 begun = time.monotonic_ns()
                 lease_end = begun + L
-                assert ticket(guard, [V4], W) is Answer.DONE
+                assert ticket(guard, [V4], W) is RenewalResult.DONE
                 answer = swap(guard, [V4], lease_end - time.monotonic_ns(), fresh=False)
                 worst = max(worst, time.monotonic_ns() - begun)
                 answers[answer] += 1
-                if answer is not Answer.DONE:
-                    assert answer is Answer.LAPSED
+                if answer is not RenewalResult.DONE:
+                    assert answer is RenewalResult.EXPIRED
                     break
                 bound = lease_end + W
         assert loader.returncode == 0
@@ -585,14 +585,14 @@ def test_a_large_load_of_others_cannot_make_the_gate_outlive_the_lease() -> None
 
 _OTHER = """
 import os, signal, sys
-from hbcore.engine.pulse.leases import Answer
+from hbcore.engine.pulse.leases import RenewalResult
 from hbcore.host.firewall.guard import MS, Gate, Guard
 from tests.support.net.guard_testbed import swap, ticket
 guard = Guard()
 assert guard.install([Gate(ip) for ip in sys.argv[1:]]) == ""
-assert ticket(guard, sys.argv[1:], 60_000 * MS) is Answer.DONE
-assert swap(guard, sys.argv[1:], 60_000 * MS, fresh=True) is Answer.DONE
-assert ticket(guard, sys.argv[1:], 60_000 * MS) is Answer.DONE
+assert ticket(guard, sys.argv[1:], 60_000 * MS) is RenewalResult.DONE
+assert swap(guard, sys.argv[1:], 60_000 * MS, fresh=True) is RenewalResult.DONE
+assert ticket(guard, sys.argv[1:], 60_000 * MS) is RenewalResult.DONE
 os.kill(os.getpid(), signal.SIGKILL)
 """
 
@@ -608,7 +608,7 @@ def test_another_process_goes_on_with_what_a_killed_one_left() -> None:
     assert [line for line in ruleset().splitlines() if "expires" not in line] == [
         line for line in before.splitlines() if "expires" not in line
     ]
-    assert renewed(guard, *BOTH, ns=5_000 * MS) is Answer.DONE
+    assert renewed(guard, *BOTH, ns=5_000 * MS) is RenewalResult.DONE
     assert (left := guard.remaining(V6)) is not None and left <= 5_000 * MS
 
 
@@ -618,7 +618,7 @@ def test_where_there_is_no_right_there_is_no_guard_and_it_says_so() -> None:
     guard = Guard()
     assert guard.trouble == "EPERM"
     assert guard.install([Gate(V4)]) == "EPERM"
-    assert ticket(guard, [V4], W) is swap(guard, [V4], L, fresh=True) is shut(guard, [V4]) is Answer.FAILED
+    assert ticket(guard, [V4], W) is swap(guard, [V4], L, fresh=True) is shut(guard, [V4]) is RenewalResult.FAILED
     assert not guard.stands() and guard.remaining(V4) is None
     assert guard.changed()  # nobody can tell
     assert guard.lift([V4]) == "EPERM" == guard.trouble

@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Callable, Collection, Sequence
 from ipaddress import IPv6Address
 
-from hbcore.engine.pulse.leases import Answer, Swap
+from hbcore.engine.pulse.leases import GateUpdate, RenewalResult
 from hbcore.host.firewall.guard import MS, Gate, Guard, LeasedAddresses
 from hbcore.host.netlink.nftables import Message
 from hbcore.host.netlink.nftables_socket import Refused
@@ -23,9 +23,9 @@ MORE = tuple(f"10.7.0.{n}" for n in range(8))  # so many that it is worth to sha
 JIFFY = 10 * MS  # the longest that a kernel has; a time ends up to one early, and is told so exactly
 
 
-def turn(guard: Guard, *leases: LeasedAddresses, ns: int = LONG, fresh: bool = False) -> list[Answer]:
-    assert guard.ticket(leases, PATIENT) is Answer.DONE
-    return list(guard.swap(dict.fromkeys(leases, Swap(ns, fresh))).values())
+def turn(guard: Guard, *leases: LeasedAddresses, ns: int = LONG, fresh: bool = False) -> list[RenewalResult]:
+    assert guard.ticket(leases, PATIENT) is RenewalResult.DONE
+    return list(guard.swap(dict.fromkeys(leases, GateUpdate(ns, fresh))).values())
 
 
 def guarded(*leases: LeasedAddresses) -> Guard:
@@ -33,7 +33,7 @@ def guarded(*leases: LeasedAddresses) -> Guard:
     guard = Guard()
     assert guard.install(Gate(ip) for lease in leases for ip in lease) == ""
     for fresh in (True, False):
-        assert set(turn(guard, *leases, fresh=fresh)) == {Answer.DONE}
+        assert set(turn(guard, *leases, fresh=fresh)) == {RenewalResult.DONE}
     assert sharing() == {ip for lease in leases for ip in lease}
     return guard
 
@@ -71,13 +71,13 @@ class Model:
         self.open = {ip: Times() for ip in ips}
         self.tickets = {ip: Times() for ip in ips}
 
-    def swapped(self, lease: LeasedAddresses, swap: Swap, answer: Answer, before: int, after: int) -> None:
+    def swapped(self, lease: LeasedAddresses, swap: GateUpdate, answer: RenewalResult, before: int, after: int) -> None:
         ticket = self.tickets[lease[0]]
-        needed = [ticket] + ([] if swap.fresh else [self.open[ip] for ip in lease])
-        if answer is Answer.LAPSED:
+        needed = [ticket] + ([] if swap.open_gate else [self.open[ip] for ip in lease])
+        if answer is RenewalResult.EXPIRED:
             assert any(one.earliest <= after for one in needed) or swap.remaining_ns < MS, "it had a right"
             return
-        assert answer is Answer.DONE
+        assert answer is RenewalResult.DONE
         assert all(one.latest >= before for one in needed) and swap.remaining_ns >= MS, "it had no right"
         ticket.over()
         for ip in lease:
@@ -125,7 +125,7 @@ def test_each_lease_is_open_until_its_own_time_whatever_the_others_do() -> None:
                 renew = not dice.random() < 0.15
                 ticket_ns = dice.choice((30, 50, 400, 5000)) * MS
                 before = time.monotonic_ns()
-                assert hand.ticket(leases, ticket_ns) is Answer.DONE
+                assert hand.ticket(leases, ticket_ns) is RenewalResult.DONE
                 after = time.monotonic_ns()
                 for lease in leases:
                     model.tickets[lease[0]].given(before, after, ticket_ns)
@@ -133,18 +133,18 @@ def test_each_lease_is_open_until_its_own_time_whatever_the_others_do() -> None:
                 swaps = {}
                 for lease in leases:
                     ms = common if dice.random() < 0.8 else other
-                    swaps[lease] = Swap(ms * MS, fresh=not renew and dice.random() < 0.5)
+                    swaps[lease] = GateUpdate(ms * MS, open_gate=not renew and dice.random() < 0.5)
                 before = time.monotonic_ns()
                 answers = hand.swap(swaps)
                 after = time.monotonic_ns()
-                coming = [lease for lease, answer in answers.items() if answer is Answer.DONE]
+                coming = [lease for lease, answer in answers.items() if answer is RenewalResult.DONE]
                 model.missed(coming, ticket_ns, before, after)
                 for lease, answer in answers.items():
                     model.swapped(lease, swaps[lease], answer, before, after)
                     seen[answer] += 1
             case "shut":
                 some = dice.sample(groups, 2)
-                assert hand.shut(some) is Answer.DONE
+                assert hand.shut(some) is RenewalResult.DONE
                 for ip in (ip for group in some for ip in group):
                     model.open[ip].over()
                     model.tickets[ip].over()
@@ -161,7 +161,7 @@ def test_each_lease_is_open_until_its_own_time_whatever_the_others_do() -> None:
         if step % 10 == 0:
             seen["shared"] += len(sharing())
     print(dict(seen))
-    assert min(seen[kind] for kind in (Answer.DONE, Answer.LAPSED, "open", "shared")) > 10
+    assert min(seen[kind] for kind in (RenewalResult.DONE, RenewalResult.EXPIRED, "open", "shared")) > 10
 
 
 # -- one by one --------------------------------------------------------------------------------------------------------
@@ -186,12 +186,12 @@ def foreign() -> None:
 @in_namespace
 def test_what_another_process_shut_or_lifted_is_not_renewed_with_the_rest() -> None:
     pulse, daemon = guarded(MORE, (V4,), (OTHER4,)), Guard()
-    assert daemon.shut([(V4,)]) is Answer.DONE and daemon.remaining(V4) is None
-    assert turn(pulse, MORE, (V4,), (OTHER4,)) == [Answer.DONE, Answer.LAPSED, Answer.DONE]
-    assert pulse.ticket([MORE, (OTHER4,)], LONG) is Answer.DONE
+    assert daemon.shut([(V4,)]) is RenewalResult.DONE and daemon.remaining(V4) is None
+    assert turn(pulse, MORE, (V4,), (OTHER4,)) == [RenewalResult.DONE, RenewalResult.EXPIRED, RenewalResult.DONE]
+    assert pulse.ticket([MORE, (OTHER4,)], LONG) is RenewalResult.DONE
     disturbed(pulse, lambda: daemon.lift([OTHER4]))
-    answers = pulse.swap(dict.fromkeys([MORE, (OTHER4,)], Swap(LONG, fresh=False)))
-    assert answers == {MORE: Answer.DONE, (OTHER4,): Answer.LAPSED}
+    answers = pulse.swap(dict.fromkeys([MORE, (OTHER4,)], GateUpdate(LONG, open_gate=False)))
+    assert answers == {MORE: RenewalResult.DONE, (OTHER4,): RenewalResult.EXPIRED}
     assert daemon.remaining(OTHER4) is daemon.remaining(V4) is None and daemon.remaining(MORE[0])
 
 
@@ -200,11 +200,11 @@ def test_others_may_commit_without_pause() -> None:
     """Then no look is true for long: each address goes for itself, which needs none that is."""
     guard, other = guarded(MORE, (V4,)), Guard()
     for expected in (set[str](), {*MORE, V4}):
-        assert guard.ticket([MORE, (V4,)], LONG) is Answer.DONE
+        assert guard.ticket([MORE, (V4,)], LONG) is RenewalResult.DONE
         if not expected:
             disturbed(guard, foreign, 5)
-        answers = guard.swap(dict.fromkeys([MORE, (V4,)], Swap(5_000 * MS, fresh=False)))
-        assert set(answers.values()) == {Answer.DONE} and sharing() == expected
+        answers = guard.swap(dict.fromkeys([MORE, (V4,)], GateUpdate(5_000 * MS, open_gate=False)))
+        assert set(answers.values()) == {RenewalResult.DONE} and sharing() == expected
         assert all((left := other.remaining(ip)) and left <= 5_000 * MS for ip in (*MORE, V4))
 
 
@@ -214,10 +214,12 @@ def test_what_all_shared_may_end_between_the_look_and_the_commit() -> None:
     for coming in ([MORE, (V4,)], [(V4,)]):
         guard = guarded(MORE, (V4,))
         foreign()  # so that it looks
-        assert turn(guard, MORE, (V4,), ns=SHORT) == [Answer.DONE] * 2
-        assert guard.ticket(coming, PATIENT) is Answer.DONE
+        assert turn(guard, MORE, (V4,), ns=SHORT) == [RenewalResult.DONE] * 2
+        assert guard.ticket(coming, PATIENT) is RenewalResult.DONE
         disturbed(guard, lambda: time.sleep(SHORT / 1e9))
-        assert set(guard.swap(dict.fromkeys(coming, Swap(LONG, fresh=False))).values()) == {Answer.LAPSED}
+        assert set(guard.swap(dict.fromkeys(coming, GateUpdate(LONG, open_gate=False))).values()) == {
+            RenewalResult.EXPIRED
+        }
         assert guard.remaining(V4) is guard.remaining(MORE[0]) is None
 
 
@@ -226,10 +228,10 @@ def test_another_process_goes_on_with_what_was_shared() -> None:
     """Also with a part of it; the rest keeps its time."""
     guarded(MORE, (V4,)).close()
     successor = Guard()
-    assert turn(successor, (V4,), ns=5_000 * MS) == [Answer.DONE] and sharing() == set(MORE)
+    assert turn(successor, (V4,), ns=5_000 * MS) == [RenewalResult.DONE] and sharing() == set(MORE)
     assert (left := successor.remaining(V4)) and left <= 5_000 * MS
     assert (left := successor.remaining(MORE[0])) and left > 50_000 * MS
-    assert turn(successor, MORE, (V4,), ns=5_000 * MS) == [Answer.DONE] * 2 and sharing() == {*MORE, V4}
+    assert turn(successor, MORE, (V4,), ns=5_000 * MS) == [RenewalResult.DONE] * 2 and sharing() == {*MORE, V4}
 
 
 @in_namespace
@@ -241,22 +243,22 @@ def test_packets_pass_while_it_is_shared_and_not_after() -> None:
     one, other = (V4, V6), (OTHER4, *MORE)
     assert guard.install(map(Gate, one + other)) == ""
     world.configure(V4, V6, OTHER4)
-    assert turn(guard, one, other, fresh=True) == [Answer.DONE] * 2
+    assert turn(guard, one, other, fresh=True) == [RenewalResult.DONE] * 2
     for address in one:
         with Echoes(world, address) as echoes:
             for _ in range(50):
-                assert turn(guard, one, other) == [Answer.DONE] * 2
+                assert turn(guard, one, other) == [RenewalResult.DONE] * 2
                 time.sleep(0.002)
             exactly(every(V4, V6, OTHER4), lambda: world.asked(V4, V6, OTHER4))
             before = time.monotonic_ns()
-            assert turn(guard, one, other, ns=SHORT) == [Answer.DONE] * 2
+            assert turn(guard, one, other, ns=SHORT) == [RenewalResult.DONE] * 2
             after = time.monotonic_ns()
             until(lambda echoes=echoes, end=after + SHORT: echoes.sent[-1:] > [end])  # type: ignore[misc]
         assert max(echoes.sent[number] for number in echoes.answered) < after + SHORT
         lost = set(range(len(echoes.sent))) - echoes.answered
         assert echoes.gone[min(lost)] > before + SHORT - 2 * JIFFY, "it was open until then"
         assert world.asked(V4, V6, OTHER4) == set()
-        assert turn(guard, one, other) == [Answer.LAPSED] * 2
-        assert turn(guard, other, fresh=True) == turn(guard, other) == [Answer.DONE]
+        assert turn(guard, one, other) == [RenewalResult.EXPIRED] * 2
+        assert turn(guard, other, fresh=True) == turn(guard, other) == [RenewalResult.DONE]
         exactly(every(OTHER4), lambda: world.asked(V4, V6, OTHER4))
-        assert turn(guard, one, fresh=True) == [Answer.DONE]
+        assert turn(guard, one, fresh=True) == [RenewalResult.DONE]

@@ -8,9 +8,9 @@ import subprocess
 from msgspec.structs import replace
 
 from hbcore.daemon.drivers.guard import Gatekeeper
-from hbcore.engine.pulse.leases import Answer
+from hbcore.engine.pulse.leases import RenewalResult
 from hbcore.host.firewall.guard import MS, Gate, Guard
-from hbcore.model.config import Guard as GuardMode
+from hbcore.model.config import GuardMode as GuardMode
 from hbcore.model.config import Timing
 from tests.support.net import guard_renewal
 from tests.support.net.guard_testbed import (
@@ -73,7 +73,7 @@ def test_reloaded_ruleset_filters_the_same_packets() -> None:
     reload_after_reboot_and_with_flush(world)
     exactly(every(V4, V6), lambda: world.asked(V4, V6, OTHER4))
 
-    assert renewed(guard, V4, V6, *MANY) is Answer.DONE  # moves the addresses to the shared lease
+    assert renewed(guard, V4, V6, *MANY) is RenewalResult.DONE  # moves the addresses to the shared lease
     reload_after_reboot_and_with_flush(world)
     exactly(every(V4, V6), lambda: world.asked(V4, V6, OTHER4))
     with world.node:
@@ -103,7 +103,7 @@ def test_restored_lease_expires_and_the_address_can_be_acquired_again() -> None:
     after_reboot = guarded(world)
     until(lambda: after_reboot.remaining(V4) is None and after_reboot.remaining(V6) is None)
     assert world.asked() == set()
-    assert renewed(after_reboot, V4, V6) is Answer.LAPSED
+    assert renewed(after_reboot, V4, V6) is RenewalResult.EXPIRED
     opened(after_reboot, V4, V6)
     exactly(every(V4, V6), world.asked)
     assert after_reboot.lift([V4, V6]) == ""
@@ -116,18 +116,18 @@ def test_renewals_do_not_prolong_a_restored_shared_lease() -> None:
     guard = Guard()
     assert guard.install(map(Gate, (V4, V6, *MANY))) == ""
     opened(guard, V4, V6, *MANY)
-    assert renewed(guard, V4, V6, *MANY, ns=1000 * MS) is Answer.DONE
+    assert renewed(guard, V4, V6, *MANY, ns=1000 * MS) is RenewalResult.DONE
     saved = ruleset()
-    assert shut(guard, (V4, V6)) is Answer.DONE
+    assert shut(guard, (V4, V6)) is RenewalResult.DONE
     load(FLUSH + saved)
     opened(guard, *MANY)
-    until(lambda: renewed(guard, *MANY) is Answer.DONE and guard.remaining(V4) is guard.remaining(V6) is None)
+    until(lambda: renewed(guard, *MANY) is RenewalResult.DONE and guard.remaining(V4) is guard.remaining(V6) is None)
 
 
 @in_namespace
 def test_heartbeat_process_revokes_a_restored_lease() -> None:
     pulse, kernel = guard_renewal.gates(), Guard()
-    assert guard_renewal.renewed(pulse, fresh=True) is Answer.DONE
+    assert guard_renewal.renewed(pulse, fresh=True) is RenewalResult.DONE
     saved = ruleset()
     for text in (FLUSH + saved, saved):
         pulse.shut(["web"])

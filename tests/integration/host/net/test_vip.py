@@ -21,7 +21,7 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.daemon.drivers.guard import Gatekeeper
-from hbcore.engine.pulse.leases import Answer
+from hbcore.engine.pulse.leases import RenewalResult
 from hbcore.host import clock, sysctl
 from hbcore.host.firewall.guard import Guard
 from hbcore.host.neighbor.probe import ProbeResult
@@ -32,8 +32,8 @@ from hbcore.host.netlink import rtnetlink
 from hbcore.host.netlink.client import AddressEvent, LinkEvent, Netlink, Overrun, Put, Report
 from hbcore.messages import say
 from hbcore.model.config import MS, SECOND, Address, GroupDef, Resource, Timing, Weight
-from hbcore.model.effects import Run
-from hbcore.model.events import Done, Outcome
+from hbcore.model.effects import RunOperation
+from hbcore.model.events import OperationFinished, OperationOutcome
 from tests.support.net.guard_testbed import owned_by_another, swap, ticket
 from tests.support.net.vip_testbed import (
     BASE,
@@ -111,7 +111,7 @@ async def refusals() -> None:
         assert await here.outcome(Address(VIP, 24, "eth9")) == ("unready", "address-no-device")
         assert await here.outcome(Address(VIP, 24, "eth0"), "down") == ("ok", "address-absent")
         late = await here.up(Address(VIP), clock.now_ns() - 1)
-        assert late[:2] == (Outcome.LATE, "address-late")
+        assert late[:2] == (OperationOutcome.LATE, "address-late")
         ip("link", "set", "eth0", "down")
         assert await here.outcome(Address(VIP, 24, "eth0")) == ("unready", "address-device-down")
         assert VIP + "/24" not in here.have()
@@ -289,8 +289,8 @@ async def a_broken_socket_is_replaced() -> None:
         runner = here.runner()
         vip = Resource(VIP, "address", "IPaddr", address=Address(VIP))
 
-        async def ask(operation: str) -> Done:
-            (done,) = await runner.run_addresses([Run(1, "", vip, operation, SECOND)], {"": None})
+        async def ask(operation: str) -> OperationFinished:
+            (done,) = await runner.run_addresses([RunOperation(1, "", vip, operation, SECOND)], {"": None})
             return done
 
         await ask("status")
@@ -298,8 +298,8 @@ async def a_broken_socket_is_replaced() -> None:
         assert asked is not None
         asked.close()
         broken = await ask("start")
-        assert (broken.outcome, "could not be asked" in broken.detail) == (Outcome.UNKNOWN, True), broken
-        assert (await ask("start")).outcome is Outcome.OK
+        assert (broken.outcome, "could not be asked" in broken.detail) == (OperationOutcome.UNKNOWN, True), broken
+        assert (await ask("start")).outcome is OperationOutcome.OK
         looking = [asyncio.create_task(here.addresses.present({VIP: ""})) for _ in range(20)]  # at once, some given up
         await asyncio.sleep(0)
         for task in looking[::2]:
@@ -562,8 +562,8 @@ async def no_announcement_while_the_guard_shuts_it() -> None:
         here.addresses.announcers = (here.arp,)
 
         def opened(ns: int) -> None:
-            assert ticket(guard, [VIP], 30 * SECOND) is Answer.DONE
-            assert swap(guard, [VIP], ns, fresh=True) is Answer.DONE
+            assert ticket(guard, [VIP], 30 * SECOND) is RenewalResult.DONE
+            assert swap(guard, [VIP], ns, fresh=True) is RenewalResult.DONE
 
         gates.shut([VIP])
         opened(30 * SECOND)
@@ -607,7 +607,7 @@ async def who_was_stopped_after_putting_it_on_asks_before_the_first_announcement
                 not_after_ns = clock.now_ns() + (SECOND if late else 30 * SECOND)
                 ((outcome, *_),) = await addresses.up([(Address(VIP), not_after_ns, None)])
                 await async_until(lambda: bool(asked))  # who was in time asks after 50 ms
-            assert outcome is Outcome.OK and bool(about(heard, VIP)) is not late, heard
+            assert outcome is OperationOutcome.OK and bool(about(heard, VIP)) is not late, heard
             arp.close()
             netlink.close()
 
@@ -623,10 +623,10 @@ async def nothing_is_put_on_whose_gate_the_kernel_refuses() -> None:
         both = [(Address(VIP), 0, None), (Address(OTHER), 0, None)]
         with owned_by_another():
             for (outcome, code, args), ip in zip(await addresses.up(both), (VIP, OTHER), strict=True):
-                assert (outcome, code, args["ip"]) == (Outcome.FAILED, "address-ungated", ip)
+                assert (outcome, code, args["ip"]) == (OperationOutcome.FAILED, "address-ungated", ip)
                 assert say(code, **args)
             assert not await addresses.present({VIP: "", OTHER: ""})
-        assert {found[0] for found in await addresses.up(both)} == {Outcome.OK} and gates.silenced(VIP)
+        assert {found[0] for found in await addresses.up(both)} == {OperationOutcome.OK} and gates.silenced(VIP)
         gates.close()
 
 
@@ -644,7 +644,7 @@ async def what_another_files_daemon_left_goes_before_its_gate() -> None:
         gates = Gatekeeper(Timing(), lambda: tuple(uses), lambda ips: None)
         gates.told("")
         addresses = Addresses(here.netlink, [VIP, OTHER], gates=gates)
-        assert {found[0] for found in await addresses.up([(vip, 0, 90), (other, 0, 90)])} == {Outcome.OK}
+        assert {found[0] for found in await addresses.up([(vip, 0, 90), (other, 0, 90)])} == {OperationOutcome.OK}
         uses[0] = replace(web, resources=web.resources[:1])
         await addresses.lift_stale([vip, other])
         assert here.have().keys() == {f"{BASE}/24", f"{VIP}/24"} and gates.silenced(VIP)
@@ -708,7 +708,7 @@ async def the_runner_starts_and_stops_an_address() -> None:
         vip = Resource(VIP, "address", "IPaddr", address=Address(VIP, 24, "eth0", "192.168.100.255"))
         said = []
         for operation in ("status", "start", "status", "stop", "status"):
-            (done,) = await runner.run_addresses([Run(1, "", vip, operation, SECOND)], {"": None})
+            (done,) = await runner.run_addresses([RunOperation(1, "", vip, operation, SECOND)], {"": None})
             said.append((done.outcome.value, done.detail))
         assert said == [
             ("stopped", f"{VIP} is not on this node"),

@@ -14,8 +14,8 @@ from hbcore.host.neighbor import announcer
 from hbcore.host.net.vip import Finding, Wanted
 from hbcore.host.netlink.client import AddressEvent, Report
 from hbcore.model.config import SECOND, Address, Resource
-from hbcore.model.effects import Run
-from hbcore.model.events import Outcome
+from hbcore.model.effects import RunOperation
+from hbcore.model.events import OperationOutcome
 from tests.support.net import vip_testbed
 from tests.support.net.vip_testbed import BASE, Case, captured, ip, ip_batch, put
 from tests.support.wait import async_until
@@ -81,7 +81,7 @@ async def their_ends_and_those_of_others() -> None:
     """Some stay, some have an end, in one call."""
     async with vip_testbed.host(MANY) as here:
         asked = [(address, 0, 90 if n % 2 else None) for n, (address, *_) in enumerate(wanted(MANY[:10]))]
-        assert {found[0] for found in await here.addresses.up(asked)} == {Outcome.OK}
+        assert {found[0] for found in await here.addresses.up(asked)} == {OperationOutcome.OK}
         ends = {a.ip: a.ends for a in await here.netlink.addresses() if a.ip in MANY}
         assert ends == {one: bool(n % 2) for n, one in enumerate(MANY[:10])}
 
@@ -141,16 +141,16 @@ async def operations_that_meet_wait_for_each_other() -> None:
     async with vip_testbed.host(MANY) as here:
         runner = here.runner()
 
-        async def run(operation: str, ips: list[str]) -> set[Outcome]:
+        async def run(operation: str, ips: list[str]) -> set[OperationOutcome]:
             resources = [Resource(one, "address", "IPaddr", address=Address(one, 16, "eth0")) for one in ips]
-            runs = [Run(n, "web", resource, operation, 9 * SECOND) for n, resource in enumerate(resources)]
+            runs = [RunOperation(n, "web", resource, operation, 9 * SECOND) for n, resource in enumerate(resources)]
             dones = await runner.run_addresses(runs, {"web": None})
             assert [done.op for done in dones] == list(range(len(ips)))
             return {done.outcome for done in dones}
 
         some = MANY[:50]
         orders = [run(operation, some[:: 1 if n % 3 else -1]) for n, operation in enumerate(["start", "stop"] * 5)]
-        assert await asyncio.gather(*orders) == [{Outcome.OK}] * 10
+        assert await asyncio.gather(*orders) == [{OperationOutcome.OK}] * 10
         assert here.have() == {}
 
 

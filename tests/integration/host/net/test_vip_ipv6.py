@@ -31,10 +31,21 @@ from hbcore.host.neighbor.probe import ProbeResult
 from hbcore.host.net.vip import Addresses
 from hbcore.host.netlink import rtnetlink
 from hbcore.host.netlink.client import AddressEvent, Report
-from hbcore.model.config import SECOND, Address, ClusterConfig, GroupDef, Guard, Link, Media, Resource, Timing, Weight
-from hbcore.model.effects import Run
-from hbcore.model.events import Outcome
-from hbcore.model.heartbeat import Service
+from hbcore.model.config import (
+    SECOND,
+    Address,
+    ClusterConfig,
+    GroupDef,
+    GuardMode,
+    LinkConfig,
+    Media,
+    Resource,
+    Timing,
+    Weight,
+)
+from hbcore.model.effects import RunOperation
+from hbcore.model.events import OperationOutcome
+from hbcore.model.heartbeat import InterfaceInfo
 from tests.support.net import vip_testbed
 from tests.support.net.guard_testbed import ruleset
 from tests.support.net.vip_testbed import GHOST, Case, Host, ip, put, quick
@@ -166,7 +177,7 @@ async def refusals() -> None:
         assert await here.outcome(Address(VIP, 64, "eth9")) == ("unready", "address-no-device")
         assert await here.outcome(Address(VIP, None, "eth0")) == ("unready", "address-no-prefix")
         late = await here.up(Address(VIP, 64, "eth0"), clock.now_ns() - 1)
-        assert late[:2] == (Outcome.LATE, "address-late")
+        assert late[:2] == (OperationOutcome.LATE, "address-late")
         put6("eth0", "disable_ipv6", 1)
         assert await here.outcome(Address(VIP, 64, "eth0")) == ("failed", "address-ipv6-off")
         assert await here.outcome(Address(VIP, 64, "eth0"), "down") == ("ok", "address-absent")
@@ -367,7 +378,7 @@ async def what_is_found_gets_the_end_that_is_asked_for() -> None:
         here.base()
         for vip in (Address(vip_testbed.VIP), Address(VIP), Address(FAR, 64, "eth0")):
             for valid_s, ends in ((None, False), (9, True), (5, True), (None, False), (5, True)):
-                assert (await here.up(vip, valid_s=valid_s))[0] is Outcome.OK
+                assert (await here.up(vip, valid_s=valid_s))[0] is OperationOutcome.OK
                 left = lives(vip.ip)
                 assert left is not None and (left <= (valid_s or 0)) is ends, (vip, valid_s, left)
                 if vip.ip == FAR:  # its own route lives as long as it does
@@ -385,7 +396,7 @@ async def the_runner_hands_the_end_on() -> None:
         vip = Resource(VIP, "address", "IPv6addr", address=Address(VIP, 64, "eth0"))
         said = []
         for operation in ("status", "start", "status", "stop", "status"):
-            (done,) = await runner.run_addresses([Run(1, "web", vip, operation, SECOND)], {"web": 7})
+            (done,) = await runner.run_addresses([RunOperation(1, "web", vip, operation, SECOND)], {"web": 7})
             said.append((done.outcome.value, done.detail))
             if operation == "start":
                 assert lives(VIP) in range(4, 8)
@@ -408,10 +419,10 @@ async def gates_that_a_dead_daemon_left() -> None:
         gates = Gatekeeper(Timing(), lambda: tuple(uses), lambda ips: None)
         gates.told("")
         addresses = Addresses(here.netlink, [LOCAL], gates=gates)
-        assert (await addresses.up([(vip, 0, None)]))[0][0] is Outcome.OK and gates.silenced(LOCAL)
+        assert (await addresses.up([(vip, 0, None)]))[0][0] is OperationOutcome.OK and gates.silenced(LOCAL)
         await addresses.lift_stale([vip])
         assert LOCAL in ruleset(), "it is there, so it stays gated"
-        uses[0] = replace(web, guard=Guard.OFF)
+        uses[0] = replace(web, guard=GuardMode.OFF)
         await addresses.lift_stale([vip])
         assert LOCAL not in ruleset(), "nobody would open it"
         uses[0] = web
@@ -428,7 +439,7 @@ async def gates_that_a_dead_daemon_left() -> None:
 def config(*addresses: Address, pings: tuple[str, ...] = ()) -> ClusterConfig:
     resources = tuple(Resource(a.ip, "address", "IPv6addr", address=a) for a in addresses)
     group = GroupDef(addresses[0].ip, ("node1", "node2"), resources)
-    link = Link("eth0", Media.MCAST, "eth0", "225.0.0.1", 694)
+    link = LinkConfig("eth0", Media.MCAST, "eth0", "225.0.0.1", 694)
     return ClusterConfig("test", ("node1", "node2"), (link,), pings, (group,))
 
 
@@ -443,27 +454,27 @@ async def facts_of_the_host() -> None:
         own = await link_local(here)
         (link,) = json.loads(ip("-j", "link", "show", "eth0"))
         mac = bytes.fromhex(link["address"].replace(":", ""))
-        assert (await here.addresses.look_around()).services([Address(VIP)], ["eth0"]) == (Service(mac, BASE),)
+        assert (await here.addresses.look_around()).services([Address(VIP)], ["eth0"]) == (InterfaceInfo(mac, BASE),)
 
         look = await gather(here, Address(VIP))
         (group,) = look.facts.groups
-        assert (group.device, group.source, group.control, group.problem) == ("eth0", BASE, "", "")
+        assert (group.device, group.source, group.ping_target, group.problem) == ("eth0", BASE, "", "")
         assert look.own == {"eth0": (BASE, own)}
         assert [(p.ip, p.prefix, p.ifindex) for p in look.places] == [(VIP, 64, index())]
 
         here.base()  # the same card has IPv4, too: then the peer's machine and the network are asked for by that
         assert (await here.addresses.look_around()).services([Address(VIP), Address(vip_testbed.VIP)], ["eth0"]) == (
-            Service(mac, vip_testbed.BASE),
+            InterfaceInfo(mac, vip_testbed.BASE),
         )
         pings = ("10.9.9.9", "192.168.100.254")
         for wanted, source in ((Address(VIP), BASE), (Address(FAR, 64, "eth0"), own)):
             look = await gather(here, wanted, pings=pings)
             (group,) = look.facts.groups
-            assert (group.source, group.control) == (source, "192.168.100.254")
+            assert (group.source, group.ping_target) == (source, "192.168.100.254")
         assert look.own == {"eth0": (vip_testbed.BASE, BASE, own)}
         ip("route", "add", "default", "via", "192.168.100.253")
         (group,) = (await gather(here, Address(VIP))).facts.groups
-        assert group.control == "192.168.100.253"
+        assert group.ping_target == "192.168.100.253"
 
 
 @case
@@ -474,7 +485,7 @@ async def connectivity_check_does_not_depend_on_the_vip_prefix() -> None:
         vips = (*host_routes, Address("203.0.113.9", 29, "eth0"), Address(FAR, 128, "eth0"))
 
         async def controls(*pings: str) -> set[str]:
-            return {(await gather(here, vip, pings)).facts.groups[0].control for vip in vips}
+            return {(await gather(here, vip, pings)).facts.groups[0].ping_target for vip in vips}
 
         assert await controls("10.9.9.9") == {""}
         for ping in ("192.168.100.254", "fd00:100::254"):

@@ -21,7 +21,7 @@ def test_groups_are_called_by_either_name_and_the_later_one_gives_way() -> None:
     first, second, third = relate(
         GROUPS, {"10.0.0.1": said(apart="10.0.0.3"), "10.0.0.2": said(together="db", after="10.0.0.3")}, found
     )
-    assert found.close() == () and first.related == ()
+    assert found.close() == () and first.related_groups == ()
     assert (second.together, second.after, third.apart) == (("10.0.0.1",), ("10.0.0.3",), ("10.0.0.1",))
     assert len({group.digest() for group in (second, GROUPS[1])}) == 2, "the nodes have to agree in it"
 
@@ -39,4 +39,4 @@ def test_groups_are_called_by_either_name_and_the_later_one_gives_way() -> None:
 def test_what_cannot_be_is_refused(relations: dict[str, Said], code: str) -> None:
     found = Findings("hbcore.yaml")
     relate(GROUPS, relations, found)
-    assert [(one.code, one.where.line) for one in found.close()] == [(code, 7)]
+    assert [(one.code, one.location.line) for one in found.close()] == [(code, 7)]

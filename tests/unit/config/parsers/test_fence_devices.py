@@ -7,7 +7,7 @@ import pytest
 from hbcore.config.parsers import ha_cf, hbcore_yaml
 from hbcore.daemon.drivers.fencing import sets
 from hbcore.messages import say
-from hbcore.model.config import SECOND, Device
+from hbcore.model.config import SECOND, FenceDevice
 
 HEAD = "schema: 1\nfencing:\n"
 
@@ -22,8 +22,8 @@ def test_devices_of_two_nodes() -> None:
     assert problems == ()
     one, two, three = said.fencing
     assert (one.options, one.secrets) == ((("ip", "10.0.0.11"), ("lanplus", "true")), (("password", "/etc/ha.d/ipmi"),))
-    assert (two.node, two.timeout_ns, two.reboot, two.where.line) == ("node2", 20 * SECOND, False, 5)
-    assert three == Device("node2", "fence_virsh", where=three.where)
+    assert (two.node, two.timeout_ns, two.reboot, two.location.line) == ("node2", 20 * SECOND, False, 5)
+    assert three == FenceDevice("node2", "fence_virsh", location=three.location)
 
 
 def test_two_power_supplies_belong_together() -> None:
@@ -44,14 +44,14 @@ def test_each_node_has_a_key_of_its_own_on_a_shared_disk() -> None:
     disk = "{agent: fence_scsi, devices: /dev/sda}"
     said, problems = hbcore_yaml.parse(f"{HEAD}  node1: {disk}\n  node2: {disk}\n")
     assert problems == ()
-    keys = {dict(device.options)["key"] for device in said.fencing if device.locks}
+    keys = {dict(device.options)["key"] for device in said.fencing if device.is_storage_fence}
     assert len(keys) == 2 and all(len(key) == 8 and key == f"{int(key, 16):x}" for key in keys)
 
 
 def test_two_nodes_with_one_key_are_refused() -> None:
     disk = "{agent: fence_mpath, devices: /dev/dm-1, key: 1a}"
     problems = hbcore_yaml.parse(f"{HEAD}  node1: {disk}\n  node2: {disk}\n")[1]
-    assert [(one.code, one.where.line) for one in problems] == [("fencing-key-twice", 4)]
+    assert [(one.code, one.location.line) for one in problems] == [("fencing-key-twice", 4)]
     problems = hbcore_yaml.parse(f"{HEAD}  node1: [{disk}, {disk.replace('1a', '1b')}]\n")[1]
     assert [one.code for one in problems] == ["fencing-locks-twice"]
 
@@ -75,7 +75,7 @@ def test_two_nodes_with_one_key_are_refused() -> None:
 )
 def test_what_is_wrong_is_told_with_its_line(line: str, code: str) -> None:
     problems = hbcore_yaml.parse(f"{HEAD}  {line}\n")[1]
-    assert [(one.code, one.where.line) for one in problems][:1] == [(code, 3)]
+    assert [(one.code, one.location.line) for one in problems][:1] == [(code, 3)]
 
 
 @pytest.mark.parametrize(

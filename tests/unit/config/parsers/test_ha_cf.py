@@ -10,8 +10,8 @@ from hbcore.config.parsers import ha_cf, ha_cf_directives
 from hbcore.config.syntax import values
 from hbcore.config.syntax.lines import Findings
 from hbcore.config.timing import Source, complete
-from hbcore.model.config import MS, SECOND, Chosen, Media, Severity, Timing
-from hbcore.model.timing import lease_of
+from hbcore.model.config import MS, SECOND, AppliedDefault, Media, Severity, Timing
+from hbcore.model.timing import compute_lease_timing
 from tests.support.paths import ROOT
 
 NODES = "node node1 node2\nmcast eth0 225.0.0.1 694 1 0\n"
@@ -25,7 +25,7 @@ def read(text: str) -> ha_cf.HaCf:
 
 
 def codes(text: str) -> list[tuple[int, str]]:
-    return [(p.where.line, p.code) for p in ha_cf.parse(text)[1]]
+    return [(p.location.line, p.code) for p in ha_cf.parse(text)[1]]
 
 
 @pytest.mark.parametrize(
@@ -93,7 +93,7 @@ def test_blanks_commas_comments_and_line_ends() -> None:
     parsed = read(text)
     assert [(n.word, n.line) for n in parsed.nodes] == [("node1", 1), ("node2", 1)]
     assert [(p.word, p.line) for p in parsed.pings] == [("10.0.0.1", 5), ("10.0.0.2", 5)]
-    assert parsed.links[0].where.line == 4
+    assert parsed.links[0].location.line == 4
 
 
 def test_names_fold_to_lower_case() -> None:
@@ -151,7 +151,7 @@ IDLE_VALUES = {
 def test_idle_directives_are_said_once_and_change_nothing(option: str) -> None:
     text = NODES + f"{option} {IDLE_VALUES.get(option, 'yes')}\n"
     (problem,) = ha_cf.parse(text)[1]
-    assert (problem.where.line, problem.code) == (3, ha_cf_directives.IDLE[option].why)
+    assert (problem.location.line, problem.code) == (3, ha_cf_directives.IDLE[option].why)
     assert problem.severity is not Severity.ERROR
     assert ha_cf.parse(text)[0] == ha_cf.parse(NODES)[0]
 
@@ -160,7 +160,7 @@ def test_idle_directives_are_said_once_and_change_nothing(option: str) -> None:
 def test_refused_directives_say_why_whatever_follows(option: str) -> None:
     for rest in ("", " x", " /dev/ttyS0 y z"):
         (problem,) = ha_cf.parse(NODES + option + rest + "\n")[1]
-        assert (problem.where.line, problem.code, problem.severity) == (
+        assert (problem.location.line, problem.code, problem.severity) == (
             3,
             ha_cf_directives.REFUSED[option],
             Severity.ERROR,
@@ -188,7 +188,7 @@ def test_what_is_off_anyway_is_not_told(line: str) -> None:
 # -- times that are left out ---------------------------------------------------------------------------------------
 
 
-def timing(**given: int) -> tuple[Timing, dict[str, Chosen], list[str]]:
+def timing(**given: int) -> tuple[Timing, dict[str, AppliedDefault], list[str]]:
     found = Findings("ha.cf")
     times = {option: (ms * MS, n) for n, (option, ms) in enumerate(given.items(), 1)}
     timing, chosen = complete(Source(times, found), Source({}, Findings("hbcore.yaml")))
@@ -210,7 +210,7 @@ def test_keepalive_alone(keepalive: int, deadtime: int) -> None:
         deadtime * MS,
         deadtime * MS // 2,
     )
-    assert chosen["deadtime"].heartbeats == "30 s"
+    assert chosen["deadtime"].heartbeat_default == "30 s"
     assert told == []
 
 
@@ -235,7 +235,7 @@ def test_deadtime_alone(deadtime: int, keepalive: int, initdead: int) -> None:
     ],
 )
 def test_heartbeats_own_initdead_is_told_right(given: dict[str, int], theirs: str) -> None:
-    assert timing(**given)[1]["initdead"].heartbeats == theirs
+    assert timing(**given)[1]["initdead"].heartbeat_default == theirs
 
 
 def test_what_is_written_is_kept() -> None:
@@ -259,7 +259,7 @@ def test_the_offered_values_are_accepted_and_the_next_ones_are_not(keepalive: in
     complete(Source(times, found), Source({}, Findings("hbcore.yaml")))
     errors = found.close()
     if not errors:
-        lease_of(Timing(keepalive_ns=keepalive * MS, deadtime_ns=deadtime * MS))
+        compute_lease_timing(Timing(keepalive_ns=keepalive * MS, deadtime_ns=deadtime * MS))
         assert deadtime > 2 * keepalive
         return
     args = dict(errors[0].args)

@@ -30,7 +30,7 @@ def codes(text: str, ha_cf: str = HA_CF, yaml: str = "schema: 1\n") -> list[tupl
     failed = [any(p.severity is Severity.ERROR for p in found) for found in (ha_problems, problems)]
     _, crossed = assemble(Texts(ha, groups, said, *failed))
     every = (*ha_problems, *problems, *yaml_problems, *crossed)
-    return [(p.where.file, p.where.line, p.code) for p in every]
+    return [(p.location.file, p.location.line, p.code) for p in every]
 
 
 @pytest.mark.parametrize(
@@ -205,7 +205,7 @@ def test_weights(resources: str, weight: Weight, of: str) -> None:
     assert config is not None
     (group,) = config.groups
     assert (group.weight, group.weight_of, group.prefer) == (weight, of, ("node2", "node1"))
-    assert (group.where.file, group.where.line) == ("haresources", 1)
+    assert (group.location.file, group.location.line) == ("haresources", 1)
 
 
 def test_a_tag_decides() -> None:

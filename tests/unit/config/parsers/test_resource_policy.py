@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.model.config import BY_ORDER, CARE, SECOND, Care, OnFail
+from hbcore.model.config import DEFAULT_RESOURCE_POLICY, MANUAL_TAKEOVER, SECOND, OnFail, ResourcePolicy
 from tests.support.config.profiles import accepted, told
 
 
-def cares(yaml: str, groups: str = "node1 10.0.0.1 httpd mysql\n") -> list[Care]:
+def cares(yaml: str, groups: str = "node1 10.0.0.1 httpd mysql\n") -> list[ResourcePolicy]:
     (group,) = accepted("", yaml, groups).groups
-    return [r.care for r in group.resources if r.address is None]
+    return [r.policy for r in group.resources if r.address is None]
 
 
 def tagged(care: str) -> str:
@@ -19,12 +19,12 @@ def tagged(care: str) -> str:
 
 def test_what_is_said_counts_and_the_rest_is_as_it_ever_is() -> None:
     httpd, mysql = cares(tagged("{monitor: 30, stop: 120, status: 500ms, restarts: 0, forget: 3600, on_fail: move}"))
-    assert httpd == Care(30 * SECOND, 60 * SECOND, 120 * SECOND, SECOND // 2, 0, 3600 * SECOND, OnFail.MOVE)
-    assert mysql == CARE
+    assert httpd == ResourcePolicy(30 * SECOND, 60 * SECOND, 120 * SECOND, SECOND // 2, 0, 3600 * SECOND, OnFail.MOVE)
+    assert mysql == DEFAULT_RESOURCE_POLICY
 
 
 def test_a_resource_that_is_never_asked() -> None:
-    assert cares(tagged("{monitor: never}"))[0] == Care(monitor_ns=0)
+    assert cares(tagged("{monitor: never}"))[0] == ResourcePolicy(monitor_ns=0)
 
 
 def test_care_alone_is_enough_for_a_group_to_be_named() -> None:
@@ -73,7 +73,7 @@ def test_a_resource_the_group_has_not_is_told_with_the_nearest() -> None:
     ("said", "takeover_ns"),
     [
         ("auto", 0),
-        ("manual", BY_ORDER),
+        ("manual", MANUAL_TAKEOVER),
         ("after 5m", 300 * SECOND),
         ("after 90", 90 * SECOND),
         ("after 1.5h", 5400 * SECOND),
@@ -81,10 +81,10 @@ def test_a_resource_the_group_has_not_is_told_with_the_nearest() -> None:
 )
 def test_when_a_group_is_taken_over(said: str, takeover_ns: int) -> None:
     (group,) = accepted("", f"groups: {{10.0.0.1: {{takeover: {said}}}}}\n", "node1 10.0.0.1 httpd\n").groups
-    assert group.takeover_ns == takeover_ns
+    assert group.takeover_delay_ns == takeover_ns
 
 
 @pytest.mark.parametrize(("said", "failback"), [("auto", True), ("manual", False)])
 def test_whether_a_group_goes_home(said: str, failback: bool) -> None:
     config = accepted("auto_failback off\n", f"groups: {{10.0.0.1: {{failback: {said}}}}}\n", "node1 10.0.0.1 httpd\n")
-    assert config.goes_home(config.groups[0]) is failback
+    assert config.has_auto_failback(config.groups[0]) is failback

@@ -79,10 +79,10 @@ def test_the_offered_line_mends_a_whole_file(tmp_path: Path) -> None:
         found = load(directory)
         for problem in found.problems:
             offered = re.search(r"write `(.*)`$", render([problem])[0])
-            path = directory / problem.where.file
+            path = directory / problem.location.file
             lines = path.read_text(encoding="utf-8").split("\n")
             if offered:
-                lines[problem.where.line - 1] = offered[1]
+                lines[problem.location.line - 1] = offered[1]
                 path.write_text("\n".join(lines), encoding="utf-8")
     assert found.config is not None
     assert found.config.nodes == ("node1", "node2")

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from hbcore.engine.groups.lifecycle import Phase, Sequence, Then
-from hbcore.engine.groups.log_buffer import Notes
+from hbcore.engine.groups.lifecycle import AfterStop, GroupLifecycle, GroupPhase
+from hbcore.engine.groups.log_buffer import GroupLog
 from hbcore.model.config import Address, Resource
-from hbcore.model.effects import Run
-from hbcore.model.events import Done, Outcome
+from hbcore.model.effects import RunOperation
+from hbcore.model.events import OperationFinished, OperationOutcome
 
 ORDER = ("10.0.0.1", "10.0.0.2", "disk", "httpd", "10.0.0.3", "10.0.0.4")
 
@@ -20,8 +20,8 @@ class _Run:
     """`steps`: the names of what was begun together, in order."""
 
     def __init__(self, *refuse: str) -> None:
-        self.sequence = Sequence(Notes("web"))
-        self.sequence.use(map(_resource, ORDER))
+        self.sequence = GroupLifecycle(GroupLog("web"))
+        self.sequence.use_resources(map(_resource, ORDER))
         self.steps: list[list[str]] = []
         self._refuse = refuse
         self._op = 0
@@ -32,17 +32,21 @@ class _Run:
         while runs := self._advance():
             self.steps.append([run.resource.name for run in runs])
             for run in runs:
-                self.sequence.done(0, Done(run.op, self._outcome(run)))
+                self.sequence.record_result(0, OperationFinished(run.op, self._outcome(run)))
 
-    def _advance(self) -> list[Run]:
+    def _advance(self) -> list[RunOperation]:
         runs = self.sequence.advance(0, self._op + 1, may_start=True, not_after_ns=0)
         self._op += len(runs)
         return runs
 
-    def _outcome(self, run: Run) -> Outcome:
+    def _outcome(self, run: RunOperation) -> OperationOutcome:
         if run.operation == "status":
-            return Outcome.STOPPED
-        return Outcome.FAILED if run.operation == "start" and run.resource.name in self._refuse else Outcome.OK
+            return OperationOutcome.STOPPED
+        return (
+            OperationOutcome.FAILED
+            if run.operation == "start" and run.resource.name in self._refuse
+            else OperationOutcome.OK
+        )
 
 
 def test_addresses_that_stand_side_by_side_start_and_stop_together() -> None:
@@ -50,10 +54,10 @@ def test_addresses_that_stand_side_by_side_start_and_stop_together() -> None:
     run.steps.clear()
     run.sequence.begin_start(0)
     run.on()
-    assert run.sequence.phase is Phase.RUNNING
+    assert run.sequence.phase is GroupPhase.RUNNING
     assert run.steps == [["10.0.0.1", "10.0.0.2"], ["disk"], ["httpd"], ["10.0.0.3", "10.0.0.4"]]
     run.steps.clear()
-    run.sequence.begin_stop(0, Then.RELEASE, "leaving")
+    run.sequence.begin_stop(0, AfterStop.RELEASE, "leaving")
     run.on()
     assert run.sequence.stopped
     assert run.steps == [["10.0.0.4", "10.0.0.3"], ["httpd"], ["disk"], ["10.0.0.2", "10.0.0.1"]]

@@ -5,34 +5,34 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine.groups.lifecycle import Phase
+from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.policy import ownership_transfer
-from hbcore.engine.policy.two_node import why_not
-from hbcore.engine.policy.two_node_table import Peer
-from hbcore.engine.state import CARDS_KEPT
+from hbcore.engine.policy.two_node import explain_not_running
+from hbcore.engine.policy.two_node_table import PeerState
+from hbcore.engine.state import MAX_STORED_MACS
 from hbcore.model.config import MS, SECOND, Weight
 from hbcore.model.effects import (
-    Announce,
-    Hold,
-    Probe,
-    Run,
-    Stored,
+    AnnounceAddress,
+    RunOperation,
+    SendProbe,
+    SetLeases,
     StoredGroup,
+    StoredState,
 )
 from hbcore.model.events import (
-    Abandoned,
-    AddressGone,
-    Done,
-    Facts,
-    GroupFacts,
-    Lapsed,
-    Namesake,
-    Outcome,
-    Persisted,
-    Seen,
-    Stalled,
+    AddressObserved,
+    AddressRemoved,
+    DuplicateNodeName,
+    GroupEnvironment,
+    GroupsAbandoned,
+    InterfacesRead,
+    LeaseExpired,
+    OperationFinished,
+    OperationOutcome,
+    ProcessStalled,
+    StatePersisted,
 )  # fmt: skip
-from hbcore.model.heartbeat import Mode, Stand, State, Verdict
+from hbcore.model.heartbeat import Connectivity, GroupRunState, NodeMode, OwnershipState
 from tests.support.engine.single_node import KNOWN, MINE, PEERS, START, Lone, owner, resting, standby
 from tests.support.engine.two_nodes import PING, VIP
 
@@ -45,30 +45,30 @@ FORMER = b"\2\0\0\0\0\x63"
 def test_a_claim_is_above_all_that_either_knew() -> None:
     lone = standby()
     lone.run(1500)
-    assert lone.group.owner and lone.group.right.epoch == 5
+    assert lone.group.is_owner and lone.group.ownership.epoch == 5
     late = Lone(me=1, slow=True)
-    late.step(late.beat(Stand.RELEASED, 9))  # it is not known yet what runs here
+    late.step(late.beat(OwnershipState.RELEASED, 9))  # it is not known yet what runs here
     late.run(1000)
     late.slow = False
-    late.step(*(Done(e.op, Outcome.STOPPED) for e in late.out if isinstance(e, Run)))
+    late.step(*(OperationFinished(e.op, OperationOutcome.STOPPED) for e in late.out if isinstance(e, RunOperation)))
     late.run(1000)
-    assert late.group.owner and late.group.right.epoch == 10
+    assert late.group.is_owner and late.group.ownership.epoch == 10
 
 
 @pytest.mark.rule("guard")
 def test_a_release_is_above_all_that_either_knew() -> None:
     lone = owner()
-    lone.step(Lapsed("web", lone.now))
+    lone.step(LeaseExpired("web", lone.now))
     lone.run(1000, lone.beat(epoch=7, two_way=False))
-    assert lone.said().stand is Stand.RELEASED and lone.said().epoch == 8
+    assert lone.said().ownership is OwnershipState.RELEASED and lone.said().epoch == 8
 
 
 @pytest.mark.rule("token")
 def test_only_a_release_with_a_higher_epoch_is_taken() -> None:
     for epoch, taken in ((3, False), (4, False), (5, True)):
         lone = Lone(stored=replace(KNOWN, groups=(StoredGroup("web", 4),)), me=1)
-        lone.run(100, lone.beat(Stand.RELEASED, epoch))
-        assert lone.group.owner is taken, epoch
+        lone.run(100, lone.beat(OwnershipState.RELEASED, epoch))
+        assert lone.group.is_owner is taken, epoch
 
 
 @pytest.mark.rule("S2")
@@ -76,12 +76,12 @@ def test_a_release_that_may_be_older_than_a_deadtime_is_not_taken() -> None:
     """It waited in a queue or on a slow wire: its giver may have taken it back since."""
     for age_ms, taken in ((499, True), (500, False)):  # it echoes what was sent 1 ms before
         lone = standby()
-        given = lone.beat(Stand.RELEASED, 5)
+        given = lone.beat(OwnershipState.RELEASED, 5)
         lone.now += age_ms * MS
-        lone.step(Stalled(given.at_ns, lone.now), given)
-        assert lone.group.owner is taken, age_ms
-        lone.run(20, lone.beat(Stand.RELEASED, 5))
-        assert lone.group.owner, "the next beat says it again"
+        lone.step(ProcessStalled(given.at_ns, lone.now), given)
+        assert lone.group.is_owner is taken, age_ms
+        lone.run(20, lone.beat(OwnershipState.RELEASED, 5))
+        assert lone.group.is_owner, "the next beat says it again"
 
 
 @pytest.mark.rule("S2", "S6")
@@ -90,20 +90,20 @@ def test_what_was_just_released_is_neither_claimed_back_nor_asked_for(bare: bool
     lone = owner(bare=bare)
     lone.run(1000)  # the peer is lost, and its machine answers no more
     lone.out.clear()
-    while not [e for e in lone.out if isinstance(e, Probe)]:
+    while not [e for e in lone.out if isinstance(e, SendProbe)]:
         lone.run(20)
     lone.run(1640)  # so that the next answer comes just before the release, and is fresh
-    lone.step(Lapsed("web", lone.now))
-    while lone.group.owner:
+    lone.step(LeaseExpired("web", lone.now))
+    while lone.group.is_owner:
         lone.run(20)
     released = lone.now
     lone.out.clear()
     while lone.now - released < 1960 * MS:  # a round a second of the peer, then D, a claim and two beats
         lone.run(20)
-        assert lone.group.phase is Phase.IDLE, lone.group.row
-    assert not [e for e in lone.out if isinstance(e, Probe)]
+        assert lone.group.phase is GroupPhase.IDLE, lone.group.decision
+    assert not [e for e in lone.out if isinstance(e, SendProbe)]
     lone.run(1000)
-    assert lone.group.owner
+    assert lone.group.is_owner
 
 
 @pytest.mark.rule("S2")
@@ -112,9 +112,9 @@ def test_what_a_peer_that_lived_was_given_is_claimed_back_sooner() -> None:
     for silent_ms, waits_ms in ((400, 900), (420, 2000)):  # the last beat came 80 ms before, and echoed one 1 ms older
         lone = owner()
         lone.run(silent_ms)
-        lone.step(Abandoned((("web", 9),)))  # pulse gave it away: a release as any other
-        assert not lone.group.owner
-        assert lone.group.right.left_until_ns - lone.now == waits_ms * MS
+        lone.step(GroupsAbandoned((("web", 9),)))  # pulse gave it away: a release as any other
+        assert not lone.group.is_owner
+        assert lone.group.ownership.hold_off_until_ns - lone.now == waits_ms * MS
 
 
 @pytest.mark.rule("0003.41")
@@ -125,128 +125,145 @@ def test_who_cannot_start_it_holds_nobody_back_with_its_questions() -> None:
         lone = resting()
         lone.control = False  # so that it does not start
         lone.run(600)
-        lone.engine.world.book.put("run", "web", "", now_s=1)
-        lone.group.sequence.failed = failed
+        lone.engine.state.overrides.put("run", "web", "", now_s=1)
+        lone.group.lifecycle.failed = failed
         lone.out.clear()
         lone.run(4000)
-        assert lone.group.owner and lone.group.phase is Phase.IDLE
-        assert asked - 10 <= len([e for e in lone.out if isinstance(e, Probe)]) <= asked, failed
+        assert lone.group.is_owner and lone.group.phase is GroupPhase.IDLE
+        assert asked - 10 <= len([e for e in lone.out if isinstance(e, SendProbe)]) <= asked, failed
 
 
 @pytest.mark.rule("token")
 def test_of_two_equal_rights_the_less_preferred_waits_for_the_others_word() -> None:
-    mine = replace(KNOWN, groups=(StoredGroup("web", 4, mine=True),))
+    mine = replace(KNOWN, groups=(StoredGroup("web", 4, assigned=True),))
     assert_owner = {0: True, 1: False}
     for me, owns in assert_owner.items():
         lone = Lone(stored=mine, me=me)
         lone.run(40, lone.beat(epoch=4))
-        assert lone.group.owner is owns and lone.group.right.licence == ("stored" if owns else "")
+        assert lone.group.is_owner is owns and lone.group.ownership.acquired_by == ("stored" if owns else "")
     for n in range(14):  # a beat each 20 ms: until they span three keepalives
         lone.run(20, lone.beat(epoch=4))
-        assert lone.group.owner is (n >= 13)
+        assert lone.group.is_owner is (n >= 13)
 
 
 @pytest.mark.parametrize(
     ("stand", "me", "epoch", "again"),
     [
-        (Stand.NONE, 0, 4, True), (Stand.NONE, 0, 3, False), (Stand.NONE, 1, 5, True), (Stand.RELEASED, 0, 5, False),
-        (Stand.RELEASED, 1, 4, True), (Stand.RELEASED, 1, 3, False), (Stand.HOLDS, 1, 5, False),
-        (Stand.CLAIMS, 1, 5, False),
+        (OwnershipState.NONE, 0, 4, True),
+        (OwnershipState.NONE, 0, 3, False),
+        (OwnershipState.NONE, 1, 5, True),
+        (OwnershipState.RELEASED, 0, 5, False),
+        (OwnershipState.RELEASED, 1, 4, True),
+        (OwnershipState.RELEASED, 1, 3, False),
+        (OwnershipState.HOLDS, 1, 5, False),
+        (OwnershipState.CLAIMS, 1, 5, False),
     ],
-)  # fmt: skip
+)
 def test_a_release_that_can_never_be_taken_is_made_again_by_one_of_the_two(
-    stand: Stand, me: int, epoch: int, again: bool
+    stand: OwnershipState, me: int, epoch: int, again: bool
 ) -> None:
     lone = Lone(me=me)
     lone.step(lone.beat(stand, epoch))
-    lone.group.right.epoch = 4
-    word = lone.engine.world.peer.says_of(lone.group.number)
+    lone.group.ownership.epoch = 4
+    word = lone.engine.state.peer.group_report(lone.group.wire_id)
     assert word is not None
-    assert ownership_transfer._stale_release(lone.engine.world, lone.group, word) is again
+    assert ownership_transfer._is_release_stale(lone.engine.state, lone.group, word) is again
 
 
 def test_a_release_is_over_when_the_peer_holds_it_and_not_before() -> None:
-    for stand, epoch, over in ((Stand.HOLDS, 5, True), (Stand.HOLDS, 4, False), (Stand.CLAIMS, 9, False)):
+    for stand, epoch, over in (
+        (OwnershipState.HOLDS, 5, True),
+        (OwnershipState.HOLDS, 4, False),
+        (OwnershipState.CLAIMS, 9, False),
+    ):
         lone = Lone(me=1)
-        lone.group.right.released, lone.group.right.epoch = True, 5
-        lone.step(lone.beat(stand, epoch, state=State.STARTED))
-        assert lone.group.right.released is not over, (stand, epoch)
+        lone.group.ownership.released, lone.group.ownership.epoch = True, 5
+        lone.step(lone.beat(stand, epoch, state=GroupRunState.STARTED))
+        assert lone.group.ownership.released is not over, (stand, epoch)
 
 
 def test_nothing_is_released_again_before_it_is_known_to_be_stopped_and_written() -> None:
     lone = Lone(me=1)
-    lone.group.right.released, lone.group.right.epoch = True, 4
-    lone.group.sequence.resources[0].op = 99  # the host is still at work on it
+    lone.group.ownership.released, lone.group.ownership.epoch = True, 4
+    lone.group.lifecycle.resources[0].op = 99  # the host is still at work on it
     lone.step(lone.beat(epoch=9))
-    assert lone.group.right.epoch == 4
+    assert lone.group.ownership.epoch == 4
     lone = Lone(me=1)
     lone.slow = True
     lone.step(lone.beat())
-    assert lone.group.right.released and lone.group.right.release_after
-    epoch = lone.group.right.epoch
+    assert lone.group.ownership.released and lone.group.ownership.release_after_seq
+    epoch = lone.group.ownership.epoch
     lone.step(lone.beat(epoch=9))
-    assert lone.group.right.epoch == epoch, "the first of them is not said yet"
-    lone.step(Persisted(lone.group.right.release_after), lone.beat(epoch=9))
-    assert lone.group.right.epoch == 10
+    assert lone.group.ownership.epoch == epoch, "the first of them is not said yet"
+    lone.step(StatePersisted(lone.group.ownership.release_after_seq), lone.beat(epoch=9))
+    assert lone.group.ownership.epoch == 10
 
 
 @pytest.mark.parametrize("wanted", [True, False])
 def test_who_claims_what_turns_out_to_be_its_own_just_starts_it(wanted: bool) -> None:
-    lone = Lone(stored=replace(KNOWN, groups=(StoredGroup("web", 4, mine=True),)))
+    lone = Lone(stored=replace(KNOWN, groups=(StoredGroup("web", 4, assigned=True),)))
     lone.claims()
-    lone.engine.world.book.put("run", "web", "" if wanted else "stopped", now_s=0)
+    lone.engine.state.overrides.put("run", "web", "" if wanted else "stopped", now_s=0)
     lone.step(lone.beat(epoch=3))
-    assert lone.group.owner and lone.group.right.epoch == 4
-    assert bool(lone.ran("start")) is wanted and lone.group.sequence.since_ns == lone.now
-    assert not standby().group.right.confirmed
+    assert lone.group.is_owner and lone.group.ownership.epoch == 4
+    assert bool(lone.ran("start")) is wanted and lone.group.lifecycle.since_ns == lone.now
+    assert not standby().group.ownership.confirmed
 
 
 @pytest.mark.parametrize("me", [0, 1])
 def test_of_two_who_have_nothing_the_one_away_from_home_makes_the_first_release(me: int) -> None:
     lone = Lone(me=me)
     lone.run(100, lone.beat())
-    assert lone.group.right.released is (me == 1) and not lone.group.right.confirmed
+    assert lone.group.ownership.released is (me == 1) and not lone.group.ownership.confirmed
 
 
 def test_a_lease_is_held_from_when_its_right_was_given_and_by_what_proves_it() -> None:
     lone = owner()
-    world, group = lone.engine.world, lone.group
-    held = lone.view().held
+    state, group = lone.engine.state, lone.group
+    held = lone.view().lease
     assert held is not None
-    opened_ns = group.sequence.opened_ns
-    assert (held.control, held.alone, held.opened_ns) == (PING, False, opened_ns) and opened_ns > START
-    world.controls[PING].suspended = True
-    assert (held := lone.view().held) and held.alone
-    world.controls[PING].suspended = False
+    opened_ns = group.lifecycle.opened_ns
+    assert (held.ping_target, held.alone, held.opened_ns) == (PING, False, opened_ns) and opened_ns > START
+    state.connectivity[PING].suspended = True
+    assert (held := lone.view().lease) and held.alone
+    state.connectivity[PING].suspended = False
     group.settled = True
-    assert (held := lone.view().held) and held.alone
-    group.settled, world.peer.left = False, True
-    assert (held := lone.view().held) and held.alone
-    assert (held := Lone(status=Outcome.RUNNING).view().held) and held.opened_ns == 0, "found: it is only kept"
+    assert (held := lone.view().lease) and held.alone
+    group.settled, state.peer.left = False, True
+    assert (held := lone.view().lease) and held.alone
+    assert (held := Lone(status=OperationOutcome.RUNNING).view().lease) and held.opened_ns == 0, (
+        "found: it is only kept"
+    )
 
 
 def test_who_leaves_gives_away_also_what_it_never_knew() -> None:
     for known in (True, False):
         lone = Lone(stored=replace(KNOWN, groups=(StoredGroup("web", 4),)))
-        given = lone.beat(Stand.NONE, 4, mode=Mode.BYE)
+        given = lone.beat(OwnershipState.NONE, 4, mode=NodeMode.BYE)
         if not known:
-            given = replace(given, beat=replace(given.beat, report=replace(given.beat.report, groups=())))
+            given = replace(
+                given, heartbeat=replace(given.heartbeat, report=replace(given.heartbeat.report, groups=()))
+            )
         lone.step(given)
-        assert (lone.group.owner, lone.group.right.epoch, lone.group.right.licence) == (True, 5, "bye")
+        assert (lone.group.is_owner, lone.group.ownership.epoch, lone.group.ownership.acquired_by) == (True, 5, "bye")
     lone = Lone(stored=replace(KNOWN, groups=(StoredGroup("web", 4),)))
-    lone.run(100, lone.beat(Stand.RELEASED, 9))
-    assert (lone.group.owner, lone.group.right.epoch, lone.group.right.licence) == (True, 9, "release")
+    lone.run(100, lone.beat(OwnershipState.RELEASED, 9))
+    assert (lone.group.is_owner, lone.group.ownership.epoch, lone.group.ownership.acquired_by) == (True, 9, "release")
 
 
 @pytest.mark.parametrize(("epoch", "yields"), [(3, False), (4, True), (5, True)])
 def test_what_was_found_running_yields_to_who_holds_it_by_no_older_right(epoch: int, yields: bool) -> None:
-    mine = replace(KNOWN, groups=(StoredGroup("web", 4, mine=True),))
-    lone = Lone(stored=mine, status=Outcome.RUNNING)
+    mine = replace(KNOWN, groups=(StoredGroup("web", 4, assigned=True),))
+    lone = Lone(stored=mine, status=OperationOutcome.RUNNING)
     lone.slow = True
-    lone.step(lone.beat(Stand.HOLDS, epoch, state=State.STARTED))
-    assert (lone.codes.count("yielded"), lone.group.phase is Phase.STOPPING) == (yields, yields)
+    lone.step(lone.beat(OwnershipState.HOLDS, epoch, state=GroupRunState.STARTED))
+    assert (lone.codes.count("yielded"), lone.group.phase is GroupPhase.STOPPING) == (yields, yields)
     if yields:
-        assert (lone.group.sequence.why[0], lone.group.right.epoch, lone.group.right.mine) == ("yielded", epoch, False)
+        assert (lone.group.lifecycle.stop_reason[0], lone.group.ownership.epoch, lone.group.ownership.assigned) == (
+            "yielded",
+            epoch,
+            False,
+        )
 
 
 # -- the disk ----------------------------------------------------------------------------------------------------------
@@ -254,15 +271,18 @@ def test_what_was_found_running_yields_to_who_holds_it_by_no_older_right(epoch: 
 
 def test_a_start_waits_for_the_disk_and_no_longer_than_200_ms() -> None:
     lone = Lone(me=1, slow=True)
-    lone.step(*(Done(e.op, Outcome.STOPPED) for e in lone.out if isinstance(e, Run)))
-    lone.run(100, lone.beat(Stand.RELEASED, 5))
-    begun = [e for e in lone.out if isinstance(e, Run) and e.operation == "start"]
-    assert lone.group.owner and not begun
+    lone.step(*(OperationFinished(e.op, OperationOutcome.STOPPED) for e in lone.out if isinstance(e, RunOperation)))
+    lone.run(100, lone.beat(OwnershipState.RELEASED, 5))
+    begun = [e for e in lone.out if isinstance(e, RunOperation) and e.operation == "start"]
+    assert lone.group.is_owner and not begun
     lone.run(200, lone.beat(epoch=5))
-    assert [e.resource.name for e in lone.out if isinstance(e, Run) and e.operation == "start"] == [VIP]
+    assert [e.resource.name for e in lone.out if isinstance(e, RunOperation) and e.operation == "start"] == [VIP]
     quick = Lone(me=1)
-    quick.run(20, quick.beat(Stand.RELEASED, 5))
-    assert [e.resource.name for e in quick.out if isinstance(e, Run) and e.operation == "start"] == [VIP, "httpd"]
+    quick.run(20, quick.beat(OwnershipState.RELEASED, 5))
+    assert [e.resource.name for e in quick.out if isinstance(e, RunOperation) and e.operation == "start"] == [
+        VIP,
+        "httpd",
+    ]
 
 
 # -- boot --------------------------------------------------------------------------------------------------------------
@@ -274,7 +294,7 @@ def test_a_machine_that_answered_must_be_silent_for_a_deadtime() -> None:
     lone = standby(Weight.HEAVY)
     lone.machine = True
     lone.run(1500)
-    assert lone.group.row == "S7"
+    assert lone.group.decision == "S7"
     lone.machine, silent = False, lone.now
     lone.claims()
     assert 300 * MS <= lone.now - silent <= 800 * MS  # the last answer was asked for up to two rounds before
@@ -282,29 +302,33 @@ def test_a_machine_that_answered_must_be_silent_for_a_deadtime() -> None:
 
 @pytest.mark.rule("0003.5")
 def test_a_heavy_group_on_a_node_that_never_heard_the_other_waits_for_the_operator() -> None:
-    lone = Lone(Weight.HEAVY, Stored())
+    lone = Lone(Weight.HEAVY, StoredState())
     lone.run(20_000)
-    assert lone.engine.world.peer.state(lone.now) is Peer.LOST
-    assert lone.group.row == "S7" and not lone.group.owner
+    assert lone.engine.state.peer.state(lone.now) is PeerState.LOST
+    assert lone.group.decision == "S7" and not lone.group.is_owner
 
 
 @pytest.mark.rule("boot")
 def test_what_runs_at_boot_is_found_and_said_to_be_held() -> None:
-    lone = Lone(status=Outcome.RUNNING)
-    assert lone.group.phase is Phase.FOUND and not lone.group.owner
-    assert lone.said().stand is Stand.HOLDS
+    lone = Lone(status=OperationOutcome.RUNNING)
+    assert lone.group.phase is GroupPhase.FOUND and not lone.group.is_owner
+    assert lone.said().ownership is OwnershipState.HOLDS
 
 
 def test_what_may_run_at_boot_is_not_called_stopped() -> None:
-    lone = Lone(status=Outcome.UNKNOWN)
-    lone.run(300, lone.beat(Stand.RELEASED, 5))
-    assert lone.group.phase is Phase.PROBING and lone.said().state is State.UNKNOWN and not lone.group.owner
+    lone = Lone(status=OperationOutcome.UNKNOWN)
+    lone.run(300, lone.beat(OwnershipState.RELEASED, 5))
+    assert (
+        lone.group.phase is GroupPhase.PROBING
+        and lone.said().state is GroupRunState.UNKNOWN
+        and not lone.group.is_owner
+    )
 
 
 @pytest.mark.rule("S7")
 def test_a_machine_that_was_not_asked_yet_is_unknown() -> None:
     lone = Lone()
-    assert lone.engine.world.inputs(lone.group, lone.now).machine is None
+    assert lone.engine.state.decision_inputs(lone.group, lone.now).peer_host_alive is None
 
 
 # -- claims ------------------------------------------------------------------------------------------------------------
@@ -317,33 +341,36 @@ def test_a_claim_away_from_home_is_unplanned_and_the_fourth_in_ten_minutes_waits
     me: int, failbacks: int, before: bool, manual: bool
 ) -> None:
     lone = standby(me=me)
-    lone.group.failback.past_s, lone.group.failback.manual = (lone.engine.world.unix_s(lone.now),) * failbacks, before
+    lone.group.failback.history_s, lone.group.failback.manual = (
+        (lone.engine.state.unix_s(lone.now),) * failbacks,
+        before,
+    )
     lone.run(2000)
-    assert lone.group.owner and (lone.group.failback.unplanned, lone.group.failback.manual) == (me == 1, manual)
+    assert lone.group.is_owner and (lone.group.failback.unplanned, lone.group.failback.manual) == (me == 1, manual)
 
 
 def test_a_group_without_an_address_is_claimed_without_an_answer_to_wait_for() -> None:
     lone = Lone(me=1, bare=True)
-    lone.run(2000, lone.beat(Stand.HOLDS, 4, state=State.STARTED))
+    lone.run(2000, lone.beat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED))
     lone.claims()
     lone._probes.clear()
     lone.run(220)
-    assert lone.group.owner
+    assert lone.group.is_owner
 
 
 def test_a_claim_takes_back_the_pin_to_who_is_gone() -> None:
     lone = standby()
-    lone.engine.world.book.put("pin", "web", "node1", now_s=0)
+    lone.engine.state.overrides.put("pin", "web", "node1", now_s=0)
     lone.run(1500)
-    rule = lone.engine.world.book.get("pin", "web")
-    assert lone.group.owner and rule is not None and (rule.value, rule.by) == ("", "node2")
+    rule = lone.engine.state.overrides.get("pin", "web")
+    assert lone.group.is_owner and rule is not None and (rule.value, rule.by) == ("", "node2")
 
 
 def test_intent_is_said_for_two_beats() -> None:
     lone = standby().claims()
     begun = lone.now
-    assert lone.said().stand is Stand.CLAIMS
-    while not lone.group.owner:
+    assert lone.said().ownership is OwnershipState.CLAIMS
+    while not lone.group.is_owner:
         lone.run(20)
     assert lone.now - begun >= 200 * MS
 
@@ -353,15 +380,15 @@ def test_a_claim_waits_for_a_round_that_began_after_its_intent() -> None:
     lone = standby().claims()
     lone._probes.clear()  # this round is not over yet
     lone.run(300)
-    assert lone.group.phase is Phase.CLAIMING
+    assert lone.group.phase is GroupPhase.CLAIMING
 
 
 @pytest.mark.rule("takeover")
 def test_who_is_heard_ends_a_claim() -> None:
-    for stand in (Stand.HOLDS, Stand.CLAIMS, Stand.NONE):
+    for stand in (OwnershipState.HOLDS, OwnershipState.CLAIMS, OwnershipState.NONE):
         lone = standby().claims()
         lone.run(20, lone.beat(stand, 4, two_way=False))
-        assert lone.group.phase is Phase.IDLE and "claim-dropped" in lone.codes
+        assert lone.group.phase is GroupPhase.IDLE and "claim-dropped" in lone.codes
 
 
 @pytest.mark.rule("takeover")
@@ -369,26 +396,26 @@ def test_of_two_who_ask_for_the_address_the_less_preferred_backs_off_a_deadtime(
     for me, waits in ((0, False), (1, True)):
         lone = standby(me=me)
         lone.claims()
-        lone.step(Seen("eth0", VIP, PEERS, "probe", lone.now))
-        assert (lone.group.phase is not Phase.CLAIMING) is waits
+        lone.step(AddressObserved("eth0", VIP, PEERS, "probe", lone.now))
+        assert (lone.group.phase is not GroupPhase.CLAIMING) is waits
         lone.run(480)
-        assert lone.group.owner is not waits
+        assert lone.group.is_owner is not waits
         lone.run(500)
-        assert lone.group.owner
+        assert lone.group.is_owner
 
 
 @pytest.mark.rule("claim")
 def test_of_two_who_never_heard_each_other_the_less_preferred_backs_off_and_neither_takes_what_is_taken() -> None:
     for me, waits in ((0, False), (1, True)):
-        lone = Lone(me=me, stored=Stored())
+        lone = Lone(me=me, stored=StoredState())
         lone.claims()
-        lone.step(Seen("eth0", VIP, PEERS, "probe", lone.now))
-        assert (lone.group.phase is not Phase.CLAIMING) is waits
+        lone.step(AddressObserved("eth0", VIP, PEERS, "probe", lone.now))
+        assert (lone.group.phase is not GroupPhase.CLAIMING) is waits
     lone.claims()
-    begun = lone.group.claim.begun_ns
+    begun = lone.group.claim.started_ns
     lone.run(100)
-    lone.step(Seen("eth0", VIP, PEERS, "announce", lone.now))
-    assert lone.group.claim.begun_ns == begun + 100 * MS, "it asks again whether it is free"
+    lone.step(AddressObserved("eth0", VIP, PEERS, "announce", lone.now))
+    assert lone.group.claim.started_ns == begun + 100 * MS, "it asks again whether it is free"
 
 
 CLIENT = b"\x02\0\0\0\0\x33"
@@ -396,22 +423,22 @@ CLIENT = b"\x02\0\0\0\0\x33"
 
 def test_clients_that_ask_for_the_address_keep_no_node_from_starting_that_never_heard_the_other() -> None:
     for me in (0, 1):
-        lone = Lone(me=me, stored=Stored())
+        lone = Lone(me=me, stored=StoredState())
         begun = lone.now
-        while not lone.group.owner and lone.now - begun < 60 * SECOND:
+        while not lone.group.is_owner and lone.now - begun < 60 * SECOND:
             lone.run(20)
-            lone.step(Seen("eth0", VIP, CLIENT, "question", lone.now))
-        assert lone.group.owner and "claim-dropped" not in lone.codes
+            lone.step(AddressObserved("eth0", VIP, CLIENT, "question", lone.now))
+        assert lone.group.is_owner and "claim-dropped" not in lone.codes
 
 
-@pytest.mark.parametrize(("stored", "kind"), [(Stored(), "probe"), (KNOWN, "probe"), (Stored(), "announce")])
-def test_who_wants_the_address_and_never_takes_it_holds_nobody_back_for_ever(stored: Stored, kind: str) -> None:
+@pytest.mark.parametrize(("stored", "kind"), [(StoredState(), "probe"), (KNOWN, "probe"), (StoredState(), "announce")])
+def test_who_wants_the_address_and_never_takes_it_holds_nobody_back_for_ever(stored: StoredState, kind: str) -> None:
     lone = Lone(me=1, stored=stored).claims()
     begun = lone.now
-    while not lone.group.owner and lone.now - begun < 60 * SECOND:
+    while not lone.group.is_owner and lone.now - begun < 60 * SECOND:
         lone.run(20)
-        lone.step(Seen("eth0", VIP, PEERS, kind, lone.now))
-    assert lone.group.owner and 2 * SECOND <= lone.now - begun <= 3 * SECOND
+        lone.step(AddressObserved("eth0", VIP, PEERS, kind, lone.now))
+    assert lone.group.is_owner and 2 * SECOND <= lone.now - begun <= 3 * SECOND
 
 
 def test_the_other_node_that_announces_the_address_has_it() -> None:
@@ -419,8 +446,8 @@ def test_the_other_node_that_announces_the_address_has_it() -> None:
     lone = Lone(me=1).claims()
     for _ in range(500):
         lone.run(20)
-        lone.step(Seen("eth0", VIP, PEERS, "announce", lone.now))
-    assert not lone.group.owner
+        lone.step(AddressObserved("eth0", VIP, PEERS, "announce", lone.now))
+    assert not lone.group.is_owner
 
 
 @pytest.mark.rule("S3")
@@ -429,22 +456,26 @@ def test_who_is_heard_but_does_not_hear_and_holds_nothing_leaves_the_group_to_th
         lone = Lone(me=me)
         lone.run(1000, lone.beat())
         begun = lone.now
-        while not lone.group.owner and lone.now - begun < 5 * SECOND:
+        while not lone.group.is_owner and lone.now - begun < 5 * SECOND:
             lone.run(20, lone.beat(two_way=False))
         assert after_ms * MS <= lone.now - begun <= (after_ms + 400) * MS
 
 
 @pytest.mark.rule("O6")
 def test_a_right_that_neither_can_use_stays_where_it_is() -> None:
-    for theirs, stays in ((Verdict.NO, True), (Verdict.OK, False)):
+    for theirs, stays in ((Connectivity.FAILED, True), (Connectivity.OK, False)):
         lone = standby()
         lone.control = False
-        lone.run(1000, lone.beat(Stand.HOLDS, 4, two_way=False, state=State.STARTED))
-        lone.step(replace(lone.beat(Stand.RELEASED, 5, control=Verdict.NO), echo_sent_ns=lone.now - 400 * MS))
-        lone.run(3000, lone.beat(epoch=5, two_way=False, control=Verdict.NO))
-        assert lone.group.owner and lone.group.phase is Phase.IDLE and lone.group.row == "O6"
+        lone.run(1000, lone.beat(OwnershipState.HOLDS, 4, two_way=False, state=GroupRunState.STARTED))
+        lone.step(
+            replace(
+                lone.beat(OwnershipState.RELEASED, 5, control=Connectivity.FAILED), echo_sent_ns=lone.now - 400 * MS
+            )
+        )
+        lone.run(3000, lone.beat(epoch=5, two_way=False, control=Connectivity.FAILED))
+        assert lone.group.is_owner and lone.group.phase is GroupPhase.IDLE and lone.group.decision == "O6"
         lone.run(3000, lone.beat(epoch=5, two_way=False, control=theirs))
-        assert lone.group.owner is stays and ("right-passed" in lone.codes) is not stays
+        assert lone.group.is_owner is stays and ("right-passed" in lone.codes) is not stays
 
 
 @pytest.mark.rule("claim")
@@ -454,94 +485,98 @@ def test_who_may_not_claim_does_not_ask_for_the_address_like_a_rival() -> None:
     lone.run(1000)
     lone.out.clear()
     lone.run(2000)
-    assert not [e for e in lone.out if isinstance(e, Probe)]
+    assert not [e for e in lone.out if isinstance(e, SendProbe)]
     lone.control = True
     lone.run(1500)
-    assert lone.group.owner, "and asks again once its own network is proved"
+    assert lone.group.is_owner, "and asks again once its own network is proved"
 
 
 @pytest.mark.rule("takeover")
 def test_a_node_in_standby_claims_nothing() -> None:
     lone = standby()
-    lone.engine.world.book.put("mode", "node2", "standby", now_s=0)
+    lone.engine.state.overrides.put("mode", "node2", "standby", now_s=0)
     lone.run(3000)
-    assert lone.group.row == "S0" and not lone.group.owner, "nor does it ask: it could not use the answer"
-    lone.engine.world.peer.fenced_incarnation = lone.engine.world.peer.incarnation
+    assert lone.group.decision == "S0" and not lone.group.is_owner, "nor does it ask: it could not use the answer"
+    lone.engine.state.peer.fenced_incarnation = lone.engine.state.peer.incarnation
     lone.run(1000)
-    assert lone.group.row == "F1" and not lone.group.owner
+    assert lone.group.decision == "F1" and not lone.group.is_owner
 
 
 @pytest.mark.rule("guard")
 def test_what_was_found_again_is_held_by_no_right_of_before() -> None:
     lone = owner()
-    lone.stop, lone.status = Outcome.FAILED, Outcome.RUNNING
-    lone.engine.world.book.put("pin", "web", "node2", now_s=0)
+    lone.stop, lone.status = OperationOutcome.FAILED, OperationOutcome.RUNNING
+    lone.engine.state.overrides.put("pin", "web", "node2", now_s=0)
     lone.run(14_000, lone.beat(epoch=4))
     lone.run(200)
-    assert lone.group.phase is Phase.BLOCKED
-    lone.engine.world.book.put("pin", "web", "", now_s=0)
-    lone.engine.world.book.put("clear", "web", "cleared", now_s=0)
+    assert lone.group.phase is GroupPhase.BLOCKED
+    lone.engine.state.overrides.put("pin", "web", "", now_s=0)
+    lone.engine.state.overrides.put("clear", "web", "cleared", now_s=0)
     lone.run(360)
     assert lone.group.phase.value == "claiming"
-    (held,) = [e for e in lone.out if isinstance(e, Hold)][-1].held
-    assert held.opened_ns == 0 and lone.group.sequence.opened_ns > 0
+    (held,) = [e for e in lone.out if isinstance(e, SetLeases)][-1].held
+    assert held.opened_ns == 0 and lone.group.lifecycle.opened_ns > 0
 
 
 @pytest.mark.rule("takeover")
 def test_nothing_is_claimed_while_it_still_stops() -> None:
     lone = owner()
     lone.slow = True
-    lone.run(100, lone.beat(Stand.HOLDS, 6, state=State.STARTED))
-    assert lone.group.phase is Phase.STOPPING and not lone.group.owner
+    lone.run(100, lone.beat(OwnershipState.HOLDS, 6, state=GroupRunState.STARTED))
+    assert lone.group.phase is GroupPhase.STOPPING and not lone.group.is_owner
     lone.run(3000)
-    assert lone.group.phase is Phase.STOPPING and not lone.group.owner
-    assert why_not(lone.engine.world, lone.group, lone.now) == "stopping"
+    assert lone.group.phase is GroupPhase.STOPPING and not lone.group.is_owner
+    assert explain_not_running(lone.engine.state, lone.group, lone.now) == "stopping"
 
 
 @pytest.mark.rule("token")
 def test_a_start_that_came_too_late_is_decided_anew() -> None:
-    def late(then: Stand, epoch: int) -> list[Run]:
+    def late(then: OwnershipState, epoch: int) -> list[RunOperation]:
         lone = Lone(me=1)
         lone.slow = True
-        lone.step(lone.beat(Stand.RELEASED, 5))
+        lone.step(lone.beat(OwnershipState.RELEASED, 5))
         lone.run(300, lone.beat(epoch=5))
-        (start,) = [e for e in lone.out if isinstance(e, Run) and e.operation == "start"]
+        (start,) = [e for e in lone.out if isinstance(e, RunOperation) and e.operation == "start"]
         assert lone.now - 300 * MS < start.not_after_ns < lone.now + 300 * MS
         lone.out.clear()
-        lone.step(lone.beat(then, epoch), Done(start.op, Outcome.LATE))
+        lone.step(lone.beat(then, epoch), OperationFinished(start.op, OperationOutcome.LATE))
         lone.run(100, lone.beat(then, epoch))
-        return [e for e in lone.out if isinstance(e, Run) and e.operation == "start" and e.not_after_ns > lone.now]
+        return [
+            e for e in lone.out if isinstance(e, RunOperation) and e.operation == "start" and e.not_after_ns > lone.now
+        ]
 
-    assert len(late(Stand.RELEASED, 5)) == 1, "it is still its turn"
-    assert late(Stand.HOLDS, 7) == [], "the other node took it meanwhile"
+    assert len(late(OwnershipState.RELEASED, 5)) == 1, "it is still its turn"
+    assert late(OwnershipState.HOLDS, 7) == [], "the other node took it meanwhile"
 
 
 def test_a_start_whose_device_is_gone_is_no_failure_and_follows_when_it_is_back() -> None:
     """The kernel takes the addresses of a device that vanishes before the host was looked at again."""
     lone = owner()
     lone.run(2000)  # the other node is lost: nobody else could take it
-    lone.start = Outcome.UNREADY
-    lone.step(AddressGone(VIP, lone.now))
+    lone.start = OperationOutcome.NOT_READY
+    lone.step(AddressRemoved(VIP, lone.now))
     lone.run(1000)
-    assert lone.group.phase == "idle" and lone.group.owner and not lone.group.sequence.failed
-    assert lone.group.sequence.why == ("start-unready", (("resource", VIP),)) and "start-failed" not in lone.codes
-    there = lone.group.facts
-    lone.step(Facts((), (GroupFacts("web", problem="address-no-device"),)))
+    assert lone.group.phase == "idle" and lone.group.is_owner and not lone.group.lifecycle.failed
+    assert (
+        lone.group.lifecycle.stop_reason == ("start-unready", (("resource", VIP),)) and "start-failed" not in lone.codes
+    )
+    there = lone.group.environment
+    lone.step(InterfacesRead((), (GroupEnvironment("web", problem="address-no-device"),)))
     lone.out.clear()
     lone.run(3000)
     assert lone.ran("start") == []
-    lone.start = Outcome.OK
-    lone.step(Facts((), (replace(there, problem=""),)))
+    lone.start = OperationOutcome.OK
+    lone.step(InterfacesRead((), (replace(there, problem=""),)))
     lone.run(3000)
-    assert lone.group.phase is Phase.RUNNING and lone.ran("start") == [VIP, "httpd"]
+    assert lone.group.phase is GroupPhase.RUNNING and lone.ran("start") == [VIP, "httpd"]
 
 
 def test_a_right_that_cannot_be_used_for_want_of_a_device_is_passed_on() -> None:
     lone = Lone()
-    lone.step(Facts((), (GroupFacts("web", problem="address-no-device"),)))
-    lone.run(300, lone.beat(Stand.RELEASED, 4))
+    lone.step(InterfacesRead((), (GroupEnvironment("web", problem="address-no-device"),)))
+    lone.run(300, lone.beat(OwnershipState.RELEASED, 4))
     lone.run(1000, lone.beat(epoch=4))
-    assert lone.ran("start") == [] and not lone.group.owner and lone.said().stand is Stand.RELEASED
+    assert lone.ran("start") == [] and not lone.group.is_owner and lone.said().ownership is OwnershipState.RELEASED
     assert not lone.said().ready and not lone.said().failed
 
 
@@ -552,34 +587,34 @@ def test_a_right_that_cannot_be_used_for_want_of_a_device_is_passed_on() -> None
 def test_a_planned_hand_over_to_a_peer_that_is_lost_meanwhile_is_none() -> None:
     lone = owner()
     lone.slow = True
-    lone.engine.world.book.put("pin", "web", "node2", now_s=0)
+    lone.engine.state.overrides.put("pin", "web", "node2", now_s=0)
     lone.step(lone.beat(epoch=4))
     lone.run(1000)
-    assert lone.group.phase is Phase.STOPPING
+    assert lone.group.phase is GroupPhase.STOPPING
     lone.slow = False
     for name in ("httpd", VIP):
-        run = [e for e in lone.out if isinstance(e, Run) and e.operation == "stop"][-1]
+        run = [e for e in lone.out if isinstance(e, RunOperation) and e.operation == "stop"][-1]
         assert run.resource.name == name
-        lone.step(Done(run.op, Outcome.OK))
+        lone.step(OperationFinished(run.op, OperationOutcome.OK))
     lone.run(100)
-    assert lone.group.owner and lone.group.right.epoch == 4 and lone.group.phase.value == "running"
+    assert lone.group.is_owner and lone.group.ownership.epoch == 4 and lone.group.phase.value == "running"
 
 
 @pytest.mark.rule("O2")
 def test_who_yields_takes_the_better_epoch_and_stops() -> None:
     lone = owner()
-    lone.run(100, lone.beat(Stand.HOLDS, 6, state=State.STARTED))
-    assert not lone.group.owner and lone.group.right.epoch == 6 and lone.group.phase is Phase.IDLE
+    lone.run(100, lone.beat(OwnershipState.HOLDS, 6, state=GroupRunState.STARTED))
+    assert not lone.group.is_owner and lone.group.ownership.epoch == 6 and lone.group.phase is GroupPhase.IDLE
     assert "yielded" in lone.codes
 
 
 @pytest.mark.rule("heal")
 def test_the_one_who_keeps_it_announces_it_again() -> None:
     lone = owner()
-    lone.run(100, lone.beat(Stand.HOLDS, 3, state=State.STARTED))
+    lone.run(100, lone.beat(OwnershipState.HOLDS, 3, state=GroupRunState.STARTED))
     assert "both-hold" in lone.codes
     lone.run(100, lone.beat(epoch=4))
-    assert Announce("eth0", VIP) in lone.out
+    assert AnnounceAddress("eth0", VIP) in lone.out
 
 
 # -- two machines of one name ------------------------------------------------------------------------------------------
@@ -591,46 +626,46 @@ def test_a_card_that_was_mine_and_answers_now_is_in_the_machine_i_am_a_copy_of()
     copy = Lone(stored=replace(KNOWN, own_macs=(FORMER,)))
     copy.vip, copy.holder = True, FORMER
     copy.run(20_000)
-    assert not copy.group.owner and why_not(copy.engine.world, copy.group, copy.now) == "vip-answers"
-    assert copy.group.probing.answered_macs == (FORMER,)
-    copy.step(Seen("eth0", VIP, FORMER, "announce", copy.now))
+    assert not copy.group.is_owner and explain_not_running(copy.engine.state, copy.group, copy.now) == "vip-answers"
+    assert copy.group.address_probe.peer_macs == (FORMER,)
+    copy.step(AddressObserved("eth0", VIP, FORMER, "announce", copy.now))
     stranger = Lone(stored=KNOWN)
     stranger.vip, stranger.holder = True, FORMER
-    assert stranger.claims().group.probing.foreign_macs == (FORMER,)
+    assert stranger.claims().group.address_probe.foreign_macs == (FORMER,)
 
 
 @pytest.mark.rule("disk")
 def test_its_own_cards_are_remembered_the_newest_first_and_not_for_ever() -> None:
-    older = tuple(bytes([2, 0, 0, 0, 1, n]) for n in range(CARDS_KEPT))
-    assert Lone(stored=replace(KNOWN, own_macs=older)).engine.world.stored().own_macs == (MINE, *older[:-1])
-    assert Lone(stored=replace(KNOWN, own_macs=(FORMER, MINE))).engine.world.stored().own_macs == (MINE, FORMER)
+    older = tuple(bytes([2, 0, 0, 0, 1, n]) for n in range(MAX_STORED_MACS))
+    assert Lone(stored=replace(KNOWN, own_macs=older)).engine.state.to_stored().own_macs == (MINE, *older[:-1])
+    assert Lone(stored=replace(KNOWN, own_macs=(FORMER, MINE))).engine.state.to_stored().own_macs == (MINE, FORMER)
 
 
 @pytest.mark.rule("takeover")
 def test_while_another_machine_of_this_name_takes_part_nothing_is_begun() -> None:
     lone = standby()
     for _ in range(20):
-        lone.step(Namesake(lone.now, refused=False))
+        lone.step(DuplicateNodeName(lone.now, refused=False))
         lone.run(100)
-    assert lone.group.phase is Phase.IDLE and not lone.ran("start")
-    assert why_not(lone.engine.world, lone.group, lone.now) == "namesake"
+    assert lone.group.phase is GroupPhase.IDLE and not lone.ran("start")
+    assert explain_not_running(lone.engine.state, lone.group, lone.now) == "namesake"
     lone.run(1000)
-    assert lone.group.owner and lone.ran("start"), "it is gone"
+    assert lone.group.is_owner and lone.ran("start"), "it is gone"
 
 
 @pytest.mark.rule("takeover")
 def test_what_runs_goes_on_beside_another_machine_of_this_name() -> None:
     lone = owner()
     for _ in range(20):
-        lone.step(Namesake(lone.now, refused=False))
+        lone.step(DuplicateNodeName(lone.now, refused=False))
         lone.run(100, lone.beat(epoch=4))
-    assert lone.group.phase is Phase.RUNNING and not lone.ran("stop")
+    assert lone.group.phase is GroupPhase.RUNNING and not lone.ran("stop")
 
 
 @pytest.mark.rule("takeover")
 def test_one_that_came_later_begins_nothing_ever() -> None:
-    lone = Lone(stored=replace(KNOWN, groups=(StoredGroup("web", 4, mine=True),)))
-    lone.step(Namesake(lone.now, refused=True))
+    lone = Lone(stored=replace(KNOWN, groups=(StoredGroup("web", 4, assigned=True),)))
+    lone.step(DuplicateNodeName(lone.now, refused=True))
     lone.run(60_000)
-    lone.run(2000, lone.beat(Stand.RELEASED, 9))
-    assert not lone.ran("start") and lone.engine.world.mode() is Mode.REFUSED
+    lone.run(2000, lone.beat(OwnershipState.RELEASED, 9))
+    assert not lone.ran("start") and lone.engine.state.mode() is NodeMode.REFUSED

@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine.groups.lifecycle import Phase
-from hbcore.engine.groups.resource_state import STATUS_RETRY_NS, Res, ResourceState
-from hbcore.model.commands import Order, Verb
-from hbcore.model.config import MS, SECOND, Address, Care, OnFail, Resource
-from hbcore.model.effects import Run
-from hbcore.model.events import Actor, Asked, Done, Outcome
-from hbcore.model.heartbeat import Mode, Stand, State
+from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.groups.resource_state import STATUS_RETRY_NS, ResourcePhase, ResourceState
+from hbcore.model.commands import Command, CommandVerb
+from hbcore.model.config import MS, SECOND, Address, OnFail, Resource, ResourcePolicy
+from hbcore.model.effects import RunOperation
+from hbcore.model.events import Actor, CommandReceived, OperationFinished, OperationOutcome
+from hbcore.model.heartbeat import GroupRunState, NodeMode, OwnershipState
 from tests.support.engine.single_node import Lone, owner
 
 EVERY_MS = 10_000
@@ -19,20 +19,20 @@ BEHIND = Resource("mailer", "script", "mailer")
 
 
 def member(lone: Lone, name: str = "httpd") -> ResourceState:
-    return next(m for m in lone.group.sequence.resources if m.resource.name == name)
+    return next(m for m in lone.group.lifecycle.resources if m.resource.name == name)
 
 
 def care(lone: Lone, **wanted: object) -> None:
     """For httpd, from now on."""
     one = member(lone)
-    one.resource = replace(one.resource, care=replace(one.resource.care, **wanted))
+    one.resource = replace(one.resource, policy=replace(one.resource.policy, **wanted))
 
 
 def proved(**more: object) -> Lone:
     """It runs, and its status said so."""
     lone = owner(**more)  # type: ignore[arg-type]
     lone.run(EVERY_MS + 100, lone.beat(epoch=4))
-    assert member(lone).proved
+    assert member(lone).status_trusted
     lone.out.clear()
     return lone
 
@@ -44,21 +44,23 @@ def dies(lone: Lone, name: str = "httpd") -> None:
 
 
 def begun(lone: Lone) -> list[str]:
-    return [f"{e.operation} {e.resource.name}" for e in lone.out if isinstance(e, Run) and e.operation != "status"]
+    return [
+        f"{e.operation} {e.resource.name}" for e in lone.out if isinstance(e, RunOperation) and e.operation != "status"
+    ]
 
 
 def test_what_runs_is_asked_every_ten_seconds_but_not_its_address() -> None:
     lone = owner()
     lone.out.clear()
     lone.run(3 * EVERY_MS + 100, lone.beat(epoch=4))
-    asked = [e for e in lone.out if isinstance(e, Run)]
+    asked = [e for e in lone.out if isinstance(e, RunOperation)]
     assert [(e.operation, e.resource.name, e.timeout_ns) for e in asked] == [("status", "httpd", 20 * SECOND)] * 3
 
 
 def test_what_is_not_to_be_monitored_is_never_asked() -> None:
     lone = proved()
     care(lone, monitor_ns=0)
-    member(lone).plan_monitor(lone.now)
+    member(lone).schedule_monitor(lone.now)
     lone.run(3 * EVERY_MS, lone.beat(epoch=4))
     assert lone.ran("status") == []
 
@@ -69,8 +71,8 @@ def test_a_service_that_died_is_started_again_in_its_place_and_the_address_stays
     dies(lone)
     assert begun(lone) == ["stop httpd", "start httpd"]
     assert lone.codes == ["resource-failed", "group-started"] and member(lone).failures == 1
-    assert lone.group.owner and lone.group.right.epoch == 4 and lone.group.phase is Phase.RUNNING
-    assert not lone.group.sequence.failed
+    assert lone.group.is_owner and lone.group.ownership.epoch == 4 and lone.group.phase is GroupPhase.RUNNING
+    assert not lone.group.lifecycle.failed
 
 
 @pytest.mark.rule("order")
@@ -97,10 +99,10 @@ def test_while_it_is_mended_the_group_is_held_and_said_to_be_starting() -> None:
     lone = proved()
     lone.slow = True
     dies(lone)
-    (asked,) = [e for e in lone.out if isinstance(e, Run)]
-    lone.step(Done(asked.op, Outcome.STOPPED))
-    assert lone.group.phase is Phase.MENDING
-    assert (lone.said().stand, lone.said().state) == (Stand.HOLDS, State.STARTING)
+    (asked,) = [e for e in lone.out if isinstance(e, RunOperation)]
+    lone.step(OperationFinished(asked.op, OperationOutcome.STOPPED))
+    assert lone.group.phase is GroupPhase.RECOVERING
+    assert (lone.said().ownership, lone.said().state) == (OwnershipState.HOLDS, GroupRunState.STARTING)
 
 
 @pytest.mark.rule("order")
@@ -108,11 +110,11 @@ def test_the_fourth_failure_in_ten_minutes_moves_it() -> None:
     lone = proved()
     for _ in range(3):
         dies(lone)
-        assert lone.group.phase is Phase.RUNNING
+        assert lone.group.phase is GroupPhase.RUNNING
     lone.out.clear()
     dies(lone)
     assert "moving" in lone.codes and begun(lone) == ["stop httpd", "stop 192.168.100.100"]
-    assert not lone.group.owner and lone.group.sequence.failed and lone.group.right.epoch == 5
+    assert not lone.group.is_owner and lone.group.lifecycle.failed and lone.group.ownership.epoch == 5
 
 
 def test_failures_of_long_ago_do_not_count() -> None:
@@ -121,7 +123,7 @@ def test_failures_of_long_ago_do_not_count() -> None:
     for _ in range(6):
         dies(lone)
         lone.run(2 * EVERY_MS, lone.beat(epoch=4))
-    assert lone.group.owner and member(lone).failures == 6 and "moving" not in lone.codes
+    assert lone.group.is_owner and member(lone).failures == 6 and "moving" not in lone.codes
 
 
 @pytest.mark.rule("order")
@@ -129,9 +131,9 @@ def test_where_the_other_cannot_take_it_it_is_mended_here_however_often_it_faile
     lone = proved()
     for _ in range(6):
         lone.up.discard("httpd")
-        lone.run(EVERY_MS, lone.beat(epoch=4, mode=Mode.STANDBY))
+        lone.run(EVERY_MS, lone.beat(epoch=4, mode=NodeMode.STANDBY))
     assert lone.codes.count("resource-failed") == 6 == lone.codes.count("group-started")
-    assert lone.group.phase is Phase.RUNNING and not lone.group.sequence.failed, (
+    assert lone.group.phase is GroupPhase.RUNNING and not lone.group.lifecycle.failed, (
         "it runs: nothing is held against this node"
     )
 
@@ -140,7 +142,7 @@ def test_on_fail_move_moves_at_the_first_failure() -> None:
     lone = proved()
     care(lone, on_fail=OnFail.MOVE)
     dies(lone)
-    assert "moving" in lone.codes and not lone.group.owner
+    assert "moving" in lone.codes and not lone.group.is_owner
 
 
 def test_on_fail_ignore_tells_and_does_nothing() -> None:
@@ -154,7 +156,7 @@ def test_on_fail_ignore_tells_and_does_nothing() -> None:
 @pytest.mark.rule("order")
 def test_a_status_that_never_said_yes_is_not_believed_when_it_says_no() -> None:
     lone = owner()
-    lone.sure = member(lone).proved = False  # as after a start whose first monitor said no
+    lone.sure = member(lone).status_trusted = False  # as after a start whose first monitor said no
     lone.out.clear()
     for _ in range(3):
         dies(lone)
@@ -167,7 +169,7 @@ def test_a_status_that_never_said_yes_is_not_believed_when_it_says_no() -> None:
 
 def test_an_agent_with_exit_codes_is_believed_from_the_start() -> None:
     lone = owner()
-    member(lone).proved = False
+    member(lone).status_trusted = False
     dies(lone)
     assert "resource-failed" in lone.codes
 
@@ -175,11 +177,11 @@ def test_an_agent_with_exit_codes_is_believed_from_the_start() -> None:
 @pytest.mark.rule("order")
 def test_an_answer_that_says_nothing_is_asked_again_soon_and_counts_the_second_time() -> None:
     lone = proved()
-    lone.status = Outcome.UNKNOWN
-    due = member(lone).monitor_ns
+    lone.status = OperationOutcome.UNKNOWN
+    due = member(lone).next_monitor_ns
     lone.run((due - lone.now) // MS + 40, lone.beat(epoch=4))
     assert lone.codes == ["status-unknown"] and begun(lone) == []
-    assert member(lone).monitor_ns - due <= STATUS_RETRY_NS + 20 * MS
+    assert member(lone).next_monitor_ns - due <= STATUS_RETRY_NS + 20 * MS
     lone.run(STATUS_RETRY_NS // MS + 40, lone.beat(epoch=4))
     assert begun(lone)[:1] == ["stop httpd"], "unknown is not stopped: it is stopped before it is started"
 
@@ -189,29 +191,29 @@ def test_a_monitor_under_way_holds_nothing_up_and_its_late_answer_counts_for_not
     lone = proved()
     lone.slow = True
     lone.run(EVERY_MS, lone.beat(epoch=4))
-    (asked,) = [e for e in lone.out if isinstance(e, Run)]
-    lone.engine.world.book.put("run", "web", "stopped", now_s=0)
+    (asked,) = [e for e in lone.out if isinstance(e, RunOperation)]
+    lone.engine.state.overrides.put("run", "web", "stopped", now_s=0)
     lone.run(40, lone.beat(epoch=4))
     assert begun(lone) == ["stop httpd"]
-    lone.step(Done(asked.op, Outcome.STOPPED))
-    assert member(lone).state is Res.STOPPING and "resource-failed" not in lone.codes
+    lone.step(OperationFinished(asked.op, OperationOutcome.STOPPED))
+    assert member(lone).state is ResourcePhase.STOPPING and "resource-failed" not in lone.codes
 
 
 def test_a_stop_that_fails_while_it_is_mended_is_tried_again_and_blocks_in_the_end() -> None:
     lone = proved()
-    lone.stop = Outcome.FAILED
-    lone.status = Outcome.UNKNOWN
+    lone.stop = OperationOutcome.FAILED
+    lone.status = OperationOutcome.UNKNOWN
     lone.run(60_000, lone.beat(epoch=4))
-    assert lone.group.phase is Phase.BLOCKED and lone.ran("start") == [] and lone.group.right.mine
+    assert lone.group.phase is GroupPhase.BLOCKED and lone.ran("start") == [] and lone.group.ownership.assigned
 
 
 def test_each_operation_has_the_time_its_care_gives_it() -> None:
-    timing = Care(start_ns=SECOND, stop_ns=2 * SECOND, status_ns=3 * SECOND)
-    lone = owner(more=(replace(BEHIND, care=timing),))
+    timing = ResourcePolicy(start_ns=SECOND, stop_ns=2 * SECOND, status_ns=3 * SECOND)
+    lone = owner(more=(replace(BEHIND, policy=timing),))
     lone.run(EVERY_MS + 100, lone.beat(epoch=4))
-    lone.engine.world.book.put("run", "web", "stopped", now_s=0)
+    lone.engine.state.overrides.put("run", "web", "stopped", now_s=0)
     lone.run(200, lone.beat(epoch=4))
-    given = {e.operation: e.timeout_ns for e in lone.out if isinstance(e, Run) and e.resource.name == "mailer"}
+    given = {e.operation: e.timeout_ns for e in lone.out if isinstance(e, RunOperation) and e.resource.name == "mailer"}
     assert given == {"start": SECOND, "stop": 2 * SECOND, "status": 3 * SECOND}
 
 
@@ -220,16 +222,16 @@ def test_clear_forgets_failures(spent: bool) -> None:
     lone = proved()
     for _ in range(3 + spent):
         dies(lone)
-    lone.engine.world.book.put("clear", "web", "cleared", now_s=0)
+    lone.engine.state.overrides.put("clear", "web", "cleared", now_s=0)
     lone.run(100, lone.beat(epoch=5))
-    assert member(lone).failures == 0 and member(lone).failed_ns == () and not lone.group.sequence.failed
+    assert member(lone).failures == 0 and member(lone).failure_times_ns == () and not lone.group.lifecycle.failed
 
 
 @pytest.mark.rule("order")
 def test_a_start_that_hung_is_not_one_that_worked() -> None:
     lone = Lone()
-    lone.start = Outcome.UNKNOWN
-    lone.run(200, lone.beat(Stand.RELEASED, 4))
+    lone.start = OperationOutcome.UNKNOWN
+    lone.run(200, lone.beat(OwnershipState.RELEASED, 4))
     lone.run(1000, lone.beat(epoch=4))
     assert "start-failed" in lone.codes and "group-started" not in lone.codes and lone.ran("stop")
 
@@ -238,25 +240,25 @@ def test_a_start_that_hung_is_not_one_that_worked() -> None:
 
 
 def test_what_seems_to_run_without_a_word_is_started_to_be_sure() -> None:
-    lone = Lone(status=Outcome.UNPROVED)
+    lone = Lone(status=OperationOutcome.RUNNING_UNVERIFIED)
     lone.run(5000, lone.beat())
     assert lone.ran("start").count("httpd") == 1 and "status-unproved" in lone.codes
-    assert lone.group.phase is Phase.RUNNING and member(lone).failures == 0
+    assert lone.group.phase is GroupPhase.RUNNING and member(lone).failures == 0
 
 
 def test_it_is_started_only_after_the_other_node_stopped_it() -> None:
     """A script without a status says yes on both nodes; so does a database that is enabled at boot, and it runs."""
-    lone = Lone(status=Outcome.UNPROVED)
-    lone.run(2000, lone.beat(Stand.HOLDS, epoch=3, state=State.STARTED))
+    lone = Lone(status=OperationOutcome.RUNNING_UNVERIFIED)
+    lone.run(2000, lone.beat(OwnershipState.HOLDS, epoch=3, state=GroupRunState.STARTED))
     assert (lone.ran("start"), lone.ran("stop").count("httpd")) == ([], 1)
-    lone.run(5000, lone.beat(Stand.RELEASED, epoch=4))
+    lone.run(5000, lone.beat(OwnershipState.RELEASED, epoch=4))
     assert lone.ran("start").count("httpd") == 1
 
 
 def test_a_new_daemon_does_not_start_again_what_the_former_one_started() -> None:
-    lone = Lone(status=Outcome.UNPROVED, resumed=True)
+    lone = Lone(status=OperationOutcome.RUNNING_UNVERIFIED, resumed=True)
     lone.run(5000, lone.beat())
-    assert lone.group.phase is Phase.RUNNING and lone.ran("start") == []
+    assert lone.group.phase is GroupPhase.RUNNING and lone.ran("start") == []
 
 
 @pytest.mark.parametrize("kind", ["MailTo", "heartbeat:MailTo"])
@@ -264,21 +266,23 @@ def test_a_message_that_cannot_be_sent_keeps_no_service_away(kind: str) -> None:
     """The agent fails where there is no mail program, and hangs where there is no name server."""
     lone = Lone(more=(Resource("MailTo", "script", kind, ("root@localhost",)), BEHIND))
     lone.refuse = {"MailTo"}
-    lone.run(5000, lone.beat(Stand.RELEASED, epoch=4))
-    assert lone.group.sequence.state is State.STARTED and lone.ran("start")[-2:] == ["MailTo", "mailer"]
-    assert "notice-failed" in lone.codes and not lone.group.sequence.failed
+    lone.run(5000, lone.beat(OwnershipState.RELEASED, epoch=4))
+    assert lone.group.lifecycle.run_state is GroupRunState.STARTED and lone.ran("start")[-2:] == ["MailTo", "mailer"]
+    assert "notice-failed" in lone.codes and not lone.group.lifecycle.failed
     lone.run(3 * EVERY_MS, lone.beat(epoch=4))
     assert "resource-failed" not in lone.codes
-    plan = lone.engine.plan(lone.now, Order(Verb("group-stop"), "", "web"))
-    lone.step(Asked(1, plan, Actor()))
+    plan = lone.engine.plan(lone.now, Command(CommandVerb("group-stop"), "", "web"))
+    lone.step(CommandReceived(1, plan, Actor()))
     lone.run(1000, lone.beat(epoch=4))
-    assert lone.group.sequence.stopped
-    sent = [e for e in lone.out if isinstance(e, Run) and e.resource.name == "MailTo" and e.operation != "status"]
+    assert lone.group.lifecycle.stopped
+    sent = [
+        e for e in lone.out if isinstance(e, RunOperation) and e.resource.name == "MailTo" and e.operation != "status"
+    ]
     assert {e.timeout_ns for e in sent} == {5 * SECOND}
 
 
-@pytest.mark.parametrize("outcome", [Outcome.HELD_UP, Outcome.UNREADY])
-def test_what_nobody_can_answer_for_is_neither_stopped_nor_moved(outcome: Outcome) -> None:
+@pytest.mark.parametrize("outcome", [OperationOutcome.REMOTE_UNRESPONSIVE, OperationOutcome.NOT_READY])
+def test_what_nobody_can_answer_for_is_neither_stopped_nor_moved(outcome: OperationOutcome) -> None:
     """Its files are on a server that hangs, and the other node would ask the same one; or its script is gone, without
     which it cannot be stopped.
     """
@@ -286,6 +290,6 @@ def test_what_nobody_can_answer_for_is_neither_stopped_nor_moved(outcome: Outcom
     lone.status = outcome
     lone.run(5 * EVERY_MS, lone.beat(epoch=4))
     assert begun(lone) == [] and lone.codes == [] and member(lone).failures == 0
-    lone.status = Outcome.STOPPED
+    lone.status = OperationOutcome.STOPPED
     dies(lone)
     assert "resource-failed" in lone.codes, "it counts again once there is an answer"

@@ -33,6 +33,6 @@ def test_what_is_shown_comes_true(state: str) -> None:
             assert runs == wanted, (order, group, at(duo))
         engine = duo.boxes[asked].engine
         assert engine is not None
-        (ticket,) = [t for t in engine.tickets.values() if t.expect == plan.expect][-1:]
-        assert ticket.done_ns and not ticket.missing, order
+        (ticket,) = [t for t in engine.pending_commands.values() if t.expected_locations == plan.expect][-1:]
+        assert ticket.done_ns and not ticket.unmet, order
         assert not duo.twice()

@@ -12,12 +12,12 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.engine.operator.overrides import PIN_S
-from hbcore.engine.operator.planner import MAX_TICKETS
-from hbcore.model.commands import Line, Order, Plan, Verb
+from hbcore.engine.operator.overrides import PIN_DURATION_S
+from hbcore.engine.operator.planner import MAX_PENDING_COMMANDS
+from hbcore.model.commands import Command, CommandPlan, CommandVerb, PlanStep
 from hbcore.model.config import SECOND
-from hbcore.model.events import Actor, Asked, Facts, GroupFacts
-from hbcore.model.heartbeat import Service
+from hbcore.model.events import Actor, CommandReceived, GroupEnvironment, InterfacesRead
+from hbcore.model.heartbeat import InterfaceInfo
 from tests.support.engine.plan_states import (
     STATES,
     A,
@@ -34,7 +34,7 @@ from tests.support.paths import ROOT
 FILE = ROOT / "tests/data/plans.txt"
 
 
-def shown(duo: Duo, plan: Plan) -> list[str]:
+def shown(duo: Duo, plan: CommandPlan) -> list[str]:
     """All of a plan, in short."""
 
     def args(pairs: tuple[tuple[str, str], ...]) -> str:
@@ -59,7 +59,7 @@ def shown(duo: Duo, plan: Plan) -> list[str]:
 def now_s(duo: Duo) -> int:
     engine = duo.boxes[1].engine or duo.boxes[0].engine
     assert engine is not None
-    return engine.world.unix_s(duo.world.machines[1].now)
+    return engine.state.unix_s(duo.world.machines[1].now)
 
 
 def told(state: str) -> str:
@@ -89,19 +89,19 @@ def test_an_order_that_cannot_be_met_says_what_is_missing_and_old_tickets_are_fo
     duo.run(1)
     engine = duo.boxes[0].engine
     assert engine is not None
-    (ticket,) = engine.tickets.values()
-    assert ticket.missing == [("not-there-yet", (("group", "web"), ("node", B), ("state", "started")))]
+    (ticket,) = engine.pending_commands.values()
+    assert ticket.unmet == [("not-there-yet", (("group", "web"), ("node", B), ("state", "started")))]
     assert not ticket.done_ns
     duo.boxes[1].fails = set()
     machine = duo.world.machines[0]
-    for number in range(2 * MAX_TICKETS):
+    for number in range(2 * MAX_PENDING_COMMANDS):
         verb = "group-start" if number % 2 else "group-stop"
-        plan = engine.plan(machine.now, Order(Verb(verb), "", "job"))
-        engine.step(machine.now, Asked(number, plan, Actor(7)))
-        assert not plan.refused and len(engine.tickets) <= MAX_TICKETS
-    assert set(engine.tickets) >= {2 * MAX_TICKETS - 1} and 0 not in engine.tickets
-    last = engine.tickets[2 * MAX_TICKETS - 1]
-    assert last.expect == (("job", B),) and last.begun_ns == machine.now
+        plan = engine.plan(machine.now, Command(CommandVerb(verb), "", "job"))
+        engine.step(machine.now, CommandReceived(number, plan, Actor(7)))
+        assert not plan.refused and len(engine.pending_commands) <= MAX_PENDING_COMMANDS
+    assert set(engine.pending_commands) >= {2 * MAX_PENDING_COMMANDS - 1} and 0 not in engine.pending_commands
+    last = engine.pending_commands[2 * MAX_PENDING_COMMANDS - 1]
+    assert last.expected_locations == (("job", B),) and last.started_ns == machine.now
 
 
 @pytest.mark.parametrize(
@@ -122,20 +122,20 @@ def test_an_order_is_done_when_it_is_so(
     assert engine is not None
     duo.order(asked, *order)
     duo.run(0.003)
-    (ticket,) = engine.tickets.values()
-    assert [code for code, _ in ticket.missing] == [missing]
+    (ticket,) = engine.pending_commands.values()
+    assert [code for code, _ in ticket.unmet] == [missing]
     so_ns = 0
-    while not ticket.done_ns and duo.now < ticket.begun_ns + 5 * SECOND:
+    while not ticket.done_ns and duo.now < ticket.started_ns + 5 * SECOND:
         if so_ns == 0 and {n for n, groups in enumerate(at(duo)) if group in groups} == there:
             so_ns = duo.now
         duo.run(0.001)
-    assert 0 < so_ns <= ticket.done_ns < so_ns + SECOND // 2 and not ticket.missing
+    assert 0 < so_ns <= ticket.done_ns < so_ns + SECOND // 2 and not ticket.unmet
 
 
 def test_the_word_that_a_node_is_off_is_kept_for_the_life_that_was_lost() -> None:
     duo = in_state("node1 off")
     engine = duo.boxes[1].engine
-    assert engine is not None and not engine.world.peer.fenced
+    assert engine is not None and not engine.state.peer.fenced
     for order, fenced in (
         (("group-stop", "", "job"), False),
         (("group-start", "", "job"), False),
@@ -143,7 +143,7 @@ def test_the_word_that_a_node_is_off_is_kept_for_the_life_that_was_lost() -> Non
     ):
         assert not duo.order(1, *order).refused
         duo.run(0.1)
-        assert engine.world.peer.fenced is fenced
+        assert engine.state.peer.fenced is fenced
     about = [(note.code, note.about) for note in duo.boxes[1].notes if note.code.startswith("asked-")]
     assert about == [("asked-group-stop", "job"), ("asked-group-start", "job"), ("asked-fence", A)]
 
@@ -154,7 +154,7 @@ def test_an_order_with_a_scope_does_that_and_no_more() -> None:
     duo.run(3)
     engine = duo.boxes[0].engine
     assert engine is not None
-    assert [(r.kind, r.subject, r.value) for r in engine.world.book.all()] == [("pin", "web", B)]
+    assert [(r.kind, r.subject, r.value) for r in engine.state.overrides.all()] == [("pin", "web", B)]
 
 
 def test_nobody_waits_for_the_word_of_a_node_that_died_before_it_stopped() -> None:
@@ -164,17 +164,17 @@ def test_nobody_waits_for_the_word_of_a_node_that_died_before_it_stopped() -> No
     duo.run(2)
     engine = duo.boxes[1].engine
     assert engine is not None
-    (ticket,) = engine.tickets.values()
-    assert ticket.expect == (("web", ""),) and ticket.done_ns and not ticket.missing
+    (ticket,) = engine.pending_commands.values()
+    assert ticket.expected_locations == (("web", ""),) and ticket.done_ns and not ticket.unmet
 
 
 def test_what_is_forgotten_or_lifted_does_not_hide_what_is_in_the_way_behind_it() -> None:
     duo = in_state("web fails on node1")
     machine = duo.world.machines[0]
-    told = [GroupFacts(name, "eth0", machine.base, PING, "script-missing-here") for name in ("web", "job")]
-    machine.tell(Facts((Service(machine.mac, machine.base),), tuple(told)))
+    told = [GroupEnvironment(name, "eth0", machine.base, PING, "script-missing-here") for name in ("web", "job")]
+    machine.tell(InterfacesRead((InterfaceInfo(machine.mac, machine.base),), tuple(told)))
     assert machine.engine is not None
-    plan = machine.engine.plan(machine.now, Order(Verb("group-clear"), "", "web"))
+    plan = machine.engine.plan(machine.now, Command(CommandVerb("group-clear"), "", "web"))
     assert [(line.kind, line.code) for line in plan.lines][-1] == ("blocked", "script-missing-here")
     assert not plan.expect
 
@@ -191,23 +191,23 @@ def test_a_clear_says_what_it_forgets_where_that_is_all(what: str) -> None:
     duo = two_groups()
     engine = duo.boxes[0].engine
     assert engine is not None
-    group = engine.world.groups["web"]
+    group = engine.state.groups["web"]
     if what == "failures-go":
-        group.sequence.resources[0].failures = 1
+        group.lifecycle.resources[0].failures = 1
     else:
         group.failback.manual = True
-    plan = engine.plan(duo.world.machines[0].now, Order(Verb("group-clear"), "", "web"))
-    assert plan.lines == (Line("rule", "web", A, "", -1, what),)
+    plan = engine.plan(duo.world.machines[0].now, Command(CommandVerb("group-clear"), "", "web"))
+    assert plan.lines == (PlanStep("rule", "web", A, "", -1, what),)
 
 
 def test_a_clear_forgets_failures_and_tries_alike() -> None:
     duo = in_state("web fails on node1")
     engine = duo.boxes[0].engine
     assert engine is not None
-    members = engine.world.groups["web"].sequence.resources
-    members[-1].failures = members[-1].tries = 2
+    members = engine.state.groups["web"].lifecycle.resources
+    members[-1].failures = members[-1].stop_failures = 2
     duo.order(0, "group-clear", "", "web")
-    assert [(m.failures, m.tries) for m in members] == [(0, 0)] * len(members)
+    assert [(m.failures, m.stop_failures) for m in members] == [(0, 0)] * len(members)
 
 
 def test_a_cleanup_forgets_on_both_nodes_and_leaves_the_group_where_it_was_moved() -> None:
@@ -215,14 +215,14 @@ def test_a_cleanup_forgets_on_both_nodes_and_leaves_the_group_where_it_was_moved
     ordered(("group-move", "", "web"))(duo)
     engines = [machine.engine for machine in duo.world.machines]
     assert all(engines)
-    groups = [engine.world.groups["web"] for engine in engines if engine]
+    groups = [engine.state.groups["web"] for engine in engines if engine]
     for group in groups:
-        group.sequence.resources[-1].failures = 3
+        group.lifecycle.resources[-1].failures = 3
     assert not duo.order(0, "cleanup", "", "web").refused
     duo.run(3)
-    assert [group.sequence.resources[-1].failures for group in groups] == [0, 0]
+    assert [group.lifecycle.resources[-1].failures for group in groups] == [0, 0]
     assert at(duo) == (set(), {"web", "job"})
-    assert [(rule.kind, rule.value) for rule in engines[1].world.book.all() if rule.subject == "web"] == [  # type: ignore[union-attr]
+    assert [(rule.kind, rule.value) for rule in engines[1].state.overrides.all() if rule.subject == "web"] == [  # type: ignore[union-attr]
         ("clear", "cleared"), ("pin", B),
     ]  # fmt: skip
 
@@ -232,14 +232,16 @@ def test_an_order_writes_who_gave_it_and_for_how_long() -> None:
     engine = duo.boxes[0].engine
     assert engine is not None
     now = duo.world.machines[0].now
-    order = Order(Verb("group-move"), B, "web")
+    order = Command(CommandVerb("group-move"), B, "web")
     actor = Actor(1000, name="", reason="a test")
     plan = engine.plan(now, order)
-    assert plan.expect == (("web", B),) and engine.step(now, Asked(1, plan, actor))
-    (rule,) = [r for r in engine.world.book.all() if r.kind == "pin" and r.value]
+    assert plan.expect == (("web", B),) and engine.step(now, CommandReceived(1, plan, actor))
+    (rule,) = [r for r in engine.state.overrides.all() if r.kind == "pin" and r.value]
     assert (rule.subject, rule.value, rule.by, rule.reason) == ("web", B, "1000", "a test")
-    assert rule.expires_s - engine.world.unix_s(now) == PIN_S == 8 * 3600
-    assert engine.plan(now, Order(Verb("online"), B)).refused == "not-standby" and list(engine.tickets) == [1]
+    assert rule.expires_s - engine.state.unix_s(now) == PIN_DURATION_S == 8 * 3600
+    assert engine.plan(now, Command(CommandVerb("online"), B)).refused == "not-standby" and list(
+        engine.pending_commands
+    ) == [1]
 
 
 if __name__ == "__main__":

@@ -4,19 +4,19 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.model.commands import Order, Plan, Verb
+from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.config import SECOND, ClusterConfig
 from hbcore.sim.majority_scenario import cluster, fenceable, waiting, watched
 from tests.support.engine.majority import Play
 
 
-def forecast(play: Play, *lost: str, asked: int = 3) -> Plan:
+def forecast(play: Play, *lost: str, asked: int = 3) -> CommandPlan:
     machine = play.node(asked)
     assert machine.engine is not None
-    return machine.engine.plan(machine.now, Order(Verb.IF_OFF, lost[0], also=lost[1:]))
+    return machine.engine.plan(machine.now, Command(CommandVerb.IF_OFF, lost[0], also=lost[1:]))
 
 
-def lines(plan: Plan) -> list[tuple[str, str, str, str]]:
+def lines(plan: CommandPlan) -> list[tuple[str, str, str, str]]:
     return [(line.kind, line.subject, line.to, line.code) for line in plan.lines]
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.model.commands import Order, Plan, Verb
+from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.config import ClusterConfig
 from hbcore.sim.majority_scenario import cluster
 from tests.support.engine.majority import Play
@@ -27,7 +27,7 @@ def begun(config: ClusterConfig) -> Play:
     return play
 
 
-def plan(play: Play, at: int, order: Order) -> Plan:
+def plan(play: Play, at: int, order: Command) -> CommandPlan:
     engine = play.node(at).engine
     assert engine is not None
     return engine.plan(play.world.now, order)
@@ -48,10 +48,10 @@ def test_it_follows_the_other_one_wherever_that_goes(nodes: int) -> None:
 @SIZES
 def test_a_plan_names_those_that_follow(nodes: int) -> None:
     play = begun(related(nodes, together=(DB,)))
-    assert plan(play, 1, Order(Verb.MOVE, "node2", WEB)).refused == "cannot-move"
-    moved = plan(play, 1, Order(Verb.MOVE, "node2", DB))
+    assert plan(play, 1, Command(CommandVerb.MOVE, "node2", WEB)).refused == "cannot-move"
+    moved = plan(play, 1, Command(CommandVerb.MOVE, "node2", DB))
     assert [(line.subject, line.to) for line in moved.lines if line.kind == "move"] == [(DB, "node2"), (WEB, "node2")]
-    off = plan(play, 2, Order(Verb.IF_OFF, "node1"))
+    off = plan(play, 2, Command(CommandVerb.IF_OFF, "node1"))
     assert [(line.subject, line.to) for line in off.lines] == [(DB, "node2"), (WEB, "node2")]
     assert play.node(1).order("standby", "node1") == ""
     play.run(5)
@@ -61,8 +61,8 @@ def test_a_plan_names_those_that_follow(nodes: int) -> None:
 @SIZES
 def test_a_plan_sends_no_group_to_the_node_that_is_left(nodes: int) -> None:
     play = begun(related(nodes, apart=(DB,)))
-    for verb in (Verb.STANDBY, Verb.IF_OFF):
-        moved = {line.subject: line.to for line in plan(play, 2, Order(verb, "node1")).lines if line.kind == "move"}
+    for verb in (CommandVerb.STANDBY, CommandVerb.IF_OFF):
+        moved = {line.subject: line.to for line in plan(play, 2, Command(verb, "node1")).lines if line.kind == "move"}
         assert moved == {DB: f"node{nodes}"}, verb
 
 

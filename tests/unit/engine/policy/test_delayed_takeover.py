@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 
 from hbcore.daemon.api.status import Extra, snapshot
-from hbcore.model.config import BY_ORDER, SECOND
+from hbcore.model.config import MANUAL_TAKEOVER, SECOND
 from hbcore.sim.majority_scenario import cluster, waiting
 from tests.support.engine.majority import Play
 from tests.support.engine.two_nodes import Duo, config
 
 
-def pair(takeover_ns: int = BY_ORDER) -> Duo:
+def pair(takeover_ns: int = MANUAL_TAKEOVER) -> Duo:
     """node1 runs the group."""
     duo = Duo(waiting(config(), takeover_ns))
     for number in (0, 1):
@@ -40,7 +40,7 @@ def test_of_a_pair_the_group_waits_for_an_order() -> None:
 @pytest.mark.parametrize(
     ("takeover_ns", "code", "text"),
     [
-        (BY_ORDER, "why-takeover-waits", "only by your order: `hbctl group start web`"),
+        (MANUAL_TAKEOVER, "why-takeover-waits", "only by your order: `hbctl group start web`"),
         (300 * SECOND, "why-takeover-later", "or now with `hbctl group start web`"),
     ],
 )
@@ -61,7 +61,7 @@ def test_its_owner_starts_it_when_it_is_back() -> None:
     duo.boot(0)
     duo.until(lambda: duo.where() == (0,), seconds=10)
     duo.run(1)
-    assert duo.boxes[1].engine is not None and not duo.boxes[1].engine.world.book.value("reserved", "web")
+    assert duo.boxes[1].engine is not None and not duo.boxes[1].engine.state.overrides.value("reserved", "web")
 
 
 @pytest.mark.system
@@ -116,7 +116,7 @@ def test_where_a_majority_decides_all_nodes_wait_and_any_takes_the_order() -> No
     assert play.node(2).order("standby", "node2") == ""
     play.run(1)
     assert play.owners() == ["node3"], "a planned move does not wait, although the first owner is still lost"
-    assert all(machine.engine.world.book.clock < 10 for machine in play.world.machines if machine.engine)
+    assert all(machine.engine.state.overrides.max_version < 10 for machine in play.world.machines if machine.engine)
 
 
 def test_where_a_majority_decides_the_owner_gets_it_back() -> None:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from hbcore.engine.policy import fencing
-from hbcore.model.commands import Order, Verb
-from hbcore.model.events import Actor, Asked, Fenced
+from hbcore.model.commands import Command, CommandVerb
+from hbcore.model.events import Actor, CommandReceived, FenceFinished
 from hbcore.sim.majority_scenario import cluster, fenceable, watched
 from hbcore.sim.membership_scenario import among
 from tests.support.engine.majority import Play
@@ -47,11 +47,11 @@ def test_a_proof_counts_for_the_life_that_was_heard() -> None:
     play.run(1)
     engine = play.node(2).engine
     assert engine is not None
-    peer = engine.world.peers["node1"]
-    fencing.ended(engine.world, Fenced("node1", peer.incarnation - 1), play.node(2).now)
-    assert not engine.world.is_off(peer)
-    fencing.ended(engine.world, Fenced("node1", peer.incarnation), play.node(2).now)
-    assert engine.world.is_off(peer)
+    peer = engine.state.peers["node1"]
+    fencing.on_fence_result(engine.state, FenceFinished("node1", peer.incarnation - 1), play.node(2).now)
+    assert not engine.state.is_confirmed_off(peer)
+    fencing.on_fence_result(engine.state, FenceFinished("node1", peer.incarnation), play.node(2).now)
+    assert engine.state.is_confirmed_off(peer)
 
 
 def test_two_nodes_do_not_switch_each_other_off() -> None:
@@ -72,11 +72,11 @@ def test_after_a_failure_it_is_tried_again() -> None:
     play.run(0.6)
     engine, now = play.node(2).engine, play.node(2).now
     assert engine is not None
-    fencing.ended(engine.world, Fenced("node1", 1, "no route"), now)
-    assert engine.world.peers["node1"].shot.error == "no route"
-    assert list(fencing.orders(engine.world, now)) == []
-    engine.world.peers["node1"].shot.next_ns = now
-    assert [one.node for one in fencing.orders(engine.world, now)] == ["node1"]
+    fencing.on_fence_result(engine.state, FenceFinished("node1", 1, "no route"), now)
+    assert engine.state.peers["node1"].fence_attempt.error == "no route"
+    assert list(fencing.request_due_fences(engine.state, now)) == []
+    engine.state.peers["node1"].fence_attempt.retry_ns = now
+    assert [one.node for one in fencing.request_due_fences(engine.state, now)] == ["node1"]
 
 
 def test_without_devices_the_watchdog_ends_what_runs_without_a_majority() -> None:
@@ -115,11 +115,11 @@ def test_a_person_has_a_node_that_answers_switched_off(nodes: int) -> None:
     play = Play(whole if nodes == 3 else among(whole, ("node1", "node2")))
     engine, now = play.node(2).engine, play.node(2).now
     assert engine is not None
-    plan = engine.plan(now, Order(Verb.FENCE, "node1", device=True))
+    plan = engine.plan(now, Command(CommandVerb.FENCE, "node1", device=True))
     assert [(line.kind, line.to) for line in plan.lines] == [("mode", ""), ("move", "node2")]
     daemon = play.node(2).daemon
     assert daemon is not None
-    daemon.tell(Asked(1, plan, Actor()))
+    daemon.tell(CommandReceived(1, plan, Actor()))
     play.run(4)
     assert (play.owners(DATABASE), fenced(play)) == (["node2"], 1)
 
@@ -128,7 +128,7 @@ def test_who_has_no_device_is_not_switched_off() -> None:
     play = Play(cluster(3))
     engine = play.node(2).engine
     assert engine is not None
-    plan = engine.plan(play.node(2).now, Order(Verb.FENCE, "node1", device=True))
+    plan = engine.plan(play.node(2).now, Command(CommandVerb.FENCE, "node1", device=True))
     assert plan.refused == "fence-no-device"
 
 

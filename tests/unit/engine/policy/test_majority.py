@@ -9,11 +9,11 @@ from msgspec.structs import replace
 
 from hbcore.engine.pulse.core import PulseCore
 from hbcore.engine.pulse.elections import Elections
-from hbcore.engine.pulse.peer_session import Correspondent
-from hbcore.model.commands import Order, Verb
-from hbcore.model.config import MS, RELATIONS, SECOND, ClusterConfig, Guard, Resource
-from hbcore.model.effects import Say, Stored
-from hbcore.model.heartbeat import GroupReport, NodeReport, Stand, State
+from hbcore.engine.pulse.peer_session import PeerSession
+from hbcore.model.commands import Command, CommandVerb
+from hbcore.model.config import MS, RELATIONS, SECOND, ClusterConfig, GuardMode, Resource
+from hbcore.model.effects import PublishReport, StoredState
+from hbcore.model.heartbeat import GroupReport, GroupRunState, NodeReport, OwnershipState
 from hbcore.sim.cluster.daemon import Agent
 from hbcore.sim.cluster.machine import Machine
 from hbcore.sim.majority_scenario import cluster, controlled, fenceable, related, waiting, watched
@@ -119,7 +119,7 @@ def test_one_that_is_cut_off_runs_the_group_where_no_other_can() -> None:
 
 def test_an_address_that_no_kernel_silences_expires_before_it_is_taken_over() -> None:
     config = cluster(3)
-    play = Play(replace(config, groups=tuple(replace(group, guard=Guard.OFF) for group in config.groups)))
+    play = Play(replace(config, groups=tuple(replace(group, guard=GuardMode.OFF) for group in config.groups)))
     play.node(1).freeze()
     play.run(5)
     assert play.votes()[1:] == ["node1"] * 2
@@ -135,7 +135,7 @@ def test_pulse_sleeps_while_its_daemon_hangs_and_the_others_are_lost() -> None:
     node.hang()
     assert node.pulse is not None
     heart = node.pulse.heart
-    while heart.daemon.vouches(node.now):
+    while heart.daemon.is_presumed_alive(node.now):
         play.run(0.05)
     play.node(1).power_off()
     play.node(2).power_off()
@@ -252,10 +252,10 @@ def running(play: Play, service: tuple[str, str] = DB) -> list[str]:
     return [machine.name for machine in play.world.machines if service in machine.kernel.services]
 
 
-def state(play: Play, node: int) -> State:
+def state(play: Play, node: int) -> GroupRunState:
     engine = play.node(node).engine
     assert engine is not None
-    return engine.world.groups["mysqld0"].sequence.state
+    return engine.state.groups["mysqld0"].lifecycle.run_state
 
 
 def run_exclusively(play: Play, seconds: float) -> None:
@@ -270,7 +270,7 @@ def cold_start(config: ClusterConfig) -> Play:
     play = Play(config)
     for machine in play.world.machines:
         machine.power_off()
-        machine.kernel.stored = Stored()
+        machine.kernel.stored = StoredState()
     return play
 
 
@@ -298,7 +298,7 @@ def test_witness_leaves_its_own_service_alone() -> None:
 def test_owner_reconfigured_as_witness_stops_the_group_first() -> None:
     play = Play(database())
     (group,) = play.world.config.groups
-    config = replace(play.world.config, witness=("node1",), groups=(replace(group, prefer=("node2", "node3")),))
+    config = replace(play.world.config, witnesses=("node1",), groups=(replace(group, prefer=("node2", "node3")),))
     for machine in play.world.machines:
         machine.end_ours()
         machine.config = config
@@ -382,7 +382,7 @@ def test_owner_that_lost_its_state_keeps_the_group() -> None:
     play.run(1)
     play.judge.gaps.clear()
     play.node(2).end_ours()
-    play.node(2).kernel.stored = Stored()
+    play.node(2).kernel.stored = StoredState()
     play.node(2).start_ours()
     play.run(4)
     assert (running(play), play.votes("mysqld0"), play.judge.gaps) == (["node2"], ["node2"] * 3, [])
@@ -398,7 +398,7 @@ def test_restarted_owner_obeys_a_stop_command(kill: Callable[[Machine], None], p
     play.run(2)
     engine = play.node(1).engine
     assert engine is not None
-    assert (running(play), engine.world.groups["mysqld0"].owner) == (["node1"], True)
+    assert (running(play), engine.state.groups["mysqld0"].is_owner) == (["node1"], True)
     assert play.node(1).order("group-stop", "", "mysqld0") == ""
     play.run(0.5)
     assert running(play) == []
@@ -443,7 +443,7 @@ def test_found_resource_does_not_override_an_inconclusive_probe(watchdog: bool) 
     run_exclusively(play, 1)
     boot(play, 1)
     run_exclusively(play, 3)
-    assert state(play, 1) is not State.STARTED
+    assert state(play, 1) is not GroupRunState.STARTED
 
 
 def test_hot_restart_does_not_override_an_inconclusive_probe() -> None:
@@ -528,7 +528,7 @@ def test_what_if_counts_only_nodes_that_can_vote_for_the_group() -> None:
     play = Play(cluster(3), lambda play: play.node(3).agents.update({("httpd0", "httpd"): Agent(fails=STATUS)}))
     engine = play.node(2).engine
     assert engine is not None
-    assert [line.kind for line in engine.plan(play.node(2).now, Order(Verb.IF_OFF, "node1")).lines] == ["stop"]
+    assert [line.kind for line in engine.plan(play.node(2).now, Command(CommandVerb.IF_OFF, "node1")).lines] == ["stop"]
 
 
 @pytest.mark.parametrize("witnesses", [0, 1])
@@ -539,7 +539,7 @@ def test_edited_group_uses_its_new_definition_after_a_stop(witnesses: int) -> No
     for machine in play.world.machines:
         if machine is owner:  # as the daemon does before a hot restart
             stored = owner.kernel.stored
-            owner.kernel.stored = replace(stored, groups=(replace(stored.groups[0], used=old),))
+            owner.kernel.stored = replace(stored, groups=(replace(stored.groups[0], active_definition=old),))
         assert machine.succeed(database(witnesses=witnesses, services=("proxy",))) == ""
         play.run(0.5)
     assert (running(play), play.judge.gaps) == (["node1"], [])
@@ -554,33 +554,35 @@ def test_edited_group_uses_its_new_definition_after_a_stop(witnesses: int) -> No
 WEB = 7
 
 
-def _voter(vote: int, echo_ns: int) -> Correspondent:
-    voter = Correspondent(cluster(3).timing)
-    voter.votes, voter.voted_ns = {WEB: vote}, echo_ns
+def _voter(vote: int, echo_ns: int) -> PeerSession:
+    voter = PeerSession(cluster(3).timing)
+    voter.votes, voter.votes_echo_ns = {WEB: vote}, echo_ns
     return voter
 
 
 def _claims(elections: Elections, claims: bool, sent_ns: int) -> None:
-    elections.say(NodeReport(groups=(GroupReport(WEB, Stand.CLAIMS, 0, vote=1 if claims else 0),)), sent_ns)
+    elections.update_claims(
+        NodeReport(groups=(GroupReport(WEB, OwnershipState.CLAIMS, 0, vote=1 if claims else 0),)), sent_ns
+    )
 
 
 def test_a_vote_counts_from_when_i_sent_what_it_echoes() -> None:
     elections = Elections(0, 5)
     _claims(elections, True, 100)
     voters = [_voter(1, 500), _voter(1, 300), _voter(1, 400), _voter(2, 600)]
-    assert elections.voted_ns(WEB, voters) == 400, "three of five, I included"
-    assert elections.voted_ns(WEB, voters[:1]) == 0
+    assert elections.majority_confirmed_ns(WEB, voters) == 400, "three of five, I included"
+    assert elections.majority_confirmed_ns(WEB, voters[:1]) == 0
 
 
 def test_a_vote_for_an_earlier_claim_does_not_count() -> None:
     """The voter may have let go since, and voted for another one: it heard that I gave up."""
     elections = Elections(0, 3)
     _claims(elections, True, 100)
-    assert elections.voted_ns(WEB, [_voter(1, 150), _voter(0, 150)]) == 150
+    assert elections.majority_confirmed_ns(WEB, [_voter(1, 150), _voter(0, 150)]) == 150
     _claims(elections, False, 200)
     _claims(elections, True, 300)
-    assert elections.voted_ns(WEB, [_voter(1, 150), _voter(0, 150)]) == 0
-    assert elections.voted_ns(WEB, [_voter(1, 301), _voter(0, 150)]) == 301
+    assert elections.majority_confirmed_ns(WEB, [_voter(1, 150), _voter(0, 150)]) == 0
+    assert elections.majority_confirmed_ns(WEB, [_voter(1, 301), _voter(0, 150)]) == 301
 
 
 def test_a_claim_after_a_restart_is_younger_than_what_the_former_pulse_sent() -> None:
@@ -588,29 +590,36 @@ def test_a_claim_after_a_restart_is_younger_than_what_the_former_pulse_sent() ->
     play = Play(cluster(3))
     former = play.node(1).pulse
     assert former is not None
-    state = former.heart.export()
+    state = former.heart.export_state()
     config = play.world.config
     successor = PulseCore(
-        me=0, cluster=config.cluster_id, incarnation=0, generation=0, nonce=9, timing=config.timing, pings=(),
-        now_ns=play.node(1).now, nodes=3,
-    )  # fmt: skip
-    successor.adopt(state, play.node(1).now)
-    claims = NodeReport(groups=(GroupReport(WEB, Stand.CLAIMS, 0, vote=1),))
-    successor.obey(play.node(1).now, Say(claims))
-    assert successor._elections.claims[WEB].since_ns > max(state.sent.values())
+        node_index=0,
+        cluster=config.cluster_id,
+        incarnation=0,
+        generation=0,
+        nonce=9,
+        timing=config.timing,
+        ping_targets=(),
+        now_ns=play.node(1).now,
+        node_count=3,
+    )
+    successor.restore_state(state, play.node(1).now)
+    claims = NodeReport(groups=(GroupReport(WEB, OwnershipState.CLAIMS, 0, vote=1),))
+    successor.handle_daemon_message(play.node(1).now, PublishReport(claims))
+    assert successor._elections.claims[WEB].since_ns > max(state.send_times.values())
 
 
 def test_a_majority_is_told_once_and_again_after_a_lapse_or_to_another_daemon() -> None:
     elections, lease_ns = Elections(0, 3), 300 * MS
     _claims(elections, True, 0)
     voters = [_voter(1, SECOND)]
-    assert elections.won(SECOND + 1, lease_ns, voters, {}) == [WEB]
-    assert elections.won(SECOND + 2, lease_ns, voters, {}) == []
-    assert elections.won(SECOND + 4, lease_ns, voters, {WEB: SECOND + 3}) == [WEB]
-    elections.tell_again()
-    assert elections.won(SECOND + 5, lease_ns, voters, {}) == [WEB]
-    elections.tell_again()
-    assert elections.won(SECOND + lease_ns, lease_ns, voters, {}) == [], "the votes are too old"
+    assert elections.take_new_wins(SECOND + 1, lease_ns, voters, {}) == [WEB]
+    assert elections.take_new_wins(SECOND + 2, lease_ns, voters, {}) == []
+    assert elections.take_new_wins(SECOND + 4, lease_ns, voters, {WEB: SECOND + 3}) == [WEB]
+    elections.reset_reported()
+    assert elections.take_new_wins(SECOND + 5, lease_ns, voters, {}) == [WEB]
+    elections.reset_reported()
+    assert elections.take_new_wins(SECOND + lease_ns, lease_ns, voters, {}) == [], "the votes are too old"
 
 
 def test_a_group_that_stays_away_and_one_that_goes_home() -> None:

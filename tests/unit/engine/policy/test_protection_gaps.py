@@ -7,20 +7,20 @@ from collections.abc import Callable
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine.groups.lifecycle import Phase
-from hbcore.engine.membership.peer import LATE_WINDOW_NS, Path
-from hbcore.engine.policy.protection_gaps import Hole, holes, level
-from hbcore.engine.policy.two_node import why_not
-from hbcore.model.config import MS, SECOND, Guard, Timing, Weight
-from hbcore.model.events import Carrier
-from hbcore.model.timing import STANDARD, lease_of, real_time
+from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.membership.peer import LATE_WINDOW_NS, PeerLink
+from hbcore.engine.policy.protection_gaps import ProtectionGap, find_protection_gaps, protection_level
+from hbcore.engine.policy.two_node import explain_not_running
+from hbcore.model.config import MS, SECOND, GuardMode, Timing, Weight
+from hbcore.model.events import CarrierChanged
+from hbcore.model.timing import STANDARD, compute_lease_timing, needs_realtime
 from tests.support.engine.two_nodes import PING, Duo, config, group, up
 
 
-def said(duo: Duo, number: int, bits: int = 160) -> list[Hole]:
+def said(duo: Duo, number: int, bits: int = 160) -> list[ProtectionGap]:
     engine = duo.boxes[number].engine
     assert engine is not None
-    return holes(engine.world, group(duo, number), bits, duo.world.machines[number].now)
+    return find_protection_gaps(engine.state, group(duo, number), bits, duo.world.machines[number].now)
 
 
 def guarded(duo: Duo) -> Duo:
@@ -29,18 +29,18 @@ def guarded(duo: Duo) -> Duo:
     return duo
 
 
-def with_guard(guard: Guard) -> Duo:
+def with_guard(guard: GuardMode) -> Duo:
     (web,) = config().groups
     return guarded(Duo(replace(config(), groups=(replace(web, guard=guard),))))
 
 
 CONTROL = (("control", PING),)
-CASES: dict[str, tuple[Callable[[], Duo], int, list[Hole], str]] = {
+CASES: dict[str, tuple[Callable[[], Duo], int, list[ProtectionGap], str]] = {
     "light": (lambda: guarded(Duo()), 160, [("H2", CONTROL), ("H5", ())], "classic"),
     "a short key": (lambda: guarded(Duo()), 127, [("H2", CONTROL), ("H5", ()), ("H7", (("bits", "127"),))], "classic"),
     "a key just long enough": (lambda: guarded(Duo()), 128, [("H2", CONTROL), ("H5", ())], "classic"),
     "guard: off": (
-        lambda: with_guard(Guard.OFF),
+        lambda: with_guard(GuardMode.OFF),
         160,
         [("H2", CONTROL), ("H5", ()), ("H6", (("error", "guard: off"), ("seconds", "5")))],
         "classic",
@@ -77,15 +77,15 @@ def test_each_hole_that_applies_is_said_and_no_other(case: str) -> None:
     for number in (0, 1):
         found = said(duo, number, bits)
         assert found == expected
-        assert level(found, group(duo, number)) == weakest
+        assert protection_level(found, group(duo, number)) == weakest
 
 
 def test_a_kernel_that_cannot_guard_is_named_with_its_reason() -> None:
     duo = up()
     (code, args), *_ = [hole for hole in said(duo, 0) if hole[0] == "H6"]
     engine = duo.boxes[0].engine
-    assert engine is not None and engine.world.pulse.guard
-    assert (code, dict(args)) == ("H6", {"error": engine.world.pulse.guard, "seconds": "5"})
+    assert engine is not None and engine.state.pulse.guard_error
+    assert (code, dict(args)) == ("H6", {"error": engine.state.pulse.guard_error, "seconds": "5"})
 
 
 def test_who_never_answers_for_its_address_cannot_veto() -> None:
@@ -97,9 +97,9 @@ def test_who_never_answers_for_its_address_cannot_veto() -> None:
     assert ("blind", (("peer", "node1"),)) in said(duo, 1)
     assert "blind" not in dict(said(duo, 0)), "its owner asks nobody"
     found = [hole for hole in said(duo, 1) if hole[0] != "H2"]
-    assert level(found, group(duo, 1)) == "classic"
-    assert level([*found, ("H3", ())], group(duo, 1)) == "none"
-    probing = group(duo, 1).probing
+    assert protection_level(found, group(duo, 1)) == "classic"
+    assert protection_level([*found, ("H3", ())], group(duo, 1)) == "none"
+    probing = group(duo, 1).address_probe
     assert probing.expected_rounds > 1
     probing.expected_rounds = 1
     assert "blind" not in dict(said(duo, 1)), "one round may be lost"
@@ -130,31 +130,31 @@ def test_a_link_is_up_late_one_way_or_down(heard: int, two_way: int, state: str)
     """By the ms since its last beat, and since the last that said we are heard; L is 300 ms."""
     timing = Timing(100 * MS, 250 * MS, 500 * MS, 1000 * MS, 500 * MS)
     now = 100 * SECOND
-    path = Path("eth0", "mcast", heard_ns=now - heard * MS, two_way_ns=now - two_way * MS)
-    assert path.state(now, timing, lease_of(timing)) == state
+    path = PeerLink("eth0", "mcast", heard_ns=now - heard * MS, two_way_ns=now - two_way * MS)
+    assert path.state(now, timing, compute_lease_timing(timing)) == state
 
 
 def test_a_link_that_was_never_heard_is_down_and_late_beats_are_counted_for_five_minutes() -> None:
-    path = Path("eth0", "mcast")
-    assert path.state(100 * MS, Timing(), lease_of(Timing())) == "down"
+    path = PeerLink("eth0", "mcast")
+    assert path.state(100 * MS, Timing(), compute_lease_timing(Timing())) == "down"
     now = 1000 * SECOND
-    path.late.extend([now - LATE_WINDOW_NS, now - LATE_WINDOW_NS + 1, now])
-    assert path.late_in_window(now) == 2
+    path.late_times_ns.extend([now - LATE_WINDOW_NS, now - LATE_WINDOW_NS + 1, now])
+    assert path.count_recent_late(now) == 2
 
 
 def test_a_carrier_is_told_once_each_way() -> None:
     duo = up()
     for is_up in (False, True):
-        duo.step(0, Carrier("eth0", is_up))
+        duo.step(0, CarrierChanged("eth0", is_up))
         duo.run(0.2)
     told = [(n.code, n.severity, n.about) for n in duo.boxes[0].notes if n.code.startswith("carrier")]
     assert told == [("carrier-down", "warning", "eth0"), ("carrier-up", "info", "eth0")]
 
 
 def test_real_time_scheduling_is_asked_for_by_a_short_ticket_or_a_short_slack() -> None:
-    assert not real_time(STANDARD)
-    assert real_time(replace(STANDARD, ticket_ns=STANDARD.ticket_ns - 1))
-    assert real_time(replace(STANDARD, slack_ns=STANDARD.slack_ns - 1))
+    assert not needs_realtime(STANDARD)
+    assert needs_realtime(replace(STANDARD, token_ns=STANDARD.token_ns - 1))
+    assert needs_realtime(replace(STANDARD, slack_ns=STANDARD.slack_ns - 1))
 
 
 # -- why not here ------------------------------------------------------------------------------------------------------
@@ -163,7 +163,7 @@ def test_real_time_scheduling_is_asked_for_by_a_short_ticket_or_a_short_slack() 
 def why(duo: Duo, number: int = 1) -> str:
     engine = duo.boxes[number].engine
     assert engine is not None
-    return why_not(engine.world, group(duo, number), duo.world.machines[number].now)
+    return explain_not_running(engine.state, group(duo, number), duo.world.machines[number].now)
 
 
 def seen(duo: Duo, seconds: float, number: int = 1) -> list[str]:
@@ -171,7 +171,7 @@ def seen(duo: Duo, seconds: float, number: int = 1) -> list[str]:
     codes: list[str] = []
     for _ in range(round(seconds * 100)):
         duo.run(0.01)
-        if duo.boxes[number].engine is not None and group(duo, number).phase is not Phase.RUNNING:
+        if duo.boxes[number].engine is not None and group(duo, number).phase is not GroupPhase.RUNNING:
             code = why(duo, number)
             codes += [code] * (codes[-1:] != [code])
     return codes

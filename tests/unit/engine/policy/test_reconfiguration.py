@@ -7,9 +7,9 @@ from collections.abc import Sequence
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine.policy.reconfiguration import refusal
+from hbcore.engine.policy.reconfiguration import check_membership_change
 from hbcore.engine.pulse.leases import Lease
-from hbcore.engine.pulse.renumbering import ECHO_ONLY, translated
+from hbcore.engine.pulse.renumbering import ECHO_ONLY, renumber_state
 from hbcore.model.config import MS, ClusterConfig, Voters
 from hbcore.sim.majority_scenario import cluster
 from hbcore.sim.membership_scenario import among
@@ -29,7 +29,7 @@ class Changing(Play):
             machine.kernel = type(machine.kernel)()
             machine.config = config
         self.start(*config.nodes)
-        self.run(seconds if config.quorate else 13)
+        self.run(seconds if config.uses_majority else 13)
         self.judge.gaps.clear()
 
     def start(self, *nodes: str) -> None:
@@ -69,7 +69,7 @@ def test_three_become_two_and_those_go_by_what_the_network_tells_again() -> None
     assert play.change(among(WHOLE, ALL[:2], majority=True), ALL[:2]) == ["", ""]
     assert play.change(among(WHOLE, ALL[:2]), ALL[:2]) == ["", ""]
     assert (play.owners("httpd0"), play.judge.gaps) == (["node1"], [])
-    assert play.node(1).engine.world.groups["httpd0"].row.startswith("O")  # type: ignore[union-attr]
+    assert play.node(1).engine.state.groups["httpd0"].decision.startswith("O")  # type: ignore[union-attr]
 
 
 def test_while_both_have_to_agree_none_goes_on_alone() -> None:
@@ -105,7 +105,10 @@ OLD = among(WHOLE, ALL[:3])
 def test_which_lists_may_follow(config: ClusterConfig, code: str, what: str) -> None:
     engine = Changing(OLD).node(1).engine
     assert engine is not None
-    assert refusal(engine.world, config.voters, config.digest(), engine.world.pulse.listened_ns) == (code, what)
+    assert check_membership_change(engine.state, config.voters, config.digest(), engine.state.pulse.drained_ns) == (
+        code,
+        what,
+    )
 
 
 def test_a_list_is_in_use_for_a_deadtime_before_the_next_one() -> None:
@@ -117,30 +120,30 @@ def test_a_list_is_in_use_for_a_deadtime_before_the_next_one() -> None:
 def test_what_a_pulse_knows_in_the_words_of_another_list() -> None:
     pulse = Changing(OLD).node(2).pulse
     assert pulse is not None
-    state = pulse.heart.export()
+    state = pulse.heart.export_state()
     former, now = OLD.voters, Voters(("a-new-one", "node1", "node2", "node3"), True)
-    assert translated(state, "node2", former, former) is state
-    made = translated(state, "node2", former, now)
+    assert renumber_state(state, "node2", former, former) is state
+    made = renumber_state(state, "node2", former, now)
     assert state.report is not None and made.report is not None
-    assert sorted(state.others) == [0, 2] and sorted(made.others) == [1, 3]
+    assert sorted(state.peers) == [0, 2] and sorted(made.peers) == [1, 3]
     assert [group.vote + 1 for group in state.report.groups] == [group.vote for group in made.report.groups]
-    assert made.others[1].heard_ns == state.others[0].heard_ns
+    assert made.peers[1].last_heard_ns == state.peers[0].last_heard_ns
     assert made.claims == state.claims
-    back = translated(made, "node2", now, Voters(("node2", "node3"), True))
+    back = renumber_state(made, "node2", now, Voters(("node2", "node3"), True))
     assert back.report is not None and back.report.groups[0].vote == 0, "node1 is not in that list"
 
 
 def test_a_lease_is_no_longer_and_is_renewed_by_what_both_rules_count() -> None:
     pulse = Changing(among(WHOLE, ALL[:2])).node(1).pulse
     assert pulse is not None
-    state = pulse.heart.export()
+    state = pulse.heart.export_state()
     pair = Voters(ALL[:2], False)
-    agreeing = replace(pair, quorate=True)
-    strict = translated(state, "node1", pair, agreeing).leases["httpd0"]
-    assert (strict.until_ns, strict.held.voted) == (state.leases["httpd0"].until_ns, True)
-    back = translated(translated(state, "node1", pair, agreeing), "node1", agreeing, pair)
+    agreeing = replace(pair, uses_majority=True)
+    strict = renumber_state(state, "node1", pair, agreeing).leases["httpd0"]
+    assert (strict.until_ns, strict.spec.needs_majority) == (state.leases["httpd0"].until_ns, True)
+    back = renumber_state(renumber_state(state, "node1", pair, agreeing), "node1", agreeing, pair)
     assert isinstance(back.leases["httpd0"], Lease)
-    assert (back.leases["httpd0"].held.voted, back.leases["httpd0"].held.control) == (False, ECHO_ONLY)
+    assert (back.leases["httpd0"].spec.needs_majority, back.leases["httpd0"].spec.ping_target) == (False, ECHO_ONLY)
     assert strict.until_ns > 300 * MS
 
 
@@ -148,10 +151,16 @@ def test_nodes_that_do_not_agree_who_has_a_database_keep_their_list() -> None:
     """A vote for it lasts for ever, and the next majority has to know it."""
     heavy = cluster(3, 1, heavy=1)
     play = Play(heavy)
-    world = play.node(1).engine.world  # type: ignore[union-attr]
+    state = play.node(1).engine.state  # type: ignore[union-attr]
     four = replace(heavy, nodes=(*heavy.nodes, "node4"))
-    assert refusal(world, four.voters, four.digest(), world.pulse.listened_ns) == ("", "")
-    world.groups["mysqld0"].ballot.vote = "node2"
-    assert refusal(world, four.voters, four.digest(), world.pulse.listened_ns) == ("successor-votes", "mysqld0")
-    world.files.digest += 1
-    assert refusal(world, four.voters, four.digest(), world.pulse.listened_ns) == ("successor-differs", "node2")
+    assert check_membership_change(state, four.voters, four.digest(), state.pulse.drained_ns) == ("", "")
+    state.groups["mysqld0"].ballot.vote = "node2"
+    assert check_membership_change(state, four.voters, four.digest(), state.pulse.drained_ns) == (
+        "successor-votes",
+        "mysqld0",
+    )
+    state.config_sync.digest += 1
+    assert check_membership_change(state, four.voters, four.digest(), state.pulse.drained_ns) == (
+        "successor-differs",
+        "node2",
+    )

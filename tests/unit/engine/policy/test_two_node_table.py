@@ -7,99 +7,130 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from hbcore.engine.policy.two_node_table import OTHER, OWNER, Act, Inputs, Peer, Vip, decide
-from hbcore.model.heartbeat import Verdict
+from hbcore.engine.policy.two_node_table import (
+    NON_OWNER_ROWS,
+    OWNER_ROWS,
+    DecisionInputs,
+    PeerState,
+    TableAction,
+    VipStatus,
+    select_row,
+)
+from hbcore.model.heartbeat import Connectivity
 
-CALM = Inputs(peer=Peer.TWO_WAY, control=Verdict.OK, vip=Vip.FREE, machine=False, light=True, control_steady=True)
-ALONE = replace(CALM, peer=Peer.LOST)
-HALF = replace(CALM, peer=Peer.ONE_WAY, one_way_steady=True)
+CALM = DecisionInputs(
+    peer=PeerState.TWO_WAY,
+    connectivity=Connectivity.OK,
+    vip=VipStatus.FREE,
+    peer_host_alive=False,
+    light=True,
+    connectivity_stable=True,
+)
+ALONE = replace(CALM, peer=PeerState.LOST)
+HALF = replace(CALM, peer=PeerState.ONE_WAY, one_way_for_deadtime=True)
 
 OWNER_CASES = [
-    ("O1", Act.KEEP, CALM),
-    ("O1", Act.KEEP, replace(CALM, control=Verdict.NO)),
-    ("O1", Act.KEEP, replace(CALM, peer_holds=True)),
-    ("O2", Act.YIELD, replace(CALM, peer_holds=True, peer_outranks=True)),
-    ("O2", Act.YIELD, replace(HALF, peer_holds=True, peer_outranks=True)),
-    ("O3", Act.HAND_OVER, replace(CALM, control=Verdict.NO, peer_control_beats=2, peer_ready=True)),
-    ("O1", Act.KEEP, replace(CALM, control=Verdict.NO, peer_control_beats=1, peer_ready=True)),
-    ("O1", Act.KEEP, replace(CALM, control=Verdict.NO, peer_control_beats=2)),
-    ("O4", Act.KEEP, ALONE),
-    ("O4", Act.KEEP, replace(HALF, control=Verdict.NO, base_answers=True)),
-    ("O4", Act.KEEP, replace(ALONE, control=Verdict.NONE)),
-    ("O5", Act.RELEASE, replace(HALF, peer_claims=True)),
-    ("O5", Act.RELEASE, replace(HALF, peer_claims=True, claim_knows=True, one_way_steady=False)),
-    ("O4", Act.KEEP, replace(HALF, peer_claims=True, one_way_steady=False)),
-    ("O6", Act.AWAIT_LAPSE, replace(ALONE, control=Verdict.NO)),
-    ("O6", Act.AWAIT_LAPSE, replace(HALF, control=Verdict.NO)),
-    ("O6", Act.AWAIT_LAPSE, replace(ALONE, control=Verdict.SUSPENDED)),
-    ("O7", Act.KEEP_ALARMED, replace(ALONE, control=Verdict.NO, settled=True, neighbour=True)),
-    ("O7", Act.ISOLATED, replace(ALONE, control=Verdict.NO, settled=True)),
-    ("O7", Act.ISOLATED, replace(ALONE, peer=Peer.BYE, control=Verdict.NO)),
-    ("O8", Act.KEEP, replace(ALONE, control=Verdict.SUSPENDED, neighbour=True)),
+    ("O1", TableAction.KEEP, CALM),
+    ("O1", TableAction.KEEP, replace(CALM, connectivity=Connectivity.FAILED)),
+    ("O1", TableAction.KEEP, replace(CALM, peer_holds=True)),
+    ("O2", TableAction.YIELD, replace(CALM, peer_holds=True, peer_outranks=True)),
+    ("O2", TableAction.YIELD, replace(HALF, peer_holds=True, peer_outranks=True)),
+    (
+        "O3",
+        TableAction.HAND_OVER,
+        replace(CALM, connectivity=Connectivity.FAILED, peer_only_ping_replies=2, peer_ready=True),
+    ),
+    (
+        "O1",
+        TableAction.KEEP,
+        replace(CALM, connectivity=Connectivity.FAILED, peer_only_ping_replies=1, peer_ready=True),
+    ),
+    ("O1", TableAction.KEEP, replace(CALM, connectivity=Connectivity.FAILED, peer_only_ping_replies=2)),
+    ("O4", TableAction.KEEP, ALONE),
+    ("O4", TableAction.KEEP, replace(HALF, connectivity=Connectivity.FAILED, peer_host_reachable=True)),
+    ("O4", TableAction.KEEP, replace(ALONE, connectivity=Connectivity.NONE)),
+    ("O5", TableAction.RELEASE, replace(HALF, peer_claims=True)),
+    ("O5", TableAction.RELEASE, replace(HALF, peer_claims=True, peer_knows_epoch=True, one_way_for_deadtime=False)),
+    ("O4", TableAction.KEEP, replace(HALF, peer_claims=True, one_way_for_deadtime=False)),
+    ("O6", TableAction.AWAIT_LEASE_EXPIRY, replace(ALONE, connectivity=Connectivity.FAILED)),
+    ("O6", TableAction.AWAIT_LEASE_EXPIRY, replace(HALF, connectivity=Connectivity.FAILED)),
+    ("O6", TableAction.AWAIT_LEASE_EXPIRY, replace(ALONE, connectivity=Connectivity.SUSPENDED)),
+    (
+        "O7",
+        TableAction.KEEP_WITH_ALARM,
+        replace(ALONE, connectivity=Connectivity.FAILED, peer_loss_settled=True, neighbour_reachable=True),
+    ),
+    ("O7", TableAction.ISOLATED, replace(ALONE, connectivity=Connectivity.FAILED, peer_loss_settled=True)),
+    ("O7", TableAction.ISOLATED, replace(ALONE, peer=PeerState.LEFT, connectivity=Connectivity.FAILED)),
+    ("O8", TableAction.KEEP, replace(ALONE, connectivity=Connectivity.SUSPENDED, neighbour_reachable=True)),
 ]
 
 OTHER_CASES = [
-    ("S1", Act.WAIT, CALM),
-    ("S1", Act.START, replace(CALM, right=True)),
-    ("S2", Act.START, replace(CALM, released=True)),
-    ("S2", Act.START, replace(ALONE, peer=Peer.BYE, released=True)),
-    ("S3", Act.CLAIM, HALF),
-    ("S3", Act.WAIT, replace(HALF, peer_holds=True)),
-    ("S3", Act.WAIT, replace(HALF, peer_claims=True)),
-    ("S3", Act.WAIT, replace(HALF, one_way_steady=False)),
-    ("S3", Act.WAIT, replace(HALF, vip=Vip.PEER)),
-    ("S3", Act.WAIT, replace(HALF, light=False, machine=True)),
-    ("S3", Act.WAIT, replace(HALF, peer=Peer.NEVER)),
-    ("S4", Act.WITHHOLD, replace(ALONE, control=Verdict.NO)),
-    ("S4", Act.WITHHOLD, replace(ALONE, control_steady=False)),
-    ("S5", Act.CLAIM, ALONE),
-    ("S5", Act.CLAIM, replace(ALONE, control=Verdict.SUSPENDED, control_steady=False, neighbour=True)),
-    ("S4", Act.WITHHOLD, replace(ALONE, control=Verdict.SUSPENDED)),
-    ("S5", Act.CLAIM, replace(ALONE, machine=True)),
-    ("S5", Act.CLAIM, replace(ALONE, light=False)),
-    ("S6", Act.VETO, replace(ALONE, vip=Vip.PEER)),
-    ("S6", Act.VETO, replace(ALONE, vip=Vip.PEER, control=Verdict.NO)),
-    ("S7", Act.BLOCK, replace(ALONE, light=False, machine=True)),
-    ("S7", Act.BLOCK, replace(ALONE, vip=Vip.NONE, machine=True)),
-    ("S8", Act.CLAIM, replace(ALONE, vip=Vip.NONE)),
-    ("S9", Act.CONFLICT, replace(ALONE, vip=Vip.FOREIGN)),
-    ("S0", Act.WAIT, replace(ALONE, vip=Vip.UNKNOWN)),
-    ("S0", Act.WAIT, replace(ALONE, machine=None)),
-    ("F1", Act.CLAIM, replace(ALONE, fenced=True, vip=Vip.UNKNOWN, control=Verdict.NO)),
-    ("F1", Act.CLAIM, replace(ALONE, fenced=True, vip=Vip.PEER, peer_known=False)),
-    ("S6", Act.VETO, replace(ALONE, fenced=True, vip=Vip.PEER)),
-    ("S7", Act.BLOCK, replace(ALONE, fenced=True, light=False, machine=True)),
-    ("S7", Act.BLOCK, replace(ALONE, fenced=True, vip=Vip.NONE, machine=True)),
-    ("F1", Act.CLAIM, replace(ALONE, fenced=True, machine=True)),
-    ("F2", Act.FENCE, replace(ALONE, light=False, fencing=True, machine=True)),
+    ("S1", TableAction.WAIT, CALM),
+    ("S1", TableAction.START, replace(CALM, has_ownership=True)),
+    ("S2", TableAction.START, replace(CALM, peer_released=True)),
+    ("S2", TableAction.START, replace(ALONE, peer=PeerState.LEFT, peer_released=True)),
+    ("S3", TableAction.CLAIM, HALF),
+    ("S3", TableAction.WAIT, replace(HALF, peer_holds=True)),
+    ("S3", TableAction.WAIT, replace(HALF, peer_claims=True)),
+    ("S3", TableAction.WAIT, replace(HALF, one_way_for_deadtime=False)),
+    ("S3", TableAction.WAIT, replace(HALF, vip=VipStatus.PEER)),
+    ("S3", TableAction.WAIT, replace(HALF, light=False, peer_host_alive=True)),
+    ("S3", TableAction.WAIT, replace(HALF, peer=PeerState.NEVER_SEEN)),
+    ("S4", TableAction.WITHHOLD, replace(ALONE, connectivity=Connectivity.FAILED)),
+    ("S4", TableAction.WITHHOLD, replace(ALONE, connectivity_stable=False)),
+    ("S5", TableAction.CLAIM, ALONE),
+    (
+        "S5",
+        TableAction.CLAIM,
+        replace(ALONE, connectivity=Connectivity.SUSPENDED, connectivity_stable=False, neighbour_reachable=True),
+    ),
+    ("S4", TableAction.WITHHOLD, replace(ALONE, connectivity=Connectivity.SUSPENDED)),
+    ("S5", TableAction.CLAIM, replace(ALONE, peer_host_alive=True)),
+    ("S5", TableAction.CLAIM, replace(ALONE, light=False)),
+    ("S6", TableAction.VETO, replace(ALONE, vip=VipStatus.PEER)),
+    ("S6", TableAction.VETO, replace(ALONE, vip=VipStatus.PEER, connectivity=Connectivity.FAILED)),
+    ("S7", TableAction.BLOCK, replace(ALONE, light=False, peer_host_alive=True)),
+    ("S7", TableAction.BLOCK, replace(ALONE, vip=VipStatus.NONE, peer_host_alive=True)),
+    ("S8", TableAction.CLAIM, replace(ALONE, vip=VipStatus.NONE)),
+    ("S9", TableAction.CONFLICT, replace(ALONE, vip=VipStatus.FOREIGN)),
+    ("S0", TableAction.WAIT, replace(ALONE, vip=VipStatus.UNKNOWN)),
+    ("S0", TableAction.WAIT, replace(ALONE, peer_host_alive=None)),
+    ("F1", TableAction.CLAIM, replace(ALONE, fenced=True, vip=VipStatus.UNKNOWN, connectivity=Connectivity.FAILED)),
+    ("F1", TableAction.CLAIM, replace(ALONE, fenced=True, vip=VipStatus.PEER, peer_mac_known=False)),
+    ("S6", TableAction.VETO, replace(ALONE, fenced=True, vip=VipStatus.PEER)),
+    ("S7", TableAction.BLOCK, replace(ALONE, fenced=True, light=False, peer_host_alive=True)),
+    ("S7", TableAction.BLOCK, replace(ALONE, fenced=True, vip=VipStatus.NONE, peer_host_alive=True)),
+    ("F1", TableAction.CLAIM, replace(ALONE, fenced=True, peer_host_alive=True)),
+    ("F2", TableAction.FENCE, replace(ALONE, light=False, needs_fencing=True, peer_host_alive=True)),
 ]
 
 
 @pytest.mark.rule("O1", "O3", "O4", "O5", "O6", "O8")
 @pytest.mark.parametrize(("name", "act", "inputs"), OWNER_CASES)
-def test_owner(name: str, act: Act, inputs: Inputs) -> None:
-    row = decide(True, inputs)
-    assert (row.name, row.act) == (name, act)
+def test_owner(name: str, act: TableAction, inputs: DecisionInputs) -> None:
+    row = select_row(True, inputs)
+    assert (row.name, row.action) == (name, act)
 
 
 @pytest.mark.rule("F1", "F2", "S0", "S1", "S2", "S3", "S4", "S7", "S8", "S9")
 @pytest.mark.parametrize(("name", "act", "inputs"), OTHER_CASES)
-def test_other(name: str, act: Act, inputs: Inputs) -> None:
-    row = decide(False, inputs)
-    assert (row.name, row.act) == (name, act)
+def test_other(name: str, act: TableAction, inputs: DecisionInputs) -> None:
+    row = select_row(False, inputs)
+    assert (row.name, row.action) == (name, act)
 
 
 def test_every_row_is_reached_by_a_case() -> None:
-    assert {row.name for row in OWNER} == {name for name, _, _ in OWNER_CASES}
-    assert {row.name for row in OTHER} == {name for name, _, _ in OTHER_CASES}
+    assert {row.name for row in OWNER_ROWS} == {name for name, _, _ in OWNER_CASES}
+    assert {row.name for row in NON_OWNER_ROWS} == {name for name, _, _ in OTHER_CASES}
 
 
 def test_the_order_is_that_of_safety_4() -> None:
     def order(rows: tuple[object, ...]) -> list[str]:
         return list(dict.fromkeys(getattr(row, "name", "") for row in rows))
 
-    assert order(OWNER) == ["O2", "O5", "O3", "O1", "O7", "O8", "O4", "O6"]
-    assert [n for n in order(OTHER) if n not in ("F1", "S0")] == [
+    assert order(OWNER_ROWS) == ["O2", "O5", "O3", "O1", "O7", "O8", "O4", "O6"]
+    assert [n for n in order(NON_OWNER_ROWS) if n not in ("F1", "S0")] == [
         "S2",
         "S1",
         "S3",
@@ -114,10 +145,10 @@ def test_the_order_is_that_of_safety_4() -> None:
 
 
 ANY = st.builds(
-    Inputs,
-    peer=st.sampled_from(Peer),
-    control=st.sampled_from(Verdict),
-    vip=st.sampled_from(Vip),
+    DecisionInputs,
+    peer=st.sampled_from(PeerState),
+    control=st.sampled_from(Connectivity),
+    vip=st.sampled_from(VipStatus),
     machine=st.sampled_from([True, False, None]),
     light=st.booleans(),
     right=st.booleans(),
@@ -137,21 +168,23 @@ ANY = st.builds(
 
 
 @given(ANY)
-def test_no_claim_on_the_unknown_or_against_an_answer(i: Inputs) -> None:
-    if decide(False, i).act is Act.CLAIM and not i.fenced:
-        assert i.peer in (Peer.LOST, Peer.ONE_WAY)
-        assert i.vip in (Vip.FREE, Vip.NONE) and i.machine is not None
-        assert (i.control is Verdict.SUSPENDED and i.neighbour) or (i.control_ok and i.control_steady)
-        assert i.light or i.machine is False, "a heavy group never starts beside a machine that answers"
-        assert not (i.peer is Peer.ONE_WAY and (i.peer_holds or i.peer_claims))
+def test_no_claim_on_the_unknown_or_against_an_answer(i: DecisionInputs) -> None:
+    if select_row(False, i).action is TableAction.CLAIM and not i.fenced:
+        assert i.peer in (PeerState.LOST, PeerState.ONE_WAY)
+        assert i.vip in (VipStatus.FREE, VipStatus.NONE) and i.peer_host_alive is not None
+        assert (i.connectivity is Connectivity.SUSPENDED and i.neighbour_reachable) or (
+            i.connectivity_ok and i.connectivity_stable
+        )
+        assert i.light or i.peer_host_alive is False, "a heavy group never starts beside a machine that answers"
+        assert not (i.peer is PeerState.ONE_WAY and (i.peer_holds or i.peer_claims))
 
 
 @given(ANY)
-def test_while_both_hear_each_other_ping_stops_nothing_but_a_planned_hand_over(i: Inputs) -> None:
-    if i.peer is Peer.TWO_WAY and not (i.peer_holds and i.peer_outranks):
-        assert decide(True, i).act in (Act.KEEP, Act.HAND_OVER)
+def test_while_both_hear_each_other_ping_stops_nothing_but_a_planned_hand_over(i: DecisionInputs) -> None:
+    if i.peer is PeerState.TWO_WAY and not (i.peer_holds and i.peer_outranks):
+        assert select_row(True, i).action in (TableAction.KEEP, TableAction.HAND_OVER)
 
 
 @given(ANY)
-def test_every_input_has_a_row(i: Inputs) -> None:
-    assert decide(True, i) in OWNER and decide(False, i) in OTHER
+def test_every_input_has_a_row(i: DecisionInputs) -> None:
+    assert select_row(True, i) in OWNER_ROWS and select_row(False, i) in NON_OWNER_ROWS

@@ -18,20 +18,20 @@ from hypothesis import strategies as st
 
 from hbcore.host.storage import atomic_file, node_state
 from hbcore.messages import CATALOGUE, say
-from hbcore.model.config import Address, GroupDef, Guard, Resource, Where
-from hbcore.model.effects import Stored, StoredGroup
-from hbcore.model.heartbeat import Rule
+from hbcore.model.config import Address, GroupDef, GuardMode, Resource, SourceLocation
+from hbcore.model.effects import StoredGroup, StoredState
+from hbcore.model.heartbeat import Override
 
 NOW = 1_795_698_855  # 2026-11-26T13:14:15Z
 WEB = GroupDef(
     "192.168.100.100", ("node1", "node2"),
     (Resource("192.168.100.100", "address", "IPaddr", address=Address("192.168.100.100", 24, "eth0")),
      Resource("httpd", "script", "httpd", ("x",))),
-    where=Where("haresources", 1), guard=Guard.REQUIRED,
+    location=SourceLocation("haresources", 1), guard=GuardMode.REQUIRED,
 )  # fmt: skip
-STORED = Stored(
+STORED = StoredState(
     (StoredGroup("192.168.100.100", 7, True, False, (1, 2), True, WEB), StoredGroup("named", 3)),
-    (Rule("mode", "node2", "standby", 9, 1_795_000_000, 0, "root", "a reason"),),
+    (Override("mode", "node2", "standby", 9, 1_795_000_000, 0, "root", "a reason"),),
     (b"\x02hb\x00\x00\x02",), ("192.168.100.2",),
 )  # fmt: skip
 
@@ -48,7 +48,7 @@ UTC = "20261126T131415Z"
 
 
 def test_what_was_saved_is_loaded_and_nothing_else_is_there(tmp_path: Path) -> None:
-    assert node_state.load(tmp_path, NOW) == (Stored(), None)
+    assert node_state.load(tmp_path, NOW) == (StoredState(), None)
     node_state.save(tmp_path, STORED)
     assert node_state.load(tmp_path, NOW) == (STORED, None)
     assert [path.name for path in tmp_path.iterdir()] == ["state.json"]
@@ -76,7 +76,7 @@ DAMAGED = {
 def test_a_damaged_file_is_kept_aside_and_the_node_knows_nothing(tmp_path: Path, name: str) -> None:
     (tmp_path / "state.json").write_bytes(DAMAGED[name])
     stored, kept = node_state.load(tmp_path, NOW)
-    assert stored == Stored()
+    assert stored == StoredState()
     assert kept is not None and kept.code == "state-damaged" and kept.trouble.isprintable()
     assert (kept.path, kept.kept) == (str(tmp_path / "state.json"), f"{tmp_path}/state.json.damaged-{UTC}")
     assert Path(kept.kept).read_bytes() == DAMAGED[name]
@@ -85,7 +85,7 @@ def test_a_damaged_file_is_kept_aside_and_the_node_knows_nothing(tmp_path: Path,
     assert kept.path in sentence and kept.kept in sentence and "{" not in sentence.replace(kept.trouble, "")
     for lost in ("which groups it may run", "settings last agreed", "failbacks"):
         assert lost in sentence
-    assert node_state.load(tmp_path, NOW) == (Stored(), None)  # it goes on as one that never had any
+    assert node_state.load(tmp_path, NOW) == (StoredState(), None)  # it goes on as one that never had any
 
 
 @pytest.mark.parametrize("payload", [b"7}", b'{"groups":' + DEEP + b"]" * len(DEEP) + b"}}", b'"\xff"}'])
@@ -133,7 +133,7 @@ def test_where_it_cannot_be_kept_aside_nothing_is_lost_in_silence(tmp_path: Path
     path = tmp_path / ("x" * 245)
     path.write_bytes(b"damaged")
     with pytest.raises(OSError, match="too long"):
-        atomic_file.recover(path, 1, Stored, NOW)
+        atomic_file.recover(path, 1, StoredState, NOW)
     assert path.read_bytes() == b"damaged"
 
 
@@ -210,7 +210,7 @@ def test_no_damage_crashes_it_or_is_read_as_something_else(seed: int) -> None:
         if kept is None:
             assert stored == STORED  # nothing that counts was hit, such as a blank or a repeated key
         else:
-            assert stored == Stored()
+            assert stored == StoredState()
             assert Path(kept.kept).read_bytes() == data
 
 

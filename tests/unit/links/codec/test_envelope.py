@@ -16,36 +16,36 @@ from msgspec.structs import replace
 from hbcore.links.codec import envelope
 from hbcore.links.codec.envelope import Reject, decode, encode, seal
 from hbcore.model.heartbeat import (
-    ECHO,
     MAX_BYTES,
     MAX_GROUPS,
     MAX_MACS,
     MAX_NAME,
+    MAX_OVERRIDES,
     MAX_REASON,
-    MAX_RULES,
+    PACKED_ECHO,
     VERSION,
-    Beat,
+    Connectivity,
     Echo,
-    Frame,
     GroupReport,
-    Mode,
+    GroupRunState,
+    Heartbeat,
+    HeartbeatHeader,
+    InterfaceInfo,
+    NodeMode,
     NodeReport,
-    Rule,
-    Service,
-    Stand,
-    State,
-    Verdict,
+    Override,
+    OwnershipState,
 )
-from hbcore.model.keys import Key, Keyring, Method
+from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 from tests.support.links.heartbeats import CLUSTER, GROUP, KEYS, RING, RULE, SHA1, YOUNG, longest, with_rules
 
 
-def read(data: bytes, ring: Keyring = RING) -> Beat | Reject:
+def read(data: bytes, ring: Keyring = RING) -> Heartbeat | Reject:
     return decode(data, ring, CLUSTER, 2)
 
 
-def with_groups(*groups: GroupReport) -> Beat:
-    return replace(YOUNG, report=replace(YOUNG.report, groups=groups), control_ages_ms=(312,) * len(groups))
+def with_groups(*groups: GroupReport) -> Heartbeat:
+    return replace(YOUNG, report=replace(YOUNG.report, groups=groups), ping_ages_ms=(312,) * len(groups))
 
 
 # -- layout ------------------------------------------------------------------------------------------------------------
@@ -72,13 +72,13 @@ def test_layout_computed_by_hand() -> None:
 
 
 def test_a_report_without_news_is_the_same_object() -> None:
-    def heard(beat: Beat) -> Beat:
+    def heard(beat: Heartbeat) -> Heartbeat:
         got = read(encode(beat, SHA1))
-        assert isinstance(got, Beat)
+        assert isinstance(got, Heartbeat)
         return got
 
     first = heard(YOUNG)
-    later = replace(YOUNG, frame=replace(YOUNG.frame, seq=6, echoes=()), control_ages_ms=(7,))
+    later = replace(YOUNG, header=replace(YOUNG.header, seq=6, echoes=()), ping_ages_ms=(7,))
     assert heard(later) == later and heard(later).report is first.report
     assert heard(with_groups(replace(GROUP, epoch=8))).report.groups[0].epoch == 8
     assert heard(YOUNG).report is first.report, "also after others were heard"
@@ -87,25 +87,25 @@ def test_a_report_without_news_is_the_same_object() -> None:
 def test_32_nodes_and_64_groups_fit_once_epochs_and_ages_are_left_out() -> None:
     """For a quorum each group has one byte more, the vote; every number is at its bound."""
     two = len(encode(longest(), KEYS[3]))
-    assert two + 30 * ECHO.size - MAX_GROUPS * (6 + 2) + MAX_GROUPS + 3 <= MAX_BYTES
+    assert two + 30 * PACKED_ECHO.size - MAX_GROUPS * (6 + 2) + MAX_GROUPS + 3 <= MAX_BYTES
 
 
 @pytest.mark.parametrize(("key", "length"), list(zip(KEYS, (4, 20, 16, 32), strict=True)))
-def test_every_method_signs_and_verifies(key: Key, length: int) -> None:
+def test_every_method_signs_and_verifies(key: AuthKey, length: int) -> None:
     data = encode(YOUNG, key)
     assert len(data) == len(encode(YOUNG, KEYS[0])) - 4 + length
     assert read(data) == YOUNG
 
 
-V6 = Service(b"\x02\0\0\0\0\2", "2001:db8::5")
+V6 = InterfaceInfo(b"\x02\0\0\0\0\2", "2001:db8::5")
 
 
-def with_services(*services: Service) -> Beat:
-    return replace(YOUNG, report=replace(YOUNG.report, services=services))
+def with_services(*services: InterfaceInfo) -> Heartbeat:
+    return replace(YOUNG, report=replace(YOUNG.report, interfaces=services))
 
 
 def test_an_interface_with_ipv6_only_computed_by_hand() -> None:
-    beat = with_services(*YOUNG.report.services, V6)
+    beat = with_services(*YOUNG.report.interfaces, V6)
     data = encode(beat, SHA1)
     spelled = bytes.fromhex(
         "020000000001 0a000001  020000000002 00000000"
@@ -116,8 +116,8 @@ def test_an_interface_with_ipv6_only_computed_by_hand() -> None:
 
 
 def test_a_base_address_of_ipv6_goes_where_there_is_room() -> None:
-    four = Service(b"\x02\0\0\0\0\3", "10.0.0.1")
-    bare = Service(V6.mac, "")
+    four = InterfaceInfo(b"\x02\0\0\0\0\3", "10.0.0.1")
+    bare = InterfaceInfo(V6.mac, "")
     for sent, due in (
         ((V6, V6), (V6, bare)),
         ((V6, four, four, four), (V6, four, four, four)),
@@ -132,8 +132,8 @@ def test_crc_is_plain_crc32() -> None:
 
 
 def test_sizes_the_docstring_tells() -> None:
-    echo = replace(YOUNG.frame.echoes[0], seq=2**31 + 5)
-    old = replace(YOUNG, frame=replace(YOUNG.frame, seq=2**31 + 5, echoes=(echo,)))
+    echo = replace(YOUNG.header.echoes[0], seq=2**31 + 5)
+    old = replace(YOUNG, header=replace(YOUNG.header, seq=2**31 + 5, echoes=(echo,)))
     assert (len(encode(YOUNG, SHA1)), len(encode(old, SHA1))) == (130, 134)
     assert len(encode(with_groups(GROUP, GROUP), SHA1)) == 148
     data = encode(longest(), KEYS[3])
@@ -147,7 +147,7 @@ def test_rotation_both_keys_verify_whoever_signs() -> None:
     before, after = Keyring(2, KEYS), Keyring(4, KEYS)
     for signing in (before, after):
         for reading in (before, after):
-            assert read(encode(YOUNG, signing.signer), reading) == YOUNG
+            assert read(encode(YOUNG, signing.signing_key), reading) == YOUNG
 
 
 # -- one class for every datagram --------------------------------------------------------------------------------------
@@ -177,9 +177,9 @@ PAYLOAD = GOOD[36:]
         (GOOD[:-1] + bytes([GOOD[-1] ^ 1]), Reject.BAD_SIGNATURE),
         (GOOD[:16] + bytes(20) + PAYLOAD, Reject.BAD_SIGNATURE),
         (GOOD[:8] + b"another1" + GOOD[16:], Reject.BAD_SIGNATURE),
-        (encode(YOUNG, Key(2, Method.SHA1, b"guess")), Reject.BAD_SIGNATURE),
-        (encode(replace(YOUNG, frame=replace(YOUNG.frame, cluster=b"another1")), SHA1), Reject.FOREIGN_CLUSTER),
-        (encode(replace(YOUNG, frame=replace(YOUNG.frame, node=2)), SHA1), Reject.UNKNOWN_NODE),
+        (encode(YOUNG, AuthKey(2, AuthMethod.SHA1, b"guess")), Reject.BAD_SIGNATURE),
+        (encode(replace(YOUNG, header=replace(YOUNG.header, cluster=b"another1")), SHA1), Reject.FOREIGN_CLUSTER),
+        (encode(replace(YOUNG, header=replace(YOUNG.header, node=2)), SHA1), Reject.UNKNOWN_NODE),
         (seal(b"", CLUSTER, SHA1, VERSION), Reject.MALFORMED),
         (seal(b"\xdd\xff\xff\xff\xff", CLUSTER, SHA1, VERSION), Reject.MALFORMED),
         (seal(PAYLOAD + b"\0", CLUSTER, SHA1, VERSION), Reject.MALFORMED),
@@ -192,7 +192,7 @@ def test_class(data: bytes, reject: Reject) -> None:
 
 def test_a_key_of_another_method_does_not_verify() -> None:
     """Whoever strips the key to crc, which needs none, is refused where crc is not listed under that number."""
-    assert read(encode(YOUNG, Key(2, Method.CRC))) in {Reject.TRUNCATED, Reject.OVERSIZED, Reject.BAD_SIGNATURE}
+    assert read(encode(YOUNG, AuthKey(2, AuthMethod.CRC))) in {Reject.TRUNCATED, Reject.OVERSIZED, Reject.BAD_SIGNATURE}
 
 
 SPELLED_WRONG = [  # addresses of IPv6 that are no such, or not whole
@@ -249,7 +249,7 @@ BAD_REPORT = [
     *each(5, b"x" * 15, bytes(16 * 65), *(bytes(8) + bits + bytes(6) for bits in BITS)),
     *each(5, b"", bytes(32)),  # another number of groups than of their ages
     *each(6, b"x" * 9, bytes(90), "x" * 10, *map(bytes.fromhex, SPELLED_WRONG)),
-    *each(7, [["mode", "node1", "standby", 1, 0, 0, "", ""]] * (MAX_RULES + 1), *([rule] for rule in BAD_RULES)),
+    *each(7, [["mode", "node1", "standby", 1, 0, 0, "", ""]] * (MAX_OVERRIDES + 1), *([rule] for rule in BAD_RULES)),
 ]
 
 
@@ -278,19 +278,19 @@ def test_text_that_is_not_utf8_is_malformed() -> None:
 
 def test_ages_and_epochs_are_capped() -> None:
     beat = with_groups(replace(GROUP, epoch=2**63 - 1))
-    echo = replace(YOUNG.frame.echoes[0], age_us=10**15)
-    got = read(encode(replace(beat, frame=replace(YOUNG.frame, echoes=(echo,))), SHA1))
-    assert isinstance(got, Beat)
-    assert got.frame.echoes[0].age_us == 65_504_000
+    echo = replace(YOUNG.header.echoes[0], age_us=10**15)
+    got = read(encode(replace(beat, header=replace(YOUNG.header, echoes=(echo,))), SHA1))
+    assert isinstance(got, Heartbeat)
+    assert got.header.echoes[0].age_us == 65_504_000
     assert got.report.groups[0].epoch == 2**48 - 1
 
 
 def test_free_text_is_cleaned_not_refused() -> None:
     rude = replace(RULE, by="a\x1b[31mb", reason="line\nfeed \u202e" + "x" * 200)
     got = read(encode(with_rules(rude), SHA1))
-    assert isinstance(got, Beat)
-    assert got.report.rules[0].by == "a?[31mb"
-    assert got.report.rules[0].reason == ("line?feed ?" + "x" * 200)[:MAX_REASON]
+    assert isinstance(got, Heartbeat)
+    assert got.report.overrides[0].by == "a?[31mb"
+    assert got.report.overrides[0].reason == ("line?feed ?" + "x" * 200)[:MAX_REASON]
 
 
 def test_names_out_of_bounds_are_a_bug_of_ours() -> None:
@@ -300,17 +300,19 @@ def test_names_out_of_bounds_are_a_bug_of_ours() -> None:
 
 
 def test_rules_that_do_not_fit_take_turns_and_keep_their_reasons() -> None:
-    rules = tuple(replace(RULE, subject=f"node{i}", version=i, reason=f"{i:02}" + "r" * 118) for i in range(MAX_RULES))
-    seen: set[Rule] = set()
+    rules = tuple(
+        replace(RULE, subject=f"node{i}", version=i, reason=f"{i:02}" + "r" * 118) for i in range(MAX_OVERRIDES)
+    )
+    seen: set[Override] = set()
     for seq in range(200):
         beat = with_rules(*rules, seq=seq)
         data = encode(beat, SHA1)
         assert len(data) <= MAX_BYTES
         got = read(data)
-        assert isinstance(got, Beat)
-        assert set(got.report.rules) <= set(rules) and got.report.rules
-        assert replace(got.report, rules=()) == replace(beat.report, rules=())
-        seen |= set(got.report.rules)
+        assert isinstance(got, Heartbeat)
+        assert set(got.report.overrides) <= set(rules) and got.report.overrides
+        assert replace(got.report, overrides=()) == replace(beat.report, overrides=())
+        seen |= set(got.report.overrides)
     assert seen == set(rules)
 
 
@@ -318,15 +320,15 @@ def test_a_rule_too_long_beside_many_groups_goes_without_its_reason() -> None:
     groups = tuple(replace(GROUP, group=i) for i in range(MAX_GROUPS))
     rule = replace(RULE, reason="r" * MAX_REASON)
     beat = with_groups(*groups)
-    got = read(encode(replace(beat, report=replace(beat.report, rules=(rule,))), SHA1))
-    assert isinstance(got, Beat)
+    got = read(encode(replace(beat, report=replace(beat.report, overrides=(rule,))), SHA1))
+    assert isinstance(got, Heartbeat)
     assert got.report.groups == groups
-    assert got.report.rules == (replace(rule, reason=""),)
+    assert got.report.overrides == (replace(rule, reason=""),)
 
 
 def test_the_longest_beat_leaves_its_rules_for_later() -> None:
     beat = longest()
-    got = decode(encode(replace(beat, report=replace(beat.report, rules=(RULE,))), KEYS[3]), RING, CLUSTER, 256)
+    got = decode(encode(replace(beat, report=replace(beat.report, overrides=(RULE,))), KEYS[3]), RING, CLUSTER, 256)
     assert got == beat
 
 
@@ -343,7 +345,7 @@ rules = st.one_of(
     st.tuples(st.just("pin"), names, names | st.just("")),
 ).flatmap(
     lambda three: st.builds(
-        Rule,
+        Override,
         *map(st.just, three),
         u63,
         seconds,
@@ -355,31 +357,33 @@ rules = st.one_of(
 group_words = st.builds(
     GroupReport,
     u32,
-    st.sampled_from(Stand),
+    st.sampled_from(OwnershipState),
     u48,
     u32,
     st.booleans(),
-    st.sampled_from(State),
+    st.sampled_from(GroupRunState),
     st.booleans(),
-    st.sampled_from(Verdict),
+    st.sampled_from(Connectivity),
 )
 macs = st.binary(min_size=6, max_size=6).filter(lambda mac: not mac[0] & 1)
-services = st.builds(Service, macs, st.just("") | st.ip_addresses(v=4).map(str).filter(lambda ip: ip != "0.0.0.0"))
-six = st.builds(Service, macs, st.ip_addresses(v=6).map(lambda ip: inet_ntop(AF_INET6, ip.packed)))
+services = st.builds(
+    InterfaceInfo, macs, st.just("") | st.ip_addresses(v=4).map(str).filter(lambda ip: ip != "0.0.0.0")
+)
+six = st.builds(InterfaceInfo, macs, st.ip_addresses(v=6).map(lambda ip: inet_ntop(AF_INET6, ip.packed)))
 some = st.lists(services, max_size=MAX_MACS) | st.builds(lambda a, b: [*a, b], st.lists(services, max_size=3), six)
 ages = st.integers(0, 2000).map(lambda ms: ms * 1000)  # what half precision tells exactly
 echoes = st.lists(st.builds(Echo, st.just(0), nonces, u32, ages), max_size=1).map(tuple)
 beats = st.builds(
-    Beat,
-    st.builds(Frame, st.just(CLUSTER), st.integers(0, 1), u63, u63, u63, nonces, echoes, st.integers(2, 255)),
+    Heartbeat,
+    st.builds(HeartbeatHeader, st.just(CLUSTER), st.integers(0, 1), u63, u63, u63, nonces, echoes, st.integers(2, 255)),
     st.builds(
         NodeReport,
-        st.sampled_from(Mode),
+        st.sampled_from(NodeMode),
         u32,
         st.lists(group_words, max_size=MAX_GROUPS).map(tuple),
         some.map(tuple),
         u32,
-        st.lists(rules, max_size=MAX_RULES).map(tuple),
+        st.lists(rules, max_size=MAX_OVERRIDES).map(tuple),
         st.text(plain, max_size=24),
     ),
 )
@@ -388,15 +392,17 @@ beats = st.builds(
 @pytest.mark.system
 @given(beats, st.sampled_from(KEYS))
 @settings(max_examples=300)
-def test_round_trip(beat: Beat, key: Key) -> None:
-    beat = replace(beat, control_ages_ms=tuple(word.epoch % 65536 for word in beat.report.groups))
+def test_round_trip(beat: Heartbeat, key: AuthKey) -> None:
+    beat = replace(beat, ping_ages_ms=tuple(word.epoch % 65536 for word in beat.report.groups))
     data = encode(beat, key)
     assert len(data) <= MAX_BYTES
     got = read(data)
-    assert isinstance(got, Beat)
-    assert replace(got, report=replace(got.report, rules=())) == replace(beat, report=replace(beat.report, rules=()))
-    without_reasons = {replace(rule, reason="") for rule in beat.report.rules}
-    assert set(got.report.rules) <= set(beat.report.rules) | without_reasons
+    assert isinstance(got, Heartbeat)
+    assert replace(got, report=replace(got.report, overrides=())) == replace(
+        beat, report=replace(beat.report, overrides=())
+    )
+    without_reasons = {replace(rule, reason="") for rule in beat.report.overrides}
+    assert set(got.report.overrides) <= set(beat.report.overrides) | without_reasons
 
 
 @given(st.binary(max_size=2000))
@@ -407,12 +413,12 @@ def test_any_bytes_get_one_class(data: bytes) -> None:
 
 @given(st.binary(max_size=1300), st.sampled_from(KEYS))
 @settings(max_examples=300)
-def test_any_bytes_rightly_signed_get_one_class(payload: bytes, key: Key) -> None:
+def test_any_bytes_rightly_signed_get_one_class(payload: bytes, key: AuthKey) -> None:
     assert read(seal(payload, CLUSTER, key, VERSION)) in {Reject.MALFORMED, Reject.UNKNOWN_NODE}
 
 
 def test_of_many_echoes_each_is_found_as_it_was_sent() -> None:
     echoes = tuple(Echo(node, 2**63 + node, 2**31 + node, node * 1000) for node in range(31))
-    got = read(encode(replace(YOUNG, frame=replace(YOUNG.frame, echoes=echoes)), SHA1))
-    assert isinstance(got, Beat)
-    assert [got.frame.echo(node) for node in range(32)] == [*echoes, None]
+    got = read(encode(replace(YOUNG, header=replace(YOUNG.header, echoes=echoes)), SHA1))
+    assert isinstance(got, Heartbeat)
+    assert [got.header.find_echo(node) for node in range(32)] == [*echoes, None]

@@ -13,57 +13,57 @@ import pytest
 
 from hbcore.links.codec.envelope import Reject, decode, encode, seal
 from hbcore.model.heartbeat import (
-    Beat,
-    Mode,
-    Stand,
-    State,
-    Verdict,
+    Connectivity,
+    GroupRunState,
+    Heartbeat,
+    NodeMode,
+    OwnershipState,
 )
-from hbcore.model.keys import Key, Keyring, Method
+from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 from tests.support.links.fuzz import CLUSTER, damaged, misused, some_beat, unsigned
 
 DATAGRAMS = 100_000
 KEYS = (
-    Key(1, Method.CRC),
-    Key(2, Method.SHA1, b"0576e27920f46d92"),
-    Key(3, Method.MD5, b"o"),
-    Key(4, Method.SHA256, b"k"),
+    AuthKey(1, AuthMethod.CRC),
+    AuthKey(2, AuthMethod.SHA1, b"0576e27920f46d92"),
+    AuthKey(3, AuthMethod.MD5, b"o"),
+    AuthKey(4, AuthMethod.SHA256, b"k"),
 )
 RING = Keyring(2, KEYS)
 
 
-def in_bounds(beat: Beat) -> bool:
-    f, w = beat.frame, beat.report
+def in_bounds(beat: Heartbeat) -> bool:
+    f, w = beat.header, beat.report
     return (
         f.cluster == CLUSTER
         and 0 <= f.node < 2
         and all(0 <= n < 2**63 for n in (f.incarnation, f.generation, f.seq))
         and 0 < f.nonce < 2**64
-        and 0 < f.reads < 256
+        and 0 < f.max_version < 256
         and len(f.echoes) < 32
         and all(
             0 < e.nonce < 2**64 and 0 <= e.node < 256 and 0 <= e.seq < 2**63 and 0 <= e.age_us < 2**32 for e in f.echoes
         )
-        and isinstance(w.mode, Mode)
-        and 0 <= w.config < 2**32
-        and 0 <= w.rules_digest < 2**32
+        and isinstance(w.mode, NodeMode)
+        and 0 <= w.config_digest < 2**32
+        and 0 <= w.overrides_digest < 2**32
         and len(w.release) <= 24
         and w.release.isprintable()
         and len(w.groups) <= 64
-        and len(w.groups) == len(beat.control_ages_ms)
-        and all(0 <= age < 2**16 for age in beat.control_ages_ms)
-        and len(w.services) <= 8
-        and len(w.rules) <= 16
+        and len(w.groups) == len(beat.ping_ages_ms)
+        and all(0 <= age < 2**16 for age in beat.ping_ages_ms)
+        and len(w.interfaces) <= 8
+        and len(w.overrides) <= 16
         and all(
-            isinstance(g.stand, Stand)
-            and isinstance(g.state, State)
-            and isinstance(g.control, Verdict)
+            isinstance(g.ownership, OwnershipState)
+            and isinstance(g.state, GroupRunState)
+            and isinstance(g.connectivity, Connectivity)
             and 0 <= g.epoch < 2**63
             and all(0 <= n < 2**32 for n in (g.group, g.digest))
             and {type(g.failed), type(g.ready)} == {bool}
             for g in w.groups
         )
-        and all(len(s.mac) == 6 and not s.mac[0] & 1 and (not s.ip or ip_address(s.ip)) for s in w.services)
+        and all(len(s.mac) == 6 and not s.mac[0] & 1 and (not s.ip or ip_address(s.ip)) for s in w.interfaces)
         and all(
             r.value in {"mode": {"", "online", "standby"}, "run": {"", "started", "stopped"}}.get(r.kind, {r.value})
             and r.kind in {"mode", "run", "pin"}
@@ -75,7 +75,7 @@ def in_bounds(beat: Beat) -> bool:
             and "\x1b" not in r.subject + r.value + r.by + r.reason
             and 0 <= r.version < 2**63
             and all(0 <= n <= 253402300799 for n in (r.at_s, r.expires_s))
-            for r in w.rules
+            for r in w.overrides
         )
     )
 
@@ -95,7 +95,7 @@ def test_one_class_for_each_of_a_hundred_thousand() -> None:
         else:
             data = unsigned(good, key, rng)
         got = decode(data, RING, CLUSTER, 2)
-        if isinstance(got, Beat):
+        if isinstance(got, Heartbeat):
             assert in_bounds(got)
             # without the key nothing gets through but what was sent before (and crc is no key)
             assert rightly or data == good or RING.find(data[5]) == KEYS[0]

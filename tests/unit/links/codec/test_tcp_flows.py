@@ -10,41 +10,49 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.engine.pulse.core import PulseCore
-from hbcore.engine.pulse.flow_reassembly import Gathering
-from hbcore.engine.pulse.peer_session import Class
+from hbcore.engine.pulse.flow_reassembly import FlowReassembler
+from hbcore.engine.pulse.peer_session import HeartbeatClass
 from hbcore.links.codec import envelope, tcp_flows
 from hbcore.links.codec.envelope import Reject, seal
 from hbcore.links.link_set import read
 from hbcore.model.config import MS, SECOND, Timing
-from hbcore.model.heartbeat import MAX_BYTES, Echo, LifeKey
-from hbcore.model.keys import Key
-from hbcore.model.tcp_flows import AGAIN_NS, MAX_FLOWS, MAX_PAGES, Flows, Page, Roll, is_host
+from hbcore.model.heartbeat import MAX_BYTES, Echo, IncarnationKey
+from hbcore.model.keys import AuthKey
+from hbcore.model.tcp_flows import (
+    MAX_FLOWS,
+    MAX_PAGES,
+    RESEND_INTERVAL_NS,
+    FlowPage,
+    FlowsByAddress,
+    FlowTracker,
+    is_remote_unicast,
+)
 from tests.support.links.fuzz import damaged, misused, unsigned
 from tests.support.links.heartbeats import CLUSTER, KEYS, RING, SHA1, YOUNG
 from tests.support.links.tcp_flows import FOUR, SIX, flow, flow6, packed, some
 
-LIFE: LifeKey = (1_753_000_000, 1, 2**64 - 1)
+LIFE: IncarnationKey = (1_753_000_000, 1, 2**64 - 1)
 DATAGRAMS = 40_000
 
 
-def told(flows: Flows, key: Key = SHA1, number: int = 2**62) -> list[bytes]:
+def told(flows: FlowsByAddress, key: AuthKey = SHA1, number: int = 2**62) -> list[bytes]:
     return tcp_flows.encode(1, LIFE, number, flows, CLUSTER, key)
 
 
-def pages_of(datagrams: list[bytes]) -> list[Page]:
+def pages_of(datagrams: list[bytes]) -> list[FlowPage]:
     found = []
     for data in datagrams:
         page = tcp_flows.decode(data, RING, CLUSTER, 2)
-        assert isinstance(page, Page), page
+        assert isinstance(page, FlowPage), page
         found.append(page)
     return found
 
 
-def gathered(datagrams: list[bytes]) -> Flows | None:
-    gathering = Gathering()
+def gathered(datagrams: list[bytes]) -> FlowsByAddress | None:
+    gathering = FlowReassembler()
     for one in pages_of(datagrams):
-        assert gathering.take(one) is Class.LISTED
-    return gathering.whole()
+        assert gathering.add_page(one) is HeartbeatClass.FLOW_PAGE
+    return gathering.assemble_flows()
 
 
 # -- bytes -------------------------------------------------------------------------------------------------------------
@@ -52,11 +60,11 @@ def gathered(datagrams: list[bytes]) -> Flows | None:
 
 @pytest.mark.parametrize("key", KEYS, ids=lambda key: key.method.value)
 @pytest.mark.parametrize("four,six", [(0, 0), (1, 0), (0, 1), (100, 0), (161, 1), (500, 500), (0, MAX_FLOWS)])
-def test_what_is_told_is_what_is_gathered(four: int, six: int, key: Key) -> None:
+def test_what_is_told_is_what_is_gathered(four: int, six: int, key: AuthKey) -> None:
     datagrams = told(some(four, six), key)
     assert max(map(len, datagrams)) <= MAX_BYTES and len(datagrams) <= 20
     assert gathered(datagrams) == some(four, six)
-    assert {(p.node, p.life, p.number) for p in pages_of(datagrams)} == {(1, LIFE, 2**62)}
+    assert {(p.node, p.incarnation_key, p.seq) for p in pages_of(datagrams)} == {(1, LIFE, 2**62)}
 
 
 def test_how_long_a_datagram_is() -> None:
@@ -107,23 +115,23 @@ BAD: list[dict[str, object]] = [
 
 @pytest.mark.parametrize("changed", BAD, ids=str)
 def test_what_is_out_of_bounds_is_no_page(changed: dict[str, object]) -> None:
-    def decoded(**fields: object) -> Page | Reject:
+    def decoded(**fields: object) -> FlowPage | Reject:
         payload = msgspec.msgpack.encode(list((GOOD | fields).values()))
         return tcp_flows.decode(seal(payload, CLUSTER, SHA1, tcp_flows.VERSION, tcp_flows.MAGIC), RING, CLUSTER, 2)
 
-    assert isinstance(decoded(), Page)
+    assert isinstance(decoded(), FlowPage)
     assert decoded(**changed) is Reject.MALFORMED
     assert decoded(node=2) is Reject.UNKNOWN_NODE
 
 
-def in_bounds(page: Page) -> bool:
+def in_bounds(page: FlowPage) -> bool:
     clients = [(ip, one) for ip, flows in page.flows for one in flows]
     return (
         0 <= page.node < 2
-        and all(0 <= n < 2**63 for n in (*page.life[:2], page.number))
-        and 0 < page.life[2] < 2**64
+        and all(0 <= n < 2**63 for n in (*page.incarnation_key[:2], page.seq))
+        and 0 < page.incarnation_key[2] < 2**64
         and 0 <= page.part < page.parts <= 64
-        and all(len(one.client) == (16 if ":" in ip else 4) and is_host(one.client) for ip, one in clients)
+        and all(len(one.client) == (16 if ":" in ip else 4) and is_remote_unicast(one.client) for ip, one in clients)
         and all(0 < port < 65536 for _, one in clients for port in (one.port, one.client_port))
     )
 
@@ -145,7 +153,7 @@ def test_one_class_for_each_damaged_datagram() -> None:
         else:
             data = unsigned(good, key, rng)
         got = read(data, RING, CLUSTER, 2)
-        if isinstance(got, Page):
+        if isinstance(got, FlowPage):
             assert in_bounds(got), got
             assert rightly or data == good or RING.find(data[5]) == KEYS[0]
             classes["page"] += 1
@@ -161,25 +169,25 @@ def test_one_class_for_each_damaged_datagram() -> None:
 
 
 def test_a_list_is_told_when_it_changed_and_now_and_then() -> None:
-    roll, now = Roll(), 100 * SECOND
-    assert not roll.look({}, now), "no address here: nothing to say"
-    assert roll.look({FOUR: []}, now), "it came: the other node forgets what it knew of it"
-    assert not roll.look({FOUR: []}, now + 2 * AGAIN_NS), "nothing, and nothing changed"
-    now += 3 * AGAIN_NS
-    assert roll.look({FOUR: [flow(1)]}, now) and roll.flows == ((FOUR, (flow(1),)),)
-    assert not roll.look({FOUR: [flow(1)]}, now + SECOND)
-    assert roll.look({FOUR: [flow(1)]}, now + AGAIN_NS), "a datagram may be lost"
-    assert roll.look({FOUR: []}, now + AGAIN_NS + 1)
-    assert not roll.look({}, now + AGAIN_NS + 2) and not roll.flows
+    roll, now = FlowTracker(), 100 * SECOND
+    assert not roll.update({}, now), "no address here: nothing to say"
+    assert roll.update({FOUR: []}, now), "it came: the other node forgets what it knew of it"
+    assert not roll.update({FOUR: []}, now + 2 * RESEND_INTERVAL_NS), "nothing, and nothing changed"
+    now += 3 * RESEND_INTERVAL_NS
+    assert roll.update({FOUR: [flow(1)]}, now) and roll.flows == ((FOUR, (flow(1),)),)
+    assert not roll.update({FOUR: [flow(1)]}, now + SECOND)
+    assert roll.update({FOUR: [flow(1)]}, now + RESEND_INTERVAL_NS), "a datagram may be lost"
+    assert roll.update({FOUR: []}, now + RESEND_INTERVAL_NS + 1)
+    assert not roll.update({}, now + RESEND_INTERVAL_NS + 2) and not roll.flows
 
 
 def test_the_newest_thousand_are_told() -> None:
-    roll = Roll()
-    roll.look({FOUR: map(flow, range(800))}, 1)
-    roll.look({FOUR: map(flow, range(800)), SIX: map(flow6, range(300))}, 2)
+    roll = FlowTracker()
+    roll.update({FOUR: map(flow, range(800))}, 1)
+    roll.update({FOUR: map(flow, range(800)), SIX: map(flow6, range(300))}, 2)
     (_, four), (_, six) = roll.flows
     assert len(six) == 300 and four == tuple(map(flow, range(100, 800))), "the first hundred went"
-    roll.look({FOUR: map(flow, range(50, 800))}, 3)
+    roll.update({FOUR: map(flow, range(50, 800))}, 3)
     ((_, four),) = roll.flows
     assert set(four) == set(map(flow, range(50, 800))), "there is room again"
 
@@ -187,31 +195,37 @@ def test_the_newest_thousand_are_told() -> None:
 # -- what is believed --------------------------------------------------------------------------------------------------
 
 
-def page(number: int, part: int = 0, parts: int = 1, life: LifeKey = LIFE) -> Page:
-    return Page(1, life, number, part, parts, ((FOUR, (flow(part),)),))
+def page(number: int, part: int = 0, parts: int = 1, life: IncarnationKey = LIFE) -> FlowPage:
+    return FlowPage(1, life, number, part, parts, ((FOUR, (flow(part),)),))
 
 
 def test_a_list_comes_out_whole_and_once() -> None:
-    gathering = Gathering()
-    assert gathering.take(page(5, 1, 2)) is Class.LISTED and gathering.whole() is None
-    assert gathering.take(page(5, 1, 2)) is Class.REPEAT, "by the other link"
-    assert gathering.take(page(5, 0, 2)) is Class.LISTED
-    assert gathering.whole() == ((FOUR, (flow(0), flow(1))),)
-    assert gathering.take(page(4)) is Class.REPLAYED
-    assert gathering.take(page(6, 0, 2)) is Class.LISTED and gathering.whole() is None, "half of it was lost"
-    assert gathering.take(page(7)) is Class.LISTED and gathering.whole() == ((FOUR, (flow(0),)),)
-    assert gathering.take(page(1, life=(9, 9, 9))) is Class.LISTED, "another life counts anew"
+    gathering = FlowReassembler()
+    assert gathering.add_page(page(5, 1, 2)) is HeartbeatClass.FLOW_PAGE and gathering.assemble_flows() is None
+    assert gathering.add_page(page(5, 1, 2)) is HeartbeatClass.REPEAT, "by the other link"
+    assert gathering.add_page(page(5, 0, 2)) is HeartbeatClass.FLOW_PAGE
+    assert gathering.assemble_flows() == ((FOUR, (flow(0), flow(1))),)
+    assert gathering.add_page(page(4)) is HeartbeatClass.REPLAYED
+    assert gathering.add_page(page(6, 0, 2)) is HeartbeatClass.FLOW_PAGE and gathering.assemble_flows() is None, (
+        "half of it was lost"
+    )
+    assert gathering.add_page(page(7)) is HeartbeatClass.FLOW_PAGE and gathering.assemble_flows() == (
+        (FOUR, (flow(0),)),
+    )
+    assert gathering.add_page(page(1, life=(9, 9, 9))) is HeartbeatClass.FLOW_PAGE, "another life counts anew"
 
 
 def test_only_the_peers_present_life_is_believed() -> None:
-    heart = PulseCore(me=0, cluster=CLUSTER, incarnation=1, generation=0, nonce=77, timing=Timing(), pings=(), now_ns=0)
-    assert heart.whose(page(1)) is Class.UNPROVEN, "it was never heard"
-    assert heart.whose(replace(page(1), node=0)) is Class.OWN
-    frame = replace(
-        YOUNG.frame, incarnation=LIFE[0], generation=LIFE[1], nonce=LIFE[2], echoes=(Echo(0, heart.nonce, 0),)
+    heart = PulseCore(
+        node_index=0, cluster=CLUSTER, incarnation=1, generation=0, nonce=77, timing=Timing(), ping_targets=(), now_ns=0
     )
-    assert heart.hear("eth0", MS, replace(YOUNG, frame=frame))[0] is Class.ACCEPTED
-    assert heart.whose(page(1)) is Class.LISTED
+    assert heart.classify_flow_page(page(1)) is HeartbeatClass.UNPROVEN, "it was never heard"
+    assert heart.classify_flow_page(replace(page(1), node=0)) is HeartbeatClass.OWN
+    frame = replace(
+        YOUNG.header, incarnation=LIFE[0], generation=LIFE[1], nonce=LIFE[2], echoes=(Echo(0, heart.nonce, 0),)
+    )
+    assert heart.receive_heartbeat("eth0", MS, replace(YOUNG, header=frame))[0] is HeartbeatClass.ACCEPTED
+    assert heart.classify_flow_page(page(1)) is HeartbeatClass.FLOW_PAGE
     later = replace(frame, incarnation=LIFE[0] + 1, nonce=5)
-    assert heart.hear("eth0", 201 * MS, replace(YOUNG, frame=later))[0] is Class.ACCEPTED
-    assert heart.whose(page(1)) is Class.REPLAYED, "a recording of a life that ended"
+    assert heart.receive_heartbeat("eth0", 201 * MS, replace(YOUNG, header=later))[0] is HeartbeatClass.ACCEPTED
+    assert heart.classify_flow_page(page(1)) is HeartbeatClass.REPLAYED, "a recording of a life that ended"
