@@ -69,6 +69,7 @@ def watched(m: Machines, name: str) -> str:
 
 
 @pytest.mark.slow
+@pytest.mark.exclusive  # in a guest that lacks CPU time, systemd times out on the system bus
 def test_restart_keeps_stop_releases_and_units_end_before_us(two: Machines) -> None:
     for name in ("one", "two"):
         assert two.run(name, SERVE).strip() == "active"

@@ -25,13 +25,14 @@ ping 192.168.100.254
 
 
 @pytest.mark.slow
+@pytest.mark.exclusive  # 32 real-time processes starve every other test
 @pytest.mark.timeout(300)
 def test_seventeen_of_thirty_two_serve_when_the_others_lose_their_power() -> None:
     with Cluster(nodes=NODES) as c:
         for node in NODES:
             write(c.folder(node, "config") / "ha.cf", HA_CF)
             write(c.folder(node, "config") / "haresources", "node1 192.168.100.100/24/eth0 httpd\n")
-        c.start()
+        c.do("start", nodes=[], wait_s=120)  # the first nodes slow down the boot of the others
         c.wait_served(by="node1", timeout=60)
         until(lambda: c.status("node32")["quorum"]["votes"] == len(NODES), 60, every=1)
         begun = time.monotonic()

@@ -21,6 +21,7 @@ from tests.support.cluster.tutorial_setups import FILES, tables
 from tests.support.cluster.uml import HA_CF, MODULES, NET, Machines
 
 pytestmark = [
+    pytest.mark.exclusive,  # three guests
     pytest.mark.needs("linux.uml", "cc", "rpc.nfsd", "mount.nfs", "lighttpd", "mariadbd"),
     pytest.mark.timeout(400),
 ]
