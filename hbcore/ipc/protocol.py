@@ -246,24 +246,27 @@ _tag = msgspec.msgpack.Decoder(_Tagged)
 _decoders: dict[str, msgspec.msgpack.Decoder[Any]] = {}  # built on first use, to keep pulse's start fast
 
 
-class _Beat(Struct, frozen=True):
-    frame: HeartbeatHeader
+class _RawHeartbeat(Struct, frozen=True):
+    header: HeartbeatHeader
     report: msgspec.Raw
-    control_ages_ms: tuple[int, ...] = ()
+    ping_ages_ms: tuple[int, ...] = ()
 
 
-class _Heard(Struct, frozen=True, tag=HeartbeatReceived.__struct_config__.tag):
-    """A Heard, byte for byte. Its report is the long part and seldom new: it is written and read only then."""
+class _RawHeartbeatReceived(Struct, frozen=True, tag=HeartbeatReceived.__struct_config__.tag):
+    """Encodes exactly like `HeartbeatReceived`, but lets the long and rarely changing report be cached."""
 
     link: str
     at_ns: int
-    beat: _Beat
+    heartbeat: _RawHeartbeat
     echo_sent_ns: int = 0
-    repeat: bool = False
+    duplicate: bool = False
     rtt_ns: int = 0
 
 
-_TYPES = {kind.__struct_config__.tag: _Heard if kind is HeartbeatReceived else kind for kind in get_args(Message)}
+_TYPES = {
+    kind.__struct_config__.tag: _RawHeartbeatReceived if kind is HeartbeatReceived else kind
+    for kind in get_args(Message)
+}
 
 
 @lru_cache(REPORTS_KEPT)
@@ -276,15 +279,15 @@ def _report_in(data: bytes) -> NodeReport:
     return _report.decode(data)
 
 
-def _heard_out(event: HeartbeatReceived) -> _Heard:
+def _heard_out(event: HeartbeatReceived) -> _RawHeartbeatReceived:
     beat = event.heartbeat
-    told = _Beat(beat.header, _report_out(beat.report), beat.ping_ages_ms)
-    return _Heard(event.link, event.at_ns, told, event.echo_sent_ns, event.duplicate, event.rtt_ns)
+    told = _RawHeartbeat(beat.header, _report_out(beat.report), beat.ping_ages_ms)
+    return _RawHeartbeatReceived(event.link, event.at_ns, told, event.echo_sent_ns, event.duplicate, event.rtt_ns)
 
 
-def _heard_in(told: _Heard) -> HeartbeatReceived:
-    beat = Heartbeat(told.beat.frame, _report_in(bytes(told.beat.report)), told.beat.control_ages_ms)
-    return HeartbeatReceived(told.link, told.at_ns, beat, told.echo_sent_ns, told.repeat, told.rtt_ns)
+def _heard_in(told: _RawHeartbeatReceived) -> HeartbeatReceived:
+    beat = Heartbeat(told.heartbeat.header, _report_in(bytes(told.heartbeat.report)), told.heartbeat.ping_ages_ms)
+    return HeartbeatReceived(told.link, told.at_ns, beat, told.echo_sent_ns, told.duplicate, told.rtt_ns)
 
 
 def encode(message: Message) -> bytes:
@@ -300,8 +303,8 @@ def decode(packet: bytes) -> Message:
         if tag not in _TYPES:
             raise ValueError(f"unknown message type {tag!r}")
         decoder = _decoders[tag] = msgspec.msgpack.Decoder(_TYPES[tag])
-    message: Message | _Heard = decoder.decode(packet)
-    return _heard_in(message) if isinstance(message, _Heard) else message
+    message: Message | _RawHeartbeatReceived = decoder.decode(packet)
+    return _heard_in(message) if isinstance(message, _RawHeartbeatReceived) else message
 
 
 class Pipe:

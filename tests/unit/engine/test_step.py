@@ -299,7 +299,7 @@ def test_what_is_written_is_all_that_a_restart_needs() -> None:
     assert (written.peer_macs, written.peer_base_ips) == ((PEERS,), (BASE,))
     assert [r.value for r in written.overrides] == ["node1"]
     (group,) = written.groups
-    assert (group.name, group.epoch, group.is_owner, group.last_shared) == ("web", 4, True, lone.group.configured)
+    assert (group.name, group.epoch, group.assigned, group.last_shared) == ("web", 4, True, lone.group.configured)
 
 
 def test_the_date_is_the_clock_since_boot_and_what_the_wall_is_ahead() -> None:
