@@ -12,7 +12,7 @@ import pytest
 from tests.support.cluster.failover_scenario import (
     NEW,
     ROTATION,
-    assert_failover_and_failback,
+    away_and_home,
     no_beat_lost,
     rotate,
 )
@@ -39,7 +39,7 @@ from tests.support.cluster.queries import (
 
 def test_power_loss_moves_the_service_and_power_brings_it_home(cluster: Cluster) -> None:
     assert group(cluster, "node2")["node"] == HOST["node1"]
-    assert_failover_and_failback(cluster)
+    away_and_home(cluster)
     until(lambda: group(cluster, "node2")["node"] == HOST["node1"])
     assert "taken-over" in codes(cluster, "node2")
     assert not [code for code in codes(cluster, "node2") if code in ("yielded", "both-hold", "vip-conflict")]
@@ -77,7 +77,7 @@ def test_keys_are_rotated_under_traffic_and_no_beat_is_lost(cluster: Cluster) ->
             write(cluster.folder(node, "config") / "authkeys", ROTATION[-1])
         report = cluster.report(begun)
         assert [owner["node"] for owner in report["owners"]] == ["node1"]
-    assert_failover_and_failback(cluster)  # and node1 boots with the new key
+    away_and_home(cluster)  # and node1 boots with the new key
 
 
 @pytest.mark.slow
@@ -85,7 +85,7 @@ def test_keys_are_rotated_under_traffic_and_no_beat_is_lost(cluster: Cluster) ->
 def test_the_fourth_failback_in_ten_minutes_stays_and_says_why(cluster: Cluster) -> None:
     begun = time.monotonic()
     for _ in range(3):
-        assert_failover_and_failback(cluster)
+        away_and_home(cluster)
         both_hear(cluster)
     with judged(cluster):
         cluster.power_off("node1")

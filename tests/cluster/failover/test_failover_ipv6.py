@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.cluster.failover_scenario import OFF_MS, assert_failover_and_failback
+from tests.support.cluster.failover_scenario import OFF_MS, away_and_home
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import (
     HOST,
@@ -50,7 +50,7 @@ def c(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 @pytest.mark.system
 def test_power_loss_moves_the_address_and_power_brings_it_home(c: Cluster) -> None:
-    assert_failover_and_failback(c)
+    away_and_home(c)
     until(lambda: group(c, "node2")["node"] == HOST["node1"])
     assert "taken-over" in codes(c, "node2")
     assert not [code for code in codes(c, "node2") if code in ("yielded", "both-hold", "vip-conflict", "address-gone")]

@@ -80,6 +80,7 @@ def test_twenty_restarts_lose_no_answer(c: Cluster) -> None:
     assert group(c, "node1")["node"] == HOST["node1"]
 
 
+@pytest.mark.system
 def test_new_files_are_taken_and_bad_ones_change_nothing(c: Cluster) -> None:
     ha_cf = c.folder("node2", "config") / "ha.cf"
     good = ha_cf.read_text()

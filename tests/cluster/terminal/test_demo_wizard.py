@@ -115,7 +115,8 @@ def open_last_group(tmux: Tmux, key: str, hint: str, title: str) -> None:
     press_until(tmux, ("2", "End", key), title)
 
 
-@pytest.mark.parametrize("count", [2, pytest.param(3, marks=pytest.mark.system)])
+@pytest.mark.system
+@pytest.mark.parametrize("count", [2, 3])
 def test_group_is_added_edited_and_deleted(count: int) -> None:
     arguments = [] if count == 2 else [f"ARGS=--nodes {count}"]  # as in README.md
     with Tmux(arguments, NARROW, program=MAKE_DEMO, life_s=1200) as tmux:

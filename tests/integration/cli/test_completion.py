@@ -79,6 +79,7 @@ def lines(parser: object, before: str = "hbctl") -> Iterator[str]:
                 yield from lines(command, f"{before} {name}")
 
 
+@pytest.mark.system
 def test_no_command_is_forgotten(ask: Ask) -> None:
     """Each is offered where it belongs, and has options."""
     for line in lines(build()):

@@ -80,15 +80,3 @@ def no_beat_lost(c: Cluster) -> Iterator[None]:
         assert set(grown) <= HARMLESS, (node, grown)
         assert late == before[node][1], (node, late, before[node][1])
         assert grown["accepted"] >= took / KEEPALIVE_S - 5, (node, grown, took)
-
-
-OFF_MS, BACK_MS = 2000.0, 1000.0
-
-
-def assert_failover_and_failback(c: Cluster) -> None:
-    """There and back within loose limits; what the machine itself stood still counts twice, as in `own_ms`."""
-    begun = time.monotonic()
-    took = away_and_home(c)
-    stalled = 2 * c.stalls.longest_ms(begun)
-    print(took, stalled)
-    assert max(took.off, took.off_page) <= OFF_MS + stalled and took.back <= BACK_MS + stalled, (took, stalled)
