@@ -14,6 +14,7 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from hbcore.config import exclusivity, members, timing
+from hbcore.config.mounts import CLUSTER_FILE_SYSTEMS, device_path, parts_of
 from hbcore.config.parsers.constraints import relate
 from hbcore.config.parsers.ha_cf import HaCf
 from hbcore.config.parsers.haresources import GroupLine, written
@@ -90,6 +91,7 @@ def drafted(
     if len(nodes) >= members.LEAST_NODES and not texts.ha_cf.node_lost:  # else every group would follow from it
         _owners(texts.groups, nodes, witness, res)
     _addresses(texts, res)
+    _check_block_devices(texts.groups, res)
     _shared(texts.groups, res)
     _digests(texts.groups, res)
     if not texts.groups and not texts.haresources_failed:
@@ -244,6 +246,20 @@ def _addresses(texts: Texts, found: Findings) -> None:
             elif ip in peers:
                 found.error(line, "vip-is-link", ip=ip, other=peers[ip])
             seen.setdefault(ip, line)
+
+
+def _check_block_devices(groups: Sequence[GroupLine], found: Findings) -> None:
+    """Reject a block device that two groups mount. They may run on different nodes, which would corrupt it."""
+    first_use: dict[str, tuple[GroupLine, int]] = {}
+    for group in groups:
+        for resource, line in zip(group.resources, group.places, strict=True):
+            device, _, fstype = parts_of(resource) or ("", "", "")
+            path = device_path(device)
+            if not path.startswith("/dev/") or fstype in CLUSTER_FILE_SYSTEMS:
+                continue
+            other, other_line = first_use.setdefault(path, (group, line))
+            if other is not group:
+                found.error(line, "disk-twice", device=device, other=other_line)
 
 
 def _shared(groups: Sequence[GroupLine], found: Findings) -> None:

@@ -12,6 +12,7 @@ from msgspec import Struct
 from hbcore.model.config import GroupDef, Resource
 
 NAMES = ("device", "directory", "fstype")  # parameters of the agent, in the order of a line's arguments
+CLUSTER_FILE_SYSTEMS = ("gfs2", "ocfs2")  # several nodes may mount these at the same time
 BY = {"UUID": "by-uuid", "LABEL": "by-label", "PARTUUID": "by-partuuid", "PARTLABEL": "by-partlabel"}
 
 

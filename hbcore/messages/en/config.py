@@ -362,6 +362,8 @@ HARESOURCES = {
     "ip-is-network": "{ip} is the subnet {net} itself: write one that a machine can have",
     "ip-broadcast-other": "{word} is not the broadcast address of {net}: write {write}, or leave it out",
     "vip-twice": "{ip} already stands in line {other}, and one address cannot belong to two groups: remove one",
+    "disk-twice": "{device} is already mounted by the group in line {other}. The two groups could mount it on "
+    "different nodes and corrupt it: merge them, or use another device",
     "vip-is-ping": "{ip} is the ping node of ha.cf line {other}, which must stay where it is: write another address",
     "vip-is-link": "{ip} is the other node's own address in ha.cf line {other}, and heartbeats need it: write "
     "another address",

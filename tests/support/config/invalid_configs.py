@@ -302,6 +302,8 @@ HARESOURCES = [
     _put("haresources", 1, "node1", "at least one resource", "an empty group"),
     _put("haresources", 2, "node2 192.168.100.100/24/eth0/192.168.100.255 named", "line 1", "a group's key twice"),
     _put("haresources", 2, "node2 192.168.100.100 named", "line 1", "the same address in two groups"),
+    _put("haresources", 1, "node1 Filesystem::/dev/sdb1::/a::ext4\nnode2 Filesystem::/dev/sdb1::/b::ext4", "line 1",
+         "the same block device in two groups", told=2),
     _put("haresources", 1, "node1 192.168.100.100 httpd node2 192.168.100.102", "new line", "two groups in a line"),
     _put("haresources", 1, "node1 httpd 192.168.100.100/24 httpd", "twice", "a resource twice in a group"),
     # continuation and comments
