@@ -10,7 +10,8 @@ One step, in `engine`, does the following:
 
 1. `event_handlers` applies every event to the `EngineState` (`state`).
 2. `idle_groups` selects the groups whose outcome could have changed.
-3. `policy` decides which node runs each of them: by a decision table with two nodes, by majority vote with more.
+3. `controller` moves each of them through its phases. A policy tells it who owns the group: a decision table with two
+   nodes, a majority vote with more.
 4. Changed state is persisted, and each group's lifecycle starts or stops its resources.
 5. `node_report` builds the report and the leases for pulse, the process that sends heartbeats and renews leases.
 

@@ -1,7 +1,7 @@
 """The daemon's state machine: `Engine.step()` takes events and returns effects.
 
 This module sequences a step, orders state writes before the actions that depend on them, schedules address probes and
-keeps pulse up to date. The decisions themselves are made in `hbcore.engine.policy` and `hbcore.engine.operator`. The
+keeps pulse up to date. The decisions themselves are made in `controller`, `policy` and `operator`. The
 same configuration, stored state and events always produce the same effects, in any process.
 """
 
@@ -12,14 +12,14 @@ from copy import deepcopy
 
 from msgspec.structs import replace
 
-from hbcore.engine import event_handlers, idle_groups, node_report
+from hbcore.engine import controller, event_handlers, idle_groups, node_report
 from hbcore.engine.checkpoint import Checkpoint
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership.peer import PeerLink, PeerView
 from hbcore.engine.operator import planner
 from hbcore.engine.operator.overrides import OverrideSet
-from hbcore.engine.policy import delayed_takeover, fencing, majority, two_node
+from hbcore.engine.policy import fencing
 from hbcore.engine.policy.constraints import ConstraintIndex
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ConfigSync, EngineState, PulseStatus
@@ -311,8 +311,7 @@ class Engine:
         for _ in range(rounds):
             before = _progress_fingerprint(awake)
             for group in to_evaluate:
-                delayed_takeover.update_reservation(self.state, group, now_ns)
-                (majority if self.state.uses_majority else two_node).evaluate_group(self.state, group, now_ns)
+                controller.evaluate_group(self.state, group, now_ns)
             self._persist_changes(now_ns, out)
             self._advance_lifecycles(awake, now_ns, out)
             if _progress_fingerprint(awake) == before:
@@ -395,9 +394,14 @@ class Engine:
     def _advance_lifecycles(self, awake: list[Group], now_ns: int, out: list[Effect]) -> None:
         not_after_ns = now_ns + self.state.lease.lease_ns
         for group in awake:
-            may_start = group.ownership.can_start(self._completed_persist_seq, now_ns)
+            may_start = (
+                group.phase is GroupPhase.STARTING
+                and group.ownership.is_persisted(self._completed_persist_seq, now_ns)
+                and controller.can_start_resources(self.state, group, now_ns)
+            )
+            may_probe = group.phase is GroupPhase.PROBING and self.state.find_resource_holder(group) is None
             operations = group.lifecycle.advance(
-                now_ns, self._operation_seq + 1, may_start=may_start, not_after_ns=not_after_ns
+                now_ns, self._operation_seq + 1, may_start=may_start, not_after_ns=not_after_ns, may_probe=may_probe
             )
             self._operation_seq += len(operations)
             out.extend(operations)
@@ -427,7 +431,7 @@ class Engine:
             return 0
         peer_suspect = state.peer.state(now_ns) is not PeerState.TWO_WAY or state.peer.is_late(now_ns)
         active_owner = group.is_owner and group.phase is not GroupPhase.IDLE
-        ineligible = not group.holds_lease and not two_node.can_start(state, group, now_ns)
+        ineligible = not group.holds_lease and not state.is_eligible(group, now_ns)
         routine = self._is_network_verified(group, now_ns) if active_owner else ineligible or not peer_suspect
         interval_ns = OWNER_PROBE_INTERVAL_NS if group.is_owner else NON_OWNER_PROBE_INTERVAL_NS
         if ineligible:  # each probe would delay a claim by the peer
@@ -532,7 +536,7 @@ class Engine:
         state = self.state
         if not state.membership.leaving or self._shutdown_emitted:
             return
-        groups = [group for group in state.groups.values() if group.phase is not GroupPhase.BLOCKED]
+        groups = [group for group in state.groups.values() if not _is_blocked(state, group)]
         if any(
             group.phase is not GroupPhase.IDLE
             or group.lifecycle.busy
@@ -619,6 +623,12 @@ class Engine:
                 deadlines.append(group.claim.started_ns + lease.claim_ns)
             deadlines += (group.lifecycle.next_due_ns(), group.address_probe.next_round_ns)
         return max(min(at_ns for at_ns in deadlines if at_ns > now_ns), now_ns + 1_000_000)
+
+
+def _is_blocked(state: EngineState, group: Group) -> bool:
+    """True if a failed stop keeps the group from ever becoming idle: its own, or that of a group it waits for."""
+    holder = state.find_resource_holder(group) if group.phase is GroupPhase.PROBING else None
+    return (holder or group).phase is GroupPhase.BLOCKED
 
 
 def _progress_fingerprint(groups: list[Group]) -> object:

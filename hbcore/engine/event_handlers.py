@@ -8,8 +8,9 @@ from __future__ import annotations
 
 from typing import assert_never
 
+from hbcore.engine import controller
 from hbcore.engine.groups.lifecycle import GroupPhase
-from hbcore.engine.policy import fencing, majority, ownership_transfer, two_node
+from hbcore.engine.policy import fencing, two_node
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
 from hbcore.model.effects import Effect, LogEvent, ReportEvidence
@@ -70,7 +71,7 @@ def apply_event(state: EngineState, event: ObservedEvent, now_ns: int) -> list[E
             _on_stall(state, from_ns, to_ns)
         case LeaseExpired(name, at_ns, refused):
             if expired_group := state.groups.get(name):
-                ownership_transfer.on_lease_expired(state, expired_group, at_ns, now_ns, refused=refused)
+                controller.on_lease_expired(state, expired_group, at_ns, now_ns, refused=refused)
         case ElectionWon(wire_id, at_ns):
             for group in state.groups.values():
                 if group.wire_id == wire_id and group.ballot.vote == state.node_name:
@@ -88,9 +89,7 @@ def apply_event(state: EngineState, event: ObservedEvent, now_ns: int) -> list[E
         case GroupsAbandoned(released):
             for name, epoch in released:
                 if abandoned_group := state.groups.get(name):
-                    (majority if state.uses_majority else ownership_transfer).on_abandoned(
-                        state, abandoned_group, epoch, now_ns
-                    )
+                    controller.on_abandoned(state, abandoned_group, epoch, now_ns)
         case AddressObserved():
             _on_address_observed(state, event, now_ns)
         case CarrierChanged():
@@ -191,7 +190,10 @@ def _on_probe_finished(state: EngineState, event: ProbeFinished, now_ns: int) ->
         if event.neighbours and group.holds_lease:
             evidence.append(ReportEvidence(group.name, "neighbour", event.started_ns))
         if group.is_owner:
-            two_node.on_owner_probe_result(state, group, now_ns)
+            if group.address_probe.foreign_macs:
+                group.record_conflict(now_ns, group.address_probe.foreign_macs[0])
+            if two_node.is_address_used_by_peer(state, group, now_ns):
+                controller.on_address_used_by_peer(state, group, now_ns)
     return evidence
 
 

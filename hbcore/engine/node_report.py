@@ -108,6 +108,7 @@ def _build_group_report(state: EngineState, group: Group, now_ns: int) -> GroupR
         connectivity=state.group_connectivity(group, now_ns),
         vote=state.encode_vote(group.ballot.vote if group.ballot.after_seq <= state.durable_seq else ""),
         armed=_is_armed(state, group),
+        located=state.can_vouch(group, now_ns),
     )
 
 

@@ -15,7 +15,7 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.engine.groups.blockers import Blocker
+from hbcore.engine.groups.blockers import STANDBY_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership.connectivity import ConnectivityCheck
@@ -213,6 +213,10 @@ class EngineState:
             self.node_name not in ranking or ranking.index(node) < ranking.index(self.node_name)
         )
 
+    def live_peers(self, now_ns: int) -> set[str]:
+        """Return the names of the peers that are heard, whether or not they hear this node."""
+        return {name for name, peer in self.peers.items() if peer.state(now_ns) in REACHABLE_STATES}
+
     def is_confirmed_off(self, peer: PeerView, incarnation: int = 0) -> bool:
         """True if the peer is confirmed off, and the confirmation covers `incarnation` and the last one heard."""
         confirmed_incarnation = self.overrides.value("off", peer.name)
@@ -235,21 +239,50 @@ class EngineState:
         ]
 
     def unprobed_nodes(self, group: Group, now_ns: int) -> list[str]:
-        """Return the other servers that have not established whether the group runs there, and that are not down.
+        """Return the other servers that have not established whether the group's resources run there, unless down."""
+        return [
+            name
+            for name, peer in self.peers.items()
+            if self._is_unprobed(peer, group, now_ns) and not self.is_down(peer, group, now_ns)
+        ]
 
-        A server whose probe is pending, has failed or hangs counts. So does a live one that has not loaded the group
-        yet, and, until initdead has passed, one that has not been heard.
+    def _is_unprobed(self, peer: PeerView, group: Group, now_ns: int) -> bool:
+        """True if the peer's probe is pending, has failed or hangs, or the peer has not probed these resources."""
+        report = peer.group_report(group.wire_id)
+        if report is not None and report.state is GroupRunState.UNKNOWN:
+            return True
+        if peer.name in self.config.witnesses or peer.left:
+            return False
+        # Two nodes that disagree both use their last shared definition. A majority moves on without the others.
+        if report is not None and (not self.uses_majority or report.digest == group.digest):
+            return False
+        return peer.state(now_ns) in REACHABLE_STATES or not group.is_located(group.definition)
+
+    def can_vouch(self, group: Group, now_ns: int) -> bool:
+        """True if this node knows that no silent server runs the resources of the configured exclusive group."""
+        if not group.is_located(group.configured):
+            return False
+        suspects = {group.ballot.vote, *self.nodes_not_stopped(group, now_ns)} & self.peers.keys()
+        return suspects <= self.live_peers(now_ns)
+
+    def find_resource_holder(self, group: Group) -> Group | None:
+        """Return another local group that may be running a resource that an edit has moved to or from `group`.
+
+        A running group keeps its old definition until it stops. Until then `group` must not probe, or it would adopt
+        the resource as well. It reports an unknown state instead, which also keeps the other nodes from starting it.
         """
-        nodes = []
-        for name, peer in self.peers.items():
-            peer_report = peer.group_report(group.wire_id)
-            if peer_report is not None:
-                unknown = peer_report.state is GroupRunState.UNKNOWN
-            else:
-                unknown = peer.state(now_ns) not in ABSENT_PEER_BLOCKERS and name not in self.config.witnesses
-            if unknown and not self.is_down(peer, group, now_ns):
-                nodes.append(name)
-        return nodes
+        for other in self.groups.values():
+            if other is group or (group.light and other.light) or other.lifecycle.stopped:
+                continue
+            # Of two groups that are both probing, the one on an old definition started the resource.
+            if other.phase is GroupPhase.PROBING and (other.is_current or not group.is_current):
+                continue
+            if other.is_current and group.is_current:
+                continue
+            moved = group.resource_keys & other.definition.resource_keys
+            if moved - (group.configured.resource_keys & other.configured.resource_keys):
+                return other
+        return None
 
     def nodes_not_stopped(self, group: Group, now_ns: int) -> list[str]:
         """Return the other nodes on which an exclusive group is not known to be stopped; none for other groups."""
@@ -425,6 +458,11 @@ class EngineState:
     def find_peer_blocker(self, group: Group, now_ns: int, ignore: Container[str] = ()) -> str:
         """Like `find_blocker`, for the peer. Two-node mode only."""
         return self.find_blocker(self.peer.name, group, now_ns, ignore)
+
+    def is_eligible(self, group: Group, now_ns: int) -> bool:
+        """True if nothing blocks a start on this node. Standby is ignored if every peer is in standby too."""
+        all_in_standby = all(self.find_blocker(node, group, now_ns) == Blocker.PEER_STANDBY for node in self.peers)
+        return not self.find_local_blocker(group, now_ns, ignore=STANDBY_BLOCKERS if all_in_standby else ())
 
     def _node_blockers(self, node: str, group: Group, now_ns: int) -> Iterator[str]:
         """Yield all blockers except those caused by constraints between groups."""

@@ -191,6 +191,15 @@ class Resource(Struct, frozen=True):
         """True if the agent only sends a notification. Its failure does not prevent the group from running."""
         return self.kind.rpartition(":")[2] in NOTIFIER_AGENTS
 
+    @property
+    def key(self) -> str:
+        """What the resource occupies: the device of a file system, wherever it is mounted, or else the name."""
+        if self.kind.rpartition(":")[2] != "Filesystem" or not self.args:
+            return self.name
+        if self.agent == "script":
+            return self.args[0]
+        return next((arg.removeprefix("device=") for arg in self.args if arg.startswith("device=")), self.name)
+
 
 RELATIONS = ("together", "apart", "after")  # the constraint fields of GroupDef
 
@@ -226,6 +235,11 @@ class GroupDef(Struct, frozen=True):
     together: tuple[str, ...] = ()
     apart: tuple[str, ...] = ()
     after: tuple[str, ...] = ()
+
+    @property
+    def resource_keys(self) -> frozenset[str]:
+        """The `Resource.key` of every resource that occupies something."""
+        return frozenset(resource.key for resource in self.resources if not resource.is_notifier)
 
     @property
     def related_groups(self) -> tuple[str, ...]:

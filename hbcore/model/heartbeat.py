@@ -101,7 +101,7 @@ class GroupReport(Struct, frozen=True):
 
     Attributes:
         group: The group's ID, which is the CRC-32 of its name.
-        epoch: The ownership epoch, less than 2**63.
+        epoch: The ownership epoch. Heartbeats carry up to 47 bits of it.
         digest: `GroupDef.digest()`, by which nodes compare definitions.
         failed: A start failed on the sender and has not been cleared. See also `failed_before_restart`.
         ready: The sender has probed the group and is allowed and able to run it.
@@ -109,6 +109,7 @@ class GroupReport(Struct, frozen=True):
         vote: The number of the node that the sender votes for, plus 1. 0 means no vote.
         armed: Lease expiry is enforced even if hbcored is frozen: the guard blocks the addresses of a non-exclusive
             group, and the watchdog reboots the owner of an exclusive one.
+        located: The sender knows that no silent server runs the resources of this exclusive group (majority mode).
     """
 
     group: int
@@ -121,6 +122,7 @@ class GroupReport(Struct, frozen=True):
     connectivity: Connectivity = Connectivity.NONE
     vote: int = 0
     armed: bool = False
+    located: bool = False
 
     @property
     def refuses_start(self) -> bool:

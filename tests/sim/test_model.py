@@ -16,7 +16,7 @@ from hbcore.engine.groups import address_probe
 from hbcore.engine.policy import ownership_transfer, two_node_table
 from hbcore.engine.policy.two_node_table import DecisionRow, TableAction
 from hbcore.engine.pulse import leases
-from hbcore.model.heartbeat import Echo, Heartbeat, OwnershipState
+from hbcore.model.heartbeat import Echo, GroupRunState, Heartbeat, OwnershipState
 from hbcore.model.timing import LeaseEvidence, compute_lease_timing
 from hbcore.sim import scenario_file
 from hbcore.sim.cluster.kernel import Kernel
@@ -261,9 +261,10 @@ def test_who_has_the_key_can_forge_a_release_and_that_is_h7() -> None:
     assert world.owners("heavy0") == [0] and owner is not None and victim is not None
     link, last = victim.taken[-1]
     words = tuple(
-        replace(w, ownership=OwnershipState.RELEASED, epoch=w.epoch + 1, ready=False) for w in last.report.groups
+        replace(w, ownership=OwnershipState.RELEASED, epoch=w.epoch + 1, state=GroupRunState.STOPPED, ready=False)
+        for w in last.report.groups
     )
-    frame = replace(last.header, seq=owner.heart.export_state().seq + 1)
+    frame = replace(last.header, seq=owner.heart.export_state().seq + 3)  # hides the next real heartbeats
     victim.arrive(link, replace(last, header=frame, report=replace(last.report, groups=words)))
     world.run(3)
     judge.look()

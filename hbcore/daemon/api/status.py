@@ -21,6 +21,7 @@ from hbcore.api.schema import API, Event, Protection, Said
 from hbcore.config.mounts import Mount
 from hbcore.daemon.drivers.fencing import Answer
 from hbcore.daemon.monitors.link_state import left, silent
+from hbcore.engine import controller
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import CONFLICT_EXPIRY_NS, Group
@@ -29,7 +30,7 @@ from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.groups.resource_state import ResourcePhase, ResourceState
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.operator.planner import locate_group
-from hbcore.engine.policy import delayed_takeover, majority, two_node
+from hbcore.engine.policy import delayed_takeover, majority
 from hbcore.engine.policy.placement import FAILBACK_FAILED_BEFORE_RESTART, choose_placement
 from hbcore.engine.policy.protection_gaps import find_protection_gaps, protection_level
 from hbcore.engine.policy.two_node_table import PeerState
@@ -333,10 +334,14 @@ def _why(state: EngineState, group: Group, at: str, extra: Extra, now_ns: int) -
     if group.phase is GroupPhase.STOPPING:
         fails = [said("why-stop-fails", **args)] if any(m.stop_failures for m in group.lifecycle.resources) else []
         return [*fails, said("stopping-because", why=say(f"why-{group.lifecycle.stop_reason[0]}", **args), **args)]
+    if group.phase is GroupPhase.PROBING and (holder := state.find_resource_holder(group)):
+        return [said("why-resource-held", holder=holder.name, node=state.node_name)]
     written = next((one for one in state.config.groups if one.name == group.name), group.definition)
     later = [said("why-later", group=group.name)] if written.resources != group.definition.resources else []
     if group.is_owner:
         code = choose_placement(state, group, now_ns).code
+        if group.phase in (GroupPhase.IDLE, GroupPhase.FOUND, GroupPhase.STARTING) and state.is_enabled(group.name):
+            code = controller.find_exclusion_blocker(state, group, now_ns) or code
         out = [*later, *([said(f"why-{code}", **args)] if code else [])]
         if group.decision == "O7":
             out.append(said("why-alone-no-control", **args))
@@ -351,11 +356,7 @@ def _why(state: EngineState, group: Group, at: str, extra: Extra, now_ns: int) -
 
 
 def _why_not(state: EngineState, group: Group, now_ns: int) -> str:
-    code = (
-        majority.explain_not_running(state, group, now_ns)
-        if state.uses_majority
-        else two_node.explain_not_running(state, group, now_ns)
-    )
+    code = controller.select_policy(state).explain_not_running(state, group, now_ns)
     if group.takeover_delayed and code in (Blocker.TAKEOVER_DELAYED, Blocker.WITNESS):
         return "takeover-later" if delayed_takeover.reservation_end_s(state, group) else Blocker.TAKEOVER_DELAYED
     return code

@@ -32,7 +32,7 @@ class AddressConflict(Struct):
 
 @dataclass(slots=True)
 class Group:
-    """All state of one resource group on this node. The decisions are made in `hbcore.engine.policy`."""
+    """All state of one resource group on this node. It is changed by `hbcore.engine.controller`."""
 
     definition: GroupDef  # the active definition, which may lag behind `configured`
     deadtime_ns: int
@@ -59,6 +59,8 @@ class Group:
     takeover_delayed: bool = False
     isolated_since_ns: int = 0  # since when this node has reached no other host; 0 if it reaches one
     idle_until_ns: int = 0  # until then only new input can change a decision (hbcore/engine/idle_groups.py)
+    # Majority mode: the names of the resources for which every server has been accounted for (policy/majority.py).
+    located_resources: tuple[str, ...] = ()
 
     @classmethod
     def from_definition(cls, definition: GroupDef, deadtime_ns: int) -> Group:
@@ -95,11 +97,25 @@ class Group:
             definition for definition in (self.definition, self.configured, self.last_shared) if definition is not None
         )
 
+    def is_located(self, definition: GroupDef) -> bool:
+        """True if `located_resources` covers all resources of `definition`."""
+        return all(resource.name in self.located_resources for resource in definition.resources)
+
     # -- Properties ----------------------------------------------------------------------------------------------------
 
     @property
     def name(self) -> str:
         return self.definition.name
+
+    @property
+    def is_current(self) -> bool:
+        """True if the group uses the configured definition."""
+        return self.definition is self.configured or self.definition == self.configured
+
+    @property
+    def resource_keys(self) -> frozenset[str]:
+        """The keys of the resources in the active and in the configured definition."""
+        return self.definition.resource_keys | self.configured.resource_keys
 
     @property
     def phase(self) -> GroupPhase:
@@ -130,11 +146,6 @@ class Group:
         return self.phase is GroupPhase.FOUND or (self.phase is GroupPhase.CLAIMING and bool(self.lifecycle.running))
 
     @property
-    def decision_inputs(self) -> tuple[object, ...]:
-        """The group's own fields that feed the decision table. Compare two values to detect a change."""
-        return self.ownership.epoch, self.ownership.assigned, self.ownership.confirmed, self.settled
-
-    @property
     def ownership_state(self) -> OwnershipState:
         """The ownership advertised in heartbeats. A release is advertised only once it has been unblocked."""
         if self.is_owner or self.ownership.release_after_seq or self.phase is GroupPhase.FOUND:
@@ -147,7 +158,7 @@ class Group:
 
     def to_stored(self) -> StoredGroup:
         """Return the state that must survive a restart of the daemon. Only exclusive groups store their vote."""
-        active_definition = None if self.definition == self.configured else self.definition
+        active_definition = None if self.is_current else self.definition
         ownership, failback = self.ownership, self.failback
         return StoredGroup(
             self.name,
@@ -161,6 +172,7 @@ class Group:
             "" if self.light else self.ballot.vote or self.ballot.unlisted_node,
             0 if self.light else self.ballot.incarnation,
             self.lifecycle.failed_before_restart,
+            self.located_resources,
         )
 
     def restore(self, stored: StoredGroup, *, resumed: bool) -> None:
@@ -182,6 +194,8 @@ class Group:
             # Running resources must be monitored and stopped with the definition that started them.
             if stored.active_definition is not None:
                 self.use_definition(self._without_removed_names(stored.active_definition))
+            names = {resource.name for resource in (*self.definition.resources, *self.configured.resources)}
+            self.located_resources = tuple(name for name in stored.located_resources if name in names)
 
     def _without_removed_names(self, stored: GroupDef) -> GroupDef:
         """Adapt a stored definition to the current servers, and drop constraints that have been removed since."""
@@ -202,6 +216,11 @@ class Group:
         if event.outcome is OperationOutcome.NOT_READY:
             self.environment = replace(self.environment, problem=Blocker.HOST_NOT_INSPECTED)
         return True
+
+    def record_takeover(self, lost_owner: str, now_s: int, *, on_backup_node: bool) -> None:
+        """Record that this node has acquired the group from a lost node. The log event triggers an alert."""
+        self.failback.record_takeover(now_s, on_backup_node=on_backup_node)
+        self.log.add("taken-over", "warning", "move", peer=lost_owner)
 
     def record_conflict(self, now_ns: int, mac: bytes) -> None:
         """Record that the host with address `mac` uses one of the group's addresses.

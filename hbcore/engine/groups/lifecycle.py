@@ -1,7 +1,7 @@
 """Start and stop the resources of a group in order on this node.
 
 Tracks the group's phase, the state of each resource and the reason for an involuntary stop. Whether to start or stop is
-decided in `hbcore.engine.policy`. A stop that cannot be confirmed blocks the group.
+decided in `hbcore.engine.controller`. A stop that cannot be confirmed blocks the group.
 """
 
 from __future__ import annotations
@@ -111,6 +111,7 @@ class GroupLifecycle:
     failed: bool = False  # a start or recovery failed on this node and has not been cleared
     failed_before_restart: bool = False  # it failed before this node restarted, so it does not return automatically
     removing_addresses: bool = False  # remove the addresses at once, regardless of other operations
+    has_started: bool = False  # the group has reached RUNNING since its start was last authorized
     opened_ns: int = 0  # when this node was last authorized to open the gate for the addresses
     expired_ns: int = 0  # when the lease expired; reset when ownership is confirmed again
 
@@ -193,6 +194,7 @@ class GroupLifecycle:
                 self.log.add("status-unproved", "warning", resource=entry.resource.name)
             entry.presumed_running = False
         self.opened_ns, self.expired_ns, self.removing_addresses = now_ns, 0, False
+        self.has_started = False
         self.enter_phase(GroupPhase.STARTING, now_ns)
 
     def begin_recovery(self, now_ns: int) -> None:
@@ -210,6 +212,7 @@ class GroupLifecycle:
             code: The message code of the reason. An `OwnershipLoss` may require removing the addresses first.
             **args: The arguments of the message.
         """
+        self.has_started = False
         self.after_stop, self.stop_reason = after_stop, (code, tuple(args.items()))
         self.removing_addresses = self.removing_addresses or (
             isinstance(code, OwnershipLoss) and code.removes_addresses_first
@@ -237,7 +240,9 @@ class GroupLifecycle:
                 entry.state = ResourcePhase.UNKNOWN
             self.enter_phase(GroupPhase.PROBING, now_ns)
 
-    def advance(self, now_ns: int, next_op: int, *, may_start: bool, not_after_ns: int) -> list[RunOperation]:
+    def advance(
+        self, now_ns: int, next_op: int, *, may_start: bool, not_after_ns: int, may_probe: bool = True
+    ) -> list[RunOperation]:
         """Return the operations that are due now, and mark them as in progress.
 
         Args:
@@ -245,13 +250,14 @@ class GroupLifecycle:
             next_op: The first unused operation ID. The operations are numbered consecutively from it.
             may_start: If False, no resource is started.
             not_after_ns: The deadline after which the returned start operations must not begin.
+            may_probe: If False, the initial probe is postponed.
         """
         unverified_stops = [entry for entry in self.resources if entry.operation == STATUS_AFTER_STOP and not entry.op]
         if unverified_stops:
             return [
                 self._query_status(entry, "status", next_op + offset) for offset, entry in enumerate(unverified_stops)
             ]
-        if self.phase is GroupPhase.PROBING:
+        if self.phase is GroupPhase.PROBING and may_probe:
             due = [
                 entry
                 for entry in self.resources
@@ -259,7 +265,7 @@ class GroupLifecycle:
             ]
             return [self._query_status(entry, "status", next_op + offset) for offset, entry in enumerate(due)]
         if self.phase is GroupPhase.STARTING:
-            return self._next_start(now_ns, next_op, not_after_ns) if may_start else []
+            return self._next_start(now_ns, next_op, not_after_ns) if may_start or self.fully_running else []
         if self.phase is GroupPhase.RUNNING:
             due = [
                 entry
@@ -279,6 +285,7 @@ class GroupLifecycle:
         if not due:
             self.enter_phase(GroupPhase.RUNNING, now_ns)
             self.failed = self.failed_before_restart = False
+            self.has_started = True
             for entry in self.resources:
                 entry.schedule_monitor(now_ns, first=True)
             self.log.add("group-started", kind="start")

@@ -23,6 +23,7 @@ class Ownership(Struct):
     epoch: int = 0
     assigned: bool = False  # the group belongs to this node, possibly only according to the stored state
     confirmed: bool = False  # ownership was verified since boot; stored ownership alone does not allow a start
+    verified: bool = False  # the latest evaluation found current evidence for it, so resources may start
     acquired_by: str = ""  # the decision table row of a takeover, "release", "bye", "found", "stored" or "votes"
     contested: bool = False  # the peer held the group at the same time
     released: bool = False  # this node released the group, and the peer has not taken it yet
@@ -88,7 +89,7 @@ class Ownership(Struct):
 
     # -- Waiting for state writes --------------------------------------------------------------------------------------
 
-    def can_start(self, persisted_seq: int, now_ns: int) -> bool:
+    def is_persisted(self, persisted_seq: int, now_ns: int) -> bool:
         """Return True once the ownership is on disk, or after DISK_WAIT_NS.
 
         `persisted_seq` is the sequence number of the last completed state write.

@@ -44,6 +44,11 @@ class Ballot(Struct):
             self.unlisted_node = self.vote
             self.withdraw()
 
+    def forget_majority_before(self, at_ns: int) -> None:
+        """Discard an election result that predates `at_ns`, when the lease based on it expired."""
+        if self.elected_ns < at_ns:
+            self.elected_ns = 0
+
     def record_majority(self, at_ns: int) -> None:
         """Record that a majority voted for this node at `at_ns`. Results from before the current vote are ignored."""
         if at_ns > self.since_ns:

@@ -1,11 +1,11 @@
 """Policy: the rules that decide where a resource group runs.
 
-The engine passes its `EngineState`, a group and the current time to these modules. They update ownership and votes, and
-tell the group's lifecycle to start or stop. They perform no I/O; the engine turns the new state into effects.
+The controller passes the `EngineState`, a group and the current time to these modules. They update ownership and votes,
+but never start or stop a resource, and perform no I/O.
 
-Ownership is decided in one of two modes, each with an `evaluate_group` entry point:
+Ownership is decided in one of two modes, which both implement `interface.OwnershipPolicy`:
 
-* `two_node` executes the decision table in `two_node_table`. `ownership_transfer` moves ownership between the nodes.
+* `two_node` follows the decision table in `two_node_table`. `ownership_transfer` moves ownership between the nodes.
 * `majority` decides by vote. It applies to three or more nodes, and to two nodes with `quorum: majority`.
 
 The other modules serve both modes:

@@ -4,8 +4,8 @@ Unless an operator requests it, a node is fenced only if an exclusive group wait
 there, and only by a node that can run that group. The proof applies to the incarnation that was known when fencing was
 requested.
 
-For a node that has not been heard since this node started, only the power status is queried. Otherwise two nodes that
-boot with a broken heartbeat cable would fence each other forever.
+In two-node mode, a peer that has not been heard since this node started is only queried for its power status. Otherwise
+two nodes that boot with a broken heartbeat cable would fence each other forever. A majority does fence such a node.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ def request_due_fences(state: EngineState, now_ns: int) -> Iterator[FenceNode]:
         attempt = peer.fence_attempt
         if attempt.started_ns or not (attempt.requested or _is_fence_due(state, peer, now_ns)):
             continue
-        status_only = not attempt.requested and not peer.heard_ns
+        status_only = not attempt.requested and not peer.heard_ns and not state.uses_majority
         if not attempt.requested and not status_only:
             state.log.append(LogEvent("fencing", (("node", name),), "warning", "fence", name))
         attempt.requested, attempt.started_ns, attempt.status_only = False, now_ns, status_only

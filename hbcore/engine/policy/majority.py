@@ -1,8 +1,8 @@
-"""Majority mode: a node runs a group while more than half of all nodes vote for it.
+"""The ownership policy for majority mode: a node owns a group while more than half of all nodes vote for it.
 
-This module casts and withdraws this node's vote, and starts or stops the group accordingly. A group starts here only
-while a majority votes for this node, and an owner votes for another node only after the group has stopped. Pulse counts
-the votes (`hbcore.engine.pulse.elections`), because it renews the lease.
+Implements `OwnershipPolicy`. This module casts and withdraws this node's vote. An owner votes for another node only
+after the group has stopped. Pulse counts the votes for an election (`hbcore.engine.pulse.elections`), because it renews
+the lease.
 
 Rule numbers refer to docs/decisions/0021.
 """
@@ -11,60 +11,112 @@ from __future__ import annotations
 
 from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
-from hbcore.engine.groups.lifecycle import ACTIVE_PHASES, AfterStop, GroupPhase, OwnershipLoss
+from hbcore.engine.groups.lifecycle import ACTIVE_PHASES, GroupPhase, OwnershipLoss
 from hbcore.engine.groups.vote import NOBODY
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.policy import ownership_transfer
 from hbcore.engine.policy.delayed_takeover import find_lost_owner, is_reservation_unknown
-from hbcore.engine.policy.placement import AUTOMATIC_MOVES, choose_placement
+from hbcore.engine.policy.interface import Keep, Lose, Verdict, Wait, Yield
 from hbcore.engine.policy.two_node_table import PeerState
-from hbcore.engine.state import ACTIVE_STATES, EngineState
+from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
 from hbcore.model.config import SECOND
 from hbcore.model.heartbeat import Connectivity, GroupReport, GroupRunState, OwnershipState
 from hbcore.model.timing import address_lifetime_s
 
-SILENT_STATES = (PeerState.LOST, PeerState.LEFT, PeerState.NEVER_SEEN)
+OWNS_STOPPED_GROUPS = False
+LEASE_LOSS = OwnershipLoss.NO_QUORUM
 CLAIM_TIMEOUT_HEARTBEATS = 3  # rule 8: longer than the round trip of a heartbeat and its echo
 PREFERENCE_DELAY_HEARTBEATS = 3  # head start that a node gives to higher-ranked nodes
 HOLD_OFF_DEADTIMES = 2  # a node that gave up a group does not claim it again for this long
 
 
-def evaluate_group(state: EngineState, group: Group, now_ns: int) -> None:
-    """Update this node's vote for the group, and start, stop or move the group as required."""
-    if group.phase is GroupPhase.PROBING:
-        if group.lifecycle.busy or not group.lifecycle.fully_probed:
-            return
-        group.lifecycle.return_to_idle_or_found(now_ns)
-        if group.lifecycle.running and group.ballot.vote == state.node_name and _can_resume(group):
-            group.ownership.confirm(group.ownership.epoch, "found")
+def observe(state: EngineState, group: Group, now_ns: int) -> None:
     _compare_connectivity(state, group, now_ns)
     for peer in state.peers.values():
         peer.group_history(group.wire_id).set_eligible(not state.find_blocker(peer.name, group, now_ns), now_ns)
-    _finish_stop(state, group, now_ns)
-    ownership_transfer.switch_definition(state, group, now_ns)
-    if group.phase is GroupPhase.PROBING:
-        return
-    _yield_to_newer_owner(state, group, now_ns)
     ballot = group.ballot
-    if ballot.vote == state.node_name:
-        (_run_as_owner if group.is_owner else _advance_claim)(state, group, now_ns)
-    elif ballot.vote and _is_candidate(state, group, ballot.vote, now_ns):
-        _track_candidate(state.peers[ballot.vote], group)
-    elif ballot.vote and _can_withdraw_vote(state, group, now_ns):
-        ballot.withdraw()
+    if ballot.vote not in (NOBODY, state.node_name):
+        if _is_candidate(state, group, ballot.vote, now_ns):
+            _track_candidate(state.peers[ballot.vote], group)
+        elif _can_withdraw_vote(state, group, now_ns):
+            ballot.withdraw()
+    _update_located_resources(state, group, now_ns)
+
+
+def decide(state: EngineState, group: Group, now_ns: int) -> Verdict:
+    ballot = group.ballot
+    if ballot.vote == state.node_name and not group.is_owner:
+        _advance_claim(state, group, now_ns)
     if not ballot.vote:
         _choose_vote(state, group, now_ns)
-    _stop_unowned(state, group, now_ns)
+    if group.is_owner:
+        return _decide_as_owner(state, group, now_ns)
+    if group.phase is GroupPhase.FOUND:
+        voted_for_peer = ballot.vote not in (NOBODY, state.node_name)
+        if winner := ballot.vote if voted_for_peer else _find_stronger_holder(state, group, now_ns):
+            return Yield(winner)
+    return Wait()
 
 
-def _can_resume(group: Group) -> bool:
-    """True if a restarted daemon may keep a group for which it votes itself, without a new majority.
+def on_found_running(state: EngineState, group: Group, now_ns: int) -> None:
+    """Let a restarted daemon keep a group for which it votes itself, without a new election.
 
     The vote for a non-exclusive group comes from the running pulse, which enforces its lease. The vote for an exclusive
     group may come from the disk and predate a fencing. It counts only if this node owned the group under the previous
     daemon of the same hbcored (the engine drops older ownership at startup), and every resource is still running.
     """
-    return group.light or (group.ownership.assigned and group.lifecycle.fully_running)
+    was_owner = group.light or (group.ownership.assigned and group.lifecycle.fully_running)
+    if group.ballot.vote == state.node_name and was_owner:
+        group.ownership.confirm(group.ownership.epoch, "found")
+
+
+def withdraw_claim(state: EngineState, group: Group, now_ns: int) -> None:
+    if group.ballot.vote == state.node_name:
+        group.ballot.withdraw()
+    if group.phase is GroupPhase.CLAIMING:
+        group.lifecycle.return_to_idle_or_found(now_ns)
+
+
+def release(state: EngineState, group: Group, now_ns: int) -> None:
+    group.ownership.lose(group.ownership.epoch)
+    withdraw_claim(state, group, now_ns)
+    group.ballot.hold_off_until_ns = now_ns + HOLD_OFF_DEADTIMES * state.lease.deadtime_ns
+
+
+def forfeit(state: EngineState, group: Group, epoch: int, now_ns: int) -> None:
+    if group.ballot.vote == state.node_name:
+        group.ownership.lose(max(group.ownership.epoch, epoch))
+        group.ballot.withdraw()
+
+
+# -- Observations ------------------------------------------------------------------------------------------------------
+
+
+def _update_located_resources(state: EngineState, group: Group, now_ns: int) -> None:
+    """Track whether every server has been accounted for since the exclusive group got its resources.
+
+    Until then, a server that is silent and has not reported on the group may be running those resources, possibly as
+    part of a group that has since been renamed, split or deleted. A peer that has accounted for it can vouch for it.
+    The knowledge ends with the loss of quorum, because the other nodes may then elect an owner unnoticed.
+    """
+    if group.light:
+        return
+    live_peers = state.live_peers(now_ns)
+    if 1 + len(live_peers) < state.majority:
+        group.located_resources = ()
+    elif not group.is_located(group.configured):
+        reports = _live_reports(state, group, now_ns).values()
+        vouched = any(report.located and report.digest == group.digest for report in reports)
+        servers = (peer for name, peer in state.peers.items() if name not in state.config.witnesses)
+        if vouched or all(_is_accounted_for(state, group, peer, now_ns) for peer in servers):
+            group.located_resources = tuple(resource.name for resource in group.configured.resources)
+
+
+def _is_accounted_for(state: EngineState, group: Group, peer: PeerView, now_ns: int) -> bool:
+    """True if the server has left, is down, or is live and has probed the group as this node has configured it."""
+    if peer.state(now_ns) in REACHABLE_STATES:
+        report = _probed_report(peer, group)
+        return report is not None and report.digest == group.digest
+    return peer.left or state.is_down(peer, group, now_ns)
 
 
 def _track_candidate(peer: PeerView, group: Group) -> None:
@@ -74,32 +126,6 @@ def _track_candidate(peer: PeerView, group: Group) -> None:
     if report is not None and not group.light and not group.is_owner:
         # The next owner needs a higher epoch than this peer, even if it takes over after a reboot.
         group.ownership.lose(max(group.ownership.epoch, report.epoch))
-
-
-def _stop_unowned(state: EngineState, group: Group, now_ns: int) -> None:
-    """Stop resources that were found running here if this node is not going to own the group."""
-    ballot, lifecycle = group.ballot, group.lifecycle
-    if group.phase is GroupPhase.SUSPENDED and ballot.vote != state.node_name:
-        # The lease expired before this node could claim the group.
-        lifecycle.begin_stop(now_ns, AfterStop.RELEASE, OwnershipLoss.NO_QUORUM)
-    if group.phase is not GroupPhase.FOUND or group.is_owner:
-        return
-    winner = (
-        ballot.vote if ballot.vote not in (state.node_name, NOBODY) else _find_stronger_holder(state, group, now_ns)
-    )
-    if winner:
-        group.log.add("yielded", "error", "failure", peer=winner)
-        lifecycle.begin_stop(now_ns, AfterStop.YIELD, OwnershipLoss.YIELDED)
-    elif state.membership.leaving:
-        lifecycle.begin_stop(now_ns, AfterStop.YIELD, "leaving")
-    elif not state.is_enabled(group.name):
-        lifecycle.begin_stop(now_ns, AfterStop.YIELD, Blocker.STOPPED)
-    elif group.takeover_delayed and not group.light:
-        lifecycle.begin_stop(now_ns, AfterStop.YIELD, Blocker.TAKEOVER_DELAYED)
-    else:
-        return
-    if ballot.vote == state.node_name:
-        ballot.withdraw()
 
 
 def _find_stronger_holder(state: EngineState, group: Group, now_ns: int) -> str:
@@ -132,29 +158,6 @@ def _compare_connectivity(state: EngineState, group: Group, now_ns: int) -> None
     check.compare_with_peer(now_ns, best_first[0] if best_first else Connectivity.NONE)
 
 
-def _yield_to_newer_owner(state: EngineState, group: Group, now_ns: int) -> None:
-    """Stop the group if a live peer holds it with a higher epoch.
-
-    This means that a majority elected that peer after this node was wrongly confirmed off.
-    """
-    if not group.is_owner or group.phase not in (*ACTIVE_PHASES, GroupPhase.SUSPENDED):
-        return
-    for name, report in _live_reports(state, group, now_ns).items():
-        if report.ownership is OwnershipState.HOLDS and report.epoch > group.ownership.epoch:
-            group.log.add("yielded", "error", "failure", peer=name)
-            group.lifecycle.begin_stop(now_ns, AfterStop.RELEASE, OwnershipLoss.YIELDED)
-
-
-def on_abandoned(state: EngineState, group: Group, epoch: int, now_ns: int) -> None:
-    """Stop what is left of a group after pulse withdrew this node's own vote while the daemon was unresponsive."""
-    if group.ballot.vote == state.node_name:
-        group.ownership.lose(max(group.ownership.epoch, epoch))
-        group.ballot.withdraw()
-    if group.phase not in (GroupPhase.PROBING, GroupPhase.IDLE):
-        group.log.add("abandoned", "error", "failure")
-        group.lifecycle.begin_stop(now_ns, AfterStop.YIELD, "abandoned")
-
-
 # -- Peer reports and candidates ---------------------------------------------------------------------------------------
 
 
@@ -167,7 +170,7 @@ def _probed_report(peer: PeerView, group: Group) -> GroupReport | None:
 def _live_reports(state: EngineState, group: Group, now_ns: int) -> dict[str, GroupReport]:
     """Return the live peers' reports on the group, by node name."""
     reports = state.peer_reports(group).items()
-    return {node: report for node, report in reports if state.peers[node].state(now_ns) not in SILENT_STATES}
+    return {node: report for node, report in reports if state.peers[node].state(now_ns) in REACHABLE_STATES}
 
 
 def _live_active_nodes(state: EngineState, group: Group, now_ns: int) -> list[str]:
@@ -182,7 +185,7 @@ def _live_active_nodes(state: EngineState, group: Group, now_ns: int) -> list[st
 def _is_candidate(state: EngineState, group: Group, node: str, now_ns: int) -> bool:
     """True if the node is live (rule 4) and is still probing, votes for itself, or runs an exclusive group."""
     peer = state.peers[node]
-    if peer.state(now_ns) in SILENT_STATES:
+    if peer.state(now_ns) not in REACHABLE_STATES:
         return False
     report = _probed_report(peer, group)
     return report is None or report.vote == state.encode_vote(node) or node in _live_active_nodes(state, group, now_ns)
@@ -192,18 +195,33 @@ def _can_withdraw_vote(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if this node may withdraw its vote from a peer that is no longer a candidate.
 
     That is always safe if the peer has given up the group itself or is confirmed off. If the peer is merely silent, a
-    vote for an exclusive group stays until the peer's watchdog must have reset it (rules 11 and 12). A vote for a
-    non-exclusive group stays only until any address that the kernel guard does not protect has expired.
+    vote for an exclusive group stays until the peer's watchdog must have reset it (rules 11 and 12), or until an owner
+    with a higher epoch is heard. A vote for a non-exclusive group stays only until any address that the kernel guard
+    does not protect has expired.
     """
     peer = state.peers[group.ballot.vote]
     silent = peer.state(now_ns) in (PeerState.LOST, PeerState.NEVER_SEEN)
     if not silent or state.is_confirmed_off(peer, group.ballot.incarnation):
         return True
     if not group.light:
-        return state.is_down(peer, group, now_ns, group.ballot.incarnation)
+        return state.is_down(peer, group, now_ns, group.ballot.incarnation) or _is_vote_superseded(state, group, now_ns)
     report = peer.group_report(group.wire_id)
     expired = now_ns - peer.lost_at_ns() >= address_lifetime_s(state.lease) * SECOND
     return report is None or report.armed or not group.definition.addresses or expired
+
+
+def _is_vote_superseded(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if a live peer runs the group in a later epoch than the one in which this node cast its vote.
+
+    This node then missed an election. Its own epoch is that of its vote (`_track_candidate`).
+    """
+    return any(
+        report.ownership is OwnershipState.HOLDS
+        and report.state is GroupRunState.STARTED
+        and report.vote == state.encode_vote(node)
+        and report.epoch > group.ownership.epoch
+        for node, report in _live_reports(state, group, now_ns).items()
+    )
 
 
 def _peer_candidates(state: EngineState, group: Group, now_ns: int) -> list[str]:
@@ -218,17 +236,19 @@ def _peer_candidates(state: EngineState, group: Group, now_ns: int) -> list[str]
     ]
 
 
-def _has_free_majority(state: EngineState, group: Group, now_ns: int) -> bool:
-    """True if a majority, including this node, votes for nobody (rule 6).
+def _count_fresh_votes(state: EngineState, group: Group, node: str, now_ns: int) -> int:
+    """Count the nodes that vote for `node`, or for nobody, on the assumption that this node does.
 
-    A peer counts only if its heartbeat echoes one that this node sent within the last lease time.
+    A peer counts only if its heartbeat echoes one that this node sent within the last lease time (rule 6).
     """
-    free_votes = 1
-    for peer in state.peers.values():
-        report = _probed_report(peer, group)
-        fresh = now_ns - peer.report_as_of_ns < state.lease.lease_ns
-        free_votes += fresh and report is not None and not report.vote
-    return free_votes >= state.majority
+    vote = state.encode_vote(node)
+    return 1 + sum(
+        now_ns - peer.report_as_of_ns < state.lease.lease_ns
+        and (report := peer.group_report(group.wire_id)) is not None
+        and report.vote == vote
+        and (bool(vote) or report.state is not GroupRunState.UNKNOWN)  # rule 10
+        for peer in state.peers.values()
+    )
 
 
 # -- Voting and claiming -----------------------------------------------------------------------------------------------
@@ -237,7 +257,7 @@ def _has_free_majority(state: EngineState, group: Group, now_ns: int) -> bool:
 def _choose_vote(state: EngineState, group: Group, now_ns: int) -> None:
     """Vote for the best candidate, or for this node if there is none and it can run the group (rules 5, 6 and 9)."""
     ballot = group.ballot
-    if now_ns < state.membership.abstain_until_ns or state.membership.leaving or ballot.unlisted_node:
+    if now_ns < state.membership.abstain_until_ns or ballot.unlisted_node:
         group.decision = "mute"
         return
     if not group.light and not group.lifecycle.stopped:  # vote for a peer only once the group has stopped here
@@ -253,7 +273,7 @@ def _choose_vote(state: EngineState, group: Group, now_ns: int) -> None:
         group.decision = "votes"
         return
     group.decision = "free"
-    if not _has_free_majority(state, group, now_ns):
+    if _count_fresh_votes(state, group, NOBODY, now_ns) < state.majority:
         ballot.unclaimed_since_ns = 0
         group.decision = "no-majority"
         return
@@ -287,13 +307,12 @@ def _advance_claim(state: EngineState, group: Group, now_ns: int) -> None:
     # Adopting a group that runs completely starts nothing, so it need not wait for the other nodes.
     may_own = group.lifecycle.fully_running or not state.nodes_not_stopped(group, now_ns)
     if ballot.elected_ns and may_own and (group.light or not group.takeover_delayed):
-        if find_lost_owner(state, group, now_ns):
-            group.failback.record_takeover(state.unix_s(now_ns), on_backup_node=not state.is_preferred(group))
+        if lost_owner := find_lost_owner(state, group, now_ns):
+            group.record_takeover(lost_owner, state.unix_s(now_ns), on_backup_node=not state.is_preferred(group))
         group.ownership.confirm(state.next_epoch(group), "votes")
         group.lifecycle.return_to_idle_or_found(now_ns)
         group.lifecycle.set_lease_expiry(0)
         group.decision = "majority"
-        _run_as_owner(state, group, now_ns)
         return
     if not group.light and group.phase is GroupPhase.FOUND:  # the claim lasts until it succeeds or the group is stopped
         return
@@ -303,7 +322,6 @@ def _advance_claim(state: EngineState, group: Group, now_ns: int) -> None:
     waited_ns = now_ns - ballot.since_ns
     if (
         higher_ranked
-        or state.membership.leaving
         or waited_ns >= CLAIM_TIMEOUT_HEARTBEATS * state.lease.keepalive_ns
         or state.find_local_blocker(group, now_ns)
     ):
@@ -314,58 +332,35 @@ def _advance_claim(state: EngineState, group: Group, now_ns: int) -> None:
 # -- Owner -------------------------------------------------------------------------------------------------------------
 
 
-def _run_as_owner(state: EngineState, group: Group, now_ns: int) -> None:
-    """Start, recover, move or stop a group for which this node was elected.
+def _decide_as_owner(state: EngineState, group: Group, now_ns: int) -> Verdict:
+    if group.ballot.vote != state.node_name:  # the lease of found resources expired before this node could claim them
+        return Lose(OwnershipLoss.NO_QUORUM)
+    if group.phase in (*ACTIVE_PHASES, GroupPhase.SUSPENDED):
+        for node, report in _live_reports(state, group, now_ns).items():
+            # A majority elected that peer after this node was wrongly confirmed off.
+            if report.ownership is OwnershipState.HOLDS and report.epoch > group.ownership.epoch:
+                return Yield(node)
+    return Keep(_is_ownership_verified(state, group, now_ns))
 
-    Pulse reports the loss of the majority as an expired lease, and its return as a new election.
+
+def _is_ownership_verified(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if a majority has voted for this node within the last lease time, or if no such evidence is needed.
+
+    Votes for an exclusive group do not expire. Its owner may therefore restart a failed resource without quorum, and
+    keep running a group that a restarted daemon has found complete.
     """
-    lifecycle, ballot = group.lifecycle, group.ballot
-    if state.membership.leaving:
-        if group.phase in (*ACTIVE_PHASES, GroupPhase.SUSPENDED):
-            lifecycle.begin_stop(now_ns, AfterStop.RELEASE, "leaving")
-        elif group.phase is GroupPhase.IDLE:
-            _give_up_ownership(state, group, now_ns)
-        return
+    lifecycle, lease_ns = group.lifecycle, state.lease.lease_ns
+    elected_ns = group.ballot.elected_ns
     if group.phase is GroupPhase.SUSPENDED:
-        adopted = group.ownership.acquired_by == "found"  # the lease expired before a majority confirmed this node
-        contested = state.nodes_not_stopped(group, now_ns) if adopted else _live_active_nodes(state, group, now_ns)
-        if ballot.elected_ns > lifecycle.expired_ns and not lifecycle.busy and not contested:
-            group.log.add("lapse-reopened", "warning", "start")
-            lifecycle.begin_start(now_ns)
-        elif now_ns - lifecycle.expired_ns >= state.lease.deadtime_ns:
-            lifecycle.begin_stop(now_ns, AfterStop.RELEASE, OwnershipLoss.NO_QUORUM)
-        return
-    placement = choose_placement(state, group, now_ns)
-    if placement.node == state.node_name:
-        if group.phase in (GroupPhase.IDLE, GroupPhase.FOUND) and not state.find_local_blocker(group, now_ns):
-            ownership_transfer.start_group(state, group, now_ns)
-        elif group.phase is GroupPhase.IDLE:
-            _give_up_ownership(state, group, now_ns)
-        elif lifecycle.needs_recovery:
-            lifecycle.begin_recovery(now_ns)
-    elif group.phase is GroupPhase.IDLE:
-        _give_up_ownership(state, group, now_ns)
-    elif group.phase in ACTIVE_PHASES:
-        if placement.node is not None:
-            if placement.code in AUTOMATIC_MOVES:
-                group.failback.record_move(state.unix_s(now_ns), is_failback=placement.code == "failback")
-            group.log.add("moving", kind="move", to=placement.node, why=placement.code)
-        lifecycle.begin_stop(now_ns, AfterStop.RELEASE, placement.code)
-
-
-def _finish_stop(state: EngineState, group: Group, now_ns: int) -> None:
-    """Give up ownership once the group has stopped completely. Only then may the vote go to another node."""
-    if group.phase is GroupPhase.STOPPING and group.lifecycle.stopped:
-        group.lifecycle.enter_phase(GroupPhase.IDLE, now_ns)
-        group.log.add("group-stopped", kind="stop", why=group.lifecycle.stop_reason[0])
-        if group.is_owner:
-            _give_up_ownership(state, group, now_ns)
-
-
-def _give_up_ownership(state: EngineState, group: Group, now_ns: int) -> None:
-    group.ownership.lose(group.ownership.epoch)
-    group.ballot.withdraw()
-    group.ballot.hold_off_until_ns = now_ns + HOLD_OFF_DEADTIMES * state.lease.deadtime_ns
+        if not elected_ns:  # pulse has not counted a majority since the expiry
+            return False
+        if group.ownership.acquired_by == "found" and state.nodes_not_stopped(group, now_ns):
+            return False  # the lease expired before the group was adopted
+    elif lifecycle.fully_running or (not group.light and lifecycle.has_started):
+        return True
+    if elected_ns and now_ns - elected_ns < lease_ns:
+        return True
+    return _count_fresh_votes(state, group, state.node_name, now_ns) >= state.majority
 
 
 # -- Status ------------------------------------------------------------------------------------------------------------

@@ -3,96 +3,16 @@
 A node becomes the owner only if the peer releases the group or leaves, the decision table allows a claim, or the peer
 does not contest resources or stored ownership found at startup. A node releases a group only after it has stopped
 completely. `Ownership` holds the state that these functions update.
-
-Majority mode shares `switch_definition`, `on_lease_expired` and `start_group`.
 """
 
 from __future__ import annotations
 
 from hbcore.engine.groups.address_probe import ROUND_NS, VETO_INTERVAL_NS
 from hbcore.engine.groups.group import Group
-from hbcore.engine.groups.lifecycle import ACTIVE_PHASES, UNSTARTED_PHASES, AfterStop, GroupPhase, OwnershipLoss
-from hbcore.engine.groups.log_buffer import abbreviate_names
+from hbcore.engine.groups.lifecycle import UNSTARTED_PHASES, GroupPhase
 from hbcore.engine.policy.two_node_table import DecisionInputs, PeerState
 from hbcore.engine.state import EngineState
 from hbcore.model.heartbeat import GroupReport, GroupRunState, NodeMode, OwnershipState
-
-
-def adopt_running_resources(state: EngineState, group: Group, now_ns: int) -> None:
-    """Handle the result of the initial resource probe.
-
-    Running resources count as held until the peer shows a better claim; stored ownership alone does not. They are
-    stopped if the group has already been released.
-    """
-    lifecycle = group.lifecycle
-    running = lifecycle.running
-    lifecycle.return_to_idle_or_found(now_ns)
-    if running and group.ownership.released:
-        lifecycle.begin_stop(now_ns, AfterStop.YIELD, "abandoned")
-    elif running and lifecycle.expired_ns:
-        on_lease_expired(state, group, lifecycle.expired_ns, now_ns)
-    elif running:
-        group.log.add(
-            "group-found", kind="start", resources=abbreviate_names([member.resource.name for member in running])
-        )
-
-
-def switch_definition(state: EngineState, group: Group, now_ns: int) -> bool:
-    """Apply a pending configuration change to a group that is stopped on this node.
-
-    The group uses this node's configuration or, while another node's differs, the last definition shared with a peer.
-    Added resources are probed first. Returns True if the definition changed.
-    """
-    definition = (
-        group.last_shared
-        if group.last_shared is not None and state.has_definition_mismatch(group)
-        else group.configured
-    )
-    if group.phase is not GroupPhase.IDLE or not group.lifecycle.stopped or definition == group.definition:
-        return False
-    group.use_definition(definition)
-    if state.is_witness:
-        group.lifecycle.skip_probe()
-    elif not group.lifecycle.fully_probed:
-        group.lifecycle.enter_phase(GroupPhase.PROBING, now_ns)
-    return True
-
-
-def on_abandoned(state: EngineState, group: Group, epoch: int, now_ns: int) -> None:
-    """Stop what is left of a group that pulse released while the daemon was unresponsive."""
-    group.ownership.lose(max(group.ownership.epoch, epoch))
-    begin_hold_off(state, group, now_ns)
-    if group.phase is not GroupPhase.PROBING and group.phase is not GroupPhase.IDLE:
-        group.log.add("abandoned", "error", "failure")
-        group.lifecycle.begin_stop(now_ns, AfterStop.YIELD, "abandoned")
-
-
-def on_lease_expired(state: EngineState, group: Group, at_ns: int, now_ns: int, *, refused: bool = False) -> None:
-    """Remove the group's addresses at once because pulse could not renew the lease (safety.md 4, row O6).
-
-    A group that was found running behind a working guard is left alone. The guard already silences it, and the evidence
-    that it needs to be confirmed also reopens the gate.
-
-    `at_ns` is the time of the expiry. `refused` means that the kernel rejected a renewal as too late.
-    """
-    lifecycle = group.lifecycle
-    if at_ns < lifecycle.opened_ns:
-        return  # the expiry refers to an earlier lease
-    code = "lapsed-late" if refused else "lapsed"
-    if group.phase is GroupPhase.PROBING:
-        lifecycle.set_lease_expiry(now_ns)  # handled by adopt_running_resources after the probe
-    elif group.phase is GroupPhase.FOUND and group.gated and not state.pulse.guard_error:
-        lifecycle.set_lease_expiry(0)
-        group.log.add("found-shut", "warning", "failure")
-    elif group.phase in ACTIVE_PHASES:
-        if not group.is_owner:
-            group.ownership.confirm(group.ownership.epoch, "found")  # so that the stop ends in a normal release
-        lifecycle.set_lease_expiry(now_ns)
-        group.log.add(code, "error", "failure")
-        lifecycle.begin_stop(now_ns, AfterStop.SUSPEND, OwnershipLoss.LEASE_EXPIRED)
-    elif group.phase in (GroupPhase.STOPPING, GroupPhase.BLOCKED) and not lifecycle.removing_addresses:
-        lifecycle.remove_addresses_now(OwnershipLoss.LEASE_EXPIRED)
-        group.log.add(code, "error", "failure")
 
 
 def apply_peer_report(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> None:
@@ -117,9 +37,6 @@ def apply_peer_report(state: EngineState, group: Group, inputs: DecisionInputs, 
     if inputs.peer_holds and not group.is_owner:
         if report.epoch >= ownership.epoch:
             ownership.lose(report.epoch)
-        if group.phase is GroupPhase.FOUND and not ownership.assigned:
-            group.log.add("yielded", "error", "failure", peer=state.peer.name)
-            lifecycle.begin_stop(now_ns, AfterStop.YIELD, OwnershipLoss.YIELDED)
     elif state.is_released_by_peer(group, now_ns) and group.phase in UNSTARTED_PHASES:
         peer_left = inputs.peer is PeerState.LEFT
         take_ownership(
@@ -181,25 +98,14 @@ def _is_unowned(state: EngineState, group: Group, inputs: DecisionInputs) -> boo
     )
 
 
-def take_ownership(state: EngineState, group: Group, epoch: int, now_ns: int, source: str) -> None:
+def take_ownership(state: EngineState, group: Group, epoch: int, now_ns: int, acquired_by: str) -> None:
     """Become the owner with the given epoch. The start waits until the change is on disk (safety.md 8).
 
-    `source` records how ownership was acquired: "release", "bye", or the name of the row that allowed the claim.
+    `acquired_by` is "release", "bye", or the name of the row that allowed the claim.
     """
-    group.ownership.acquire(epoch, source, state.next_persist_seq, now_ns)
+    group.ownership.acquire(epoch, acquired_by, state.next_persist_seq, now_ns)
     group.address_probe.schedule_now()
     group.lifecycle.return_to_idle_or_found(now_ns)
-
-
-def start_group(state: EngineState, group: Group, now_ns: int) -> None:
-    """Start a group that this node owns.
-
-    Addresses that were found already configured are announced again. The daemon that added them may have died before
-    announcing them, in which case the neighbours still send to the previous owner.
-    """
-    if group.phase is GroupPhase.FOUND:
-        state.pending_announcements.add(group.name)
-    group.lifecycle.begin_start(now_ns)
 
 
 def release_ownership(state: EngineState, group: Group, now_ns: int) -> None:
@@ -207,7 +113,6 @@ def release_ownership(state: EngineState, group: Group, now_ns: int) -> None:
 
     Heartbeats announce the release once it is on disk (safety.md 8).
     """
-    assert group.lifecycle.stopped, "a release says that everything is stopped"
     group.ownership.release(peer_epoch(state, group), state.next_persist_seq, now_ns)
     begin_hold_off(state, group, now_ns)
     group.failback.record_release()

@@ -1,26 +1,19 @@
-"""Two-node mode: execute the action that the decision table selects for each group (safety.md 4).
+"""The ownership policy for two nodes: follow the decision table (safety.md 4).
 
-This covers claims, handovers and the resolution of a split brain. A group starts only with confirmed ownership, and a
-claim proceeds only while a row of `two_node_table` allows it. Ownership itself moves in `ownership_transfer`.
+Implements `OwnershipPolicy`. A claim proceeds only while a row of `two_node_table` allows it. Releases and the
+confirmation of stored ownership are handled in `ownership_transfer`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
-from hbcore.engine.groups.blockers import STANDBY_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import (
-    ACTIVE_PHASES,
-    FINAL_LOSSES,
     UNSTARTED_PHASES,
-    AfterStop,
     GroupPhase,
     OwnershipLoss,
 )
-from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.policy import ownership_transfer
-from hbcore.engine.policy.placement import AUTOMATIC_MOVES, choose_placement
+from hbcore.engine.policy.interface import HandOver, Keep, Lose, Verdict, Wait, Yield
 from hbcore.engine.policy.two_node_table import (
     DecisionInputs,
     DecisionRow,
@@ -34,64 +27,59 @@ from hbcore.engine.state import EngineState
 from hbcore.model.config import SECOND
 from hbcore.model.heartbeat import Connectivity, OwnershipState
 
+OWNS_STOPPED_GROUPS = True
+LEASE_LOSS = OwnershipLoss.LEASE_EXPIRED
 EXCLUSIVE_GRACE_NS = 5 * SECOND  # row O7: how long an exclusive group keeps running on an isolated node
 
 
-def evaluate_group(state: EngineState, group: Group, now_ns: int) -> None:
-    """Apply the peer's report to the group, then select a row of the decision table and execute its action."""
-    if group.phase is GroupPhase.PROBING:
-        if group.lifecycle.busy or not group.lifecycle.fully_probed:
-            return
-        ownership_transfer.adopt_running_resources(state, group, now_ns)
+def observe(state: EngineState, group: Group, now_ns: int) -> None:
     inputs = state.decision_inputs(group, now_ns)
-    inputs_before = group.decision_inputs
-    # The peer's report can move ownership, so apply it before consulting the table.
     _update_peer_timers(state, group, inputs, now_ns)
     if not state.membership.leaving:
         ownership_transfer.apply_peer_report(state, group, inputs, now_ns)
-    _finish_stop(state, group, inputs, now_ns)
-    if state.membership.leaving:
-        _release_for_shutdown(state, group, now_ns)
-        return
-    definition_changed = ownership_transfer.switch_definition(state, group, now_ns)
-    if group.phase is GroupPhase.PROBING:
-        return
-    if definition_changed or group.decision_inputs != inputs_before:
-        inputs = state.decision_inputs(group, now_ns)
+
+
+def decide(state: EngineState, group: Group, now_ns: int) -> Verdict:
+    inputs = state.decision_inputs(group, now_ns)
     row = select_row(group.is_owner, inputs)
     group.decision = row.name
-    if group.is_owner:
-        OWNER_HANDLERS[row.action](state, group, inputs, now_ns)
-    else:
-        _act_as_non_owner(state, group, inputs, row, now_ns)
+    return (_decide_as_owner if group.is_owner else _decide_as_non_owner)(state, group, inputs, row, now_ns)
 
 
-# -- Steps that do not depend on the selected row ----------------------------------------------------------------------
+def on_found_running(state: EngineState, group: Group, now_ns: int) -> None:
+    """Do nothing: only the peer's report or a claim can confirm the ownership of resources found running."""
 
 
-def on_owner_probe_result(state: EngineState, group: Group, now_ns: int) -> None:
-    """Handle an address probe that the owner sent to detect duplicate addresses.
+def withdraw_claim(state: EngineState, group: Group, now_ns: int) -> None:
+    if group.phase is GroupPhase.CLAIMING:
+        group.lifecycle.return_to_idle_or_found(now_ns)
 
-    An answer from a foreign host is recorded as a conflict. An answer from the peer stops the group if the peer denies
-    holding it. The denial counts only if it predates the probe and the peer has not been lost since.
 
-    A director only records a conflict: its real servers have the address too, and the peer may be a misconfigured one.
+def release(state: EngineState, group: Group, now_ns: int) -> None:
+    ownership_transfer.release_ownership(state, group, now_ns)
+
+
+def forfeit(state: EngineState, group: Group, epoch: int, now_ns: int) -> None:
+    group.ownership.lose(max(group.ownership.epoch, epoch))
+    ownership_transfer.begin_hold_off(state, group, now_ns)
+
+
+# -- Observations ------------------------------------------------------------------------------------------------------
+
+
+def is_address_used_by_peer(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if the peer answered the owner's latest address probe although it denies holding the group.
+
+    The denial counts only if it predates the probe and the peer has not been lost since.
     """
     probe = group.address_probe
-    if probe.foreign_macs:
-        group.record_conflict(now_ns, probe.foreign_macs[0])
     if probe.round_start_ns < group.ownership.persist_requested_ns:
-        return  # the probe predates this node's ownership, so the previous owner was entitled to answer
-    if probe.peer_answered_ns and probe.peer_answered_ns == probe.round_end_ns:
-        peer_denies = 0 < state.peer_history(group).not_holding_since_ns <= probe.round_start_ns
-        peer_denies = peer_denies and state.peer.state(now_ns) is not PeerState.LOST
-        if peer_denies and group.definition.is_director:
-            group.record_conflict(now_ns, probe.peer_macs[0])
-        elif peer_denies and group.phase in (GroupPhase.STARTING, GroupPhase.RUNNING, GroupPhase.RECOVERING):
-            group.log.add(
-                "peer-answers", "error", "failure", peer=state.peer.name, ip=abbreviate_names(group.address_probe.ips)
-            )
-            group.lifecycle.begin_stop(now_ns, AfterStop.RELEASE, OwnershipLoss.PEER_ANSWERS)
+        return False  # the probe predates this node's ownership, so the previous owner was entitled to answer
+    return (
+        0 < probe.peer_answered_ns == probe.round_end_ns
+        and 0 < state.peer_history(group).not_holding_since_ns <= probe.round_start_ns
+        and state.peer.state(now_ns) is not PeerState.LOST
+    )
 
 
 def _update_peer_timers(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> None:
@@ -116,196 +104,95 @@ def _update_peer_timers(state: EngineState, group: Group, inputs: DecisionInputs
         check.compare_with_peer(now_ns, report.connectivity)
 
 
-def _finish_stop(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> None:
-    """Once the group has stopped completely, mark it idle and release it if the stop was meant to."""
-    if group.phase is GroupPhase.STOPPING and group.lifecycle.stopped:
-        group.lifecycle.enter_phase(GroupPhase.IDLE, now_ns)
-        group.log.add("group-stopped", kind="stop", why=group.lifecycle.stop_reason[0])
-        if (
-            group.lifecycle.after_stop is AfterStop.RELEASE
-            and group.is_owner
-            and _can_release_now(state, group, inputs)
-        ):
-            ownership_transfer.release_ownership(state, group, now_ns)
+# -- Owner -------------------------------------------------------------------------------------------------------------
 
 
-def _can_release_now(state: EngineState, group: Group, inputs: DecisionInputs) -> bool:
-    """True if the stopped group may be released.
-
-    A planned handover requires that the peer is still heard. A release after a final loss, such as lease expiry or
-    isolation, or during shutdown does not.
-    """
-    return inputs.peer_heard or group.lifecycle.stop_reason[0] in FINAL_LOSSES or state.membership.leaving
-
-
-def _release_for_shutdown(state: EngineState, group: Group, now_ns: int) -> None:
-    """Stop the group and then release it, because hbcored is shutting down."""
-    if group.phase in (*ACTIVE_PHASES, GroupPhase.SUSPENDED):
-        group.lifecycle.begin_stop(now_ns, AfterStop.RELEASE, "leaving")
-    elif group.phase is GroupPhase.CLAIMING:
-        group.lifecycle.return_to_idle_or_found(now_ns)
-    elif group.phase is GroupPhase.IDLE and group.is_owner:
-        ownership_transfer.release_ownership(state, group, now_ns)
-
-
-# -- Owner actions -----------------------------------------------------------------------------------------------------
-
-
-def _keep_group(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> None:
-    """Keep ownership (rows O1, O4, O7 and O8), and start, recover, move or stop the group as placement requires."""
+def _decide_as_owner(
+    state: EngineState, group: Group, inputs: DecisionInputs, row: DecisionRow, now_ns: int
+) -> Verdict:
+    peer = state.peer.name
+    match row.action:
+        case TableAction.YIELD:  # O2
+            group.ownership.lose(ownership_transfer.peer_epoch(state, group))
+            return Yield(peer)
+        case TableAction.RELEASE:  # O5
+            return Lose(OwnershipLoss.ONE_WAY_CLAIM)
+        case TableAction.HAND_OVER:  # O3
+            if group.phase is GroupPhase.IDLE and state.find_peer_blocker(group, now_ns):
+                return Wait()
+            return HandOver(peer, "isolated-handover")
+        case TableAction.ISOLATED:  # O7
+            return Lose(OwnershipLoss.ISOLATED) if _is_isolation_final(state, group, now_ns) else Wait()
+        case TableAction.AWAIT_LEASE_EXPIRY:  # O6
+            if _is_only_peer_connected(state, group, inputs):
+                return HandOver(peer, "isolated-handover")
+            return Keep(verified=False, movable=False)
     group.isolated_since_ns = 0
     if inputs.peer is PeerState.TWO_WAY and inputs.peer_holds and not group.ownership.contested:
         group.ownership.set_contested(True)
-        group.log.add("both-hold", "error", "failure", peer=state.peer.name)
+        group.log.add("both-hold", "error", "failure", peer=peer)
+    verified = _is_ownership_verified(state, group, inputs, now_ns)
+    if not verified and state.is_enabled(group.name) and _is_only_peer_connected(state, group, inputs):
+        return HandOver(peer, "isolated-handover")
+    return Keep(verified)
+
+
+def _is_ownership_verified(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> bool:
+    """True if current evidence shows that the peer has not taken over.
+
+    After a lease has expired, that takes a newer two-way heartbeat in which the peer neither holds nor claims the
+    group. Otherwise, a peer that cannot be asked must not answer for the addresses, on a network that works.
+    """
     if group.phase is GroupPhase.SUSPENDED:
-        _resume_or_stop(state, group, inputs, now_ns)
-        return
-    placement = choose_placement(state, group, now_ns)
-    if placement.node == state.node_name:
-        unheard = inputs.peer in (PeerState.LOST, PeerState.ONE_WAY) or state.peer.is_departure_stale(now_ns)
-        unverified = unheard and (
-            inputs.vip not in (VipStatus.FREE, VipStatus.NONE) or not has_stable_connectivity(inputs)
+        return (
+            inputs.peer is PeerState.TWO_WAY
+            and state.peer.two_way_ns > group.lifecycle.expired_ns
+            and not inputs.peer_holds
+            and not inputs.peer_claims
         )
-        if unverified:
-            _release_if_cut_off(state, group, inputs, now_ns)
-        elif group.phase in (GroupPhase.IDLE, GroupPhase.FOUND) and can_start(state, group, now_ns):
-            ownership_transfer.start_group(state, group, now_ns)
-        elif group.lifecycle.needs_recovery:
-            group.lifecycle.begin_recovery(now_ns)
-    elif placement.node is None:
-        if group.phase in ACTIVE_PHASES:
-            group.lifecycle.begin_stop(now_ns, AfterStop.KEEP, placement.code)
-    elif group.phase is GroupPhase.IDLE:
-        _release_idle_group(state, group, placement.code, now_ns)
-    elif group.phase in ACTIVE_PHASES:
-        _hand_over(state, group, placement.code, now_ns)
+    if inputs.peer in (PeerState.LOST, PeerState.ONE_WAY) or state.peer.is_departure_stale(now_ns):
+        return inputs.vip in (VipStatus.FREE, VipStatus.NONE) and has_stable_connectivity(inputs)
+    return True
 
 
-def can_start(state: EngineState, group: Group, now_ns: int) -> bool:
-    """True if nothing blocks a start on this node. Standby is ignored if the peer is in standby too."""
-    peer_in_standby = state.find_peer_blocker(group, now_ns) == Blocker.PEER_STANDBY
-    return not state.find_local_blocker(group, now_ns, ignore=STANDBY_BLOCKERS if peer_in_standby else ())
-
-
-def _release_idle_group(state: EngineState, group: Group, code: str, now_ns: int) -> None:
-    """Release a group that is not running.
-
-    This happens at most once every two deadtimes, in case the nodes disagree and pass the group back and forth.
-    """
-    if group.lifecycle.stopped and now_ns - group.ownership.passed_on_ns >= 2 * state.lease.deadtime_ns:
-        group.ownership.record_pass_on(now_ns)
-        ownership_transfer.release_ownership(state, group, now_ns)
-        group.log.add("right-passed", kind="move", to=state.peer.name, why=code)
-
-
-def _hand_over(state: EngineState, group: Group, code: str, now_ns: int) -> None:
-    """Stop the group in order to release it to the peer. `code` is the message code of the reason."""
-    if code in AUTOMATIC_MOVES:
-        group.failback.record_move(state.unix_s(now_ns), is_failback=code == "failback")
-    group.log.add("moving", kind="move", to=state.peer.name, why=code)
-    group.lifecycle.begin_stop(now_ns, AfterStop.RELEASE, code)
-
-
-def _resume_or_stop(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> None:
-    """Resume a group that is suspended after lease expiry, or stop and release it after one deadtime.
-
-    Resuming requires a two-way heartbeat from after the expiry in which the peer neither holds nor claims the group.
-    """
-    uncontested = (
-        inputs.peer is PeerState.TWO_WAY
-        and state.peer.two_way_ns > group.lifecycle.expired_ns
-        and not inputs.peer_holds
-        and not inputs.peer_claims
-    )
-    if uncontested and not group.lifecycle.busy:
-        group.log.add("lapse-reopened", "warning", "start")
-        group.isolated_since_ns = 0
-        group.lifecycle.begin_start(now_ns)
-    elif now_ns - group.lifecycle.expired_ns >= state.lease.deadtime_ns:
-        group.lifecycle.begin_stop(now_ns, AfterStop.RELEASE, OwnershipLoss.LEASE_EXPIRED)
-
-
-def _await_lease_expiry(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> None:
-    """Row O6: this node is cut off. A running group is left alone until pulse reports that its lease has expired."""
-    if group.phase is GroupPhase.SUSPENDED:
-        _resume_or_stop(state, group, inputs, now_ns)
-    else:
-        _release_if_cut_off(state, group, inputs, now_ns)
-
-
-def _release_if_cut_off(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> None:
-    """Release an idle group to a one-way peer that has the connectivity this node lacks to start it (row O6)."""
+def _is_only_peer_connected(state: EngineState, group: Group, inputs: DecisionInputs) -> bool:
+    """True if the group is idle, and a one-way peer has the connectivity that this node lacks to start it (row O6)."""
     report = state.peer.group_report(group.wire_id)
-    peer_eligible = report is not None and report.connectivity is Connectivity.OK and inputs.peer_ready
-    if (
-        peer_eligible
+    return (
+        report is not None
+        and report.connectivity is Connectivity.OK
+        and inputs.peer_ready
         and group.phase is GroupPhase.IDLE
         and inputs.connectivity is Connectivity.FAILED
         and inputs.peer is PeerState.ONE_WAY
         and inputs.one_way_for_deadtime
-    ):
-        _release_idle_group(state, group, "isolated-handover", now_ns)
+    )
 
 
-def _yield_to_peer(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> None:
-    """Row O2: both nodes hold the group and the peer outranks this node, so stop it here."""
-    group.ownership.lose(ownership_transfer.peer_epoch(state, group))
-    if group.phase is not GroupPhase.IDLE:
-        group.log.add("yielded", "error", "failure", peer=state.peer.name)
-        group.lifecycle.begin_stop(now_ns, AfterStop.YIELD, OwnershipLoss.YIELDED)
-
-
-def _release_to_claimant(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> None:
-    """Row O5: the peer does not hear this node and claims the group, so stop and release it."""
-    _stop_after_loss(group, AfterStop.RELEASE, OwnershipLoss.ONE_WAY_CLAIM, now_ns)
-
-
-def _stop_after_loss(group: Group, after_stop: AfterStop, loss: OwnershipLoss, now_ns: int) -> None:
-    if group.phase in (*ACTIVE_PHASES, GroupPhase.SUSPENDED):
-        group.log.add(loss, "error", "failure")
-        group.lifecycle.begin_stop(now_ns, after_stop, loss)
-
-
-def _hand_over_to_connected_peer(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> None:
-    """Row O3: only the peer reaches the ping target, so move the group there."""
-    if group.phase in (*ACTIVE_PHASES, GroupPhase.SUSPENDED):
-        _hand_over(state, group, "isolated-handover", now_ns)
-    elif group.phase is GroupPhase.IDLE and not state.find_peer_blocker(group, now_ns):
-        _release_idle_group(state, group, "isolated-handover", now_ns)
-
-
-def _stop_if_isolated(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> None:
-    """Row O7 when no neighbour answers either: stop the group, an exclusive one only after a grace period."""
+def _is_isolation_final(state: EngineState, group: Group, now_ns: int) -> bool:
+    """Time an isolation in which no neighbour answers (row O7). Return True once the group must stop."""
     check = state.connectivity.get(group.environment.ping_target)
     if check is not None and check.is_awaiting_first_reply(now_ns):
-        return
+        return False
     group.isolated_since_ns = group.isolated_since_ns or now_ns
-    if group.light or now_ns - group.isolated_since_ns >= EXCLUSIVE_GRACE_NS:
-        _stop_after_loss(group, AfterStop.RELEASE, OwnershipLoss.ISOLATED, now_ns)
+    return group.light or now_ns - group.isolated_since_ns >= EXCLUSIVE_GRACE_NS
 
 
-OwnerHandler = Callable[[EngineState, Group, DecisionInputs, int], None]
-OWNER_HANDLERS: dict[TableAction, OwnerHandler] = {
-    TableAction.YIELD: _yield_to_peer,
-    TableAction.RELEASE: _release_to_claimant,
-    TableAction.HAND_OVER: _hand_over_to_connected_peer,
-    TableAction.KEEP: _keep_group,
-    TableAction.KEEP_WITH_ALARM: _keep_group,
-    TableAction.ISOLATED: _stop_if_isolated,
-    TableAction.AWAIT_LEASE_EXPIRY: _await_lease_expiry,
-}
+# -- Non-owner ---------------------------------------------------------------------------------------------------------
 
 
-# -- Non-owner actions -------------------------------------------------------------------------------------------------
-
-
-def _act_as_non_owner(state: EngineState, group: Group, inputs: DecisionInputs, row: DecisionRow, now_ns: int) -> None:
+def _decide_as_non_owner(
+    state: EngineState, group: Group, inputs: DecisionInputs, row: DecisionRow, now_ns: int
+) -> Verdict:
     """Advance the claim if the row allows one and nothing blocks it; otherwise drop any claim in progress."""
+    if group.phase is GroupPhase.FOUND and inputs.peer_heard and inputs.peer_holds and not group.ownership.assigned:
+        return Yield(state.peer.name)
     if row.action is TableAction.CLAIM and not find_claim_blocker(state, group, inputs, now_ns):
         _advance_claim(state, group, inputs, now_ns)
     elif group.phase is GroupPhase.CLAIMING:
-        group.lifecycle.return_to_idle_or_found(now_ns)
+        withdraw_claim(state, group, now_ns)
         group.log.add("claim-dropped", "warning", row=row.name)
+    return Wait()
 
 
 def find_claim_blocker(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> str:
@@ -362,8 +249,7 @@ def _advance_claim(state: EngineState, group: Group, inputs: DecisionInputs, now
         now_ns,
         group.decision,
     )
-    group.failback.record_takeover(state.unix_s(now_ns), on_backup_node=not state.is_preferred(group))
-    group.log.add("taken-over", "warning", "move", peer=state.peer.name)
+    group.record_takeover(state.peer.name, state.unix_s(now_ns), on_backup_node=not state.is_preferred(group))
     if group.address_probe.foreign_macs:
         group.record_conflict(now_ns, group.address_probe.foreign_macs[0])
 

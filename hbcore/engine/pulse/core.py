@@ -327,6 +327,7 @@ class PulseCore:
                 self.released_epochs.clear()
                 return self._send_heartbeat(now_ns) if urgent and self.daemon.is_presumed_alive(now_ns) else []
             case SetLeases(specs, undetermined, at_risk):
+                self._record_expired_leases()  # the daemon withdraws them
                 self._last_renewal_ns, self.daemon.at_risk = 0, at_risk
                 return self.leases.set_leases(now_ns, specs, undetermined)
             case ReportEvidence(group, kind, sent_ns):
@@ -472,11 +473,14 @@ class PulseCore:
         """Notify the daemon of newly won majorities. There are none in two-node mode."""
         if not self._elections.claims:
             return []
-        expired_ns = {
-            lease.spec.wire_id: lease.expired_ns for lease in self.leases.by_group.values() if lease.expired_ns
-        }
-        won = self._elections.take_new_wins(now_ns, self.lease_timing.lease_ns, self.peers.values(), expired_ns)
+        self._record_expired_leases()
+        won = self._elections.take_new_wins(now_ns, self.lease_timing.lease_ns, self.peers.values())
         return [ForwardEvent(ElectionWon(group, now_ns)) for group in won]
+
+    def _record_expired_leases(self) -> None:
+        for lease in self.leases.by_group.values():
+            if lease.expired_ns:
+                self._elections.on_lease_expired(lease.spec.wire_id, lease.expired_ns)
 
     def _abandon_groups(self) -> list[PulseEffect]:
         """Give up all leases because the daemon is dead or hung.

@@ -7,7 +7,7 @@ daemon decides whom this node votes for; this module only counts.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 
 from msgspec import Struct
 
@@ -44,6 +44,12 @@ class Elections:
         for claim in self.claims.values():
             claim.reported_ns = 0
 
+    def on_lease_expired(self, group: int, at_ns: int) -> None:
+        """Report the group's majority again once it is confirmed after `at_ns`, so that the owner can resume."""
+        claim = self.claims.get(group)
+        if claim is not None and claim.reported_ns < at_ns:
+            claim.reported_ns = 0
+
     def majority_confirmed_ns(self, group: int, peers: Collection[PeerSession]) -> int:
         """Return the latest time at which a majority is known to have voted for this node, or 0 if there is none.
 
@@ -56,16 +62,11 @@ class Elections:
         valid_times = sorted((echo_ns for echo_ns in echo_times if echo_ns >= claim.since_ns), reverse=True)
         return valid_times[self._peer_votes_needed - 1] if len(valid_times) >= self._peer_votes_needed else 0
 
-    def take_new_wins(
-        self, now_ns: int, lease_ns: int, peers: Collection[PeerSession], expired_ns: Mapping[int, int]
-    ) -> list[int]:
-        """Return the groups with an unreported majority less than `lease_ns` old, and mark them as reported.
-
-        `expired_ns` maps a group's wire ID to the time its lease expired. A majority is reported again after an expiry.
-        """
+    def take_new_wins(self, now_ns: int, lease_ns: int, peers: Collection[PeerSession]) -> list[int]:
+        """Return the groups with an unreported majority less than `lease_ns` old, and mark them as reported."""
         won_groups = []
         for group, claim in self.claims.items():
-            if claim.reported_ns and claim.reported_ns >= expired_ns.get(group, 0):
+            if claim.reported_ns:
                 continue
             if self.majority_confirmed_ns(group, peers) + lease_ns > now_ns:
                 claim.reported_ns = now_ns

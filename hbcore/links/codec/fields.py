@@ -54,6 +54,7 @@ Release = Annotated[str, Meta(max_length=MAX_RELEASE, pattern=_PLAIN)]
 
 # What a group's word says in bits
 _STAND, _CONTROL, _STATE, _FAILED, _READY, _VOTE, _ARMED = 0x0003, 0x000C, 0x0070, 0x0080, 0x0100, 0x7E00, 0x8000
+_LOCATED = 1 << 47  # in the epoch field
 
 _SERVICE = struct.Struct(">6s4s")  # MAC, IPv4 address; 0.0.0.0 = none
 INTERFACE_SIZE = _SERVICE.size
@@ -108,6 +109,11 @@ def what_of(word: GroupReport) -> int:
     return bits | word.vote << 9 | _ARMED * word.armed
 
 
+def pack_epoch(report: GroupReport) -> int:
+    """Return a 48-bit number: the `located` flag, followed by the epoch."""
+    return _LOCATED * report.located | cap(report.epoch, _LOCATED - 1)
+
+
 def fitting(rules: tuple[Override, ...], seq: int) -> Iterator[tuple[WireRule, ...]]:
     """Choices of these rules, from all to none: the first that fits is sent.
 
@@ -140,15 +146,15 @@ def rule_out(rule: Override) -> WireRule:
     )
 
 
-def group_in(group: int, digest: int, what: int, epoch: int) -> GroupReport:
-    """The word that these numbers spell. Raises ValueError."""
+def group_in(group: int, digest: int, what: int, packed_epoch: int) -> GroupReport:
+    """Decode a group report from the results of `what_of` and `pack_epoch`. Raises ValueError."""
     vote = (what & _VOTE) >> 9
     if vote > MAX_NODES:
         raise ValueError
     return GroupReport(
         group=group,
         ownership=OwnershipState(what & _STAND),
-        epoch=epoch,
+        epoch=packed_epoch & (_LOCATED - 1),
         digest=digest,
         failed=bool(what & _FAILED),
         state=GroupRunState((what & _STATE) >> 4),  # a ValueError for the one number without a meaning
@@ -156,6 +162,7 @@ def group_in(group: int, digest: int, what: int, epoch: int) -> GroupReport:
         connectivity=Connectivity((what & _CONTROL) >> 2),
         vote=vote,
         armed=bool(what & _ARMED),
+        located=bool(packed_epoch & _LOCATED),
     )
 
 

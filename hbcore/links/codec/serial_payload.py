@@ -68,7 +68,7 @@ def encode(beat: Heartbeat, key: AuthKey, *, rich: bool) -> bytes:
     body += b"".join(map(_number, numbers)) + release + _number(len(words.groups))
     for word, age_ms in zip(words.groups, beat.ping_ages_ms, strict=True):
         body += _GROUP.pack(word.group, word.digest, what_of(word))
-        body += _number(age_ms) + _number(cap(word.epoch, U48))
+        body += _number(age_ms) + _number(fields.pack_epoch(word))
     if rich:
         body = _enriched(body, beat)
     return head + _signature(key, frame.cluster, head + body) + body

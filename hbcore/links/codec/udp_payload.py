@@ -22,7 +22,6 @@ from hbcore.links.codec import fields
 from hbcore.links.codec.fields import (
     MAX_RELEASE,
     U32,
-    U48,
     U64,
     Long,
     Nonce,
@@ -153,7 +152,7 @@ def _report_out(report: NodeReport, rules: tuple[WireRule, ...]) -> bytes:
 
 
 def _group_out(word: GroupReport) -> bytes:
-    epoch = cap(word.epoch, U48)
+    epoch = fields.pack_epoch(word)
     return _GROUP.pack(word.group, word.digest, what_of(word), epoch >> 32, epoch & U32)
 
 

@@ -161,6 +161,8 @@ SENTENCES: dict[str, str] = {
     "not, then `hbctl group clear {group}` on this node",
     "why-unprobed": "its state on {unprobed} is unknown, so it is not started elsewhere. Run `hbctl status` there, or "
     "`hbctl fence NODE` if that node is down",
+    "why-resource-held": "one of its resources still runs on {node} as part of {holder}. Stop that group to apply the "
+    "change: `hbctl group stop {holder}`",
     "why-active-elsewhere": "it has not stopped on {active} yet. Run `hbctl status` there, or `hbctl fence NODE` if "
     "that node is down",
     "why-waits-for-group": "it starts after {after}, which does not run yet",

@@ -258,6 +258,7 @@ class Daemon:
     def run_script(self, run: RunOperation) -> None:
         machine, kernel, key = self.machine, self.machine.kernel, (run.group, run.resource.name)
         agent = machine.agents.get(key) or Agent()
+        key = machine.world.shared_services.get(run.resource.name, key)
         if run.operation in agent.hangs:
             self._done(run.timeout_ns, run, OperationOutcome.UNKNOWN)
         elif run.operation in agent.fails:

@@ -11,6 +11,8 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
 from hbcore.engine.engine import Engine
 from hbcore.engine.policy.reconfiguration import check_membership_change
 from hbcore.engine.pulse.core import PulseCore
@@ -155,6 +157,7 @@ class Machine:
             return "busy"
         if code := check_membership_change(engine.state, config.voters, config.digest(), self.now)[0]:
             return code
+        self._keep_running_definitions(engine, config)
         state = renumber_state(pulse.heart.export_state(), self.name, self.config.voters, config.voters)
         self.end_ours()
         self.returning = True
@@ -171,6 +174,20 @@ class Machine:
 
         self.later_ours(HANDOVER_NS, go_on)
         return ""
+
+    def _keep_running_definitions(self, engine: Engine, config: ClusterConfig) -> None:
+        """Store the definition of each running group that `config` changes, as the daemon does before a reload."""
+        new_resources = {definition.name: definition.resources for definition in config.groups}
+        edited = {
+            name: group.definition
+            for name, group in engine.state.groups.items()
+            if not group.lifecycle.stopped and new_resources.get(name) != group.definition.resources
+        }
+        groups = tuple(
+            replace(stored, active_definition=edited[stored.name]) if stored.name in edited else stored
+            for stored in self.kernel.stored.groups
+        )
+        self.kernel.stored = replace(self.kernel.stored, groups=groups)
 
     def kill_pulse(self) -> None:
         """The daemon turns into the next pulse, which starts a daemon."""

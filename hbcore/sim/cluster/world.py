@@ -73,6 +73,8 @@ class World:
         each = zip(configs or (config,) * count, ppm or (0.0,) * count, offset_ns or (0,) * count, strict=True)
         self.machines = [Machine(self, n, own, ppm=drift, offset_ns=off) for n, (own, drift, off) in enumerate(each)]
         self.happened: list[Happened] = []
+        # By resource name, the key in `Kernel.services` of a service that is the same in whichever group names it.
+        self.shared_services: dict[str, tuple[str, str]] = {}
         self.first_stored: dict[int, StoredState] = {}  # a backup of each disk, taken early
         self._timers = Timers()
         self._beats = Stream(seed, "beats")

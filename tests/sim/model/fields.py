@@ -182,6 +182,7 @@ FIELDS: dict[type, Fields] = {
         hand="ownership failback claim lifecycle address_probe log last_shared isolated_since_ns",
         reset={
             "cleared_version": int,
+            "located_resources": tuple,
             "decision": str,
             "conflict": AddressConflict,
             "idle_until_ns": int,
@@ -192,7 +193,13 @@ FIELDS: dict[type, Fields] = {
         plain="assigned confirmed released contested",
         ages={"passed_on_ns": OLD, "persist_requested_ns": OLD},
         hand="epoch hold_off_until_ns",
-        reset={"acquired_by": str, "start_after_seq": int, "release_after_seq": int, "epoch_before_release": int},
+        reset={
+            "verified": bool,
+            "acquired_by": str,
+            "start_after_seq": int,
+            "release_after_seq": int,
+            "epoch_before_release": int,
+        },
     ),
     FailbackLimiter: _fields(plain="manual unplanned", hand="history_s"),
     PeerGroupHistory: _fields(
@@ -213,6 +220,7 @@ FIELDS: dict[type, Fields] = {
             "resumed": bool,  # it only counts for a status that says yes to everything, and there is none here
             "failed": bool,
             "failed_before_restart": bool,
+            "has_started": bool,  # only a majority asks
             "since_ns": int,
         },
     ),

@@ -14,8 +14,8 @@ ends 25
    10.000  *      node2's eth0 loses every frame, and nobody is told
    10.100  *      node1's eth0 loses every frame, and nobody is told
    15.000  *      over: node2's eth0 loses every frame, and nobody is told
-   17.201  node1  light0: handing over to node2 (cut off from the ping node)
-   17.224  node1  light0 is stopped (cut off from the ping node)
-   17.224  *      node1 serves light0 no more
-   17.228  *      node2 serves light0
-   17.249  node2  light0 is started
+   17.101  node1  light0: handing over to node2 (cut off from the ping node)
+   17.124  node1  light0 is stopped (cut off from the ping node)
+   17.124  *      node1 serves light0 no more
+   17.128  *      node2 serves light0
+   17.149  node2  light0 is started

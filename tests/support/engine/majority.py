@@ -1,14 +1,20 @@
-"""A simulated cluster with majority quorum."""
+"""A simulated cluster of any size, and a database group to run on it."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 
-from hbcore.model.config import ClusterConfig
+from msgspec.structs import replace
+
+from hbcore.model.config import ClusterConfig, Resource
+from hbcore.model.effects import StoredState
+from hbcore.model.heartbeat import GroupRunState
 from hbcore.sim.cluster.machine import Machine
 from hbcore.sim.cluster.world import World
 from hbcore.sim.invariants.majority import Majority
-from hbcore.sim.majority_scenario import DEVICE
+from hbcore.sim.majority_scenario import DEVICE, cluster
+
+DB, PROXY = ("mysqld0", "mysqld"), ("mysqld0", "proxy")
 
 
 class Play:
@@ -45,3 +51,42 @@ class Play:
         self.world.network.beats_cut |= {
             (DEVICE, a.number, b.number) for a in machines for b in a.others if (a.number in ours) != (b.number in ours)
         }
+
+
+def database(nodes: int = 3, *, witnesses: int = 0, services: tuple[str, ...] = ("mysqld", "proxy")) -> ClusterConfig:
+    """Return a cluster with one exclusive group: an address and these services, without automatic failback."""
+    config = cluster(nodes, witnesses=witnesses, heavy=1)
+    (group,) = config.groups
+    resources = (group.resources[0], *(Resource(name, "script", name) for name in services))
+    return replace(config, groups=(replace(group, resources=resources, failback=False),))
+
+
+def running(play: Play, service: tuple[str, str] = DB) -> list[str]:
+    return [machine.name for machine in play.world.machines if service in machine.kernel.services]
+
+
+def state(play: Play, node: int) -> GroupRunState:
+    engine = play.node(node).engine
+    assert engine is not None
+    return engine.state.groups["mysqld0"].lifecycle.run_state
+
+
+def run_exclusively(play: Play, seconds: float) -> None:
+    """Advance the simulation and check that the database never runs twice; other resources of the group may."""
+    for _ in range(round(seconds * 100)):
+        play.world.run(0.01)
+        assert len(running(play)) <= 1
+
+
+def cold_start(config: ClusterConfig) -> Play:
+    """Return a cluster whose nodes have all just been powered off and have lost their state."""
+    play = Play(config)
+    for machine in play.world.machines:
+        machine.power_off()
+        machine.kernel.stored = StoredState()
+    return play
+
+
+def boot(play: Play, *numbers: int) -> None:
+    for number in numbers:
+        play.node(number).boot()

@@ -53,7 +53,7 @@ def longest() -> Heartbeat:
     group = GroupReport(
         2**32 - 1,
         OwnershipState.RELEASED,
-        2**48 - 1,
+        2**47 - 1,
         2**32 - 1,
         True,
         GroupRunState.UNKNOWN,

@@ -8,7 +8,7 @@ from itertools import pairwise
 import pytest
 from msgspec.structs import replace
 
-from hbcore.engine import event_handlers
+from hbcore.engine import controller, event_handlers
 from hbcore.engine.groups.group import CONFLICT_EXPIRY_NS
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.policy import two_node
@@ -353,8 +353,7 @@ def test_an_isolated_heavy_group_is_stopped_after_its_grace(ago_ns: int, stops: 
     lone = owner(Weight.HEAVY)
     state, group = lone.engine.state, lone.group
     group.isolated_since_ns = lone.now - ago_ns
-    two_node._stop_if_isolated(state, group, state.decision_inputs(group, lone.now), lone.now)
-    assert (group.phase is GroupPhase.STOPPING) is stops
+    assert two_node._is_isolation_final(state, group, lone.now) is stops
 
 
 def test_an_idle_owner_that_is_cut_off_from_its_control_passes_the_right_on() -> None:
@@ -374,11 +373,11 @@ def test_an_idle_owner_that_is_cut_off_keeps_the_right_while_the_other_is_in_sta
     assert lone.group.decision == "O3" and lone.group.is_owner
 
 
-@pytest.mark.parametrize(("stopped", "ago", "passes"), [(True, 0, True), (True, 1, False), (False, 0, False)])
-def test_a_right_is_not_passed_on_twice_in_two_deadtimes(stopped: bool, ago: int, passes: bool) -> None:
-    lone = resting() if stopped else owner()
+@pytest.mark.parametrize(("ago", "passes"), [(0, True), (1, False)])
+def test_a_right_is_not_passed_on_twice_in_two_deadtimes(ago: int, passes: bool) -> None:
+    lone = resting()
     lone.group.ownership.passed_on_ns = lone.now - 2 * lone.engine.state.lease.deadtime_ns + ago
-    two_node._release_idle_group(lone.engine.state, lone.group, "isolated-handover", lone.now)
+    controller._hand_over(lone.engine.state, lone.group, "node2", "isolated-handover", lone.now)
     assert lone.group.is_owner is not passes
     assert [dict(n.args) for n in lone.group.log.pending] == [
         {"group": "web", "to": "node2", "why": "isolated-handover"}

@@ -11,13 +11,13 @@ from hbcore.engine.pulse.core import PulseCore
 from hbcore.engine.pulse.elections import Elections
 from hbcore.engine.pulse.peer_session import PeerSession
 from hbcore.model.commands import Command, CommandVerb
-from hbcore.model.config import MS, RELATIONS, SECOND, ClusterConfig, GuardMode, Resource
+from hbcore.model.config import MS, RELATIONS, SECOND, GuardMode
 from hbcore.model.effects import PublishReport, StoredState
 from hbcore.model.heartbeat import GroupReport, GroupRunState, NodeReport, OwnershipState
 from hbcore.sim.cluster.daemon import Agent
 from hbcore.sim.cluster.machine import Machine
 from hbcore.sim.majority_scenario import cluster, controlled, fenceable, related, waiting, watched
-from tests.support.engine.majority import Play
+from tests.support.engine.majority import DB, PROXY, Play, boot, cold_start, database, run_exclusively, running, state
 
 
 def test_all_vote_for_the_home_node_and_it_runs_the_group() -> None:
@@ -235,48 +235,8 @@ def test_after_its_start_a_node_gives_no_vote_for_a_deadtime() -> None:
 
 # -- probing and adoption ----------------------------------------------------------------------------------------------
 
-DB, PROXY = ("mysqld0", "mysqld"), ("mysqld0", "proxy")
 STATUS = frozenset({"status"})
 BROKEN_PROBES = [pytest.param(Agent(fails=STATUS), id="fails"), pytest.param(Agent(hangs=STATUS), id="hangs")]
-
-
-def database(nodes: int = 3, *, witnesses: int = 0, services: tuple[str, ...] = ("mysqld", "proxy")) -> ClusterConfig:
-    """Return a cluster with one exclusive group: an address and these services, without automatic failback."""
-    config = cluster(nodes, witnesses=witnesses, heavy=1)
-    (group,) = config.groups
-    resources = (group.resources[0], *(Resource(name, "script", name) for name in services))
-    return replace(config, groups=(replace(group, resources=resources, failback=False),))
-
-
-def running(play: Play, service: tuple[str, str] = DB) -> list[str]:
-    return [machine.name for machine in play.world.machines if service in machine.kernel.services]
-
-
-def state(play: Play, node: int) -> GroupRunState:
-    engine = play.node(node).engine
-    assert engine is not None
-    return engine.state.groups["mysqld0"].lifecycle.run_state
-
-
-def run_exclusively(play: Play, seconds: float) -> None:
-    """Advance the simulation and check that the database never runs twice; other resources of the group may."""
-    for _ in range(round(seconds * 100)):
-        play.world.run(0.01)
-        assert len(running(play)) <= 1
-
-
-def cold_start(config: ClusterConfig) -> Play:
-    """Return a cluster whose nodes have all just been powered off and have lost their state."""
-    play = Play(config)
-    for machine in play.world.machines:
-        machine.power_off()
-        machine.kernel.stored = StoredState()
-    return play
-
-
-def boot(play: Play, *numbers: int) -> None:
-    for number in numbers:
-        play.node(number).boot()
 
 
 @pytest.mark.parametrize("agent", BROKEN_PROBES)
@@ -344,7 +304,7 @@ def test_group_found_running_stops_before_it_starts_elsewhere(watchdog: bool) ->
 
 @pytest.mark.parametrize("nodes", [(1, 2), (1, 2, 3)])
 def test_two_nodes_that_find_resources_running_agree_on_one_owner(nodes: tuple[int, ...]) -> None:
-    play = cold_start(database())
+    play = cold_start(fenceable(database()))
     play.node(1).kernel.services.add(PROXY)
     play.node(2).kernel.services.add(DB)
     play.node(2).agents[DB] = Agent(stop_ns=3 * SECOND)
@@ -531,24 +491,6 @@ def test_what_if_counts_only_nodes_that_can_vote_for_the_group() -> None:
     assert [line.kind for line in engine.plan(play.node(2).now, Command(CommandVerb.IF_OFF, "node1")).lines] == ["stop"]
 
 
-@pytest.mark.parametrize("witnesses", [0, 1])
-def test_edited_group_uses_its_new_definition_after_a_stop(witnesses: int) -> None:
-    play = Play(database(witnesses=witnesses))
-    (old,) = play.world.config.groups
-    owner = play.node(1)
-    for machine in play.world.machines:
-        if machine is owner:  # as the daemon does before a hot restart
-            stored = owner.kernel.stored
-            owner.kernel.stored = replace(stored, groups=(replace(stored.groups[0], active_definition=old),))
-        assert machine.succeed(database(witnesses=witnesses, services=("proxy",))) == ""
-        play.run(0.5)
-    assert (running(play), play.judge.gaps) == (["node1"], [])
-    for verb in ("group-stop", "group-start"):
-        assert owner.order(verb, "", "mysqld0") == ""
-        run_exclusively(play, 2)
-    assert (running(play), running(play, PROXY)) == ([], ["node1"])
-
-
 # -- whose votes count -------------------------------------------------------------------------------------------------
 
 WEB = 7
@@ -609,17 +551,18 @@ def test_a_claim_after_a_restart_is_younger_than_what_the_former_pulse_sent() ->
     assert successor._elections.claims[WEB].since_ns > max(state.send_times.values())
 
 
-def test_a_majority_is_told_once_and_again_after_a_lapse_or_to_another_daemon() -> None:
+def test_majority_is_reported_again_after_an_expiry_and_to_a_new_daemon() -> None:
     elections, lease_ns = Elections(0, 3), 300 * MS
     _claims(elections, True, 0)
     voters = [_voter(1, SECOND)]
-    assert elections.take_new_wins(SECOND + 1, lease_ns, voters, {}) == [WEB]
-    assert elections.take_new_wins(SECOND + 2, lease_ns, voters, {}) == []
-    assert elections.take_new_wins(SECOND + 4, lease_ns, voters, {WEB: SECOND + 3}) == [WEB]
+    assert elections.take_new_wins(SECOND + 1, lease_ns, voters) == [WEB]
+    assert elections.take_new_wins(SECOND + 2, lease_ns, voters) == []
+    elections.on_lease_expired(WEB, SECOND + 3)
+    assert elections.take_new_wins(SECOND + 4, lease_ns, voters) == [WEB]
     elections.reset_reported()
-    assert elections.take_new_wins(SECOND + 5, lease_ns, voters, {}) == [WEB]
+    assert elections.take_new_wins(SECOND + 5, lease_ns, voters) == [WEB]
     elections.reset_reported()
-    assert elections.take_new_wins(SECOND + lease_ns, lease_ns, voters, {}) == [], "the votes are too old"
+    assert elections.take_new_wins(SECOND + lease_ns, lease_ns, voters) == [], "the votes are too old"
 
 
 def test_a_group_that_stays_away_and_one_that_goes_home() -> None:

@@ -198,9 +198,9 @@ def test_a_node_in_standby_starts_only_what_the_other_in_standby_cannot(mine: bo
     lone.step(lone.beat(mode=NodeMode.STANDBY if theirs else NodeMode.ONLINE))
     if mine:
         lone.engine.state.overrides.put("mode", "node1", "standby", now_s=0)
-    assert two_node.can_start(lone.engine.state, lone.group, lone.now) is starts
+    assert lone.engine.state.is_eligible(lone.group, lone.now) is starts
     lone.group.lifecycle.failed = True
-    assert not two_node.can_start(lone.engine.state, lone.group, lone.now)
+    assert not lone.engine.state.is_eligible(lone.group, lone.now)
 
 
 @pytest.mark.parametrize("ms", [999, 1000])

@@ -282,7 +282,7 @@ def test_ages_and_epochs_are_capped() -> None:
     got = read(encode(replace(beat, header=replace(YOUNG.header, echoes=(echo,))), SHA1))
     assert isinstance(got, Heartbeat)
     assert got.header.echoes[0].age_us == 65_504_000
-    assert got.report.groups[0].epoch == 2**48 - 1
+    assert got.report.groups[0].epoch == 2**47 - 1
 
 
 def test_free_text_is_cleaned_not_refused() -> None:

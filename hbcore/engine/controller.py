@@ -1,0 +1,307 @@
+"""The state machine that takes a resource group through its phases, for every cluster size.
+
+    PROBING --> IDLE --> CLAIMING --> STARTING --> RUNNING --> STOPPING --> IDLE
+       |                                 ^  ^        |  |         ^  |
+       +--> FOUND -----------------------+  +- RECOVERING         |  +--> BLOCKED
+                                            +- SUSPENDED <--+-----+
+
+The controller probes and adopts resources, applies changed definitions, and starts, recovers, moves and stops the
+group. An `OwnershipPolicy` tells it whether this node owns the group, `placement` where the group should run, and
+`GroupLifecycle` runs the operations of each phase in order. No resource starts unless `can_start_resources` allows it.
+"""
+
+from __future__ import annotations
+
+from typing import assert_never
+
+from hbcore.engine.groups.blockers import Blocker
+from hbcore.engine.groups.group import Group
+from hbcore.engine.groups.lifecycle import (
+    ACTIVE_PHASES,
+    FINAL_LOSSES,
+    UNSTARTED_PHASES,
+    AfterStop,
+    GroupPhase,
+    OwnershipLoss,
+)
+from hbcore.engine.groups.log_buffer import abbreviate_names
+from hbcore.engine.policy import delayed_takeover, majority, two_node
+from hbcore.engine.policy.interface import HandOver, Keep, Lose, OwnershipPolicy, Wait, Yield
+from hbcore.engine.policy.placement import AUTOMATIC_MOVES, choose_placement
+from hbcore.engine.state import EngineState
+
+STOPPABLE_PHASES = (*ACTIVE_PHASES, GroupPhase.SUSPENDED)
+PASS_ON_INTERVAL_DEADTIMES = 2  # limits the rate at which nodes that disagree pass a stopped group back and forth
+
+
+def select_policy(state: EngineState) -> OwnershipPolicy:
+    if state.uses_majority:
+        return majority
+    return two_node
+
+
+def evaluate_group(state: EngineState, group: Group, now_ns: int) -> None:
+    """Make the transitions that are due for one group."""
+    policy = select_policy(state)
+    group.ownership.verified = False
+    delayed_takeover.update_reservation(state, group, now_ns)
+    if group.phase is GroupPhase.PROBING:
+        if group.lifecycle.busy or not group.lifecycle.fully_probed:
+            return
+        _finish_probe(state, group, now_ns)
+    policy.observe(state, group, now_ns)
+    _finish_stop(state, group, now_ns)
+    if state.membership.leaving:
+        _shut_down(state, group, now_ns)
+        return
+    _switch_definition(state, group, now_ns)
+    if group.phase is GroupPhase.PROBING:
+        return
+    match verdict := policy.decide(state, group, now_ns):
+        case Keep():
+            group.ownership.verified = verdict.verified
+            if group.phase is GroupPhase.SUSPENDED:
+                _resume_or_stop(state, group, now_ns)
+            elif verdict.movable:
+                _follow_placement(state, group, now_ns)
+        case HandOver(node, reason):
+            _hand_over(state, group, node, reason, now_ns)
+        case Lose(reason):
+            if group.phase in STOPPABLE_PHASES:
+                group.log.add(reason, "error", "failure")
+                group.lifecycle.begin_stop(now_ns, AfterStop.RELEASE, reason)
+        case Yield(node):
+            if group.phase is not GroupPhase.IDLE:
+                group.log.add("yielded", "error", "failure", peer=node)
+                _stop_unowned(state, group, OwnershipLoss.YIELDED, now_ns)
+        case Wait():
+            _stop_if_unwanted(state, group, now_ns)
+        case _:
+            assert_never(verdict)
+
+
+# -- Starting ----------------------------------------------------------------------------------------------------------
+
+
+def can_start_resources(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if a resource of the group may start on this node now. Checked before every single start.
+
+    The policy must have verified this node's ownership in the latest evaluation, and no other node may be using the
+    resources of an exclusive group.
+    """
+    return group.is_owner and group.ownership.verified and not find_exclusion_blocker(state, group, now_ns)
+
+
+def find_exclusion_blocker(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return the code of the reason why an exclusive group's resources may be in use on a live peer, or "".
+
+    Silent peers are the policy's concern: it does not grant ownership before it has accounted for them. A peer that
+    starts probing later, because its daemon restarted, does not interrupt a start that is under way.
+    """
+    if group.light:
+        return ""
+    live_peers = state.live_peers(now_ns)
+    if any(node in live_peers for node in state.active_nodes(group, now_ns)):
+        return Blocker.ACTIVE_ELSEWHERE
+    if group.phase in UNSTARTED_PHASES and any(node in live_peers for node in state.unprobed_nodes(group, now_ns)):
+        return Blocker.UNPROBED
+    return ""
+
+
+def _start(state: EngineState, group: Group, now_ns: int) -> None:
+    """Begin to start an idle or found group, if that is allowed now."""
+    # Adopting a group that runs completely starts nothing, so it need not wait for the other nodes.
+    allowed = group.ownership.verified if group.lifecycle.fully_running else can_start_resources(state, group, now_ns)
+    if not allowed or not state.is_eligible(group, now_ns):
+        return
+    if group.phase is GroupPhase.FOUND:
+        # The daemon that added the addresses may have died before announcing them.
+        state.pending_announcements.add(group.name)
+    group.lifecycle.begin_start(now_ns)
+
+
+def _resume_or_stop(state: EngineState, group: Group, now_ns: int) -> None:
+    """Restore the addresses of a suspended group if nobody has taken over, or stop it after one deadtime."""
+    if can_start_resources(state, group, now_ns) and not group.lifecycle.busy:
+        group.log.add("lapse-reopened", "warning", "start")
+        group.isolated_since_ns = 0
+        group.lifecycle.begin_start(now_ns)
+    elif now_ns - group.lifecycle.expired_ns >= state.lease.deadtime_ns:
+        group.lifecycle.begin_stop(now_ns, AfterStop.RELEASE, select_policy(state).LEASE_LOSS)
+
+
+def _follow_placement(state: EngineState, group: Group, now_ns: int) -> None:
+    """Start, recover, move or stop a group that this node owns."""
+    placement = choose_placement(state, group, now_ns)
+    if placement.node is None:
+        if group.phase in ACTIVE_PHASES:
+            group.lifecycle.begin_stop(now_ns, AfterStop.KEEP, placement.code)
+    elif placement.node != state.node_name:
+        _hand_over(state, group, placement.node, placement.code, now_ns)
+        return
+    elif group.phase in (GroupPhase.IDLE, GroupPhase.FOUND):
+        _start(state, group, now_ns)
+    elif group.lifecycle.needs_recovery and can_start_resources(state, group, now_ns):
+        group.lifecycle.begin_recovery(now_ns)
+    if group.phase is GroupPhase.IDLE and not select_policy(state).OWNS_STOPPED_GROUPS:
+        _release(state, group, now_ns)
+
+
+# -- Probing and definitions -------------------------------------------------------------------------------------------
+
+
+def _finish_probe(state: EngineState, group: Group, now_ns: int) -> None:
+    """Enter IDLE or FOUND. Resources that were found running keep running while their ownership is decided."""
+    lifecycle = group.lifecycle
+    lifecycle.return_to_idle_or_found(now_ns)
+    if not lifecycle.running:
+        return
+    if group.ownership.released:
+        lifecycle.begin_stop(now_ns, AfterStop.YIELD, "abandoned")
+        return
+    select_policy(state).on_found_running(state, group, now_ns)
+    if lifecycle.expired_ns:
+        on_lease_expired(state, group, lifecycle.expired_ns, now_ns)
+    else:
+        names = abbreviate_names([entry.resource.name for entry in lifecycle.running])
+        group.log.add("group-found", kind="start", resources=names)
+
+
+def _switch_definition(state: EngineState, group: Group, now_ns: int) -> None:
+    """Apply a pending configuration change to a group that is stopped on this node.
+
+    The group uses this node's configuration or, while another node's differs, the last definition shared with a peer.
+    Added resources are probed first.
+    """
+    if group.phase is not GroupPhase.IDLE or not group.lifecycle.stopped:
+        return
+    definition = (group.last_shared if state.has_definition_mismatch(group) else None) or group.configured
+    if definition == group.definition:
+        return
+    group.use_definition(definition)
+    if state.is_witness:
+        group.lifecycle.skip_probe()
+    elif not group.lifecycle.fully_probed:
+        group.lifecycle.enter_phase(GroupPhase.PROBING, now_ns)
+
+
+# -- Stopping and releasing --------------------------------------------------------------------------------------------
+
+
+def _hand_over(state: EngineState, group: Group, node: str, reason: str, now_ns: int) -> None:
+    """Stop the group if it is active, and release it so that `node` can acquire it."""
+    if group.phase in STOPPABLE_PHASES:
+        if reason in AUTOMATIC_MOVES:
+            group.failback.record_move(state.unix_s(now_ns), is_failback=reason == "failback")
+        group.log.add("moving", kind="move", to=node, why=reason)
+        group.lifecycle.begin_stop(now_ns, AfterStop.RELEASE, reason)
+    elif (
+        group.phase is GroupPhase.IDLE
+        and group.lifecycle.stopped
+        and now_ns - group.ownership.passed_on_ns >= PASS_ON_INTERVAL_DEADTIMES * state.lease.deadtime_ns
+    ):
+        group.ownership.record_pass_on(now_ns)
+        _release(state, group, now_ns)
+        group.log.add("right-passed", kind="move", to=node, why=reason)
+
+
+def _stop_if_unwanted(state: EngineState, group: Group, now_ns: int) -> None:
+    """Stop resources that were found running, without waiting for ownership, if this node must not run the group."""
+    if group.phase is not GroupPhase.FOUND or group.is_owner:
+        return
+    if not state.is_enabled(group.name):
+        _stop_unowned(state, group, Blocker.STOPPED, now_ns)
+    elif group.takeover_delayed and not group.light:
+        _stop_unowned(state, group, Blocker.TAKEOVER_DELAYED, now_ns)
+
+
+def _stop_unowned(state: EngineState, group: Group, reason: str, now_ns: int) -> None:
+    """Stop resources to which this node has no claim."""
+    if not group.is_owner:
+        select_policy(state).withdraw_claim(state, group, now_ns)
+    group.lifecycle.begin_stop(now_ns, AfterStop.YIELD, reason)
+
+
+def _shut_down(state: EngineState, group: Group, now_ns: int) -> None:
+    """Stop and release the group, because hbcored is shutting down."""
+    if not group.is_owner:
+        select_policy(state).withdraw_claim(state, group, now_ns)
+    if group.phase in STOPPABLE_PHASES:
+        group.lifecycle.begin_stop(now_ns, AfterStop.RELEASE, Blocker.LEAVING)
+    elif group.phase is GroupPhase.IDLE and group.is_owner:
+        _release(state, group, now_ns)
+
+
+def _finish_stop(state: EngineState, group: Group, now_ns: int) -> None:
+    """Enter IDLE once every resource has stopped. Only then may another node acquire the group."""
+    lifecycle = group.lifecycle
+    if group.phase is not GroupPhase.STOPPING or not lifecycle.stopped:
+        return
+    reason, _ = lifecycle.stop_reason
+    lifecycle.enter_phase(GroupPhase.IDLE, now_ns)
+    group.log.add("group-stopped", kind="stop", why=reason)
+    # A planned move is abandoned if its target has been lost meanwhile: the group then restarts here.
+    has_successor = bool(state.live_peers(now_ns))
+    release_due = lifecycle.after_stop is AfterStop.RELEASE and (
+        has_successor or reason in FINAL_LOSSES or state.membership.leaving
+    )
+    if group.is_owner and (release_due or not select_policy(state).OWNS_STOPPED_GROUPS):
+        _release(state, group, now_ns)
+
+
+def _release(state: EngineState, group: Group, now_ns: int) -> None:
+    assert group.lifecycle.stopped, "a release tells the other nodes that everything has stopped"
+    select_policy(state).release(state, group, now_ns)
+
+
+# -- Events ------------------------------------------------------------------------------------------------------------
+
+
+def on_abandoned(state: EngineState, group: Group, epoch: int, now_ns: int) -> None:
+    """Stop what is left of a group that pulse gave up while the daemon was unresponsive."""
+    select_policy(state).forfeit(state, group, epoch, now_ns)
+    if group.phase not in (GroupPhase.PROBING, GroupPhase.IDLE):
+        group.log.add("abandoned", "error", "failure")
+        group.lifecycle.begin_stop(now_ns, AfterStop.YIELD, "abandoned")
+
+
+def on_lease_expired(state: EngineState, group: Group, at_ns: int, now_ns: int, *, refused: bool = False) -> None:
+    """Remove the group's addresses at once because pulse could not renew the lease (safety.md 4, row O6).
+
+    A group that was found running behind a working guard is left alone. The guard already silences it, and the evidence
+    that it needs to be confirmed also reopens the gate.
+
+    `at_ns` is the time of the expiry. `refused` means that the kernel rejected a renewal as too late.
+    """
+    lifecycle = group.lifecycle
+    if at_ns < lifecycle.opened_ns:
+        return  # the expiry refers to an earlier lease
+    group.ballot.forget_majority_before(at_ns)
+    code = "lapsed-late" if refused else "lapsed"
+    if group.phase is GroupPhase.PROBING:
+        lifecycle.set_lease_expiry(at_ns)  # handled once the probe has finished
+    elif group.phase is GroupPhase.FOUND and group.gated and not state.pulse.guard_error:
+        lifecycle.set_lease_expiry(0)
+        group.log.add("found-shut", "warning", "failure")
+    elif group.phase in ACTIVE_PHASES:
+        if not group.is_owner:
+            group.ownership.confirm(group.ownership.epoch, "found")  # so that the stop ends in a normal release
+        lifecycle.set_lease_expiry(now_ns)
+        group.log.add(code, "error", "failure")
+        lifecycle.begin_stop(now_ns, AfterStop.SUSPEND, OwnershipLoss.LEASE_EXPIRED)
+    elif group.phase in (GroupPhase.STOPPING, GroupPhase.BLOCKED) and not lifecycle.removing_addresses:
+        lifecycle.remove_addresses_now(OwnershipLoss.LEASE_EXPIRED)
+        group.log.add(code, "error", "failure")
+
+
+def on_address_used_by_peer(state: EngineState, group: Group, now_ns: int) -> None:
+    """Stop a group whose address the peer's host uses outside of the cluster's control.
+
+    A director only records a conflict: its real servers have the address too, and the peer may be a misconfigured one.
+    """
+    probe = group.address_probe
+    if group.definition.is_director:
+        group.record_conflict(now_ns, probe.peer_macs[0])
+    elif group.phase in (GroupPhase.STARTING, GroupPhase.RUNNING, GroupPhase.RECOVERING):
+        group.log.add("peer-answers", "error", "failure", peer=state.peer.name, ip=abbreviate_names(probe.ips))
+        group.lifecycle.begin_stop(now_ns, AfterStop.RELEASE, OwnershipLoss.PEER_ANSWERS)

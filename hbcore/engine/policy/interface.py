@@ -1,0 +1,88 @@
+"""The contract between the group controller and an ownership policy.
+
+A policy answers three questions: may this node acquire the group, may it keep it, and on what evidence. It maintains
+the state behind its answers (epochs, votes, claims), but never starts or stops a resource. `hbcore.engine.controller`
+does that, in the same way for every policy.
+"""
+
+from __future__ import annotations
+
+from typing import Protocol
+
+from msgspec import Struct
+
+from hbcore.engine.groups.group import Group
+from hbcore.engine.groups.lifecycle import OwnershipLoss
+from hbcore.engine.state import EngineState
+
+
+class Keep(Struct, frozen=True):
+    """This node owns the group.
+
+    Attributes:
+        verified: Current evidence shows that no other node has taken over, so resources may be started. For a
+            suspended group, the evidence must be newer than the expired lease.
+        movable: Planned moves and stops may begin. False while this node is cut off and waits for its lease to expire.
+    """
+
+    verified: bool
+    movable: bool = True
+
+
+class Lose(Struct, frozen=True):
+    """This node owns the group, but must stop and release it, whether or not another node can take it."""
+
+    reason: OwnershipLoss
+
+
+class HandOver(Struct, frozen=True):
+    """This node owns the group, but `node` should run it. `reason` is a message code."""
+
+    node: str
+    reason: str
+
+
+class Yield(Struct, frozen=True):
+    """`node` has the better claim, so whatever runs here must stop."""
+
+    node: str
+
+
+class Wait(Struct, frozen=True):
+    """Change nothing: this node does not own the group, or the decision about it is still open."""
+
+
+Verdict = Keep | Lose | HandOver | Yield | Wait
+
+
+class OwnershipPolicy(Protocol):
+    """Decides which node owns a group. Implemented by the modules `two_node` and `majority`."""
+
+    @property
+    def OWNS_STOPPED_GROUPS(self) -> bool:  # noqa: N802 -- a constant of the implementing module
+        """True if a group that runs nowhere still has an owner. Otherwise ownership ends with every stop."""
+
+    @property
+    def LEASE_LOSS(self) -> OwnershipLoss:  # noqa: N802
+        """The reason reported when an expired lease is not regained in time."""
+
+    def observe(self, state: EngineState, group: Group, now_ns: int) -> None:
+        """Apply the peers' latest reports to the group's ownership, vote and timers."""
+
+    def decide(self, state: EngineState, group: Group, now_ns: int) -> Verdict:
+        """Advance this node's claim if it may acquire the group, and return what it may do with the group now."""
+
+    def on_found_running(self, state: EngineState, group: Group, now_ns: int) -> None:
+        """Confirm the ownership of resources that the initial probe found running, if that needs no new evidence."""
+
+    def withdraw_claim(self, state: EngineState, group: Group, now_ns: int) -> None:
+        """Stop trying to acquire a group that this node does not own."""
+
+    def release(self, state: EngineState, group: Group, now_ns: int) -> None:
+        """Give up the ownership of a group that has stopped completely."""
+
+    def forfeit(self, state: EngineState, group: Group, epoch: int, now_ns: int) -> None:
+        """Record that pulse gave the group up with `epoch` while the daemon was unresponsive."""
+
+    def explain_not_running(self, state: EngineState, group: Group, now_ns: int) -> str:
+        """Return the message code of the reason why this non-owner does not run the group, or "" if none applies."""

@@ -1,0 +1,244 @@
+"""The group lifecycle on every topology, and the exclusion of resources across configuration changes.
+
+The real engine and pulse run in the simulator. The tests judge by the services that run on the simulated hosts.
+"""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from hbcore.model.config import SECOND, ClusterConfig, GroupDef, ResourcePolicy
+from hbcore.model.timing import PROFILES
+from hbcore.sim.cluster.daemon import Agent
+from hbcore.sim.majority_scenario import DEVICE, cluster, controlled, fenceable
+from tests.support.engine.majority import DB, PROXY, Play, boot, cold_start, database, run_exclusively, running
+
+PAIR = pytest.param(2, 0, id="two nodes")
+WITNESS = pytest.param(3, 1, id="two and a witness")
+THREE = pytest.param(3, 0, id="three nodes")
+every_topology = pytest.mark.parametrize(("nodes", "witnesses"), [PAIR, WITNESS, THREE])
+with_majority = pytest.mark.parametrize(("nodes", "witnesses"), [WITNESS, THREE])
+GROUP = "mysqld0"
+PAST_INITDEAD_S = 14
+
+
+def reload(play: Play, config: ClusterConfig, *numbers: int) -> None:
+    """Load `config` on the given nodes, or on all, one after the other. The database is the same in any group."""
+    play.world.shared_services = {"mysqld": DB}
+    for machine in map(play.node, numbers) if numbers else play.world.machines:
+        assert machine.succeed(config) == ""
+        run_exclusively(play, 0.5)
+
+
+def command(play: Play, node: int, verb: str, target: str = "", group: str = GROUP) -> None:
+    assert play.node(node).order(verb, target, group) == ""
+    run_exclusively(play, 2)
+
+
+def other_group(config: ClusterConfig) -> GroupDef:
+    """Return a group that runs only the database, under another name and preferably on node2."""
+    (group,) = config.groups
+    prefer = (*group.prefer[1:], group.prefer[0])
+    return replace(group, name="other", prefer=prefer, resources=(group.resources[1],))
+
+
+def without_database(config: ClusterConfig) -> GroupDef:
+    (group,) = config.groups
+    return replace(group, resources=(group.resources[0], group.resources[2]))
+
+
+@every_topology
+def test_found_group_is_adopted_without_a_restart(nodes: int, witnesses: int) -> None:
+    play = cold_start(database(nodes, witnesses=witnesses))
+    play.judge.counts.clear()
+    boot(play, *range(1, nodes + 1))
+    play.node(2).kernel.services |= {DB, PROXY}
+    run_exclusively(play, 3)
+    assert play.owners(GROUP) == ["node2"]
+    assert (play.judge.counts["group-found"], play.judge.counts["group-stopped"]) == (1, 0)
+
+
+@every_topology
+def test_takeover_is_logged_once(nodes: int, witnesses: int) -> None:
+    play = Play(cluster(nodes, witnesses=witnesses))
+    play.node(1).power_off()
+    play.run(2)
+    assert (play.owners(), play.judge.counts["taken-over"]) == (["node2"], 1)
+
+
+@every_topology
+def test_planned_move_is_not_a_takeover(nodes: int, witnesses: int) -> None:
+    play = Play(database(nodes, witnesses=witnesses))
+    command(play, 1, "group-move", "node2")
+    assert (running(play), play.judge.counts["taken-over"]) == (["node2"], 0)
+
+
+@every_topology
+def test_shutdown_stops_the_database_before_it_starts_elsewhere(nodes: int, witnesses: int) -> None:
+    play = Play(database(nodes, witnesses=witnesses))
+    play.node(1).agents[DB] = Agent(stop_ns=2 * SECOND)
+    play.node(1).leave()
+    run_exclusively(play, 4)
+    assert (running(play), play.node(1).left) == (["node2"], True)
+
+
+@every_topology
+def test_expired_lease_resumes_without_a_restart(nodes: int, witnesses: int) -> None:
+    """The owner is frozen for longer than its lease (1.8 s), but shorter than the deadtime (3 s)."""
+    play = Play(replace(controlled(cluster(nodes, witnesses=witnesses)), timing=PROFILES["vm"]))
+    play.run(8)
+    play.judge.counts.clear()
+    play.node(1).freeze()
+    play.run(2)
+    play.node(1).thaw()
+    play.run(1)
+    assert (play.owners(), play.judge.counts["lapse-reopened"]) == (["node1"], 1)
+    play.run(5)
+    assert (play.owners(), play.judge.counts["group-stopped"]) == (["node1"], 0)
+
+
+@with_majority
+def test_owner_that_cannot_send_does_not_resume(nodes: int, witnesses: int) -> None:
+    play = Play(cluster(nodes, witnesses=witnesses))
+    play.run(3)  # until pulse reports a steady state, in which the daemon assumes that the votes are fresh
+    play.world.network.beats_cut |= {(DEVICE, 0, other) for other in (1, 2)}
+    play.run(2)
+    assert (play.owners(), play.judge.counts["lapse-reopened"]) == (["node2"], 0)
+
+
+@every_topology
+def test_edited_group_uses_its_new_definition_after_a_stop(nodes: int, witnesses: int) -> None:
+    config = database(nodes, witnesses=witnesses)
+    play = Play(config)
+    reload(play, replace(config, groups=(without_database(config),)))
+    assert (running(play), play.judge.gaps) == (["node1"], [])
+    command(play, 1, "group-stop")
+    command(play, 1, "group-start")
+    assert (running(play), running(play, PROXY)) == ([], ["node1"])
+
+
+@every_topology
+def test_resource_moved_out_of_a_running_group_waits_for_that_group_to_stop(nodes: int, witnesses: int) -> None:
+    config = database(nodes, witnesses=witnesses)
+    play = Play(config)
+    reload(play, replace(config, groups=(without_database(config), other_group(config))))
+    run_exclusively(play, 3)
+    engine = play.node(1).engine
+    assert engine is not None
+    assert running(play) == ["node1"]
+    assert not engine.state.groups["other"].is_owner, "two groups would manage the database"
+    command(play, 1, "group-stop")
+    assert running(play) == ["node2"]
+
+
+@every_topology
+def test_renamed_group_does_not_start_while_the_owner_has_the_old_configuration(nodes: int, witnesses: int) -> None:
+    config = fenceable(database(nodes, witnesses=witnesses))
+    play = Play(config)
+    reload(play, replace(config, groups=(other_group(config),)), *range(2, nodes + 1))
+    run_exclusively(play, PAST_INITDEAD_S)
+    assert running(play) == ["node1"]
+
+
+@with_majority
+def test_group_that_gained_a_resource_does_not_start_while_a_server_has_the_old_configuration(
+    nodes: int, witnesses: int
+) -> None:
+    config = database(nodes, witnesses=witnesses)
+    other = other_group(config)
+    cache = replace(other.resources[0], name="cache", kind="cache")
+    play = Play(replace(config, groups=(*config.groups, replace(other, resources=(cache,)))))
+    command(play, 2, "group-stop", group="other")
+    edited = (without_database(config), replace(other, resources=(cache, *other.resources)))
+    reload(play, replace(config, groups=edited), 2, 3)
+    play.node(2).order("group-start", "", "other")
+    run_exclusively(play, 3)
+    assert running(play) == ["node1"]
+
+
+@with_majority
+@pytest.mark.parametrize("fencing", [False, True], ids=["unfenced", "fenced"])
+def test_renamed_group_waits_until_the_lost_owner_is_off(nodes: int, witnesses: int, fencing: bool) -> None:
+    config = database(nodes, witnesses=witnesses)
+    play = Play(config)
+    play.part(1)
+    run_exclusively(play, 2)
+    config = fenceable(config) if fencing else config
+    reload(play, replace(config, groups=(other_group(config),)), 2, 3)
+    run_exclusively(play, PAST_INITDEAD_S)
+    assert running(play) == (["node2"] if fencing else ["node1"])
+
+
+@with_majority
+@pytest.mark.parametrize("fencing", [False, True], ids=["unfenced", "fenced"])
+def test_cold_start_waits_until_a_server_that_was_never_heard_is_off(nodes: int, witnesses: int, fencing: bool) -> None:
+    """The state of the majority is lost or rolled back, while the owner runs on behind a partition."""
+    config = database(nodes, witnesses=witnesses)
+    play = cold_start(fenceable(config) if fencing else config)
+    play.part(1)
+    boot(play, 1, 2, 3)
+    play.node(1).kernel.services.add(DB)
+    run_exclusively(play, PAST_INITDEAD_S + 2)
+    assert running(play) == (["node2"] if fencing else ["node1"])
+
+
+def test_rebooted_server_learns_from_its_peers_that_an_absent_server_runs_nothing() -> None:
+    play = Play(database(5))
+    for number in (4, 1):
+        play.node(number).leave()
+        run_exclusively(play, 2)
+    play.node(1).power_off()
+    boot(play, 1)
+    run_exclusively(play, 2)
+    command(play, 1, "group-move", "node1")
+    assert running(play) == ["node1"]
+
+
+def test_reload_does_not_forget_that_a_lost_standby_runs_nothing() -> None:
+    config = database()
+    play = Play(config)
+    play.node(3).power_off()
+    run_exclusively(play, 2)
+    reload(play, config, 1, 2)
+    command(play, 1, "group-move", "node2")
+    assert running(play) == ["node2"]
+
+
+def test_stored_vote_ends_when_a_newer_owner_is_heard() -> None:
+    play = Play(database())
+    play.node(3).power_off()
+    command(play, 1, "group-move", "node2")
+    play.node(1).leave()
+    run_exclusively(play, 1)
+    boot(play, 3)
+    run_exclusively(play, PAST_INITDEAD_S)
+    command(play, 2, "group-move", "node3")
+    assert running(play) == ["node3"]
+
+
+@with_majority
+def test_start_pauses_while_the_majority_is_lost(nodes: int, witnesses: int) -> None:
+    play = Play(database(nodes, witnesses=witnesses))
+    play.node(2).agents[DB] = Agent(start_ns=3 * SECOND)
+    command(play, 1, "group-move", "node2")
+    play.part(2)
+    run_exclusively(play, 3)
+    assert (running(play), running(play, PROXY)) == (["node2"], [])
+    play.world.network.heal()
+    run_exclusively(play, 1)
+    assert running(play, PROXY) == ["node2"]
+
+
+@every_topology
+def test_failed_resource_is_restarted_by_an_owner_without_peers(nodes: int, witnesses: int) -> None:
+    config = database(nodes, witnesses=witnesses)
+    (group,) = config.groups
+    resources = tuple(replace(resource, policy=ResourcePolicy(monitor_ns=SECOND)) for resource in group.resources)
+    play = Play(replace(config, groups=(replace(group, resources=resources),)))
+    run_exclusively(play, 2)  # a status is trusted only after it has reported "running"
+    for machine in play.node(1).others:
+        machine.power_off()
+    play.node(1).services_die()
+    run_exclusively(play, 5)
+    assert running(play) == ["node1"]
