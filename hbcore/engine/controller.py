@@ -31,6 +31,7 @@ from hbcore.engine.policy.placement import AUTOMATIC_MOVES, choose_placement
 from hbcore.engine.state import EngineState
 
 STOPPABLE_PHASES = (*ACTIVE_PHASES, GroupPhase.SUSPENDED)
+INACTIVE_PHASES = (GroupPhase.PROBING, GroupPhase.IDLE, GroupPhase.CLAIMING)
 PASS_ON_INTERVAL_DEADTIMES = 2  # limits the rate at which nodes that disagree pass a stopped group back and forth
 
 
@@ -45,6 +46,9 @@ def evaluate_group(state: EngineState, group: Group, now_ns: int) -> None:
     policy = select_policy(state)
     group.ownership.verified = False
     delayed_takeover.update_reservation(state, group, now_ns)
+    if group.phase in INACTIVE_PHASES and not group.lifecycle.running and state.find_resource_holder(group):
+        _await_resource_holder(state, group, now_ns)
+        return
     if group.phase is GroupPhase.PROBING:
         if group.lifecycle.busy or not group.lifecycle.fully_probed:
             return
@@ -54,7 +58,8 @@ def evaluate_group(state: EngineState, group: Group, now_ns: int) -> None:
     if state.membership.leaving:
         _shut_down(state, group, now_ns)
         return
-    _switch_definition(state, group, now_ns)
+    if group.phase is GroupPhase.IDLE and group.lifecycle.stopped:
+        _switch_definition(state, group, now_ns)
     if group.phase is GroupPhase.PROBING:
         return
     match verdict := policy.decide(state, group, now_ns):
@@ -86,10 +91,15 @@ def evaluate_group(state: EngineState, group: Group, now_ns: int) -> None:
 def can_start_resources(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if a resource of the group may start on this node now. Checked before every single start.
 
-    The policy must have verified this node's ownership in the latest evaluation, and no other node may be using the
-    resources of an exclusive group.
+    The policy must have verified this node's ownership in the latest evaluation, and no other node or group may be
+    using the resources of an exclusive group.
     """
-    return group.is_owner and group.ownership.verified and not find_exclusion_blocker(state, group, now_ns)
+    return (
+        group.is_owner
+        and group.ownership.verified
+        and not find_exclusion_blocker(state, group, now_ns)
+        and state.find_resource_holder(group, active_only=True) is None
+    )
 
 
 def find_exclusion_blocker(state: EngineState, group: Group, now_ns: int) -> str:
@@ -167,14 +177,22 @@ def _finish_probe(state: EngineState, group: Group, now_ns: int) -> None:
         group.log.add("group-found", kind="start", resources=names)
 
 
+def _await_resource_holder(state: EngineState, group: Group, now_ns: int) -> None:
+    """Report an unknown state while another local group may run one of this group's resources."""
+    was_idle = group.lifecycle.since_ns > 0  # in the initial probe, resources may be running under this definition
+    if not group.is_owner and group.phase is GroupPhase.CLAIMING:
+        select_policy(state).withdraw_claim(state, group, now_ns)
+    if was_idle and not group.lifecycle.busy:
+        _switch_definition(state, group, now_ns)  # the conflict may end with an outdated definition
+    group.lifecycle.enter_phase(GroupPhase.PROBING, now_ns)
+
+
 def _switch_definition(state: EngineState, group: Group, now_ns: int) -> None:
     """Apply a pending configuration change to a group that is stopped on this node.
 
     The group uses this node's configuration or, while another node's differs, the last definition shared with a peer.
     Added resources are probed first.
     """
-    if group.phase is not GroupPhase.IDLE or not group.lifecycle.stopped:
-        return
     definition = (group.last_shared if state.has_definition_mismatch(group) else None) or group.configured
     if definition == group.definition:
         return

@@ -32,6 +32,7 @@ def shared_inputs(state: EngineState, now_ns: int) -> object:
     return (
         peers,
         running_nodes,
+        [name for name, group in state.groups.items() if not group.is_current and not group.lifecycle.stopped],
         state.overrides.digest(),
         state.membership.leaving,
         state.membership.refused,

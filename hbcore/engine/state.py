@@ -259,27 +259,26 @@ class EngineState:
         return peer.state(now_ns) in REACHABLE_STATES or not group.is_located(group.definition)
 
     def can_vouch(self, group: Group, now_ns: int) -> bool:
-        """True if this node knows that no silent server runs the resources of the configured exclusive group."""
-        if not group.is_located(group.configured):
-            return False
-        suspects = {group.ballot.vote, *self.nodes_not_stopped(group, now_ns)} & self.peers.keys()
-        return suspects <= self.live_peers(now_ns)
+        """True if this node knows that no peer runs the configured exclusive group, except the one it votes for."""
+        return group.is_located(group.configured) and set(self.nodes_not_stopped(group, now_ns)) <= {group.ballot.vote}
 
-    def find_resource_holder(self, group: Group) -> Group | None:
+    def find_resource_holder(self, group: Group, *, active_only: bool = False) -> Group | None:
         """Return another local group that may be running a resource that an edit has moved to or from `group`.
 
         A running group keeps its old definition until it stops. Until then `group` must not probe, or it would adopt
         the resource as well. It reports an unknown state instead, which also keeps the other nodes from starting it.
+        This applies only if `group` is exclusive. `active_only` ignores resources that it will get at its next start.
         """
+        if group.light:
+            return None
         for other in self.groups.values():
-            if other is group or (group.light and other.light) or other.lifecycle.stopped:
+            if other is group or (other.is_current and group.is_current) or other.lifecycle.stopped:
                 continue
             # Of two groups that are both probing, the one on an old definition started the resource.
             if other.phase is GroupPhase.PROBING and (other.is_current or not group.is_current):
                 continue
-            if other.is_current and group.is_current:
-                continue
-            moved = group.resource_keys & other.definition.resource_keys
+            keys = group.definition.resource_keys if active_only else group.resource_keys
+            moved = keys & other.definition.resource_keys
             if moved - (group.configured.resource_keys & other.configured.resource_keys):
                 return other
         return None

@@ -109,7 +109,7 @@ class GroupReport(Struct, frozen=True):
         vote: The number of the node that the sender votes for, plus 1. 0 means no vote.
         armed: Lease expiry is enforced even if hbcored is frozen: the guard blocks the addresses of a non-exclusive
             group, and the watchdog reboots the owner of an exclusive one.
-        located: The sender knows that no silent server runs the resources of this exclusive group (majority mode).
+        located: No server runs the resources of this exclusive group, except the sender or the one it votes for.
     """
 
     group: int

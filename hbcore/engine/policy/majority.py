@@ -96,16 +96,19 @@ def _update_located_resources(state: EngineState, group: Group, now_ns: int) -> 
 
     Until then, a server that is silent and has not reported on the group may be running those resources, possibly as
     part of a group that has since been renamed, split or deleted. A peer that has accounted for it can vouch for it.
-    The knowledge ends with the loss of quorum, because the other nodes may then elect an owner unnoticed.
+    Except on the owner, the knowledge ends with the loss of quorum: the others may then elect an owner unnoticed.
     """
     if group.light:
         return
     live_peers = state.live_peers(now_ns)
     if 1 + len(live_peers) < state.majority:
-        group.located_resources = ()
+        group.located_resources = group.located_resources if group.is_owner else ()
     elif not group.is_located(group.configured):
         reports = _live_reports(state, group, now_ns).values()
-        vouched = any(report.located and report.digest == group.digest for report in reports)
+        heard_votes = {state.encode_vote(node) for node in (NOBODY, state.node_name, *live_peers)}
+        vouched = any(
+            report.located and report.digest == group.digest and report.vote in heard_votes for report in reports
+        )
         servers = (peer for name, peer in state.peers.items() if name not in state.config.witnesses)
         if vouched or all(_is_accounted_for(state, group, peer, now_ns) for peer in servers):
             group.located_resources = tuple(resource.name for resource in group.configured.resources)

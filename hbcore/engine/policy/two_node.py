@@ -141,7 +141,8 @@ def _is_ownership_verified(state: EngineState, group: Group, inputs: DecisionInp
     """True if current evidence shows that the peer has not taken over.
 
     After a lease has expired, that takes a newer two-way heartbeat in which the peer neither holds nor claims the
-    group. Otherwise, a peer that cannot be asked must not answer for the addresses, on a network that works.
+    group. Otherwise, a peer that cannot be asked must not answer for the addresses. To begin a start or a recovery,
+    that must be shown by a recent probe, on a network that works.
     """
     if group.phase is GroupPhase.SUSPENDED:
         return (
@@ -151,6 +152,8 @@ def _is_ownership_verified(state: EngineState, group: Group, inputs: DecisionInp
             and not inputs.peer_claims
         )
     if inputs.peer in (PeerState.LOST, PeerState.ONE_WAY) or state.peer.is_departure_stale(now_ns):
+        if group.phase is GroupPhase.STARTING:  # an active owner probes too rarely to wait for a result
+            return inputs.vip is not VipStatus.PEER
         return inputs.vip in (VipStatus.FREE, VipStatus.NONE) and has_stable_connectivity(inputs)
     return True
 

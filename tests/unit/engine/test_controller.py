@@ -195,12 +195,53 @@ def test_rebooted_server_learns_from_its_peers_that_an_absent_server_runs_nothin
     assert running(play) == ["node1"]
 
 
-def test_reload_does_not_forget_that_a_lost_standby_runs_nothing() -> None:
+def test_server_that_only_one_node_hears_is_not_vouched_for() -> None:
+    play = cold_start(database(5))
+    play.world.network.beats_cut |= {(DEVICE, *pair) for other in (2, 3, 4) for pair in ((0, other), (other, 0))}
+    boot(play, 1, 2, 3, 4, 5)
+    play.node(1).kernel.services.add(DB)
+    run_exclusively(play, 4)
+    assert running(play) == ["node1"]
+
+
+def test_probe_result_ends_when_another_local_group_starts_the_resource() -> None:
+    """node2 finds the new group stopped, and only then takes over the old group under its last shared definition."""
+    config = database(2)
+    play = Play(config)
+    split = replace(config, groups=(without_database(config), replace(other_group(config), prefer=config.nodes)))
+    reload(play, split, 2)
+    play.node(1).power_off()
+    run_exclusively(play, 3)
+    assert running(play) == ["node2"]
+    play.node(1).config = split
+    boot(play, 1)
+    run_exclusively(play, 3)
+    assert running(play) == ["node2"]
+    command(play, 2, "group-stop")
+    assert running(play) == ["node1"]
+
+
+def test_survivor_starts_its_resources_without_pauses_and_without_the_ping_node() -> None:
+    play = Play(controlled(database(2)))
+    play.world.network.neighbours = True
+    play.node(2).agents[DB] = Agent(start_ns=3 * SECOND)
+    play.node(1).power_off()
+    run_exclusively(play, 3)
+    play.world.network.ping_down = True
+    run_exclusively(play, 1.5)
+    assert running(play, PROXY) == ["node2"]
+
+
+def test_reload_and_blackout_do_not_make_a_lost_standby_block_the_group() -> None:
     config = database()
     play = Play(config)
     play.node(3).power_off()
     run_exclusively(play, 2)
     reload(play, config, 1, 2)
+    play.part(1)
+    run_exclusively(play, 1)
+    play.world.network.heal()
+    run_exclusively(play, 1)
     command(play, 1, "group-move", "node2")
     assert running(play) == ["node2"]
 
