@@ -116,7 +116,7 @@ def taken_back_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def lease_without_end(monkeypatch: pytest.MonkeyPatch) -> None:
-    def until(now_ns: int, length_ns: int, evidence: LeaseEvidence, *, alone: bool, controlled: bool) -> int:
+    def until(now_ns: int, length_ns: int, evidence: LeaseEvidence, *, alone: bool, has_ping_target: bool) -> int:
         return now_ns + length_ns
 
     monkeypatch.setattr(leases, "compute_lease_expiry", until)
