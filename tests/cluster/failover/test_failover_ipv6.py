@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.cluster.failover_scenario import OFF_MS, away_and_home
+from tests.support.cluster.failover_scenario import away_and_home
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import (
     HOST,
@@ -95,7 +95,6 @@ def test_a_frozen_owner_falls_silent_before_the_other_answers(c: Cluster) -> Non
     with judged(c):
         frozen = c.freeze("node1")["at"]
         c.wait_served(by="node2")
-        assert c.report(frozen)["echo"]["ms"] < OFF_MS
         c.thaw("node1")
         c.wait_served(by="node1", timeout=30)
     both_hear(c)

@@ -334,7 +334,7 @@ def test_the_longest_beat_leaves_its_rules_for_later() -> None:
 
 # -- anything within bounds comes back as it went ----------------------------------------------------------------------
 
-u16, u32, u48, u63 = (st.integers(0, 2**bits - 1) for bits in (16, 32, 48, 63))
+u16, u32, u47, u63 = (st.integers(0, 2**bits - 1) for bits in (16, 32, 47, 63))
 nonces = st.integers(1, 2**64 - 1)
 plain = st.characters(codec="utf-8", exclude_categories=("Cc", "Cf", "Cs", "Zl", "Zp"))
 names = st.text(st.characters(codec="ascii", min_codepoint=33, max_codepoint=126), min_size=1, max_size=MAX_NAME)
@@ -358,12 +358,13 @@ group_words = st.builds(
     GroupReport,
     u32,
     st.sampled_from(OwnershipState),
-    u48,
+    u47,
     u32,
     st.booleans(),
     st.sampled_from(GroupRunState),
     st.booleans(),
     st.sampled_from(Connectivity),
+    located=st.booleans(),
 )
 macs = st.binary(min_size=6, max_size=6).filter(lambda mac: not mac[0] & 1)
 services = st.builds(
