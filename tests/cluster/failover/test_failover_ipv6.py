@@ -93,7 +93,7 @@ def test_a_living_owner_answers_and_nothing_moves(c: Cluster) -> None:
 def test_a_frozen_owner_falls_silent_before_the_other_answers(c: Cluster) -> None:
     """The kernel's gate covers IPv6 and its Neighbour Discovery as well."""
     with judged(c):
-        frozen = c.freeze("node1")["at"]
+        c.freeze("node1")
         c.wait_served(by="node2")
         c.thaw("node1")
         c.wait_served(by="node1", timeout=30)
