@@ -3,8 +3,10 @@ too. Heartbeats, leases and the daemon go on meanwhile."""
 
 from __future__ import annotations
 
+import os
 import subprocess
 import time
+from collections.abc import Iterator
 
 import pytest
 
@@ -18,13 +20,25 @@ date +%s%N; ip link del group 7; date +%s%N
 """
 
 
-def held() -> float:
-    """Has the lock held for LEAST_S and more; for how long."""
+@pytest.fixture
+def spare_cpu() -> Iterator[int]:
+    """Keep the cluster off one CPU. A kernel without preemption runs nothing else on the CPU that deletes."""
+    allowed = os.sched_getaffinity(0)
+    os.sched_setaffinity(0, allowed - {max(allowed)})
+    yield max(allowed)
+    os.sched_setaffinity(0, allowed)
+
+
+def hold_lock(cpu: int) -> float:
+    """Make the kernel hold the RTNL lock on `cpu` for at least LEAST_S. Return the duration in seconds."""
     count, took_s = 50, 0.0
     while took_s < LEAST_S:
         count *= 2
         done = subprocess.run(
-            ["unshare", "--net", "sh", "-c", DELETES.format(count=count)], check=True, capture_output=True, text=True
+            ["taskset", "--cpu-list", str(cpu), "unshare", "--net", "sh", "-c", DELETES.format(count=count)],
+            check=True,
+            capture_output=True,
+            text=True,
         )
         begun, ended = map(int, done.stdout.split())
         took_s = (ended - begun) / 1e9
@@ -34,12 +48,13 @@ def held() -> float:
 @pytest.mark.slow
 @pytest.mark.exclusive  # all network namespaces share the lock
 @pytest.mark.needs("ip", "unshare")
-def test_nobody_waits_for_whoever_deletes_many_interfaces() -> None:
+def test_nobody_waits_for_whoever_deletes_many_interfaces(spare_cpu: int) -> None:
     with Cluster() as c:
         c.start()
         c.wait_served(by="node1")
         begun = time.monotonic()
-        held_s = held()
+        held_s = hold_lock(spare_cpu)
         c.wait_served(by="node1")
+        print(held_s, c.report(begun)["echo"], c.stalls.longest_ms(begun), codes(c, "node1"), codes(c, "node2"))
         assert c.outage_ms(since=begun) < held_s * 1000 / 2
         assert not {"lapsed", "abandoned", "claiming"} & {*codes(c, "node1"), *codes(c, "node2")}
