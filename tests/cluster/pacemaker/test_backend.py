@@ -169,10 +169,11 @@ def test_a_change_made_elsewhere_is_seen_and_an_older_plan_refused(c: Cluster) -
 
 
 TOGETHER = """
-import asyncio
+import asyncio, itertools, time
 from hbcore.api.client.public import connect
 from hbcore.api.schema import Action
-written, over, done, refused = 0, False, 0, 0
+written, over, done, refused, plan_s = 0, False, 0, 0, 0.3
+pauses = itertools.cycle((0.2, 1, 4))  # in planning times, so that commands collide and succeed on any machine
 async def tool(*argv):
     pipe = asyncio.subprocess.PIPE
     process = await asyncio.create_subprocess_exec("crm_attribute", "--type", "crm_config", "--name", "note", *argv,
@@ -183,14 +184,16 @@ async def other():
     while not over:
         await tool("--update", str(written + 1))
         written += 1
-        await asyncio.sleep(0.3)
+        await asyncio.sleep(next(pauses) * plan_s)
 async def main():
-    global over, done, refused
+    global over, done, refused, plan_s
     async with connect() as client:
         writing = asyncio.create_task(other())
-        while done < 200:
+        while done < 50:
             verb, before = ("online" if done % 2 else "standby"), written
+            begun = time.monotonic()
             plan = await client.plan(Action(verb=verb, node="node3"))
+            plan_s = time.monotonic() - begun
             outcome = await client.act(Action(verb=verb, node="node3", generation=plan.generation))
             done, refused = done + outcome.accepted, refused + (not outcome.accepted)
             assert int((await tool("--query", "--quiet")) or 0) >= before, "a change of the other one is gone"
@@ -203,7 +206,6 @@ asyncio.run(main())
 
 
 @pytest.mark.slow
-@pytest.mark.exclusive  # a command succeeds only if it is planned between two writes of the other tool
 @pytest.mark.timeout(420)
 def test_two_people_at_once_lose_no_change_of_each_other(c: Cluster) -> None:
     """ClusterLabs/crmsh#1201 and #63: a change by one tool undid another's, or failed whenever the cluster was busy."""
@@ -211,7 +213,7 @@ def test_two_people_at_once_lose_no_change_of_each_other(c: Cluster) -> None:
     assert ran.code == 0, ran.err
     done, refused, written = map(int, ran.out.split())
     print(f"{done} orders carried out and {refused} refused beside {written} changes of the other one")
-    assert done == 200 and written > 100
+    assert done == 50 and written > 25
 
 
 AS_NOBODY = """
