@@ -55,6 +55,5 @@ def test_nobody_waits_for_whoever_deletes_many_interfaces(spare_cpu: int) -> Non
         begun = time.monotonic()
         held_s = hold_lock(spare_cpu)
         c.wait_served(by="node1")
-        print(held_s, c.report(begun)["echo"], c.stalls.longest_ms(begun), codes(c, "node1"), codes(c, "node2"))
         assert c.outage_ms(since=begun) < held_s * 1000 / 2
         assert not {"lapsed", "abandoned", "claiming"} & {*codes(c, "node1"), *codes(c, "node2")}
