@@ -34,7 +34,7 @@ test: ## tier 1: unit tests, the simulator, the TUI and real failovers (5 min)
 	@scripts/setup test
 	@$(PYTEST) -n 4 $(PARALLEL) $(REPORT) -m "not system and not slow" $(ARGS)
 
-test-system: ## tier 2: databases, Pacemaker, sshd, guest kernels and more fault scenarios (20 min; installs servers)
+test-system: ## tier 2: databases, Pacemaker, sshd, guest kernels and more fault scenarios (25 min; installs servers)
 	@scripts/setup test-system
 	@$(PYTEST) -n 2 $(PARALLEL) $(REPORT) -m "system and not slow" $(ARGS)
 

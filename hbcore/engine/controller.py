@@ -1,9 +1,10 @@
 """The state machine that takes a resource group through its phases, for every cluster size.
 
-    PROBING --> IDLE --> CLAIMING --> STARTING --> RUNNING --> STOPPING --> IDLE
-       |                                 ^  ^        |  |         ^  |
-       +--> FOUND -----------------------+  +- RECOVERING         |  +--> BLOCKED
-                                            +- SUSPENDED <--+-----+
+    Startup:       PROBING -> IDLE, or FOUND if resources are running
+    Start:         IDLE or FOUND -> CLAIMING (unless ownership is handed over) -> STARTING -> RUNNING
+    Recovery:      RUNNING -> RECOVERING -> STARTING
+    Lease expiry:  any active phase -> SUSPENDED -> STARTING, or STOPPING after a deadtime
+    Stop:          any active phase -> STOPPING -> IDLE, or BLOCKED if a resource does not stop
 
 The controller probes and adopts resources, applies changed definitions, and starts, recovers, moves and stops the
 group. An `OwnershipPolicy` tells it whether this node owns the group, `placement` where the group should run, and
