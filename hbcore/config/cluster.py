@@ -14,7 +14,7 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from hbcore.config import exclusivity, members, timing
-from hbcore.config.mounts import CLUSTER_FILE_SYSTEMS, device_path, parts_of
+from hbcore.config.mounts import CLUSTER_FILE_SYSTEMS, device_path
 from hbcore.config.parsers.constraints import relate
 from hbcore.config.parsers.ha_cf import HaCf
 from hbcore.config.parsers.haresources import GroupLine, written
@@ -253,7 +253,7 @@ def _check_block_devices(groups: Sequence[GroupLine], found: Findings) -> None:
     first_use: dict[str, tuple[GroupLine, int]] = {}
     for group in groups:
         for resource, line in zip(group.resources, group.places, strict=True):
-            device, _, fstype = parts_of(resource) or ("", "", "")
+            device, _, fstype = resource.filesystem or ("", "", "")
             path = device_path(device)
             if not path.startswith("/dev/") or fstype in CLUSTER_FILE_SYSTEMS:
                 continue

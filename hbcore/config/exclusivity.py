@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from hbcore.config.mounts import is_share, parts_of
+from hbcore.config.mounts import is_share
 from hbcore.model.config import Resource, Weight
 
 LIGHT_SCRIPTS = frozenset(
@@ -31,7 +31,7 @@ def weigh(resources: Sequence[Resource]) -> tuple[Weight, str, str]:
 def _light(resource: Resource) -> bool:
     if resource.agent == "address" or _plain(resource) in LIGHT_SCRIPTS:
         return True
-    mounted = parts_of(resource)
+    mounted = resource.filesystem
     return mounted is not None and is_share(mounted[0])
 
 

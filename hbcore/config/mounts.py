@@ -1,6 +1,6 @@
 """The file systems that groups mount, by what the lines of the agent Filesystem say.
 
-Owns where such a line names its device and its folder. Must not know other resources, nor touch what is mounted.
+This module only interprets the configuration; it does not access the mounts.
 """
 
 from __future__ import annotations
@@ -9,9 +9,8 @@ from collections.abc import Iterable, Iterator
 
 from msgspec import Struct
 
-from hbcore.model.config import GroupDef, Resource
+from hbcore.model.config import GroupDef
 
-NAMES = ("device", "directory", "fstype")  # parameters of the agent, in the order of a line's arguments
 CLUSTER_FILE_SYSTEMS = ("gfs2", "ocfs2")  # several nodes may mount these at the same time
 BY = {"UUID": "by-uuid", "LABEL": "by-label", "PARTUUID": "by-partuuid", "PARTLABEL": "by-partlabel"}
 
@@ -36,20 +35,8 @@ class Mount(Struct, frozen=True):
 def mounts(groups: Iterable[GroupDef]) -> Iterator[Mount]:
     for group in groups:
         for resource in group.resources:
-            if (parts := parts_of(resource)) is not None:
+            if (parts := resource.filesystem) is not None:
                 yield Mount(group, *parts)
-
-
-def parts_of(resource: Resource) -> tuple[str, str, str] | None:
-    """Device, folder and kind as the line has them, "" for what it lacks; None where the resource mounts nothing."""
-    if resource.kind.rpartition(":")[2] != "Filesystem":
-        return None
-    if resource.agent == "script" and resource.args:
-        named = dict(zip(NAMES, resource.args, strict=False))
-    else:
-        named = dict(arg.split("=", 1) for arg in resource.args if "=" in arg)
-    device, folder, kind = (named.get(name, "") for name in NAMES)
-    return device, folder, kind
 
 
 def is_share(device: str) -> bool:

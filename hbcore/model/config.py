@@ -192,13 +192,23 @@ class Resource(Struct, frozen=True):
         return self.kind.rpartition(":")[2] in NOTIFIER_AGENTS
 
     @property
+    def filesystem(self) -> tuple[str, str, str] | None:
+        """The device, directory and type of a Filesystem resource, "" where omitted. None for other resources."""
+        if self.kind.rpartition(":")[2] != "Filesystem":
+            return None
+        parameters = ("device", "directory", "fstype")  # in the order of the positional arguments
+        if self.agent == "script" and self.args:
+            named = dict(zip(parameters, self.args, strict=False))
+        else:
+            named = dict(arg.split("=", 1) for arg in self.args if "=" in arg)
+        device, directory, fstype = (named.get(name, "") for name in parameters)
+        return device, directory, fstype
+
+    @property
     def key(self) -> str:
         """What the resource occupies: the device of a file system, wherever it is mounted, or else the name."""
-        if self.kind.rpartition(":")[2] != "Filesystem" or not self.args:
-            return self.name
-        if self.agent == "script":
-            return self.args[0]
-        return next((arg.removeprefix("device=") for arg in self.args if arg.startswith("device=")), self.name)
+        device, _, _ = self.filesystem or ("", "", "")
+        return device or self.name
 
 
 RELATIONS = ("together", "apart", "after")  # the constraint fields of GroupDef

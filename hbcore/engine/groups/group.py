@@ -59,7 +59,7 @@ class Group:
     takeover_delayed: bool = False
     isolated_since_ns: int = 0  # since when this node has reached no other host; 0 if it reaches one
     idle_until_ns: int = 0  # until then only new input can change a decision (hbcore/engine/idle_groups.py)
-    # Majority mode: the names of the resources for which every server has been accounted for (policy/majority.py).
+    # Majority mode: names of the resources whose location is known for every server (policy/majority.py).
     located_resources: tuple[str, ...] = ()
 
     @classmethod

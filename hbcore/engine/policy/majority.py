@@ -17,7 +17,7 @@ from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy.delayed_takeover import find_lost_owner, is_reservation_unknown
 from hbcore.engine.policy.interface import Keep, Lose, Verdict, Wait, Yield
 from hbcore.engine.policy.two_node_table import PeerState
-from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
+from hbcore.engine.state import REACHABLE_STATES, EngineState
 from hbcore.model.config import SECOND
 from hbcore.model.heartbeat import Connectivity, GroupReport, GroupRunState, OwnershipState
 from hbcore.model.timing import address_lifetime_s
@@ -102,7 +102,8 @@ def _update_located_resources(state: EngineState, group: Group, now_ns: int) -> 
         return
     live_peers = state.live_peers(now_ns)
     if 1 + len(live_peers) < state.majority:
-        group.located_resources = group.located_resources if group.is_owner else ()
+        if not group.is_owner:
+            group.located_resources = ()
     elif not group.is_located(group.configured):
         reports = _live_reports(state, group, now_ns).values()
         heard_votes = {state.encode_vote(node) for node in (NOBODY, state.node_name, *live_peers)}
@@ -181,7 +182,7 @@ def _live_active_nodes(state: EngineState, group: Group, now_ns: int) -> list[st
     if group.light:
         return []
     reports = _live_reports(state, group, now_ns)
-    active = [node for node, report in reports.items() if report.state in ACTIVE_STATES]
+    active = [node for node in state.active_nodes(group, now_ns) if node in reports]
     return sorted(active, key=lambda node: (reports[node].vote != state.encode_vote(node), -reports[node].epoch))
 
 
