@@ -35,7 +35,24 @@ WAIT_S = 0.25  # for an answer that comes in 0.1 ms; `exactly` waits longer for 
 PATIENCE_S = 60
 _ETH_ALL = 3
 _OUTGOING = 4
+_CLOCK_MONOTONIC_COARSE = 6
 T = TypeVar("T")
+
+
+def tick_ns() -> int:
+    """Return the monotonic time of the kernel's latest timer tick, the clock on which set elements expire.
+
+    A virtual machine delivers ticks late, so this can trail `time.monotonic_ns()` by several jiffies. An operation took
+    place, in the kernel's time, between `tick_ns()` before it and `time.monotonic_ns()` after it.
+    """
+    return time.clock_gettime_ns(_CLOCK_MONOTONIC_COARSE)
+
+
+def sleep_ticks(duration_ns: int) -> None:
+    """Sleep until `duration_ns` has passed on the clock of `tick_ns`."""
+    end_ns = tick_ns() + duration_ns
+    while tick_ns() < end_ns:
+        time.sleep(0.0005)
 
 
 def nft(line: str) -> str:
@@ -253,7 +270,7 @@ def _sign(frame: bytes, address: str) -> str:
 class Echoes:
     """The client pings `address` once a millisecond while in `with`. Answered by the kernel: no process can be late.
 
-    `sent`, `gone`: time.monotonic_ns just before and after each, by number; `answered`: the numbers that came back.
+    `sent`: `tick_ns` before each request; `gone`: `time.monotonic_ns` after it; `answered`: the numbers that came back.
     """
 
     def __init__(self, world: World, address: str) -> None:
@@ -278,7 +295,7 @@ class Echoes:
 
     def _run(self) -> None:
         while not self._stop.is_set():
-            self.sent.append(time.monotonic_ns())
+            self.sent.append(tick_ns())
             self._sock.send(_echo(self._address, len(self.sent) - 1))
             self.gone.append(time.monotonic_ns())
             time.sleep(0.001)

@@ -34,7 +34,9 @@ from tests.support.net.guard_testbed import (
     renewed,
     ruleset,
     shut,
+    sleep_ticks,
     swap,
+    tick_ns,
     ticket,
 )
 from tests.support.net.netns import Net, drop_capabilities, in_namespace, ip
@@ -128,7 +130,7 @@ def test_it_closes_by_itself_at_the_time_given() -> None:
         for given_ms in (301, 202, 99):
             with Echoes(world, address) as echoes:
                 assert ticket(guard, [address], LONG) is RenewalResult.DONE
-                before = time.monotonic_ns()
+                before = tick_ns()
                 assert swap(guard, [address], given_ms * MS + 999_999, fresh=True) is RenewalResult.DONE
                 after = time.monotonic_ns()
                 until(lambda echoes=echoes, end=after + given_ms * MS: echoes.sent[-1:] > [end])  # type: ignore[misc]
@@ -165,28 +167,28 @@ def test_a_pause_between_ticket_and_swap_renews_within_w_and_is_refused_beyond()
     guard = guarded(world)
     world.configure()
 
-    def paused_ms(seconds: float) -> tuple[float, RenewalResult]:
+    def paused_ms(pause_ns: int) -> tuple[float, RenewalResult]:
         opened(guard, *BOTH)
-        before = time.monotonic_ns()
+        before = tick_ns()
         assert ticket(guard, BOTH, W) is RenewalResult.DONE
-        time.sleep(seconds)
+        sleep_ticks(pause_ns)
         answer = swap(guard, BOTH, 5_000 * MS, fresh=False)
-        return (time.monotonic_ns() - before) / MS, answer
+        return (tick_ns() - before) / MS, answer
 
-    for pause in (0, 0.02, 0.03):  # 10 ms are left for the calls: an emulated machine takes 5 and more
+    for pause in (0, 20 * MS, 28 * MS):  # 10 ms are left for the calls: an emulated machine takes 5 and more
         tries = (paused_ms(pause) for _ in range(50))
         assert next(answer for took, answer in tries if took < 40) is RenewalResult.DONE
         for address in BOTH:
             assert (left := guard.remaining(address)) is not None and left <= 5_000 * MS
-    for pause in (0.0501, 0.055, 0.1):
+    for pause in (W, 55 * MS, 100 * MS):
         assert paused_ms(pause)[1] is RenewalResult.EXPIRED
         for address in BOTH:  # refused wholly
             assert (left := guard.remaining(address)) is not None and left > 50_000 * MS
     opened(guard, *BOTH, ns=L)
     assert ticket(guard, BOTH, W) is RenewalResult.DONE
-    time.sleep(0.055)
+    sleep_ticks(W)
     assert swap(guard, BOTH, 60_000 * MS, fresh=False) is RenewalResult.EXPIRED
-    time.sleep(L / 1e9)
+    sleep_ticks(L)
     assert world.asked() == set()
 
 
@@ -196,7 +198,7 @@ def test_no_call_reopens_what_lapsed_without_a_new_claim() -> None:
     guard = guarded(world)
     world.configure()
     opened(guard, *BOTH, ns=30 * MS)
-    time.sleep(0.04)
+    sleep_ticks(40 * MS)
     assert renewed(guard, V4) is RenewalResult.EXPIRED
     assert swap(guard, [V6], L, fresh=True) is RenewalResult.EXPIRED  # a claim has no ticket yet
     assert ticket(guard, [V4], W) is RenewalResult.DONE
@@ -216,7 +218,7 @@ def test_one_lapsed_address_of_a_group_refuses_the_whole_renewal() -> None:
     guard = guarded(world)
     opened(guard, V4, ns=60_000 * MS)
     opened(guard, V6, ns=30 * MS)
-    time.sleep(0.04)
+    sleep_ticks(40 * MS)
     assert renewed(guard, V4, V6, ns=1_000 * MS) is RenewalResult.EXPIRED
     assert (left := guard.remaining(V4)) is not None and left > 50_000 * MS
 
@@ -229,7 +231,7 @@ def test_one_lapsed_lease_costs_no_other() -> None:
     good, lapsed = (V4, OTHER4), (V6,)
     opened(guard, *good)
     opened(guard, *lapsed, ns=20 * MS)
-    time.sleep(0.02)
+    sleep_ticks(20 * MS)
     refusals = refused_by(guard)
     for _ in range(2):  # again, as `leases.renewal` does: the ticket of the one that lapsed is still there
         assert guard.ticket([good, lapsed], LONG) is RenewalResult.DONE
@@ -323,7 +325,7 @@ def test_an_old_ticket_is_replaced() -> None:
     assert guard.install([Gate(V4)]) == ""
     assert ticket(guard, [V4], 60_000 * MS) is RenewalResult.DONE
     assert ticket(guard, [V4], W) is RenewalResult.DONE
-    time.sleep(0.055)
+    sleep_ticks(W)
     assert swap(guard, [V4], L, fresh=True) is RenewalResult.EXPIRED
 
 
@@ -502,7 +504,7 @@ def test_installing_again_leaves_open_what_is_open() -> None:
     guard = Guard()
     assert guard.install([Gate(V4)]) == ""
     opened(guard, V4)
-    begun, before = time.monotonic_ns(), guard.remaining(V4)
+    begun, before = tick_ns(), guard.remaining(V4)
     assert before is not None
     assert guard.install([Gate(V4), Gate(V6)]) == ""
     after = guard.remaining(V4)

@@ -12,7 +12,7 @@ from hbcore.engine.pulse.leases import GateUpdate, RenewalResult
 from hbcore.host.firewall.guard import MS, Gate, Guard, LeasedAddresses
 from hbcore.host.netlink.nftables import Message
 from hbcore.host.netlink.nftables_socket import Refused
-from tests.support.net.guard_testbed import OTHER4, V4, V6, Echoes, World, every, exactly, nft
+from tests.support.net.guard_testbed import OTHER4, V4, V6, Echoes, World, every, exactly, nft, sleep_ticks, tick_ns
 from tests.support.net.netns import in_namespace
 from tests.support.wait import until
 
@@ -93,7 +93,7 @@ class Model:
     def check(self, guard: Guard) -> int:
         count = 0
         for ip, one in self.open.items():
-            before = time.monotonic_ns()
+            before = tick_ns()
             left = guard.remaining(ip)
             after = time.monotonic_ns()
             if left is None:
@@ -124,7 +124,7 @@ def test_each_lease_is_open_until_its_own_time_whatever_the_others_do() -> None:
                 other = common if dice.random() < 0.7 else dice.choice((0, 30, 150, 400))
                 renew = not dice.random() < 0.15
                 ticket_ns = dice.choice((30, 50, 400, 5000)) * MS
-                before = time.monotonic_ns()
+                before = tick_ns()
                 assert hand.ticket(leases, ticket_ns) is RenewalResult.DONE
                 after = time.monotonic_ns()
                 for lease in leases:
@@ -134,7 +134,7 @@ def test_each_lease_is_open_until_its_own_time_whatever_the_others_do() -> None:
                 for lease in leases:
                     ms = common if dice.random() < 0.8 else other
                     swaps[lease] = GateUpdate(ms * MS, open_gate=not renew and dice.random() < 0.5)
-                before = time.monotonic_ns()
+                before = tick_ns()
                 answers = hand.swap(swaps)
                 after = time.monotonic_ns()
                 coming = [lease for lease, answer in answers.items() if answer is RenewalResult.DONE]
@@ -216,7 +216,7 @@ def test_what_all_shared_may_end_between_the_look_and_the_commit() -> None:
         foreign()  # so that it looks
         assert turn(guard, MORE, (V4,), ns=SHORT) == [RenewalResult.DONE] * 2
         assert guard.ticket(coming, PATIENT) is RenewalResult.DONE
-        disturbed(guard, lambda: time.sleep(SHORT / 1e9))
+        disturbed(guard, lambda: sleep_ticks(SHORT))
         assert set(guard.swap(dict.fromkeys(coming, GateUpdate(LONG, open_gate=False))).values()) == {
             RenewalResult.EXPIRED
         }
@@ -250,7 +250,7 @@ def test_packets_pass_while_it_is_shared_and_not_after() -> None:
                 assert turn(guard, one, other) == [RenewalResult.DONE] * 2
                 time.sleep(0.002)
             exactly(every(V4, V6, OTHER4), lambda: world.asked(V4, V6, OTHER4))
-            before = time.monotonic_ns()
+            before = tick_ns()
             assert turn(guard, one, other, ns=SHORT) == [RenewalResult.DONE] * 2
             after = time.monotonic_ns()
             until(lambda echoes=echoes, end=after + SHORT: echoes.sent[-1:] > [end])  # type: ignore[misc]
