@@ -29,7 +29,7 @@ from hbcore.model.config import Resource
 
 class Draft(Struct, frozen=True):
     """`cluster` None: only the files here. `found`: by node, "" where there is no cluster. `nodes`: what changes in
-    each node's ha.cf.
+    each node's ha.cf. `needs_quorum`: see `make`.
     """
 
     versions: Versions
@@ -38,6 +38,7 @@ class Draft(Struct, frozen=True):
     cluster: Cluster | None
     found: Mapping[str, Examined]
     nodes: Change | None = None
+    needs_quorum: bool = True
 
     @property
     def names(self) -> list[str]:
@@ -100,6 +101,7 @@ class Draft(Struct, frozen=True):
         )  # fmt: skip
         if cluster is None:
             return self._write_here(version)
+        self.require_quorum()  # it may have been lost while the operator was reading the draft
         for name, former in self.renamed.items():
             cluster.inherit(name, former, reason)
         stopped = cluster.stop(self.gone, reason)
@@ -110,7 +112,7 @@ class Draft(Struct, frozen=True):
                 if node == cluster.me:
                     number = self._write_here(version)
                 else:
-                    cluster.take(node, version, digest(self.before))
+                    self._write_on_peer(cluster, node, version)
             except Gone:
                 if self.nodes is not None:
                     raise  # who stays has to be up
@@ -122,6 +124,20 @@ class Draft(Struct, frozen=True):
                 raise ControlError("review-elsewhere", node=node, why=error) from None
             done.append(node)
         return number
+
+    def require_quorum(self) -> None:
+        """Raise ControlError if the change is replicated and the cluster may not accept it now."""
+        if self.cluster is not None and self.needs_quorum:
+            self.cluster.require_quorum()
+
+    def _write_on_peer(self, cluster: Cluster, node: str, version: Version) -> None:
+        """Raise Gone if the node was lost and the change can go on without it, otherwise ControlError on failure."""
+        try:
+            cluster.take(node, version, digest(self.before))
+        except Gone:
+            if self.nodes is None:
+                self.require_quorum()
+            raise
 
     def _write_here(self, new: Version) -> int:
         try:
@@ -143,10 +159,12 @@ class Draft(Struct, frozen=True):
 
 def make(
     folder: Path, versions: Versions, before: Texts, after: Texts, *, only_here: bool = False,
-    nodes: Change | None = None,
+    nodes: Change | None = None, needs_quorum: bool = True,
 ) -> Draft:  # fmt: skip
     """Asks every node that is up. Raises ControlError where one of them cannot take part, has other files, or still
-    runs for another group what a group is to have.
+    runs for another group what a group is to have, and if there is no quorum (`Cluster.require_quorum`).
+
+    Every replicated edit passes through this function. `needs_quorum` is False only to roll back an unfinished change.
     """
     changes = nodes is not None or any(before[name] != after[name] for name in NAMES)
     cluster = Cluster.around(folder) if changes and not only_here else None
@@ -165,7 +183,9 @@ def make(
             left = [owner for owner in owners if owner in wanted and resource not in wanted[owner]]
             if group not in owners and left:  # a group that is gone from the files is stopped first
                 raise ControlError("still-runs", resource=resource, group=left[0])
-    return Draft(versions, before, after, cluster, found, nodes)
+    draft = Draft(versions, before, after, cluster, found, nodes, needs_quorum)
+    draft.require_quorum()
+    return draft
 
 
 def who() -> str:

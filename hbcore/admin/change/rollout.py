@@ -50,9 +50,7 @@ class Cluster:
         self.down = [node.name for node in status.nodes if node.state == "offline" or node.heard == "never"]
         self.others = [node.name for node in status.nodes if node.name not in (self.me, *self.down)]
         self.nodes = [node.name for node in status.nodes]
-        self.ended = [
-            node.name for node in status.nodes if any(one.code in ("node-stopped", "declared-off") for one in node.why)
-        ]
+        self.ended = _ended_nodes(status)
         self.groups = {group.name: group for group in status.groups}
         self.running: dict[str, set[str]] = {}
         for group in status.groups:
@@ -73,6 +71,25 @@ class Cluster:
             if error.code == "no-daemon":
                 return None
             raise
+
+    def require_quorum(self) -> None:
+        """Raise ControlError unless the absent nodes are unable to accept a different change at the same time.
+
+        With three or more nodes, a majority must take part in the change. With two, the peer must take part, have left
+        cleanly, or be fenced or confirmed off. Nodes that were lost since this object was created do not count.
+        """
+        present, ended = {self.me, *self.others}, self.ended
+        with contextlib.suppress(ControlError):  # the daemon is reloading
+            status = local_daemon.status()
+            present -= {node.name for node in status.nodes if node.state == "offline"}
+            ended = _ended_nodes(status)
+        if 2 * len(present) > len(self.nodes):
+            return
+        absent = [node for node in self.nodes if node not in present]
+        if len(self.nodes) > 2:
+            raise ControlError("change-no-quorum", nodes=", ".join(absent))
+        if absent[0] not in ended:
+            raise ControlError("change-peer-unknown", node=absent[0])
 
     def inherit(self, group: str, former: str, reason: str) -> None:
         """Before the files have `group`: what operators said of the group of that name is forgotten; what they said of
@@ -222,6 +239,11 @@ class Cluster:
                 if time.monotonic() > end:
                     raise
             time.sleep(STEP_S)
+
+
+def _ended_nodes(status: Status) -> list[str]:
+    """Return the nodes that have left cleanly, or are fenced or confirmed off."""
+    return [node.name for node in status.nodes if any(one.code in ("node-stopped", "declared-off") for one in node.why)]
 
 
 def told(nodes: Change | None) -> NodeChange | None:

@@ -202,7 +202,8 @@ def _take_back(args: argparse.Namespace, folder: Path, versions: Versions, agree
     yaml = node_edit.with_majority(_text(agreeing, "hbcore.yaml"), wanted=False)
     before = {**agreeing, "hbcore.yaml": yaml.encode("utf-8", "surrogateescape")}
     targets = tuple(words.split()[-1] for words in wanted.ucast)
-    step = changeset.make(folder, versions, versions.present(), before, nodes=Change("", wanted.add, (), targets))
+    nodes = Change("", wanted.add, (), targets)
+    step = changeset.make(folder, versions, versions.present(), before, nodes=nodes, needs_quorum=False)
     step.write(args.line, args.reason)
     step.load(together=True)
 

@@ -195,6 +195,10 @@ exit codes: 0 done, 1 refused or failed, 2 usage, 3 no daemon, 4 not permitted""
     "group-last-resource": "{group} would have no resource left: hbctl group delete {group}.",
     "review-refused": "Nothing was written, since hbcored would refuse the new files.",
     "review-ask": "Write this to {path}? [y/N]",
+    "change-no-quorum": "configuration changes need quorum, and this node cannot reach {nodes}. Make the change on a "
+    "node that has quorum",
+    "change-peer-unknown": "{node} is unreachable and may be running, so the configuration cannot be changed. Restore "
+    "the connection, or make sure that it is off and run `hbctl fence {node} --confirm-off`",
     "review-down": "{node} is down. It takes the change on its return; until then new groups have no second node.",
     "review-later": "{group} goes on as it is until its next start or move: `hbctl group stop {group}` and start "
     "make it at once.",

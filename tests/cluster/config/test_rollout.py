@@ -101,6 +101,7 @@ def test_a_group_that_did_not_start_can_be_deleted(c: Cluster) -> None:
 def test_a_node_that_was_down_takes_the_change_on_its_return(c: Cluster) -> None:
     c.power_off("node2")
     until(lambda: c.status("node1")["nodes"][1]["state"] == "offline")
+    assert c.hbctl("node1", "fence", HOST["node2"], "--confirm-off").code == 0
     done = c.hbctl("node1", "group", "add", SECOND)
     assert done.code == 0 and f"{HOST['node2']} is down" in done.out, done
     until(lambda: _where(c, "node1", SECOND) == HOST["node1"])

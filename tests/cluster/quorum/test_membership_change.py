@@ -9,12 +9,11 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.membership import HA_CF, NODES, changed, copy, files, together
+from tests.support.cluster.membership import HA_CF, KEY, NODES, changed, copy, files, together
 from tests.support.cluster.queries import judged, until
 
 pytestmark = pytest.mark.system
 
-KEY = "auth 1\n1 sha256 00112233445566778899aabbccddeeff\n"
 UCAST = HA_CF.replace("mcast eth0 225.100.0.1 694 1 0\n", "deadtime 2\n") + "".join(
     f"ucast eth0 192.168.100.{number}\n" for number in (1, 2, 3)
 )

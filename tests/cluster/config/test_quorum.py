@@ -1,0 +1,56 @@
+"""Configuration changes need quorum, with real daemons."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.membership import HA_CF, KEY, NODES, files, together
+from tests.support.cluster.queries import until
+
+pytestmark = pytest.mark.system
+
+ADDRESS = "192.168.100.101"
+
+
+def start(c: Cluster, nodes: tuple[str, ...]) -> None:
+    files(c, nodes, HA_CF + "deadtime 2\n")
+    for node in nodes:
+        (c.folder(node, "config") / "authkeys").write_text(KEY)
+    c.start()
+    together(c, *nodes)
+
+
+def power_off(c: Cluster, node: str) -> None:
+    c.power_off(node)
+    until(lambda: any(one["name"] == node and one["state"] == "offline" for one in c.status("node1")["nodes"]))
+
+
+def assert_refused(c: Cluster, code: str, *words: str) -> None:
+    """Both hbctl and the API that the TUI uses refuse the change, and nothing is written."""
+    haresources = c.folder("node1", "config") / "haresources"
+    before = haresources.read_text()
+    ran = c.hbctl("node1", "group", *words, "--json")
+    assert (ran.code, json.loads(ran.out).get("error", {}).get("code")) == (1, code), ran
+    assert c.ask("node1", "draft", 20, words=list(words))["refused"]["code"] == code
+    assert haresources.read_text() == before
+
+
+def test_majority_accepts_a_change_and_minority_refuses_it() -> None:
+    with Cluster(nodes=NODES[:3]) as c:
+        start(c, NODES[:3])
+        power_off(c, "node3")
+        assert c.hbctl("node1", "group", "add", ADDRESS).code == 0
+        power_off(c, "node2")
+        assert_refused(c, "change-no-quorum", "delete", ADDRESS)
+
+
+def test_one_of_two_nodes_accepts_a_change_once_its_peer_is_confirmed_off() -> None:
+    with Cluster(nodes=NODES[:2]) as c:
+        start(c, NODES[:2])
+        power_off(c, "node2")
+        assert_refused(c, "change-peer-unknown", "add", ADDRESS)
+        until(lambda: c.hbctl("node1", "fence", "node2", "--confirm-off").code == 0)
+        assert c.hbctl("node1", "group", "add", ADDRESS).code == 0
