@@ -4,7 +4,7 @@ Owns the arguments and the choice between screen, text and demo. Invariant: Text
 will be shown, so that --help and --once answer at once; without a terminal nothing but text is written.
 Must not know what a screen shows.
 
-Exit status: 0 ok, 1 degraded, 2 down, no daemon or wrong use; of the demo without a screen, the lab's.
+Exit status: 0 ok, 1 warning, 2 critical, no daemon or wrong use, 3 unknown; of the demo without a screen, the lab's.
 """
 
 from __future__ import annotations

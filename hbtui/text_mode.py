@@ -1,6 +1,6 @@
 """`hbtui --once`, and what hbtui does without a terminal: one look at the cluster as text, or as JSON.
 
-Owns the plain text and the exit status by health: 0 ok, 1 degraded, 2 down or no daemon.
+Owns the plain text and the exit status by health: 0 ok, 1 warning, 2 critical or no daemon, 3 unknown.
 Invariant: no escape sequence ever goes to the output; Textual is not imported.
 Must not know widgets.
 """
@@ -23,7 +23,7 @@ from hbtui.views import detail, header, rows
 from hbtui.views.glyphs import Glyphs
 from hbtui.views.rows import Cell, Column, Row, View
 
-EXIT = {"ok": 0, "degraded": 1, "down": 2}
+EXIT = {"ok": 0, "warning": 1, "critical": 2, "unknown": 3}
 EVENTS = 8
 
 
@@ -58,7 +58,7 @@ def report(status: Status, events: Sequence[Event], glyphs: Glyphs) -> str:
     word = say(f"tui-health-{health(status).state}")
     lines = [f"{status.cluster}  {word}   {here('seen by')} {status.node}   {status.software}"]
     lines += [plain(header.status_line(status, glyphs, 10_000)).strip()]
-    lines += ["", *(plain(line) for line in header.alarm_lines(status, glyphs, 0.0, 100))] if status.alarms else []
+    lines += ["", *(plain(line) for line in header.alarm_lines(status, glyphs, 0.0, 100))] if status.all_alarms else []
     columns = rows.node_columns(view.width)
     without = [column for column in columns if not column.title.startswith("LATENCY")]
     keep = [columns.index(column) for column in without]
@@ -95,7 +95,7 @@ def run(targets: Sequence[str], as_json: bool, glyphs: Glyphs) -> int:
     try:
         status, events = asyncio.run(_look(targets))
     except ControlError:
-        return EXIT["down"]
+        return EXIT["critical"]
     text = (
         msgspec.json.format(msgspec.json.encode(status), indent=2).decode()
         if as_json

@@ -39,7 +39,7 @@ class AlarmsPage(FieldPage, TextPage):
         now = model.clock()
         return alarm_list.page(
             model.status, model.alarms(), opinions.views(model.store), opinions.beside, opinions.found, opinions.twice,
-            model.glyphs, now, max(0.0, model.source.age(now)),
+            model.glyphs, now, max(0.0, model.source.age(now)), stale=not model.source.fresh(now),
         )  # fmt: skip
 
     def keys(self) -> Cell:

@@ -99,7 +99,9 @@ class Page(Screen[None]):
     def tick(self) -> None:
         model = self.model
         sources = list(model.store.sources.values())
-        line = header.top_line(sources, model.source, model.clock(), time.time(), model.glyphs, self.size.width)
+        line = header.top_line(
+            sources, model.source, model.clock(), time.time(), model.glyphs, self.size.width, model.contradictions()
+        )
         self.top.show([line])
         for pane in self.query(LineView):
             pane.set_stale(model.status is not None and model.stale)

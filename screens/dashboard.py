@@ -273,9 +273,11 @@ class Dashboard(Screen[None]):
     def paint_top(self) -> None:
         model, width = self.model, self.size.width
         now, source = model.clock(), model.source
-        top = header.top_line(list(model.store.sources.values()), source, now, time.time(), model.glyphs, width)
+        top = header.top_line(
+            list(model.store.sources.values()), source, now, time.time(), model.glyphs, width, model.contradictions()
+        )
         if width < TINY_W or self.size.height < TINY_H:
-            top = header.tiny_line(source, now)
+            top = header.tiny_line(source, now, model.contradictions())
         self.bars["top"].show([top])
 
     def paint_header(self) -> None:
@@ -292,9 +294,9 @@ class Dashboard(Screen[None]):
             most = 2 if self.size.height >= TALL else 1
             band = header.alarm_lines(status, model.glyphs, max(0.0, source.age(now)), most, width)
             self.bars["alarms"].show([] if tiny else band)
-            if len(status.alarms) > self.alarm_count:
+            if len(status.all_alarms) > self.alarm_count:
                 self.app.bell()
-            self.alarm_count = len(status.alarms)
+            self.alarm_count = len(status.all_alarms)
         elif self.demo is not None and not source.reason:
             self.bars["line"].show([((" ", "text"), self.demo.note or (say("tui-demo-starting"), "busy"))])
             self.bars["alarms"].show([])

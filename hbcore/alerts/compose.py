@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 from msgspec import Struct
 
-from hbcore.alerts.incidents import TAKEN, Incident
+from hbcore.alerts.incidents import TAKEN, UNAVAILABLE, Incident
 from hbcore.api.schema import Group, Status
 from hbcore.messages import say
 from hbcore.messages.time_format import day_clock, span
@@ -68,7 +68,8 @@ def written(one: Incident, status: Status) -> Message:
     lines += _services(one, status)
     if not one.over:
         lines += [f"{advice}."] if advice and not _said(advice, lines) else []
-        also = [alarm.text for alarm in one.alarms[1:] if alarm.code != TAKEN and not _said(alarm.text, lines)]
+        others = [alarm for alarm in one.alarms[1:] if alarm.code not in (TAKEN, *UNAVAILABLE)]
+        also = [alarm.text for alarm in others if not _said(alarm.text, lines)]
         lines += [say("alert-also", text=text) for text in also[:MOST_ALSO]]
     lines.append(say("alert-look", node=status.node))
     return Message(one.about, title, tuple(lines), status.at, one.over)

@@ -9,10 +9,12 @@ stops by it. Pure. Must not know how a message is sent, nor what it says.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
+from typing import Literal
 
 from msgspec import Struct
 from msgspec.structs import replace
 
+from hbcore.api.analysis.health import GROUP_DOWN, GROUP_OWNER_LOST, GROUP_PENDING, group_problems
 from hbcore.api.analysis.split_brain_advice import acknowledgement
 from hbcore.api.schema import Alarm, Status
 
@@ -24,12 +26,21 @@ FOLLOWS = (
     TAKEN, "why-vip-answers", "why-machine-answers", "why-control-lost", "why-one-way", "why-takeover-waits",
     "why-takeover-later",
 )  # fmt: skip
-POWER = ("alarm-fence-failed", "alarm-fence-on")  # a lost node's services wait for a person: that is told by itself
+# Alarms about a node that are an incident of their own, apart from the loss of that node.
+SEPARATE = {"alarm-fence-failed": "power", "alarm-fence-on": "power", "alarm-disk": "disk"}
 ALIVE = ("why-vip-answers", "why-machine-answers")  # the other node is not heard, and lives
 QUIET = ("alarm-config", "alarm-both", "why-config-differs")  # somebody is at work on the files
+UNAVAILABLE = (GROUP_DOWN, GROUP_OWNER_LOST, GROUP_PENDING)  # a wanted group is not running, whatever the cause
+# Reasons for a stopped group that normally end by themselves, after a time that depends on deadtime.
+STARTS_SOON = (
+    "why-votes-soon", "why-claiming-now", "why-rival-claim", "why-less-preferred-waits", "why-control-unsteady",
+    "why-probing",
+)  # fmt: skip
 
 # Seconds. An alarm has to last so long before it is told:
 AT_ONCE_S = {TAKEN: 1.0, "alarm-lost": 1.0, "alarm-lost-of-many": 1.0, "alarm-not-met": 60.0}
+# These outlast an ordinary move, a failover with fencing, and the start of a slow service.
+UNAVAILABLE_S = {GROUP_DOWN: 20.0, GROUP_OWNER_LOST: 60.0, GROUP_PENDING: 300.0}
 PATIENCE_S = {"critical": 5.0, "warning": 60.0}
 TURN_S = 20.0  # so long the next node waits for the one before it to tell
 CALM_S = 5.0  # an incident is over when nothing of it was seen for so long; four times as long each time it came back
@@ -103,6 +114,8 @@ def heard(book: Book, about: str, alarm: Alarm, node: str, now: float, *, over: 
 
 
 def _grade(about: str, alarms: Collection[Alarm], status: Status) -> int:
+    if all(alarm.code == GROUP_PENDING for alarm in alarms):
+        return WARNING
     if any(g.name == about and g.down for g in status.groups):
         return DOWN
     return CRITICAL if any(alarm.severity == "critical" for alarm in alarms) else WARNING
@@ -157,12 +170,15 @@ def _is_news(one: Incident, status: Status, now: float) -> bool:
     """This node has to tell it: it is the first one that is heard, or those before it have not done so in time."""
     if one.over or one.grade <= one.told_grade or (one.told and one.calm):
         return False
-    if one.grade < DOWN and all(acknowledgement(alarm, [status]) for alarm in one.alarms):
+    causes = [alarm for alarm in one.alarms if alarm.code != GROUP_PENDING]
+    if one.grade < DOWN and causes and all(acknowledgement(alarm, [status]) for alarm in causes):
         return False  # somebody is at work on it
     if _sure(one) and not one.told:
         return now - one.risen >= AT_ONCE_S[TAKEN]
-    patience = min(AT_ONCE_S.get(alarm.code, PATIENCE_S[alarm.severity]) for alarm in one.alarms)
+    patience = min((AT_ONCE_S | UNAVAILABLE_S).get(alarm.code, PATIENCE_S[alarm.severity]) for alarm in one.alarms)
     turn = _heard(status).index(status.node) + any(alarm.code in ALIVE for alarm in one.alarms)
+    if not one.told and now - one.seen >= UNAVAILABLE_S[GROUP_PENDING] + TURN_S * turn:
+        return True  # a group that keeps restarting resets `risen` each time
     return now - one.risen >= patience + TURN_S * turn
 
 
@@ -178,14 +194,36 @@ def _placed(status: Status, planned: Collection[str], taken: Collection[Alarm]) 
     lost = [node.name for node in status.nodes if node.heard == "lost"]
     apart = any(alarm.code in LOST for alarm in status.alarms)
     expected = bool(lost) and set(lost) <= set(planned)
-    for alarm in (*status.alarms, *taken):
+    # Each node sends its own alarms, with details that its heartbeats omit. A failing disk may keep it from doing so.
+    peer_disks = [alarm for node in status.nodes for alarm in node.alarms if alarm.code == "alarm-disk"]
+    for alarm in (*status.alarms, *peer_disks, *taken):
         contact = alarm.code in LOST or (alarm.code in FOLLOWS and (apart or alarm.code == TAKEN))
         if contact and (expected or alarm.about in planned):
             continue
         if alarm.code in QUIET or (alarm.severity == "warning" and planned):
             continue
-        about = f"power of {alarm.about}" if alarm.code in POWER else alarm.about
+        about = f"{SEPARATE[alarm.code]} of {alarm.about}" if alarm.code in SEPARATE else alarm.about
         yield (_contact(status, alarm, lost) if contact else about), alarm
+    # A node without quorum cannot know what the majority runs. It reports the loss of quorum, unless that was planned.
+    if status.quorum.quorate or expected:
+        yield from ((alarm.about, alarm) for alarm in _unavailable_groups(status))
+
+
+def _unavailable_groups(status: Status) -> Iterator[Alarm]:
+    """Yield an alarm for each wanted group that health does not find running."""
+    groups = {group.name: group for group in status.groups}
+    # A stopped group may be waiting for one that it depends on, or for a node that is starting.
+    busy = any(node.state == "joining" for node in status.nodes) or any(
+        group.state in ("starting", "stopping") or any(why.code in STARTS_SOON for why in group.why)
+        for group in status.groups
+    )
+    answering = {alarm.about for alarm in status.alarms if alarm.code in ALIVE}
+    for problem in group_problems(status):
+        group = groups[problem.about]
+        if group.wanted == "started" and group.name not in answering:
+            code = GROUP_PENDING if busy and group.state == "stopped" else problem.code
+            severity: Literal["warning", "critical"] = "warning" if code == GROUP_PENDING else "critical"
+            yield Alarm(code=code, text=problem.text, since=status.at, about=group.name, severity=severity)
 
 
 def _contact(status: Status, alarm: Alarm, lost: list[str]) -> str:
@@ -200,7 +238,7 @@ def _contact(status: Status, alarm: Alarm, lost: list[str]) -> str:
     return alarm.about if alarm.about in names else next(iter(lost), alarm.about)
 
 
-def _rank(alarm: Alarm) -> tuple[bool, int]:
+def _rank(alarm: Alarm) -> tuple[bool, bool, int]:
     """The cause first."""
     place = LOST.index(alarm.code) if alarm.code in LOST else len(LOST)
-    return alarm.severity != "critical", place + (alarm.code in FOLLOWS)
+    return alarm.code in UNAVAILABLE, alarm.severity != "critical", place + (alarm.code in FOLLOWS)

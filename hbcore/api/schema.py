@@ -50,6 +50,16 @@ class Protection(Struct, frozen=True, kw_only=True):
     holes: list[Said]
 
 
+class Alarm(Struct, frozen=True, kw_only=True):
+    """Something a person must know now. `since` unix seconds; `about`: node, group or link name."""
+
+    code: str
+    text: str
+    since: float
+    about: str = ""
+    severity: Literal["warning", "critical"] = "warning"
+
+
 class Node(Struct, frozen=True, kw_only=True):
     """`heard`: how the answering node hears it: "self" | "two-way" | "one-way" | "lost" | "left" | "never"."""
 
@@ -63,6 +73,8 @@ class Node(Struct, frozen=True, kw_only=True):
     control: str = "none"  # ok | no | suspended | none : can that node reach its reference address
     unreachable: Said | None = None  # why its events and output are not to be had here
     definition: str = ""  # of what it runs by; equal where the nodes agree
+    alarms: list[Alarm] = []  # of another node, as summarized in its heartbeats; see Status.all_alarms
+    unverified: list[Said] = []  # its periodic checks that have no current result
 
 
 class Link(Struct, frozen=True, kw_only=True):
@@ -139,6 +151,8 @@ class Group(Struct, frozen=True, kw_only=True):
     failback: str = "auto"
     kind: str = ""
     placements: list[Placement] = []
+    takeover: Literal["auto", "manual"] = "auto"  # "manual": if its node is lost, it waits for an operator
+    failover_blocker: Said | None = None  # why it could not fail over now; only set while it is started
 
     @property
     def called(self) -> str:
@@ -176,16 +190,6 @@ class Standing(Struct, frozen=True, kw_only=True):
     by: str = ""
     at: str = ""
     reason: str = ""
-
-
-class Alarm(Struct, frozen=True, kw_only=True):
-    """Something a person must know now. `since` unix seconds; `about`: node, group or link name."""
-
-    code: str
-    text: str
-    since: float
-    about: str = ""
-    severity: Literal["warning", "critical"] = "warning"
 
 
 class Acknowledged(Struct, frozen=True, kw_only=True):
@@ -234,6 +238,11 @@ class Status(Struct, frozen=True, kw_only=True):
     power: list[PowerSwitch] = []
     counters: dict[str, int] = {}  # datagrams by class
     pending: int = 0  # commands not settled yet
+
+    @property
+    def all_alarms(self) -> list[Alarm]:
+        """The answering node's own `alarms`, followed by those that the other nodes report."""
+        return [*self.alarms, *(alarm for node in self.nodes for alarm in node.alarms)]
 
     @property
     def software(self) -> str:

@@ -14,6 +14,7 @@ from collections.abc import Iterable, Sequence
 from ipaddress import ip_address
 from typing import TextIO
 
+from hbcore.api.analysis.health import MAX_AGE_S, health
 from hbcore.api.analysis.split_brain_advice import acknowledgement, seen_by
 from hbcore.api.sanitize import clean
 from hbcore.api.schema import Actor, Alarm, Effect, Event, Group, Plan, Resource, Said, Status
@@ -107,11 +108,14 @@ def status_lines(status: Status, paint: Paint, age_s: float | None) -> list[str]
     """`age_s`: how old the status is where both clocks are one, else None."""
     age = say("show-age", age=span(age_s)) if age_s is not None else clock(status.at)
     lines = [say("show-cluster", cluster=status.cluster, node=status.node, age=age, software=status.software)]
+    lines += _health_lines(status, paint, age_s)
     quorum, level = status.quorum, status.protection.level
     lines.append(say("show-quorum", votes=quorum.votes, expected=quorum.expected, level=say(f"level-{level}")))
     if status.pending:
         lines.append(say("show-pending", count=status.pending))
-    alarms = [(Word(a.severity), span(status.at - a.since), a.about, a.text, _seen(a, status)) for a in status.alarms]
+    alarms = [
+        (Word(a.severity), span(status.at - a.since), a.about, a.text, _seen(a, status)) for a in status.all_alarms
+    ]
     lines += _part("show-alarms", table(alarms, paint))
     nodes = [
         (n.name, Word(n.state), Word(n.heard), _control(n.control), _failures(n.failures), _why(n.why))
@@ -145,6 +149,17 @@ def status_lines(status: Status, paint: Paint, age_s: float | None) -> list[str]
     lines += _part("show-holes", table([(hole.code, hole.text) for hole in status.protection.holes], paint))
     lines += _part("show-values", table(ours, paint))
     return lines
+
+
+def _health_lines(status: Status, paint: Paint, age_s: float | None) -> list[str]:
+    """Return the health state, and the problems that are not listed as alarms."""
+    result = health(status, stale=age_s is not None and age_s > MAX_AGE_S)
+    alarms = {alarm.text for alarm in status.all_alarms}
+    notes = [problem.text for problem in result.problems if problem.text not in alarms]
+    if result.manual_failover:
+        notes.append(say("health-manual", groups=", ".join(result.manual_failover)))
+    state = paint(result.state, say(f"tui-health-{result.state}"))
+    return [say("show-health", state=state), *(f"  {note}" for note in notes)]
 
 
 def _seen(alarm: Alarm, status: Status) -> str:

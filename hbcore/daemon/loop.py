@@ -27,7 +27,7 @@ from hbcore.config.parsers.haresources import UNITS
 from hbcore.daemon.api.backend import Backend
 from hbcore.daemon.api.config_worker import CHANGE_S, CHANGED, ConfigFiles
 from hbcore.daemon.api.peer_clients import OtherNodes
-from hbcore.daemon.api.status import Extra, namesakes, snapshot
+from hbcore.daemon.api.status import Extra, alarm_flags, namesakes, snapshot
 from hbcore.daemon.drivers.fencing import Power
 from hbcore.daemon.drivers.lvs import Directors
 from hbcore.daemon.drivers.network import Network
@@ -38,7 +38,7 @@ from hbcore.daemon.hot_restart import HandOver
 from hbcore.daemon.monitors import installation
 from hbcore.daemon.monitors.interfaces import Lookout
 from hbcore.daemon.monitors.link_diagnosis import LinkCauses
-from hbcore.daemon.monitors.link_state import Ways
+from hbcore.daemon.monitors.link_state import Ways, unrelated_links
 from hbcore.daemon.monitors.network_mounts import Shares
 from hbcore.daemon.state_writer import Disk
 from hbcore.daemon.tasks import Jobs
@@ -59,10 +59,12 @@ from hbcore.model import events
 from hbcore.model.config import SECOND
 from hbcore.model.effects import Effect, LogEvent
 from hbcore.model.events import GroupsAbandoned, Tick
+from hbcore.model.heartbeat import AlarmFlag
 
 EVENTS, ALERTS = "events.json", "alerts.json"  # from a daemon to the next one, in the runtime folder
 FACTS_S = 5.0
 PUBLISH_S = 1.0
+ALARMS_S = 5.0  # how often the alarms are evaluated for the heartbeats while there are none and nothing changes
 OTHERS_S = 0.5  # after the cluster began to communicate: first things first
 TURN_S = 0.1  # for a thread that writes, where this process is to become pulse
 THREADS = 2  # for what may wait for a disk, or takes a while
@@ -111,7 +113,7 @@ class Manager:
         addresses, arp = self._network.addresses, self._network.arp
         self._shares = Shares(self._engine.state.groups.values)
         self._link_causes = LinkCauses(config.links, addresses)
-        self._ways = [Ways(peer) for peer in self._engine.state.peers.values()]
+        self._ways = [(peer, Ways(peer)) for peer in self._engine.state.peers.values()]
         self._realtime = ""
         self._called = os.uname().nodename
         self._lookout = Lookout(
@@ -164,6 +166,7 @@ class Manager:
         self._hand_over = HandOver(self._engine, self._disk, self._journal.write)
         self._timer: asyncio.TimerHandle | None = None
         self._published = (-1, 0)
+        self._alarms_evaluated = (-1, 0.0)  # the engine's generation, and the loop's time
         self._quit: int | None = None  # the exit status, once all is stopped and pulse was told to quit
 
     # -- life ----------------------------------------------------------------------------------------------------------
@@ -176,7 +179,7 @@ class Manager:
         await self._network.lift_stale()
         await self._disk_lock.begin()
         released = [GroupsAbandoned(tuple(self._hello.released.items()))] if self._hello.released else []
-        await self._lookout.refresh(*released)
+        await self._lookout.refresh(*released, events.AlarmsChanged(int(AlarmFlag.UNVERIFIED)))
         await self._server.start()
         self._loop.add_reader(self._pipe.fileno(), self._readable)
         self._pipe.send(protocol.Ready(protocol.VERSION))
@@ -225,11 +228,12 @@ class Manager:
         while True:
             await next_turn(PUBLISH_S)
             self._engine.state.extend_steady_state(clock.now_ns())
-            for ways in self._ways:
-                for note in ways.look(self._extra.own, clock.now_ns()):
+            for peer, ways in self._ways:
+                for note in ways.look(unrelated_links(self._engine.state, peer, self._extra.own), clock.now_ns()):
                     self._journal.write(note)
             self._extra.shares = self._shares.hang
             self._runner.trim()
+            self._report_alarms()
             self._publish(force=True)
             self._chronicle.look(self._engine.generation, self._status)
             if not children and self._communicating() and not self._engine.state.membership.leaving:
@@ -240,6 +244,15 @@ class Manager:
                 looked = self._loop.time()
                 await self._lookout.refresh()
                 self._journal.count_repeats()
+
+    def _report_alarms(self) -> None:
+        """Update the summary of this node's alarms that its heartbeats carry."""
+        (generation, at), now, reported = self._alarms_evaluated, self._loop.time(), self._engine.state.alarm_flags
+        if reported or generation != self._engine.generation or now - at >= ALARMS_S:
+            self._alarms_evaluated = self._engine.generation, now
+            self._refresh_extra()
+            if (flags := int(alarm_flags(self._engine.state, self._extra, clock.now_ns()))) != reported:
+                self._step(events.AlarmsChanged(flags))
 
     def _disk_lock_changed(self) -> None:
         """A database may start here now, or no more."""
@@ -439,12 +452,18 @@ class Manager:
             self._server.announce(event)
             self._alerts.hear(event)
 
-    def _status(self) -> Status:
-        self._extra.awaited, self._extra.disk_error = self._lookout.awaited, self._disk.error
+    def _refresh_extra(self) -> None:
+        self._extra.awaited = self._lookout.awaited
+        self._extra.disk_flag, self._extra.disk_error = self._disk.fault()
+        self._extra.disk_probed, self._extra.fencing_probed = self._disk.probed, self._power.verified
+        self._extra.directors = self._directors.latest()
         self._extra.unreachable = self._others.unreachable
         self._extra.disk_lock = self._disk_lock.trouble
         self._extra.renamed = now if (now := os.uname().nodename) != self._called else ""
         self._engine.state.extend_steady_state(clock.now_ns())
+
+    def _status(self) -> Status:
+        self._refresh_extra()
         return snapshot(self._engine, self._extra, clock.now_ns())
 
     def _publish(self, *, force: bool = False) -> None:

@@ -1,49 +1,80 @@
-"""What this node must still know after a restart: written, and written again where the disk refused.
+"""Write this node's persistent state, retry failed writes, and probe the state disk.
 
-Owns the one thread that writes it. Invariant: what was asked for last is what the disk has in the end; a disk that is
-full, read-only, not mounted yet or stands still holds nobody up but that thread. Must not know what the state means.
+One thread does all writes, so a disk that is full, read-only, not mounted yet or hanging blocks nothing else. The state
+that was requested last is the one that the disk ends up with.
 """
 
 from __future__ import annotations
 
 import asyncio
+import errno
+import os
+import time
+from collections import deque
 from collections.abc import Callable, Mapping
+from functools import partial
 from pathlib import Path
 
 from hbcore.host.process import threads
 from hbcore.host.storage import node_state
 from hbcore.host.timer_alignment import next_turn
+from hbcore.messages import say
 from hbcore.model.effects import StoredState
+from hbcore.model.heartbeat import AlarmFlag
 
-AGAIN_S = 5.0
+AGAIN_S = 5.0  # interval of retries, and of the check for a read-only file system
+PROBE_S = 30.0  # interval of the test write
+HANG_S = 10.0  # a write that takes longer counts as failed until it returns
 CLOSE_S = 2.0  # pulse vouches 5 s for a daemon that is silent
+
+_FLAG_BY_ERRNO = {
+    errno.ENOSPC: AlarmFlag.DISK_FULL,
+    errno.EDQUOT: AlarmFlag.DISK_FULL,
+    errno.EROFS: AlarmFlag.DISK_READ_ONLY,
+}
 
 Told = Callable[[str, Mapping[str, str], str], None]  # code for `words`, its arguments, severity
 
 
 class Disk:
-    """`error`: why it took nothing the last time, "" where it did. `newest`: what was asked for last."""
+    """The state disk of this node.
+
+    Attributes:
+        error: Why the last write failed; "" if it succeeded.
+        newest: The state that was requested last.
+        probed: At least one write has finished, successfully or not.
+    """
 
     def __init__(self, folder: Path, incarnation: int, told: Told) -> None:
         self.error = ""
+        self.newest: StoredState | None = None
+        self.probed = False
         self._folder = folder
         self._incarnation = incarnation
         self._told = told
         self._known = False  # the disk has the incarnation: pulse wrote it, unless the disk refused
-        self.newest: StoredState | None = None
+        self._unsaved = True  # the last write failed, or there has been none
+        self._errno = 0
+        self._pending: deque[float] = deque()  # when each unfinished job was submitted, in monotonic seconds
+        self._probe_due = 0.0
         self._thread = threads.started(1, "disk")
 
+    def fault(self, hang_s: float = HANG_S) -> tuple[AlarmFlag, str]:
+        """Return why the state cannot be written now, as a flag and as text. Both are empty if it can."""
+        if self._pending and time.monotonic() - self._pending[0] > hang_s:
+            return AlarmFlag.DISK_HANGS, say("disk-hangs")
+        return _FLAG_BY_ERRNO.get(self._errno, AlarmFlag.DISK_ERROR) if self.error else AlarmFlag(0), self.error
+
     async def save(self, stored: StoredState) -> str:
-        """Returns when the disk has it, or why it has not."""
+        """Write the state durably. Return why that failed, or "" on success."""
         self.newest = stored
-        return await self._write()
+        return await self._run(partial(self._put, stored))
 
     async def watch(self, again_s: float = AGAIN_S) -> None:
-        """Write what was refused until it is taken, and say so; as long as the daemon lives."""
+        """Probe the disk and retry a failed write, until cancelled. Log when the disk fails and when it recovers."""
         while True:
             before = self.error
-            if before or not self._known:
-                await self._write()
+            await self._run(partial(self._probe, self.newest))
             if self.error and not before:
                 self._told("persist-failed", {"error": self.error}, "error")
             elif before and not self.error:
@@ -51,20 +82,34 @@ class Disk:
             await next_turn(again_s)
 
     def close(self, limit_s: float = CLOSE_S) -> bool:
-        """Whether the disk has all that was asked for within `limit_s`. One that stands still is no reason to stay."""
+        """Wait at most `limit_s` for pending writes. Return whether they have finished."""
         return threads.done(self._thread, limit_s)
 
-    async def _write(self) -> str:
+    async def _run(self, job: Callable[[], None]) -> str:
+        self._pending.append(time.monotonic())
         try:
-            await asyncio.get_running_loop().run_in_executor(self._thread, self._put, self.newest)
+            await asyncio.get_running_loop().run_in_executor(self._thread, job)
             self.error = ""
         except OSError as problem:
-            self.error = problem.strerror or str(problem.errno)
+            self.error, self._errno = problem.strerror or str(problem.errno), problem.errno or 0
+        finally:
+            self._pending.popleft()
+        self.probed = True
         return self.error
 
     def _put(self, stored: StoredState | None) -> None:
+        self._unsaved = True
         if not self._known:
             node_state.keep(self._folder, self._incarnation)
             self._known = True
         if stored is not None:
             node_state.save(self._folder, stored)
+        self._unsaved = False
+
+    def _probe(self, stored: StoredState | None) -> None:
+        if self._unsaved:
+            self._put(stored)
+        if time.monotonic() >= self._probe_due or not os.access(self._folder, os.W_OK):
+            self._probe_due = 0.0  # repeat it until it succeeds
+            node_state.probe(self._folder)
+            self._probe_due = time.monotonic() + PROBE_S

@@ -17,6 +17,7 @@ from hbcore.model.effects import Effect, LogEvent, ReportEvidence
 from hbcore.model.events import (
     AddressObserved,
     AddressRemoved,
+    AlarmsChanged,
     CarrierChanged,
     ConfigPending,
     DuplicateNodeName,
@@ -107,6 +108,8 @@ def apply_event(state: EngineState, event: ObservedEvent, now_ns: int) -> list[E
             state.config_sync.node_list_mismatch_ns = at_ns
         case ConfigPending(digest):
             state.config_sync.pending_digest = digest
+        case AlarmsChanged(flags):
+            state.alarm_flags = flags
         case ShutdownRequested():
             if not state.membership.leaving:
                 state.membership.leaving = True

@@ -75,6 +75,7 @@ def build_report(state: EngineState, snapshots: Iterable[GroupSnapshot], now_ns:
         overrides_digest=state.overrides.digest(),
         overrides=state.overrides.select_batch(now_ns // state.lease.keepalive_ns) if overrides_differ else (),
         release=state.version,
+        alarm_flags=state.alarm_flags,
     )
     return PublishReport(report, ping_targets=tuple(snapshot.ping_target for snapshot in snapshots))
 

@@ -139,6 +139,7 @@ class EngineState:
         version: The product version reported in heartbeats.
         persist_seq: Sequence number of the last state write requested.
         durable_seq: Sequence number of the last state write that succeeded.
+        alarm_flags: The summary of this node's alarms to report in heartbeats.
     """
 
     node_name: str
@@ -160,6 +161,7 @@ class EngineState:
     version: str = ""
     persist_seq: int = 0
     durable_seq: int = 0
+    alarm_flags: int = 0
 
     @property
     def peer(self) -> PeerView:

@@ -55,17 +55,16 @@ async def ask(path: Path, operation: str, seconds: float) -> LvsDirector:
             await asyncio.sleep(AGAIN_S)
 
 
-async def is_silent(path: Path, seconds: float) -> bool:
-    """Whether the director takes connections, and does not answer: one that begins or ends just now takes none."""
-    try:
-        async with asyncio.timeout(seconds):
-            async for _ in _answers(path, "status", time.monotonic() + seconds):
-                break
-    except TimeoutError:
-        return True
-    except OSError:
-        pass
-    return False
+async def poll(path: Path, seconds: float) -> LvsDirector | None:
+    """Return the director's status, or None if it accepts no connection because it is starting or exiting.
+
+    Raises TimeoutError if it accepts the connection but does not answer.
+    """
+    async with asyncio.timeout(seconds):
+        with suppress(OSError, ValueError):
+            async for line in _answers(path, "status", time.monotonic() + seconds):
+                return msgspec.json.decode(line, type=LvsDirector)
+    return None
 
 
 async def news(path: Path) -> AsyncIterator[News]:

@@ -271,6 +271,12 @@ class ConfigPending(Struct, frozen=True, tag="config-pending"):
     digest: int  # its ClusterConfig.digest(); 0 if no change is pending any more
 
 
+class AlarmsChanged(Struct, frozen=True, tag="alarms-changed"):
+    """The summary of this node's alarms, which its heartbeats carry, has changed."""
+
+    flags: int  # AlarmFlag bits
+
+
 class ShutdownRequested(Struct, frozen=True, tag="shutdown-requested"):
     """The daemon received SIGTERM and must stop and hand over all groups."""
 
@@ -300,6 +306,7 @@ ObservedEvent = (
     | DuplicateNodeName
     | NodeListMismatch
     | ConfigPending
+    | AlarmsChanged
     | FenceFinished
     | WatchdogStatus
     | ShutdownRequested

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import re
 import struct
-from enum import IntEnum
+from enum import IntEnum, IntFlag
 
 from msgspec import Struct
 
@@ -94,6 +94,28 @@ class NodeMode(IntEnum):
     BYE = 4  # left cleanly: all groups are stopped and released
     UNMANAGED = 5  # the daemon is gone; an exclusive group keeps running unmanaged
     REFUSED = 6  # duplicate node name: the sender takes no part and only reports its interfaces
+
+
+class AlarmFlag(IntFlag):
+    """The kinds of alarm that a node has. Peers use them for health only; no decision depends on them."""
+
+    UNVERIFIED = 1 << 0  # a periodic check has no current result
+    CONTACT = 1 << 1  # a node or a heartbeat link is lost
+    PING = 1 << 2
+    GROUP_WARNING = 1 << 3
+    GROUP_CRITICAL = 1 << 4
+    HOST_WARNING = 1 << 5  # HOST_* covers every alarm that has no other flag
+    HOST_CRITICAL = 1 << 6
+    DISK_FULL = 1 << 7  # DISK_*: why the state cannot be written
+    DISK_READ_ONLY = 1 << 8
+    DISK_HANGS = 1 << 9
+    DISK_ERROR = 1 << 10
+    FENCE_DEVICE = 1 << 11
+    LOAD_BALANCER = 1 << 12
+    NO_REAL_SERVER = 1 << 13
+
+
+MAX_ALARM_FLAGS = int(~AlarmFlag(0))  # 14 bits, which take two bytes on a serial line
 
 
 class GroupReport(Struct, frozen=True):
@@ -180,6 +202,7 @@ class NodeReport(Struct, frozen=True, cache_hash=True):
     overrides: tuple[Override, ...] = ()  # those that the peer lacks
     release: str = ""  # product version, for clusters with mixed versions
     deadtime_ms: int = 0  # the deadtime on which the sender's leases are based, 0..2**32-1
+    alarm_flags: int = 0  # AlarmFlag bits
 
     @property
     def macs(self) -> tuple[bytes, ...]:

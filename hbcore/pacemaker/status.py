@@ -178,6 +178,7 @@ def _group(item: Element, world: World) -> Group:
         since=max((one.since or 0.0 for one in parts), default=0.0) or None,
         wanted="stopped" if off else "started",
         failback="",
+        failover_blocker=said("failover-unmanaged", group=name) if unmanaged and state == "started" else None,
     )
 
 

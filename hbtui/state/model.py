@@ -14,7 +14,7 @@ import msgspec
 from msgspec import Struct, field
 
 from hbcore.api.client.public import Client, ControlError
-from hbcore.api.schema import Action, Applied, Drafted, Event, Group, Node, Outcome, Plan, Status
+from hbcore.api.schema import Action, Alarm, Applied, Drafted, Event, Group, Node, Outcome, Plan, Status
 from hbtui.state import filter
 from hbtui.state.command_log import Log
 from hbtui.state.history_cursor import Moment
@@ -130,7 +130,11 @@ class Model(Struct):
 
     def alarms(self) -> list[Known]:
         """All alarms, the worst first."""
-        return self.opinions.alarms(self.store, self.source)
+        return self.opinions.alarms(self.store, self.source, self.clock())
+
+    def contradictions(self) -> list[Alarm]:
+        """Return the alarms that only a comparison of the nodes' statuses reveals."""
+        return [known.alarm for known in self.alarms() if known.ours] if self.opinions.found else []
 
     def speaks(self, node: str) -> bool:
         """This node itself has just said how it is, whatever the others think of it."""
@@ -150,7 +154,13 @@ class Model(Struct):
         views = list(self.opinions.views(self.store).values())
         now = status.at + max(0.0, source.age(self.clock()))
         return split_brain_banner.lines(
-            self.opinions.alarms(self.store, source), self.opinions.found, views, self.glyphs, now, width, height
+            self.opinions.alarms(self.store, source, self.clock()),
+            self.opinions.found,
+            views,
+            self.glyphs,
+            now,
+            width,
+            height,
         )
 
     # --- the selection ---

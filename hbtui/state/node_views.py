@@ -6,13 +6,15 @@ the nodes take it back; the window's being cut off from a node ends none. Must n
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
 from msgspec import Struct, field
+from msgspec.structs import replace
 
 from hbcore.api.client.public import Contradiction, Seen, View, acknowledgement, alarms, judge, view_of
 from hbcore.api.schema import Acknowledged, Alarm, Group
+from hbcore.messages import say
 from hbtui.state.store import Source, Store, worst_first
 
 
@@ -74,15 +76,34 @@ class Opinions(Struct):
         if not any(one.sure and one.kind == "owners" for one in self.found):
             self.twice = None
 
-    def alarms(self, store: Store, source: Source) -> list[Known]:
+    def alarms(self, store: Store, source: Source, now: float) -> list[Known]:
         """All there are: first what only the comparison shows, then what `source` says. The worst first."""
         if source.status is None:
             return []
         views = self.views(store)
         statuses = [view.status for view in views.values()]
-        theirs = worst_first(source.status.alarms)
+        theirs = worst_first([*source.status.alarms, *_alarms_of_other_nodes(source, views, now)])
         ours = alarms(list(views.values()), self.found, view_of(source.status, source.received))
         return [
             *(Known(alarm, acknowledgement(alarm, statuses), ours=True) for alarm in ours),
             *(Known(alarm, acknowledgement(alarm, statuses), ours=False) for alarm in theirs),
         ]
+
+
+def _alarms_of_other_nodes(source: Source, views: Mapping[str, View], now: float) -> Iterator[Alarm]:
+    """Yield the alarms of the nodes other than the source, in full where the node itself is reachable.
+
+    Otherwise the summary from its heartbeats is used. While the source is stale, only the other nodes can say which of
+    them have alarms.
+    """
+    assert source.status is not None
+    shown = {(alarm.code, alarm.about) for alarm in source.status.alarms}
+    for node in source.status.nodes:
+        view = views.get(node.name)
+        if view is None or view.silent(now) or source.phase == "past":
+            yield from node.alarms
+        elif node.name != source.status.node and (node.alarms or not source.fresh(now)):
+            for alarm in view.status.alarms:
+                if (alarm.code, alarm.about) not in shown:
+                    shown.add((alarm.code, alarm.about))
+                    yield replace(alarm, text=say("alarm-on-node", node=node.name, text=alarm.text))

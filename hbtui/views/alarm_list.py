@@ -31,6 +31,7 @@ def options(views: Mapping[str, View], found: Sequence[Contradiction]) -> list[C
 def page(
     status: Status, known: Sequence[Known], views: Mapping[str, View], beside: Mapping[str, Seen],
     found: Sequence[Contradiction], twice: RanTwice | None, glyphs: Glyphs, now: float, lag: float,
+    *, stale: bool = False,
 ) -> Lines:  # fmt: skip
     """`now`: the reader's clock; `lag`: the age of `status`, in seconds."""
     short = formatting.short_names([node.name for node in status.nodes])
@@ -56,7 +57,9 @@ def page(
     lines += [((say("tui-alarms-of", node=short.get(status.node, status.node)), "title"),)] if theirs and sure else []
     for one in theirs:
         lines += _alarm(one, wall, short, glyphs)
-    return lines if known or twice is not None else [((say("tui-no-alarms"), "ok"),), _blank(), *lines]
+    if known or twice is not None:
+        return lines
+    return [((say("health-stale"), "warn") if stale else (say("tui-no-alarms"), "ok"),), _blank(), *lines]
 
 
 def _blank() -> Cell:

@@ -5,6 +5,7 @@ Owns that row. Pure. Must not know widgets or connections.
 
 from __future__ import annotations
 
+from hbcore.api.client.public import health
 from hbcore.api.schema import Status
 from hbcore.messages import say
 from hbcore.messages.i18n import here
@@ -25,7 +26,7 @@ def row(name: str, source: Source, here: bool, view: View) -> Row:
         return Row(
             f"cluster:{name}", (title, cell("-", "muted"), (), (), cell(words, "warn" if source.reason else "muted"))
         )
-    tone, word = header.judged(status)
+    tone, word = header.judged(source, view.now)
     online = [node.state == "online" for node in status.nodes]
     started = [group.state == "started" for group in status.groups if group.wanted == "started"]
     what = worst(status) if fresh else header.freshness(source, view.now)[0]
@@ -43,11 +44,12 @@ def row(name: str, source: Source, here: bool, view: View) -> Row:
 def worst(status: Status) -> str:
     """What a person should know first, "" where all is well."""
     short = formatting.short_names([node.name for node in status.nodes])
-    said = [alarm.text for alarm in worst_first(status.alarms)[:1]]
+    said = [alarm.text for alarm in worst_first(status.all_alarms)[:1]]
     said += [
         f"{group.called} {here(group.state)}: {sayings(group.why)}"
         for group in status.groups
         if group.wanted == "started" and group.state != "started"
     ]
     said += [f"{node.name} {here(node.state)}" for node in status.nodes if node.state != "online"]
+    said += [problem.text for problem in health(status).problems]
     return formatting.shorten(said[0], short) if said else ""

@@ -6,10 +6,13 @@ view, in words as well as in colour. Must not know widgets; pure functions from 
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from math import isinf
 
+from msgspec.structs import replace
+
 from hbcore.api.client.public import health
-from hbcore.api.schema import Status
+from hbcore.api.schema import Alarm, Status
 from hbcore.messages import say, text_width
 from hbcore.messages.i18n import here
 from hbcore.messages.time_format import clock, day_clock
@@ -19,14 +22,16 @@ from hbtui.views.glyphs import LEVEL, Glyphs
 from hbtui.views.rows import Cell
 from hbtui.views.sparkline import Run
 
-_HEALTH = {"ok": "ok", "degraded": "warn", "down": "bad"}
+_HEALTH = {"ok": "ok", "warning": "warn", "critical": "bad", "unknown": "warn"}
 SPOKEN_S = 1.2
 GAP = 2  # cells between what stands on the left and on the right
 
 
-def judged(status: Status) -> Run:
-    """The tone and the word of its health."""
-    state = health(status).state
+def judged(source: Source, now: float, contradictions: Sequence[Alarm] = ()) -> Run:
+    """Return the tone and the word for a source's health. `contradictions` are alarms from comparing the nodes."""
+    status, state = source.status, "unknown"
+    if status is not None:
+        state = health(replace(status, alarms=[*contradictions, *status.alarms]), stale=not source.fresh(now)).state
     return _HEALTH[state], say(f"tui-health-{state}")
 
 
@@ -55,20 +60,28 @@ def _phase(source: Source, now: float) -> Run:
     return say("tui-connecting"), "warn"
 
 
-def top_line(sources: list[Source], current: Source, now: float, wall: float, glyphs: Glyphs, width: int) -> Cell:
+def top_line(
+    sources: list[Source],
+    current: Source,
+    now: float,
+    wall: float,
+    glyphs: Glyphs,
+    width: int,
+    contradictions: Sequence[Alarm] = (),
+) -> Cell:
     """Cluster, role, way in, age of the data, health, clock; then how the other nodes' connections stand."""
     bar: Run = (f" {glyphs.bar} ", "muted")
     status = current.status
     if current.phase == "past" and status is not None:
-        return past_line(sources, status, wall, width)
+        return past_line(sources, status, now, wall, width)
     runs: list[Run] = [(f" {status.cluster if status else 'hbtui'} ", "badge")]
     right: list[Run] = [(say(f"tui-role-{current.role}"), "calm")] if current.phase != "connecting" else []
     short = formatting.short_names([node.name for node in status.nodes]) if status else {}
     way = f"{current.transport} {short.get(current.name, current.name)}".strip()
     parts: list[list[Run]] = [right, [(way, "text")], [freshness(current, now)]]
     if status is not None:
-        tone, word = judged(status)
-        parts.append([(word, "muted" if not current.fresh(now) else tone)])
+        tone, word = judged(current, now, contradictions)
+        parts.append([(word, tone)])
     parts.append([(clock(wall) if width >= 100 else clock(wall)[:5], "muted")])
     tail: list[Run] = []
     for part in parts:
@@ -89,23 +102,23 @@ def top_line(sources: list[Source], current: Source, now: float, wall: float, gl
     return (*runs, (" " * (room - width_of(tuple(said))), "text"), *tail)
 
 
-def past_line(sources: list[Source], status: Status, wall: float, width: int) -> Cell:
+def past_line(sources: list[Source], status: Status, now: float, wall: float, width: int) -> Cell:
     """All of the line says that this is not the present; and how the cluster is now."""
-    now = next((say(f"tui-health-{health(one.status).state}") for one in sources if one.status is not None), "?")
+    present = next((judged(source, now)[1] for source in sources if source.fresh(now)), say("tui-health-unknown"))
     node = formatting.short_names([one.name for one in status.nodes]).get(status.node, status.node)
     ago = formatting.duration(wall - status.at)
     said = say("tui-past-line", at=day_clock(status.at), ago=ago, cluster=status.cluster, node=node)
-    back = say("tui-past-back", health=now)
+    back = say("tui-past-back", health=present)
     room = width - text_width.width(said) - text_width.width(back)
     return ((said + (" " * room + back if room > 1 else ""), "alarm"),)
 
 
-def tiny_line(source: Source, now: float) -> Cell:
+def tiny_line(source: Source, now: float, contradictions: Sequence[Alarm] = ()) -> Cell:
     """For a terminal too small for panes: the worst of it in one line."""
     status = source.status
     if status is None:
         return ((source.target, "text"), (" ", "text"), freshness(source, now))
-    tone, word = judged(status)
+    tone, word = judged(source, now, contradictions)
     runs: list[Run] = [(status.cluster + " ", "strong"), (word, tone)]
     if source.phase == "past":
         runs = [(f"{here('PAST')} {clock(status.at)} ", "alarm"), *runs]
@@ -180,7 +193,7 @@ def _count(name: str, good: list[bool], glyphs: Glyphs) -> list[Run]:
 
 def alarm_lines(status: Status, glyphs: Glyphs, lag: float, most: int, width: int = 0) -> list[Cell]:
     """Worst first, newest first; the last line says how many more there are. A critical one fills its line."""
-    ranked = worst_first(status.alarms)
+    ranked = worst_first(status.all_alarms)
     lines: list[Cell] = []
     short = formatting.short_names([node.name for node in status.nodes])
     for alarm in ranked[:most]:

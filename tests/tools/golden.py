@@ -79,7 +79,7 @@ GROUPS = (  # every value of every enumeration, and every flag
 INTERFACES = (InterfaceInfo(b"\2\0\0\0\0\1", "192.0.2.1"), InterfaceInfo(b"\2\0\0\0\0\2", "2001:db8::1"))
 HEARTBEAT = Heartbeat(
     HeartbeatHeader(b"cluster1", 1, 1_753_000_000, 3, 5, 2**63 + 5, (Echo(0, 2**62 + 77, 4, 45_000),)),
-    NodeReport(NodeMode.ONLINE, 0xABCDEF12, GROUPS, INTERFACES, 0xABCDEF01, RULES, "1.2.3", 500),
+    NodeReport(NodeMode.ONLINE, 0xABCDEF12, GROUPS, INTERFACES, 0xABCDEF01, RULES, "1.2.3", 500, alarm_flags=0x2345),
     tuple(range(100, 107)),
 )
 KEY = AuthKey(1, AuthMethod.SHA256, b"secret")
@@ -217,7 +217,7 @@ def _state_file(name: str) -> Iterator[str]:
     with TemporaryDirectory() as folder:
         node_state.save(Path(folder), example(StoredState))
         node_state.keep(Path(folder), 1_753_000_000)
-        yield (Path(folder) / name).read_text()
+        yield (Path(folder) / name).read_text().rstrip()  # without the reserved space
 
 
 def schema() -> Iterator[str]:

@@ -39,7 +39,7 @@ async def test_standby_shows_effects_first_and_y_applies_that_plan() -> None:
             assert it.cluster.now.groups[0].node == TWO
             assert "✔ move" in it.text
             await it.press("escape")
-            await it.shows("standby", "DEGRADED")
+            await it.shows("standby", "WARNING")
             await it.press("f5")
             await it.shows("Online node1")
             await it.press("y")

@@ -47,5 +47,5 @@ async def test_tables_stay_straight(size: tuple[int, int]) -> None:
 @pytest.mark.needs("tmux", "timeout")
 def test_a_real_terminal_agrees() -> None:
     with node("troubled") as (socket, _), Tmux([str(socket)], NARROW, language="zh") as tmux:
-        tmux.shows("1 节点", "资源组 / 资源", "降级")
+        tmux.shows("1 节点", "资源组 / 资源", "严重")
         straight(tmux.screen().splitlines(), NARROW[0])

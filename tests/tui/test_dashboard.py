@@ -58,7 +58,7 @@ async def test_no_line_is_left_empty_where_a_longer_one_was() -> None:
 async def test_trouble_is_spelled_out() -> None:
     for size in (WIDE, NARROW):
         async with window(size, troubled()) as it:
-            await it.shows("is heard one-way on every link", "DEGRADED", "one-way", "node2 does not hear us", "12 late")
+            await it.shows("is heard one-way on every link", "CRITICAL", "one-way", "node2 does not hear us", "12 late")
             assert "⇄ node1" in it.text and "pinned to node2 by root" in it.text
             band = next(line for line in it.lines if "heard one-way on every link" in line)
             assert it.lines.index(band) == 2, "the alarm band stands under the two header lines"
@@ -96,7 +96,7 @@ async def test_age_ticks_and_turns_stale_by_itself() -> None:
                 await it.until(lambda: "live 1.5 s" in header_at_age(1.5))
                 await it.until(lambda: "stale 4.5 s" in header_at_age(4.5))
                 assert "╱ ╱" in it.text, "the empty parts are hatched"
-                assert "OK" in it.lines[0]
+                assert "UNKNOWN" in it.lines[0]
                 cluster.server, model.clock = server, real_clock
                 cluster.publish()
                 await it.until(lambda: "live" in it.lines[0] and "╱" not in it.text)

@@ -12,6 +12,7 @@ from typing import Literal, get_args
 
 from msgspec import Struct
 
+from hbcore.api.analysis.health import State, health
 from hbcore.api.schema import Group, GroupState, Level, LinkState, LvsDirector, NodeState, Status
 from hbcore.config.parsers.ha_cf import DEFAULT_CLUSTER
 from hbcore.messages import say
@@ -70,6 +71,7 @@ def text(found: Iterable[Metric]) -> str:
 
 
 def _whole(status: Status) -> Iterator[Metric]:
+    yield Metric("hbcore_health", _states(health(status).state, get_args(State)))
     yield _one("hbcore_quorum", status.quorum.quorate)
     yield _one("hbcore_quorum_votes", status.quorum.votes)
     yield _one("hbcore_quorum_votes_expected", status.quorum.expected)

@@ -1,7 +1,10 @@
-"""How well the cluster is by one status: what `hbctl health`, `hbtui --once` and the window's first line all say.
+"""Evaluate the health of a cluster from one node's status.
 
-Owns what counts as a problem, and how bad it is. Invariant: "ok" means that all runs and could move, and only then is
-there no problem. Must not know exit codes nor colours.
+This is the only definition of health. `hbctl status`, `hbctl health`, the TUI, the metrics and the alerts use it, with
+both backends. The result is "ok" only if the status is fresh, every wanted group runs exactly once, a failover could
+succeed now, and no node reports an alarm. docs/guide/monitoring.md lists the checks and their maximum ages.
+
+The functions are pure, so they also work on recorded and simulated statuses.
 """
 
 from __future__ import annotations
@@ -11,54 +14,126 @@ from typing import Literal
 
 from msgspec import Struct
 
-from hbcore.api.schema import Status
+from hbcore.api.schema import Alarm, Group, Status
 from hbcore.messages import say
 
-State = Literal["ok", "degraded", "down"]
+State = Literal["ok", "warning", "critical", "unknown"]
+WORST_FIRST: tuple[State, ...] = ("critical", "warning", "unknown", "ok")
+MAX_AGE_S = 30.0  # of a status that was requested; a working daemon builds a new one for each request
+
+# Codes of the problems of a wanted group that is not confirmed to be running.
+GROUP_DOWN = "health-group-down"
+GROUP_OWNER_LOST = "health-group-owner-lost"
+GROUP_PENDING = "health-group"  # starting, stopping or being probed
+
+# These alarms are urgent, but by themselves they mean only that redundancy is lost. If a service is affected too, the
+# state of its group makes the result critical.
+LOST_REDUNDANCY = frozenset(
+    {
+        "alarm-lost",
+        "alarm-lost-of-many",
+        "alarm-not-met",
+        "alarm-unheard",
+        "alarm-disk",
+        "alarm-disk-lock",
+        "alarm-last-life",
+        "why-start-failed-here",
+    }
+)
 
 
 class Problem(Struct, frozen=True):
-    """`about`: as in Alarm; `critical`: somebody has to look now."""
+    """One reason why the cluster is not healthy. `about` names a node, group or link, or is empty."""
 
-    text: str
+    state: State
+    code: str
     about: str
-    critical: bool = False
+    text: str
 
 
 class Health(Struct, frozen=True):
-    """`state`: "down" where a wanted group does not run. `problems`: the worst first."""
+    """The result of `health`.
+
+    Attributes:
+        state: The state of the worst problem, or "ok" if there is none.
+        problems: The problems, worst first.
+        manual_failover: The wanted groups that, by configuration, wait for an operator if their node is lost. This is
+            a risk that the administrator has chosen, not a problem.
+    """
 
     state: State
-    problems: Sequence[Problem]
+    problems: Sequence[Problem] = ()
+    manual_failover: Sequence[str] = ()
 
 
-def health(status: Status) -> Health:
-    """What an alarm says already is not said again."""
-    alarms = [Problem(alarm.text, alarm.about, alarm.severity == "critical") for alarm in status.alarms]
-    told = {(one.about, one.critical) for one in alarms}
-    seen = list(_seen(status))
-    new = [one for one in seen if not {(one.about, one.critical), (one.about, True)} & told]
-    down = any(group.down for group in status.groups if group.kind != "fencing")
-    state: State = "down" if down else "degraded" if alarms or seen else "ok"
-    return Health(state, sorted([*alarms, *new], key=lambda one: not one.critical))
+def health(status: Status, *, stale: bool = False) -> Health:
+    """Evaluate a status. If the caller knows that it is `stale`, the result is "unknown" whatever it says."""
+    if stale:
+        return Health("unknown", [Problem("unknown", "health-stale", status.node, say("health-stale"))])
+    problems = [Problem(alarm_state(alarm), alarm.code, alarm.about, alarm.text) for alarm in status.all_alarms]
+    explained = {(problem.about, problem.state) for problem in problems}
+    problems += [
+        problem
+        for problem in (*group_problems(status), *_cluster_problems(status), *_failover_problems(status))
+        if explained.isdisjoint({(problem.about, problem.state), (problem.about, "critical")})
+    ]
+    problems.sort(key=lambda problem: WORST_FIRST.index(problem.state))
+    manual = [group.called for group in status.groups if group.wanted == "started" and group.takeover == "manual"]
+    return Health(problems[0].state if problems else "ok", problems, manual)
 
 
-def _seen(status: Status) -> Iterator[Problem]:
-    """What the states show. Unknown is not down: a node that lost sight of the owner cannot say."""
+def alarm_state(alarm: Alarm) -> State:
+    """Return the health state that an alarm implies."""
+    return "warning" if alarm.code in LOST_REDUNDANCY else alarm.severity
+
+
+def group_problems(status: Status) -> Iterator[Problem]:
+    """Yield a problem for each service group that is not confirmed to be in its wanted state."""
+    absent = {node.name for node in status.nodes if node.state in ("offline", "unclean", "fencing")}
+    for group in status.groups:
+        if group.kind == "fencing" or group.state == "started":
+            continue
+        if group.down:
+            yield _group_problem("critical", GROUP_DOWN, group)
+        elif group.wanted == "started" and group.node in absent:
+            yield _group_problem("critical", GROUP_OWNER_LOST, group)
+        elif group.state != "stopped":
+            yield _group_problem("unknown" if group.state == "unknown" else "warning", GROUP_PENDING, group)
+
+
+def _group_problem(state: State, code: str, group: Group) -> Problem:
+    return Problem(state, code, group.name, say(code, group=group.called, state=group.state, node=group.node))
+
+
+def _cluster_problems(status: Status) -> Iterator[Problem]:
+    """Yield the problems of quorum, nodes, heartbeat links and ping nodes."""
     quorum = status.quorum
     if not quorum.quorate:
-        yield Problem(say("health-quorum", votes=quorum.votes, expected=quorum.expected), "", critical=True)
-    for group in status.groups:
-        if group.kind != "fencing" and (group.down or group.state not in ("started", "stopped")):
-            yield Problem(say("health-group", group=group.called, state=group.state), group.name, group.down)
-    away = {node.name for node in status.nodes if node.state == "offline"}
+        text = say("health-quorum", votes=quorum.votes, expected=quorum.expected)
+        yield Problem("critical", "health-quorum", "", text)
     for node in status.nodes:
         if node.state != "online":
             code = "health-standby" if node.state == "standby" else "health-node"
-            yield Problem(say(code, node=node.name, state=node.state), node.name)
+            yield Problem("warning", code, node.name, say(code, node=node.name, state=node.state))
+    offline = {node.name for node in status.nodes if node.state == "offline"}
     for link in status.links:
-        if link.state != "up" and link.peer not in away:
-            yield Problem(say("health-link", link=link.name, node=link.peer, state=link.state), link.name)
+        if link.state != "up" and link.peer not in offline:
+            text = say("health-link", link=link.name, node=link.peer, state=link.state)
+            yield Problem("warning", "health-link", link.name, text)
     for ping in status.pings:
         if ping.state == "down":
-            yield Problem(say("health-ping", ping=ping.name), ping.name)
+            yield Problem("warning", "health-ping", ping.name, say("health-ping", ping=ping.name))
+
+
+def _failover_problems(status: Status) -> Iterator[Problem]:
+    """Yield what would prevent a failover now, and the preconditions that have not been verified."""
+    for group in status.groups:
+        if group.kind == "fencing":
+            if group.state != "started":
+                text = say("health-fence-device", device=group.called, state=group.state)
+                yield Problem("warning", "health-fence-device", group.name, text)
+        elif blocker := group.failover_blocker:
+            yield Problem("warning", blocker.code, group.name, blocker.text)
+    for node in status.nodes:
+        for check in node.unverified:
+            yield Problem("unknown", check.code, node.name, check.text)

@@ -18,7 +18,7 @@ async def ack(args: argparse.Namespace, target: Target, ask: Ask | None) -> int:
     """Exit code 0 also where there is nothing to say it of. Raises ControlError, also for a refusal."""
     async with connect(target, tool=args.tool, ask=ask) as client:
         status = await compared(client, await client.status(), str(target), args.tool)
-        new = [alarm for alarm in status.alarms if acknowledgement(alarm, [status]) is None]
+        new = [alarm for alarm in status.all_alarms if acknowledgement(alarm, [status]) is None]
         meant = [alarm for alarm in new if args.about in ("", alarm.code, alarm.about)]
         for alarm in meant:
             await client.act(

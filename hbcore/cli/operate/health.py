@@ -15,6 +15,7 @@ from typing import Literal
 
 from msgspec import Struct, structs
 
+from hbcore.api.analysis.health import MAX_AGE_S
 from hbcore.api.analysis.health import health as health_of
 from hbcore.api.client.public import Client, ControlError, compared
 from hbcore.api.schema import Status
@@ -22,11 +23,9 @@ from hbcore.cli.hbctl import EXITS, NO_DAEMON
 from hbcore.cli.operate.metrics import question
 from hbcore.cli.operate.status import put_json
 from hbcore.messages import say
-from hbcore.messages.time_format import span
 
 OK, WARNING, CRITICAL, UNKNOWN = range(4)
 NAMES = ("OK", "WARNING", "CRITICAL", "UNKNOWN")
-OLD_S = 30.0  # a daemon that works makes a new status with each question
 
 
 class Figure(Struct, frozen=True):
@@ -46,6 +45,7 @@ class Health(Struct, frozen=True):
     text: str
     problems: Sequence[str] = ()
     figures: Sequence[Figure] = ()
+    manual_failover: Sequence[str] = ()
 
 
 def health(args: argparse.Namespace) -> int:
@@ -67,23 +67,23 @@ def health(args: argparse.Namespace) -> int:
 
 def judged(status: Status, age_s: float | None) -> Health:
     """`age_s`: None where it is not known."""
-    problems = [(CRITICAL if one.critical else WARNING, one.text) for one in health_of(status).problems]
-    if age_s is not None and age_s > OLD_S:
-        problems.insert(0, (CRITICAL, say("health-old", age=span(age_s))))
+    result = health_of(status, stale=age_s is not None and age_s > MAX_AGE_S)
     online = sum(1 for node in status.nodes if node.state == "online")
     started = sum(1 for group in status.groups if group.state == "started")
     figures = [
-        *([Figure("age", max(0.0, age_s), "s", critical=OLD_S)] if age_s is not None else []),
+        *([Figure("age", max(0.0, age_s), "s", critical=MAX_AGE_S)] if age_s is not None else []),
         Figure("nodes_online", online, most=len(status.nodes)),
         Figure("groups_started", started, most=len(status.groups)),
-        Figure("alarms", len(status.alarms)),
+        Figure("alarms", len(status.all_alarms)),
     ]
-    if not problems:
+    texts = [problem.text for problem in result.problems]
+    if not texts:
         text = say("health-ok", online=online, nodes=len(status.nodes), started=started, groups=len(status.groups))
-        return Health(OK, text, (), figures)
-    texts = [text for _, text in problems]
-    text = say("health-more", first=texts[0], count=len(texts) - 1) if texts[1:] else texts[0]
-    return Health(problems[0][0], text, texts, figures)
+        if result.manual_failover:
+            text += "; " + say("health-manual", groups=", ".join(result.manual_failover))
+    else:
+        text = say("health-more", first=texts[0], count=len(texts) - 1) if texts[1:] else texts[0]
+    return Health(NAMES.index(result.state.upper()), text, texts, figures, result.manual_failover)
 
 
 def line(found: Health) -> str:

@@ -136,7 +136,7 @@ def _states(status: Status) -> dict[tuple[str, str], str]:
     for group in status.groups:
         states["group", group.name] = f"{group.state} {' '.join(group.nodes)}".strip()
         states |= {("resource", f"{group.name}/{r.name}"): f"{r.state} {r.node or ''}".strip() for r in group.resources}
-    return states | {("alarm", f"{a.code} {a.about}".strip()): a.text for a in status.alarms}
+    return states | {("alarm", f"{a.code} {a.about}".strip()): a.text for a in status.all_alarms}
 
 
 def check(args: argparse.Namespace) -> int:

@@ -138,7 +138,7 @@ class Backend:
     async def act(self, action: Action, actor: Actor) -> Outcome:
         """Nothing can happen between the plan and its beginning: there is no wait in between."""
         if action.verb == ACKNOWLEDGE and action.alarm:
-            ours = {f"{alarm.code} {alarm.about}": alarm.text for alarm in self._current().alarms}
+            ours = {f"{alarm.code} {alarm.about}": alarm.text for alarm in self._current().all_alarms}
             text = ours.get(action.alarm) or say("alarm-of-all", about=action.alarm.partition(" ")[2])
             args = (("alarm", text.partition(". ")[0]),)
             self._journal.write(LogEvent(SEEN, args, about=action.alarm, actor=_who(action, actor)))

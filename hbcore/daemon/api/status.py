@@ -10,20 +10,23 @@ import datetime as dt
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
+from typing import Literal
 
 import msgspec
 from msgspec import Struct, field
+from msgspec.structs import replace
 
 from hbcore import __version__
 from hbcore.api import schema
 from hbcore.api.errors import said
-from hbcore.api.schema import API, Event, Protection, Said
+from hbcore.api.schema import API, Alarm, Event, LvsDirector, Protection, Said
 from hbcore.config.mounts import Mount
+from hbcore.daemon.api import alarm_summary
 from hbcore.daemon.drivers.fencing import Answer
-from hbcore.daemon.monitors.link_state import left, silent
+from hbcore.daemon.monitors.link_state import left, silent, unrelated_links
 from hbcore.engine import controller
 from hbcore.engine.engine import Engine
-from hbcore.engine.groups.blockers import Blocker
+from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, Blocker
 from hbcore.engine.groups.group import CONFLICT_EXPIRY_NS, Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
@@ -34,12 +37,12 @@ from hbcore.engine.policy import delayed_takeover, majority
 from hbcore.engine.policy.placement import FAILBACK_FAILED_BEFORE_RESTART, choose_placement
 from hbcore.engine.policy.protection_gaps import find_protection_gaps, protection_level
 from hbcore.engine.policy.two_node_table import PeerState
-from hbcore.engine.state import EngineState
+from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
 from hbcore.host.storage.atomic_file import Kept
 from hbcore.messages import say
 from hbcore.messages.time_format import clock
-from hbcore.model.config import MS, RELATIONS, SECOND, FenceDevice, GroupDef
-from hbcore.model.heartbeat import Connectivity, GroupRunState, NodeMode
+from hbcore.model.config import MANUAL_TAKEOVER, MS, RELATIONS, SECOND, FenceDevice, GroupDef
+from hbcore.model.heartbeat import AlarmFlag, Connectivity, GroupRunState, NodeMode
 
 CONTROL = {
     Connectivity.NONE: "none",
@@ -62,7 +65,12 @@ class Extra(Struct):
     causes: Mapping[str, tuple[str, Mapping[str, str]]] = field(default_factory=dict)
     incarnation: int = 0
     alarms: dict[tuple[str, str], float] = field(default_factory=dict)  # (code, about) -> unix seconds it began
+    peer_alarms: dict[tuple[str, str], float] = field(default_factory=dict)  # the same, for the peers' summaries
     disk_error: str = ""
+    disk_flag: AlarmFlag = AlarmFlag(0)  # the kind of `disk_error`
+    disk_probed: bool = True  # False while the check has no current result, as is `fencing_probed`
+    fencing_probed: bool = True
+    directors: Mapping[str, LvsDirector | None] = field(default_factory=dict)  # Directors.latest
     renamed: str = ""  # what the machine is called now, where that is not the node's name any more
     shares: tuple[Mount, ...] = ()  # of other machines, mounted here, that do not answer
     disk_lock: str = ""  # disk_lock.DiskLock.trouble
@@ -85,6 +93,9 @@ def snapshot(engine: Engine, extra: Extra, now_ns: int) -> schema.Status:
     worst = min((shield.level for shield in shields.values()), key=LEVELS.index, default="none")
     seen = {hole.code: hole for shield in shields.values() for hole in shield.holes}
     votes = majority.count_reachable_voters(state, now_ns)
+    alarms = _alarms(state, extra, now_ns)
+    peer_alarms = _reported_alarms(state, alarms, extra, now_ns)
+    unrelated = {name: unrelated_links(state, peer, extra.own) for name, peer in state.peers.items()}
     fields = {
         "api": API,
         "cluster": state.config.cluster,
@@ -98,20 +109,22 @@ def snapshot(engine: Engine, extra: Extra, now_ns: int) -> schema.Status:
             "mode": "majority" if state.uses_majority else "classic",
         },
         "protection": {"level": worst, "holes": list(seen.values())},
-        "nodes": [_node(state, name, extra, now_ns) for name in state.config.nodes],
+        "nodes": [
+            {**_node(state, name, extra, now_ns), "alarms": peer_alarms.get(name, [])} for name in state.config.nodes
+        ],
         "links": [
             _link(state, peer, name, extra, now_ns)
             for peer in state.peers.values()
             for name in peer.links
-            if name not in extra.own
+            if name not in unrelated[peer.name]
         ],
         "groups": [_group(state, g, shields[g.name], extra, now_ns) for g in state.groups.values()],
         "rules": [r for g in state.groups.values() if (r := _rule(state, g, now_ns))],
         "standing": [*_standing(state)],
         "at": time.time(),
         "version": __version__,
-        "pings": [_ping(state, name, now_ns) for name in state.connectivity],
-        "alarms": _alarms(state, extra, now_ns),
+        "pings": [_ping(state, name, now_ns) for name in _ping_targets(state)],
+        "alarms": alarms,
         "acknowledged": [_seen(event) for event in extra.seen.values()],
         "values": _values(state),
         "power": _power(extra),
@@ -119,6 +132,12 @@ def snapshot(engine: Engine, extra: Extra, now_ns: int) -> schema.Status:
         "pending": sum(1 for t in engine.pending_commands.values() if not t.done_ns),
     }
     return msgspec.convert(fields, schema.Status)
+
+
+def alarm_flags(state: EngineState, extra: Extra, now_ns: int) -> AlarmFlag:
+    """Return the summary of this node's alarms and unverified checks for its heartbeats."""
+    flags = alarm_summary.summarize(_alarms(state, extra, now_ns), state.groups) | extra.disk_flag
+    return flags | AlarmFlag.UNVERIFIED if any(_unverified(state, extra)) else flags
 
 
 def _since(at_ns: int, now_ns: int) -> float | None:
@@ -156,9 +175,14 @@ def _node(state: EngineState, name: str, extra: Extra, now_ns: int) -> dict[str,
         why.append(said("node-stopped", node=name))
     if peer is not None and contact is PeerState.LOST and (peer.fenced or state.is_confirmed_off(peer)):
         why.append(said("declared-off", node=name))
+    if peer is None:
+        unverified = list(_unverified(state, extra))
+    else:
+        unverified = [said("unverified-peer", node=name)] if AlarmFlag.UNVERIFIED in _peer_flags(peer, now_ns) else []
     return {
         "name": name,
         "state": shown,
+        "unverified": unverified,
         "heard": "self" if peer is None else contact.value,
         "incarnation": extra.incarnation if peer is None else peer.incarnation,
         "version": __version__ if peer is None else peer.report.release,
@@ -168,6 +192,24 @@ def _node(state: EngineState, name: str, extra: Extra, now_ns: int) -> dict[str,
         "unreachable": extra.unreachable.get(name),
         "definition": f"{state.config.digest() if peer is None else peer.report.config_digest:08x}",
     }
+
+
+def _unverified(state: EngineState, extra: Extra) -> Iterator[Said]:
+    """Yield this node's periodic checks that have no current result."""
+    if not extra.disk_probed:
+        yield said("unverified-disk", node=state.node_name)
+    if not extra.fencing_probed:
+        yield said("unverified-fencing", node=state.node_name)
+    for file, director in extra.directors.items() if not state.is_witness else ():
+        if director is None or any(
+            server.state == "unknown" for service in director.services for server in service.servers
+        ):
+            yield said("unverified-director", node=state.node_name, file=file)
+
+
+def _peer_flags(peer: PeerView, now_ns: int) -> AlarmFlag:
+    """Return a peer's alarm flags. Those of a peer that is not heard are out of date."""
+    return AlarmFlag(peer.report.alarm_flags if peer.state(now_ns) in REACHABLE_STATES else 0)
 
 
 def _link(state: EngineState, peer: PeerView, name: str, extra: Extra, now_ns: int) -> dict[str, object]:
@@ -189,6 +231,11 @@ def _link(state: EngineState, peer: PeerView, name: str, extra: Extra, now_ns: i
         "age_ms": (now_ns - path.heard_ns) / MS if path.heard_ns else None,
         "late": path.count_recent_late(now_ns),
     }
+
+
+def _ping_targets(state: EngineState) -> Iterable[str]:
+    """Return the ping targets that matter to this node. A witness runs no groups, so it needs none."""
+    return () if state.is_witness else state.connectivity
 
 
 def _answers(state: EngineState, name: str, now_ns: int) -> bool:
@@ -241,7 +288,38 @@ def _group(state: EngineState, group: Group, shield: Protection, extra: Extra, n
         "since": since,
         "wanted": "started" if state.is_enabled(group.name) else "stopped",
         "failback": "auto" if state.config.has_auto_failback(definition) and not group.failback.manual else "manual",
+        "takeover": "manual" if _needs_operator(state, group, at) else "auto",
+        "failover_blocker": _failover_blocker(state, group, at, now_ns) if run_state == "started" else None,
     }
+
+
+def _needs_operator(state: EngineState, group: Group, owner: str) -> bool:
+    """True if, by configuration, the group does not fail over automatically when its owner is lost."""
+    config = state.config
+    provable = bool(config.watchdog) or (owner or state.preferred_node(group)) in config.fenceable_nodes
+    return group.definition.takeover_delay_ns == MANUAL_TAKEOVER or (
+        state.uses_majority and not group.light and not provable
+    )
+
+
+def _failover_blocker(state: EngineState, group: Group, owner: str, now_ns: int) -> Said | None:
+    """Return why no other node could take the group over if `owner` failed now; None if one could.
+
+    Constraints are ignored, because the related groups would move too. State disks and fence devices raise alarms.
+    """
+    name = group.definition.title or group.name
+    standbys = [node for node in group.definition.prefer if node != owner]
+    if all(state.find_blocker(node, group, now_ns, CONSTRAINT_BLOCKERS) for node in standbys):
+        return said("failover-no-standby", group=name, nodes=abbreviate_names(standbys) or "-")
+    if state.uses_majority:
+        voters = {state.node_name} | {
+            node
+            for node, report in state.peer_reports(group).items()
+            if report.state is not GroupRunState.UNKNOWN and state.peers[node].state(now_ns) is PeerState.TWO_WAY
+        }
+        if (votes := len(voters - {owner})) < state.majority:
+            return said("failover-no-votes", group=name, node=owner, votes=str(votes), needed=str(state.majority))
+    return None
 
 
 def _there_since(extra: Extra, name: str, state: str, at: str, here: float | None) -> float | None:
@@ -426,12 +504,28 @@ def _macs(macs: Iterable[bytes]) -> str:
     return ", ".join(mac.hex(":") for mac in macs)
 
 
-def _alarms(state: EngineState, extra: Extra, now_ns: int) -> list[dict[str, object]]:
-    out: list[dict[str, object]] = []
+def _reported_alarms(state: EngineState, local: list[Alarm], extra: Extra, now_ns: int) -> dict[str, list[Alarm]]:
+    """Return the alarms that the peers report in their heartbeats, by node."""
+    local_flags, now_s = alarm_summary.summarize(local, state.groups), time.time()
+    reported = {
+        name: [
+            replace(alarm, since=extra.peer_alarms.get((alarm.code, name), now_s))
+            for alarm in alarm_summary.expand(name, _peer_flags(peer, now_ns), local_flags, now_s)
+        ]
+        for name, peer in state.peers.items()
+        if peer.report.alarm_flags
+    }
+    extra.peer_alarms = {(alarm.code, name): alarm.since for name, alarms in reported.items() for alarm in alarms}
+    return reported
+
+
+def _alarms(state: EngineState, extra: Extra, now_ns: int) -> list[Alarm]:
+    out: list[Alarm] = []
 
     def alarm(code: str, about: str, severity: str, since_ns: int = 0, **args: str) -> None:
         at = _since(since_ns, now_ns) or extra.alarms.get((code, about), time.time())
-        out.append({"code": code, "text": say(code, **args), "since": at, "about": about, "severity": severity})
+        level: Literal["warning", "critical"] = "critical" if severity == "critical" else "warning"
+        out.append(Alarm(code=code, text=say(code, **args), since=at, about=about, severity=level))
 
     for peer in state.peers.values():
         _peer_alarms(state, peer, extra, now_ns, alarm)
@@ -456,7 +550,7 @@ def _alarms(state: EngineState, extra: Extra, now_ns: int) -> list[dict[str, obj
     if state.config.majority and len(state.config.nodes) == 2:
         alarm("alarm-both", state.node_name, "warning", nodes=" and ".join(state.config.nodes))
     if extra.disk_error:
-        alarm("alarm-disk", state.node_name, "critical", error=extra.disk_error)
+        alarm("alarm-disk", state.node_name, "critical", node=state.node_name, error=extra.disk_error)
     if extra.last_life:
         alarm("alarm-last-life", state.node_name, "critical", node=state.node_name, why=extra.last_life)
     if extra.renamed:
@@ -474,21 +568,20 @@ def _alarms(state: EngineState, extra: Extra, now_ns: int) -> list[dict[str, obj
         alarm("alarm-device", name, "warning", node=state.node_name, device=name, uses=abbreviate_names(uses))
     for kept in extra.lost:
         alarm(kept.code, Path(kept.path).name, "warning", 0, **dict(kept.args))
-    for name, control in state.connectivity.items():
+    for name in _ping_targets(state):
+        control = state.connectivity[name]
         if control.is_flapping(now_ns):
             alarm("alarm-control-restless", name, "warning", control=name)
         elif not _answers(state, name, now_ns):
             alarm("alarm-control", name, "warning", control.last_success_ns, control=name)
     for group in state.groups.values():
         _group_alarms(state, group, extra, now_ns, alarm)
-    extra.alarms = {(str(a["code"]), str(a["about"])): float(str(a["since"])) for a in out}
+    for director in extra.directors.values():
+        if director is not None and not state.is_witness:
+            _director_alarms(state.node_name, director, alarm)
+    extra.alarms = {(a.code, a.about): a.since for a in out}
     return sorted(
-        out,
-        key=lambda a: (
-            a["severity"] != "critical",
-            a["code"] != "alarm-unheard",
-            -extra.alarms[str(a["code"]), str(a["about"])],
-        ),
+        out, key=lambda a: (a.severity != "critical", a.code != "alarm-unheard", -extra.alarms[a.code, a.about])
     )
 
 
@@ -500,11 +593,11 @@ def _seen(event: Event) -> dict[str, object]:
 
 
 def _peer_alarms(state: EngineState, peer: PeerView, extra: Extra, now_ns: int, alarm: Callable[..., None]) -> None:
-    contact = peer.state(now_ns)
-    found = {name: cause for name, cause in extra.causes.items() if cause[0] not in VAGUE}
+    contact, unrelated = peer.state(now_ns), unrelated_links(state, peer, extra.own)
+    found = {name: cause for name, cause in extra.causes.items() if cause[0] not in VAGUE and name not in unrelated}
     # Why one link is silent explains a lost node only where that is known of each link. Else the node may have lost its
     # power, and the link may have been silent before.
-    severity = "critical" if found.keys() >= peer.links.keys() - set(extra.own) else "warning"
+    severity = "critical" if found.keys() >= peer.links.keys() - unrelated else "warning"
     for name, (code, args) in found.items() if contact is PeerState.LOST else ():
         since, reason = peer.links[name].heard_ns, say(code, **args)
         alarm("alarm-unheard", name, severity, since, node=peer.name, link=name, reason=reason)
@@ -520,8 +613,8 @@ def _peer_alarms(state: EngineState, peer: PeerView, extra: Extra, now_ns: int, 
         alarm("alarm-one-way", peer.name, "warning", peer.two_way_ns, node=peer.name)
     elif peer.report.mode is NodeMode.UNMANAGED:
         alarm("alarm-unmanaged", peer.name, "critical", node=peer.name)
-    for name in (out_of := silent(peer, extra.own, now_ns)):
-        rest = left(peer, extra.own, out_of)
+    for name in (out_of := silent(peer, unrelated, now_ns)):
+        rest = left(peer, unrelated, out_of)
         alarm("alarm-link", name, "warning", peer.links[name].heard_ns, node=peer.name, link=name, left=rest)
 
 
@@ -555,6 +648,8 @@ def _group_alarms(state: EngineState, group: Group, extra: Extra, now_ns: int, a
         alarm("group-blocked", name, "critical", group.lifecycle.since_ns, group=name, node=state.node_name)
     if group.ownership.contested:
         alarm("both-hold", name, "critical", 0, group=name, peer=", ".join(state.peers))
+    elif len(nodes := _running_nodes(state, group, now_ns)) > 1:
+        alarm("alarm-duplicate", name, "critical", group=name, nodes=", ".join(nodes))
     if group.failback.manual:
         alarm("why-failback-damped", name, "warning", 0, group=name, home=state.preferred_node(group))
     home = state.preferred_node(group)
@@ -568,6 +663,30 @@ def _group_alarms(state: EngineState, group: Group, extra: Extra, now_ns: int, a
     if group.conflict.at_ns and now_ns - group.conflict.at_ns < CONFLICT_EXPIRY_NS:
         code, args = group.conflict_message
         alarm(code, name, "critical", group.conflict.at_ns, group=name, mac=group.conflict.mac, **args)
+
+
+def _running_nodes(state: EngineState, group: Group, now_ns: int) -> list[str]:
+    """Return the nodes that currently say that they run the group. An exclusive group counts until it has stopped."""
+    running = (GroupRunState.STARTED,) if group.light else ACTIVE_STATES
+    states = {node: r.state for node, r in state.peer_reports(group).items() if not state.peers[node].is_late(now_ns)}
+    states[state.node_name] = group.lifecycle.run_state
+    return sorted(node for node, run_state in states.items() if run_state in running)
+
+
+def _director_alarms(node: str, director: LvsDirector, alarm: Callable[..., None]) -> None:
+    """Raise the alarms of one load balancer. A standby checks the real servers too, but serves no clients."""
+    if director.troubles:
+        why = "; ".join(trouble.text for trouble in director.troubles)
+        alarm("alarm-director", director.file, "warning", node=node, file=director.file, why=why)
+    for service in director.services:
+        args = {"node": node, "service": service.title or service.name or service.place}
+        if any(server.state in ("up", "unknown") for server in service.servers):
+            if down := [server.place for server in service.servers if server.state == "down"]:
+                alarm("alarm-real-server", service.place, "warning", servers=abbreviate_names(down), **args)
+        elif director.serving:
+            alarm("alarm-no-real-server", service.place, "critical", **args)
+        else:
+            alarm("alarm-no-real-server-standby", service.place, "warning", **args)
 
 
 def _differing(state: EngineState) -> str:

@@ -24,7 +24,8 @@ from hbcore.model.effects import FenceNode
 from hbcore.model.events import Event, FenceFinished
 from hbcore.redact import masked
 
-FIRST_S, EVERY_S = 20.0, 600.0  # when the devices are asked whether they answer
+FIRST_S, EVERY_S = 3.0, 600.0  # when the devices are asked whether they answer
+RECHECK_S = 60.0  # replaces EVERY_S while a device fails
 OFF = 2  # exit code of `status`
 TRIES = 2
 LOOK_S = 1.0  # a node looks so often whether it was locked out of its disks, and restarts itself then (scsi_fencing.py)
@@ -53,6 +54,12 @@ class Power:
     ) -> None:
         self.answers = dict.fromkeys(devices, Answer())
         self._step, self._spawn = step, spawn
+        self._verified_until = 0.0  # monotonic seconds
+
+    @property
+    def verified(self) -> bool:
+        """True if `answers` has a current result for every device."""
+        return not self.answers or time.monotonic() < self._verified_until
 
     def fence(self, fence: FenceNode) -> None:
         self._spawn(self._look(fence) if fence.status_only else self._fence(fence))
@@ -64,7 +71,8 @@ class Power:
             for device in self.answers:
                 code, said = await run(device, "monitor")
                 self.answers[device] = Answer(time.time(), said if code else "")
-            await asyncio.sleep(EVERY_S)
+            self._verified_until = time.monotonic() + 2 * EVERY_S
+            await asyncio.sleep(RECHECK_S if any(answer.error for answer in self.answers.values()) else EVERY_S)
 
     async def _fence(self, fence: FenceNode) -> None:
         """One device after the other, until one has switched the node off; some do it together."""

@@ -10,6 +10,7 @@ import asyncio
 import hashlib
 import os
 import pwd
+import time
 from collections.abc import Mapping
 from pathlib import Path
 
@@ -27,6 +28,8 @@ from hbcore.model.events import OperationOutcome
 TABLE = Path("/proc/net/ip_vs")
 SHOWN_S = 2.0
 TEND_S, SILENT_S = 5.0, 10.0
+FIRST_POLL_S = 1.0
+MAX_AGE_S = 20.0  # of a polled status that is used for health
 HEAD = 3  # lines of that file that are not a service
 
 
@@ -38,6 +41,7 @@ class Directors:
     ) -> None:
         self._folder, self._told = folder, told
         self._doors: dict[Path, Path] = {}
+        self._polled: dict[Path, tuple[float, LvsDirector]] = {}  # by file, with the monotonic time
         for resource in (resource for group in config.groups for resource in group.resources if not resource.address):
             agent = find(resource, Places(config_dir))
             if isinstance(agent, Agent) and agent.kind is Kind.DIRECTOR and agent.path != NO_FILE:
@@ -59,15 +63,24 @@ class Directors:
             self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
             doors = self._doors.values()
             await asyncio.gather(
-                self._children.run(), *map(self._follow, doors), *map(self._tend, range(len(doors)), doors)
+                self._children.run(), *map(self._follow, doors), *map(self._tend, range(len(doors)), self._doors)
             )
 
-    async def _tend(self, place: int, path: Path) -> None:
-        """A process that stands still is replaced before its node has to balance."""
+    def latest(self) -> dict[str, LvsDirector | None]:
+        """Return each director's last polled status by file; None if there is none younger than MAX_AGE_S."""
+        now = time.monotonic()
+        current = {file: status for file, (at, status) in self._polled.items() if now - at <= MAX_AGE_S}
+        return {str(file): current.get(file) for file in self._doors}
+
+    async def _tend(self, place: int, file: Path) -> None:
+        """Poll a director's status. Replace a process that hangs, before its node has to balance."""
         while True:
-            await asyncio.sleep(TEND_S)
-            if await control_socket.is_silent(path, SILENT_S):
-                self._told("director-hangs", {"path": str(path)}, "warning")
+            await asyncio.sleep(TEND_S if file in self._polled else FIRST_POLL_S)
+            try:
+                if status := await control_socket.poll(self._doors[file], SILENT_S):
+                    self._polled[file] = time.monotonic(), status
+            except TimeoutError:
+                self._told("director-hangs", {"path": str(self._doors[file])}, "warning")
                 self._children.kill(place)
 
     async def _follow(self, path: Path) -> None:
@@ -104,6 +117,7 @@ class Directors:
         except (TimeoutError, KeyError):
             unsure = OperationOutcome.FAILED if operation == "start" else OperationOutcome.UNKNOWN
             return unsure, "director-silent", {"path": str(file), "seconds": f"{timeout_s:g}"}
+        self._polled[file] = time.monotonic(), found
         if operation == "start" and not found.serving:
             why = "; ".join(one.text for one in found.troubles)
             return OperationOutcome.FAILED, "director-troubled", {"path": str(file), "why": why}

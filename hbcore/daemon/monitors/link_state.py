@@ -10,6 +10,7 @@ from collections.abc import Collection, Iterator
 
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy.two_node_table import PeerState
+from hbcore.engine.state import EngineState
 from hbcore.model.config import SECOND
 from hbcore.model.effects import LogEvent
 
@@ -17,9 +18,27 @@ HEARD = (PeerState.TWO_WAY, PeerState.ONE_WAY)
 FIRST_NS = 5 * SECOND  # the ways open one after the other
 
 
+def unrelated_links(state: EngineState, peer: PeerView, own: Collection[str]) -> set[str]:
+    """Return the links that do not lead to `peer`: the unicast links to this node (`own`) and to other peers.
+
+    ha.cf does not say to which node a unicast address belongs, so that is learned from the heartbeats that arrive. A
+    link on which no node has been heard may lead to any peer that has not been heard by unicast on that interface.
+    """
+    unicast = [link for link in state.config.links if link.is_unicast and link.name not in own]
+    if len(state.peers) == 1 or not unicast:
+        return set(own)
+    reached_on = {(link.device, link.media) for link in unicast if peer.links[link.name].heard_ns}
+    return set(own) | {
+        link.name
+        for link in unicast
+        if not peer.links[link.name].heard_ns
+        and ((link.device, link.media) in reached_on or any(p.links[link.name].heard_ns for p in state.peers.values()))
+    }
+
+
 def silent(peer: PeerView, own: Collection[str], now_ns: int) -> list[str]:
-    """Links by which no heartbeat of that node arrives, while it is heard by others. `own`: those that lead to this
-    node itself.
+    """Links by which no heartbeat of that node arrives, while it is heard by others. `own`: those that do not lead
+    to it (`unrelated_links`).
     """
     if peer.state(now_ns) not in HEARD or now_ns - peer.two_way_since_ns < FIRST_NS:
         return []

@@ -11,10 +11,12 @@ from __future__ import annotations
 
 import contextlib
 import errno
+import fcntl
 import hashlib
 import os
 import threading
 import time
+from collections.abc import Iterator
 from pathlib import Path
 from typing import TypeVar
 
@@ -27,6 +29,7 @@ REFUSING = (errno.EROFS, errno.ENOSPC, errno.EDQUOT, errno.EIO)  # a disk that i
 MAX_ASIDE = 5  # of each file, the newest
 # what msgspec raises for bytes it cannot make sense of; the last two for bad UTF-8 and for brackets without end
 SENSELESS = (msgspec.MsgspecError, UnicodeDecodeError, RecursionError)
+BLOCK = 4096
 
 T = TypeVar("T")
 
@@ -85,16 +88,17 @@ class Kept(Struct, frozen=True):
         return ("path", self.path), ("kept", self.kept), ("trouble", self.trouble)
 
 
-def write(path: Path, format: int, payload: object) -> None:
+def write(path: Path, format: int, payload: object, *, reserve: bool = False) -> None:
     """Put `payload` (anything msgspec encodes) at `path`, mode 0600, and return when the disk has it.
 
     Blocks for two fsyncs: call it from a worker thread where waiting matters. Raises OSError; the old file then stands.
+    With `reserve`, space is kept for the next write, so that it succeeds on a full disk (see `_put_reserved`).
     """
     raw = msgspec.json.encode(payload)
     data = msgspec.json.encode(Envelope(format, _checksum(raw), msgspec.Raw(raw)))
     if len(data) > MAX_BYTES:
         raise ValueError(f"{path.name}: {len(data)} bytes")
-    put(path, data)
+    (_put_reserved if reserve else put)(path, data)
 
 
 def read(path: Path, format: int, type: type[T]) -> T | None:
@@ -179,19 +183,90 @@ def put(path: Path, data: bytes, mode: int = 0o600) -> None:
 
     Raises OSError; the old file then stands.
     """
-    fresh = path.with_name(f".{path.name}.new")  # one fixed name: what a crash leaves is overwritten by the next write
+    fresh = _spare(path)
     with _writing:
         fd = os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600)
         try:
             os.fchmod(fd, mode)
-            view = memoryview(data)
-            while view:
-                view = view[os.write(fd, view) :]
+            _write_all(fd, data)
             os.fsync(fd)
         finally:
             os.close(fd)
         os.rename(fresh, path)
         _sync(path.parent)
+
+
+def probe(path: Path) -> None:
+    """Test whether `write(path, ..., reserve=True)` would succeed, by overwriting and syncing the reserved space.
+
+    The file at `path` is not changed. Raises OSError.
+    """
+    with _locked(path.parent):
+        size = path.stat().st_size if path.exists() else BLOCK
+        _overwrite(_spare(path), b" " * size, size)
+
+
+def _put_reserved(path: Path, data: bytes) -> None:
+    """Like `put` for JSON, but without allocating a block or an inode once the file exists.
+
+    The data overwrites a spare file, which is then renamed to `path`. A hard link keeps the previous version, which
+    becomes the next spare. Both are padded with spaces to leave room for growth. Copy-on-write file systems allocate
+    blocks even for an overwrite, so a write still needs free space there.
+    """
+    spare, previous = _spare(path), path.with_name(f".{path.name}.old")
+    size = min(-(-(2 * len(data) + 1024) // BLOCK) * BLOCK, MAX_BYTES)
+    with _locked(path.parent) as folder:
+        previous.unlink(missing_ok=True)  # left by a crash
+        _overwrite(spare, data, size)
+        with contextlib.suppress(OSError):  # there is no previous version, or no support for hard links
+            os.link(path, previous, follow_symlinks=False)
+        os.rename(spare, path)
+        os.fsync(folder)
+        with contextlib.suppress(OSError):  # the data is safe; `probe` reports a missing reserve
+            if previous.is_file() and not previous.is_symlink():
+                os.rename(previous, spare)
+            else:
+                _overwrite(spare, b"", size, sync=False)
+
+
+def _overwrite(path: Path, data: bytes, padded_size: int, *, sync: bool = True) -> None:
+    """Replace the content in place, without freeing blocks. Pad it to `padded_size` as far as space permits."""
+    fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600)
+    try:
+        os.fchmod(fd, 0o600)
+        if (size := os.fstat(fd).st_size) > MAX_BYTES:
+            os.ftruncate(fd, size := padded_size)
+        data = data.ljust(size)
+        _write_all(fd, data)
+        with contextlib.suppress(OSError):
+            _write_all(fd, b" " * (padded_size - len(data)))
+        if sync:
+            os.fsync(fd)
+    finally:
+        os.close(fd)
+
+
+@contextlib.contextmanager
+def _locked(parent: Path) -> Iterator[int]:
+    """Open and lock a directory, so that a late write of a previous daemon cannot hit a spare that has become live."""
+    folder = os.open(parent, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    try:
+        with contextlib.suppress(OSError):  # NFS cannot lock a directory
+            fcntl.flock(folder, fcntl.LOCK_EX)
+        yield folder
+    finally:
+        os.close(folder)
+
+
+def _spare(path: Path) -> Path:
+    """Return where new content is written first. The name is fixed, so the next write reuses what a crash leaves."""
+    return path.with_name(f".{path.name}.new")
+
+
+def _write_all(fd: int, data: bytes) -> None:
+    view = memoryview(data)
+    while view:
+        view = view[os.write(fd, view) :]
 
 
 def _sync(parent: Path) -> None:

@@ -33,7 +33,12 @@ def load(folder: Path, unix_s: int) -> tuple[StoredState, Kept | None]:
 
 def save(folder: Path, stored: StoredState) -> None:
     """Blocks until the disk has it. Raises OSError."""
-    atomic_file.write(folder / STATE, STATE_FORMAT, stored)
+    atomic_file.write(folder / STATE, STATE_FORMAT, stored, reserve=True)
+
+
+def probe(folder: Path) -> None:
+    """Test with a real write whether `save` would succeed. Blocks. Raises OSError."""
+    atomic_file.probe(folder / STATE)
 
 
 def next_incarnation(folder: Path, unix_s: int) -> tuple[int, Kept | None]:
@@ -60,7 +65,7 @@ def keep(folder: Path, incarnation: int) -> None:
     with contextlib.suppress(atomic_file.FileTrouble):
         if atomic_file.read(path, INCARNATION_FORMAT, int) == incarnation:
             return
-    atomic_file.write(path, INCARNATION_FORMAT, incarnation)
+    atomic_file.write(path, INCARNATION_FORMAT, incarnation, reserve=True)
 
 
 def tell(lost: list[Kept], environment: MutableMapping[str, str] = os.environ) -> None:

@@ -38,7 +38,16 @@ from hbcore.links.codec.fields import (
     rule_out,
     what_of,
 )
-from hbcore.model.heartbeat import MAX_GROUPS, MAX_MACS, Echo, Heartbeat, HeartbeatHeader, NodeMode, NodeReport
+from hbcore.model.heartbeat import (
+    MAX_ALARM_FLAGS,
+    MAX_GROUPS,
+    MAX_MACS,
+    Echo,
+    Heartbeat,
+    HeartbeatHeader,
+    NodeMode,
+    NodeReport,
+)
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 
 VERSION = 1
@@ -65,7 +74,7 @@ def encode(beat: Heartbeat, key: AuthKey, *, rich: bool) -> bytes:
     body = _FIXED.pack(
         frame.node << 3 | words.mode, frame.nonce, echo.nonce, words.config_digest, words.overrides_digest
     )
-    body += b"".join(map(_number, numbers)) + release + _number(len(words.groups))
+    body += b"".join(map(_number, numbers)) + release + _number(words.alarm_flags) + _number(len(words.groups))
     for word, age_ms in zip(words.groups, beat.ping_ages_ms, strict=True):
         body += _GROUP.pack(word.group, word.digest, what_of(word))
         body += _number(age_ms) + _number(fields.pack_epoch(word))
@@ -162,6 +171,7 @@ def _beat(reader: _Reader, cluster: bytes) -> Heartbeat:
     release = reader.piece(reader.number(MAX_RELEASE * 4)).decode()
     if not nonce or not reads or not clean_enough(release):
         raise ValueError
+    alarm_flags = reader.number(MAX_ALARM_FLAGS)
     groups, ages_ms = [], []
     for _ in range(reader.number(MAX_GROUPS)):
         group, digest, what = _GROUP.unpack(reader.piece(_GROUP.size))
@@ -181,6 +191,7 @@ def _beat(reader: _Reader, cluster: bytes) -> Heartbeat:
             overrides_digest=rules_digest,
             overrides=rules,
             release=release,
+            alarm_flags=alarm_flags,
             deadtime_ms=deadtime_ms,
         ),
         tuple(ages_ms),

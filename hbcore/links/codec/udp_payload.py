@@ -36,6 +36,7 @@ from hbcore.links.codec.fields import (
     what_of,
 )
 from hbcore.model.heartbeat import (
+    MAX_ALARM_FLAGS,
     MAX_BYTES,
     MAX_GROUPS,
     MAX_MACS,
@@ -80,6 +81,7 @@ class _Report(msgspec.Struct, array_like=True, forbid_unknown_fields=True, froze
     groups: Annotated[bytes, Meta(max_length=MAX_GROUPS * _GROUP.size)]
     services: Annotated[bytes, Meta(max_length=MAX_MACS * fields.INTERFACE_SIZE)]
     rules: Annotated[tuple[WireRule, ...], Meta(max_length=MAX_OVERRIDES)]
+    alarm_flags: Annotated[int, Meta(ge=0, le=MAX_ALARM_FLAGS)]
 
 
 _pack = msgspec.msgpack.Encoder().encode
@@ -147,6 +149,7 @@ def _report_out(report: NodeReport, rules: tuple[WireRule, ...]) -> bytes:
             groups=b"".join(map(_group_out, report.groups)),
             services=fields.pack_interfaces(report.interfaces[:MAX_MACS]),
             rules=rules,
+            alarm_flags=report.alarm_flags,
         )
     )
 
@@ -171,4 +174,5 @@ def _report_in(data: bytes) -> NodeReport:
         groups=tuple(group_in(name, digest, what, high << 32 | low) for name, digest, what, high, low in groups),
         interfaces=fields.unpack_interfaces(r.services),
         overrides=tuple(map(rule_in, r.rules)),
+        alarm_flags=r.alarm_flags,
     )

@@ -282,8 +282,8 @@ SENTENCES: dict[str, str] = {
     "alarm-device": "{node} has no network device {device}: hbcored waits for it ({uses})",
     "alarm-renamed": "this machine is now called {now}, and {node} in ha.cf. hbcored goes on, but could not start "
     "again: hostnamectl set-hostname {node}",
-    "alarm-disk": "this node cannot save its state to disk ({error}). The services continue, but after a restart "
-    "this node may not know the latest orders: check the disk with /var/lib/hbcore",
+    "alarm-disk": "{node} cannot write its state to disk ({error}). Running services continue, but with three or more "
+    "nodes it cannot vote for or take over a heavy group. Check the file system of /var/lib/hbcore on {node}",
     "alarm-last-life": "hbcored on {node} works, but if it ends it cannot start again ({why}): reinstall hbtui "
     "there, then `hbctl restart`",
     "alarm-share": "{group}: {share} does not answer, so whatever reads {folder} on {node} waits: look at its server "

@@ -108,8 +108,9 @@ SENTENCES: dict[str, str] = {
     "tui-role-operator": "OPERATOR",
     "tui-role-admin": "ADMIN",
     "tui-health-ok": "OK",
-    "tui-health-degraded": "DEGRADED",
-    "tui-health-down": "DOWN",
+    "tui-health-warning": "WARNING",
+    "tui-health-critical": "CRITICAL",
+    "tui-health-unknown": "UNKNOWN",
     "tui-help-key": "(? help)",
     "tui-level-full": "full",
     "tui-level-address": "address",
@@ -171,7 +172,8 @@ SENTENCES: dict[str, str] = {
     "hbtui-about": "The window onto a cluster. TARGET: nothing (this machine), a socket's path, [USER@]HOST over SSH, "
     "or the name of a cluster that the window keeps (key 0); several targets are nodes of one cluster, and the "
     "screen goes over to another where one falls silent.",
-    "hbtui-epilog": "Exit status with --once or without a terminal: 0 ok, 1 degraded, 2 down or no daemon. "
+    "hbtui-epilog": "Exit status with --once or without a terminal: 0 ok, 1 warning, 2 critical or no daemon, "
+    "3 unknown. "
     "Keys: ? help, : command, / filter, q quit.",
     "hbtui-help-demo": "two real nodes on this machine, to break",
     "hbtui-help-engine": "with --demo: what runs the cluster",

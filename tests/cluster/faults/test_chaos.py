@@ -348,7 +348,7 @@ def address_put_on_the_other_node_by_hand(c: Cluster) -> None:
 @scenario
 def full_disks(c: Cluster) -> None:
     """Neither can write its state: the daemons die, the owner is frozen, and it is taken over and comes home."""
-    fill = "mount -t tmpfs -o size=16k full /var/lib/hbcore && head -c 1M /dev/zero >/var/lib/hbcore/fill; true"
+    fill = "mount -t tmpfs -o size=128k full /var/lib/hbcore && head -c 1M /dev/zero >/var/lib/hbcore/fill; true"
     for node in HOST:
         assert c.run(node, "sh", "-c", fill).code == 0
     c.kill("node1", "daemon")

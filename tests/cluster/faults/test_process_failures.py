@@ -21,6 +21,7 @@ from tests.support.cluster.queries import (
     GROUP,
     HOST,
     MOVES,
+    acquainted,
     alarms,
     assert_no_event,
     assert_nothing_lost,
@@ -371,10 +372,11 @@ def test_an_address_of_somebody_else_is_left_alone(c: Cluster) -> None:
 @pytest.mark.slow
 def test_a_full_disk_does_not_keep_the_service_down(c: Cluster) -> None:
     """node2 cannot write its state: it takes over all the same, and says so; with room again it is quiet."""
-    mount = "mount -t tmpfs -o size=16k full /var/lib/hbcore"
+    mount = "mount -t tmpfs -o size=128k full /var/lib/hbcore"
     fill = f"{mount} && head -c 1M /dev/zero >/var/lib/hbcore/fill; df /var/lib/hbcore"
     full = c.run("node2", "sh", "-c", fill)
     assert "100%" in full.out, full
+    acquainted(c)  # the tunnel process starts a little after the daemon
     pids = c.pids("node2", "ours")
     with judged(c):
         off = c.power_off("node1")["at"]

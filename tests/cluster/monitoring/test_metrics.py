@@ -14,7 +14,7 @@ import pytest
 
 from hbcore.lab.lab import TEMPLATE
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.queries import HOST, acquainted, until
+from tests.support.cluster.queries import HOST, acquainted, group, until
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.system
@@ -45,8 +45,9 @@ def test_metrics_and_check_follow_a_takeover() -> None:
 
         c.power_off("node1")
         c.wait_served(by="node2")
+        until(lambda: group(c, "node2")["state"] == "started")
         check = c.hbctl("node2", "health")
-        assert check.code == 2 and "node1.xiaofei.com is lost" in check.out.partition(" | ")[0], check
+        assert check.code == 1 and "node1.xiaofei.com is lost" in check.out.partition(" | ")[0], check
         now = c.hbctl("node2", "metrics").out
         assert HERE.findall(now) == ["1"]
         assert re.search(r'^hbcore_alarm\{.*about="node1\.xiaofei\.com",severity="critical".*\} 1$', now, re.M), now

@@ -70,7 +70,7 @@ def test_steered_by_keys_and_a_stopped_daemon() -> None:
         started(c)
         tmux.shows("ADMIN", "OK", "httpd")
         page_moves(c, tmux, "node2", ("1", "s", "Standby node1"), "node1 > node2")
-        tmux.shows("standby by root", "DEGRADED")
+        tmux.shows("standby by root", "WARNING")
         # Back from standby the group goes home by itself.
         page_moves(c, tmux, "node1", ("1", "s", "Online node1"), "node1")
         page_moves(c, tmux, "node2", ("1", "t", "Takeover by node2"), "node1 > node2")

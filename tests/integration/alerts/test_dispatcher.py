@@ -104,7 +104,7 @@ def test_a_fault_is_told_anew_only_where_the_service_stops_by_it() -> None:
     assert not watch.see(status(PAIR, failed), 100)
     down = alarm("why-start-failed-peer", "web")
     ((_, one),) = watch.see(status(PAIR, down, group="failed"), 100)
-    assert one.grade == incidents.DOWN and one.alarms == (down,)
+    assert one.grade == incidents.DOWN and one.alarms[0] == down
     assert [one.over for _, one in watch.see(status(PAIR), 100)] == [True]
 
 

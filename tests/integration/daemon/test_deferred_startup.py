@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import fcntl
+import os
 import socket
 from collections.abc import Mapping
 from pathlib import Path
@@ -18,8 +20,10 @@ from hbcore.host.storage import node_state
 from hbcore.links.sockets import LinkError
 from hbcore.model.config import Address, GroupDef, LinkConfig, Media, Resource
 from hbcore.model.effects import StoredState
+from hbcore.model.heartbeat import AlarmFlag
 from tests.support.engine.two_nodes import config
 from tests.support.net.netns import in_namespace
+from tests.support.wait import async_until
 
 LINKS = (
     LinkConfig("eth0", Media.MCAST, "eth0", "225.0.0.1", 694),
@@ -82,3 +86,18 @@ def test_a_port_is_waited_for_unless_another_cluster_manager_has_it() -> None:
             hbcored._be_alone(wanted)
         assert refused.value.code == "link-port-busy"
     hbcored._be_alone(wanted)
+
+
+async def test_hanging_disk_is_a_fault_until_the_write_returns(tmp_path: Path) -> None:
+    disk = Disk(tmp_path, 7, lambda *_: None)
+    folder = os.open(tmp_path, os.O_RDONLY)
+    fcntl.flock(folder, fcntl.LOCK_EX)  # blocks every state write
+    watching = asyncio.create_task(disk.watch(0.02))
+    try:
+        await async_until(lambda: disk.fault(hang_s=0.1)[0] == AlarmFlag.DISK_HANGS)
+        assert not disk.probed
+    finally:
+        os.close(folder)
+    await async_until(lambda: disk.probed and not disk.fault()[0])
+    watching.cancel()
+    disk.close()

@@ -131,7 +131,8 @@ FIELDS: dict[type, Fields] = {
         },
     ),
     EngineState: _fields(
-        same="node_name config lease overrides interfaces former_macs wall_offset_ns version constraint_index",
+        same="node_name config lease overrides interfaces former_macs wall_offset_ns version constraint_index"
+        " alarm_flags",
         hand="peers groups connectivity config_sync pulse membership",
         reset={"pending_announcements": set, "log": list, "persist_seq": int, "durable_seq": int},
     ),

@@ -25,7 +25,8 @@ EXPECTED = (b"\0-I\0-S\0-c\0", b"sh\0/var/log/boot\0")  # the lab's responder; w
 LINE = re.compile(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d (\S+) hbcored\[\d+\]: (info|warning|error): [a-z0-9-]+: \S.*")
 STORM = 400  # lines of log that one test may write on a node
 KNOWN = {
-    "state.json", "incarnation.json", ".state.json.new", ".incarnation.json.new", quota.HISTORY, RECORDINGS
+    "state.json", "incarnation.json", ".state.json.new", ".incarnation.json.new", ".state.json.old",
+    ".incarnation.json.old", quota.HISTORY, RECORDINGS
 }  # fmt: skip
 ENDING_S = 15.0
 ALARMS_S = 15.0  # a foreign host with the address is spoken of for 10 s after it was last heard

@@ -5,6 +5,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from hbcore.model.heartbeat import (
+    MAX_ALARM_FLAGS,
     MAX_GROUPS,
     MAX_MACS,
     Connectivity,
@@ -73,6 +74,7 @@ def longest() -> Heartbeat:
             (),
             "x" * 24,
             2**32 - 1,
+            alarm_flags=MAX_ALARM_FLAGS,
         ),
         (65535,) * MAX_GROUPS,
     )

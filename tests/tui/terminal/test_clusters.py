@@ -20,7 +20,7 @@ def test_one_sees_all_and_goes_to_the_one_in_trouble(tmp_path: Path, monkeypatch
         settings.save(settings.place(), ["cluster", "gone"], [str(tmp_path / "none.sock")])
         tmux.shows("live", "httpd")
         tmux.press("0")
-        tmux.shows("Clusters", "* web", "OK", "DEGRADED", "node2 is heard one-way", "gone", "does not run")
+        tmux.shows("Clusters", "* web", "OK", "CRITICAL", "node2 is heard one-way", "gone", "does not run")
         tmux.press("a")
         tmux.shows("NAME alone")
         tmux.press("shop", "Enter")

@@ -132,7 +132,7 @@ def test_a_stopped_daemon_shows_its_age_and_comes_back() -> None:
 def test_no_color_is_honoured() -> None:
     with node("troubled") as (socket, _), Terminal(str(socket), NO_COLOR="1", COLORTERM="truecolor") as terminal:
         terminal.until(b"two-way")
-        terminal.until(b"DEGRADED")
+        terminal.until(b"CRITICAL")
         terminal.type("2")
         terminal.read(0.5)
         assert b"38;2;" not in terminal.out and b"48;2;" not in terminal.out and b"38;5;" not in terminal.out
@@ -169,8 +169,8 @@ def test_without_a_terminal_it_prints_and_exits_by_health() -> None:
         done = piped("--json", str(socket))
         assert json.loads(done.stdout)["cluster"] == "web" and done.returncode == 0
     with node("troubled") as (socket, _):
-        assert piped("--once", str(socket)).returncode == 1
-        assert piped(str(socket.with_name("none")), str(socket)).returncode == 1, "the next target answers"
+        assert piped("--once", str(socket)).returncode == 2
+        assert "web  CRITICAL" in piped(str(socket.with_name("none")), str(socket)).stdout, "the next target answers"
     done = piped(str(socket))
     assert done.returncode == 2
     assert str(socket) in done.stderr and "Traceback" not in done.stderr

@@ -10,10 +10,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 from rich.cells import cell_len
 
+from hbcore.api.client.public import Seen, view_of
 from hbcore.api.schema import Effect, Group, Said, Status
 from hbtui import keymap, text_mode
 from hbtui.state import filter
-from hbtui.state.store import Source
+from hbtui.state.node_views import Opinions
+from hbtui.state.store import Source, Store
 from hbtui.views import detail, formatting, header
 from hbtui.views.glyphs import ASCII, UNICODE, Glyphs, choose
 from hbtui.views.rows import Row, View, event_rows, group_rows, node_rows
@@ -321,3 +323,20 @@ def test_text_report_is_plain() -> None:
         text = text_mode.report(status, Cluster(status).log, UNICODE)
         assert "\x1b" not in text and "joined the cluster" in text
         assert all(line == line.rstrip() for line in text.splitlines())
+
+
+def test_stale_status_is_unknown_and_the_history_bar_uses_a_live_source() -> None:
+    dead = Source("x", phase="lost", node=ONE, status=two_nodes(), received=50.0)
+    live = Source("y", phase="live", node=TWO, status=troubled(), received=100.0)
+    assert header.judged(dead, 100.3)[1] == "UNKNOWN"
+    ((text, _),) = header.past_line([dead, live], two_nodes(), 100.3, 0.0, 200)
+    assert header.judged(live, 100.3)[1] in text and "OK" not in text
+
+
+def test_alarms_of_other_nodes_are_listed_when_the_source_is_stale() -> None:
+    other = msgspec.structs.replace(troubled(), node=TWO)
+    opinions = Opinions(beside={TWO: Seen(TWO, view_of(other, 100.0))})
+    dead = Source("x", phase="lost", node=ONE, status=two_nodes(), received=50.0)
+    known = opinions.alarms(Store({"x": dead}), dead, 100.3)
+    assert [one.alarm.code for one in known] == [alarm.code for alarm in other.alarms] != []
+    assert TWO in known[0].alarm.text

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from hbcore.api.analysis.health import health
 from hbcore.api.schema import Alarm, Quorum, Status
-from hbcore.cli.operate.health import CRITICAL, OK, WARNING, judged, line
+from hbcore.cli.operate.health import CRITICAL, OK, UNKNOWN, WARNING, judged, line
 from tests.support.api.hbctl import HBCTL, Served, runtime, served
 from tests.support.api.memory_backend import status
 from tests.support.tui.memory_cluster import troubled, two_nodes
@@ -23,15 +23,15 @@ FIGURE = re.compile(r"[a-z_]+=[0-9.]+s?;[0-9.]*;[0-9.]*;[0-9.]*;[0-9.]*")
 
 
 def test_health_of_the_rest() -> None:
-    assert health(two_nodes()).state == "ok" and health(troubled()).state == "degraded"
+    assert health(two_nodes()).state == "ok" and health(troubled()).state == "critical"
     status = two_nodes()
     for node_state in ("standby", "offline", "unclean", "joining", "maintenance"):
         node = replace(status.nodes[1], state=node_state)
-        assert health(replace(status, nodes=[status.nodes[0], node])).state == "degraded"
+        assert health(replace(status, nodes=[status.nodes[0], node])).state == "warning"
     down = replace(status.pings[0], state="down")
-    assert health(replace(status, pings=[down])).state == "degraded"
+    assert health(replace(status, pings=[down])).state == "warning"
     quorum = replace(status.quorum, quorate=False)
-    assert health(replace(status, quorum=quorum)).state == "degraded"
+    assert health(replace(status, quorum=quorum)).state == "critical"
 
 
 def alarming(severity: str, text: str = "node2 | is lost", about: str = "") -> Status:
@@ -50,12 +50,12 @@ def group(state: str, wanted: str = "started") -> Status:
     ("state", "wanted", "expected"),
     [
         ("started", "started", "ok"),
-        ("failed", "started", "down"),
-        ("blocked", "started", "down"),
-        ("stopped", "started", "down"),
+        ("failed", "started", "critical"),
+        ("blocked", "started", "critical"),
+        ("stopped", "started", "critical"),
         ("stopped", "stopped", "ok"),
-        ("starting", "started", "degraded"),
-        ("unknown", "started", "degraded"),
+        ("starting", "started", "warning"),
+        ("unknown", "started", "unknown"),
     ],
 )
 def test_health_of_groups(state: str, wanted: str, expected: str) -> None:
@@ -73,17 +73,17 @@ def away(state: str) -> Status:
     [
         (status(), 0.1, OK, "2 of 2 nodes online, 1 of 1 groups started"),
         (status(), None, OK, "2 of 2"),
-        (status(), 31.0, CRITICAL, "31 s old"),
+        (status(), 31.0, UNKNOWN, "out of date"),
         (alarming("warning"), 0.1, WARNING, "node2 / is lost"),
         (alarming("critical"), 0.1, CRITICAL, "node2 / is lost"),
         (group("failed"), 0.1, CRITICAL, "vip is failed"),
         (group("starting"), 0.1, WARNING, "vip is starting"),
-        (group("unknown"), 0.1, WARNING, "vip is unknown"),
+        (group("unknown"), 0.1, UNKNOWN, "vip is unknown"),
         (away("standby"), 0.1, WARNING, "node2.xiaofei.com is in standby"),
         (away("offline"), 0.1, WARNING, "node2.xiaofei.com is offline"),
         (group("stopped", "stopped"), 0.1, OK, "0 of 1"),
         (replace(alarming("critical", "why", "vip"), groups=group("failed").groups), 0.1, CRITICAL, "- why |"),
-        (replace(alarming("warning"), groups=group("failed").groups), 0.1, CRITICAL, "vip is failed. (and 1 more"),
+        (replace(alarming("warning"), groups=group("failed").groups), 0.1, CRITICAL, "no clients. (and 1 more"),
         (replace(status(), quorum=Quorum(quorate=False, votes=1, expected=3, mode="")), 0.1, CRITICAL, "1 of 3"),
     ],
 )  # fmt: skip
@@ -92,7 +92,7 @@ def test_the_worst_comes_first(now: Status, age: float | None, state: int, word:
     said = line(found)
     assert found.state == state and word in said
     text, _, figures = said.partition(" | ")
-    assert text.startswith(f"HBTUI {('OK', 'WARNING', 'CRITICAL')[state]} - ") and "\n" not in said
+    assert text.startswith(f"HBTUI {('OK', 'WARNING', 'CRITICAL', 'UNKNOWN')[state]} - ") and "\n" not in said
     assert "|" not in text + figures and all(FIGURE.fullmatch(one) for one in figures.split(" "))
     assert ("age=" in figures) == (age is not None)
     if age is None or age < 1:

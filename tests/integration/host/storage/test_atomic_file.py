@@ -150,3 +150,14 @@ def test_writers_in_threads_do_not_tear_each_other(tmp_path: Path) -> None:
     state = atomic_file.read(path, 1, State)
     assert state is not None
     assert state.names == ["y" * state.epoch * 100]
+
+
+def test_reserved_writes_allocate_nothing(tmp_path: Path) -> None:
+    path = tmp_path / "engine.json"
+    atomic_file.write(path, 1, State(0), reserve=True)
+    before = {(file.stat().st_ino, file.stat().st_size) for file in tmp_path.iterdir()}
+    for state in (State(1, ["x" * 500]), State(2), State(3, ["y"])):
+        atomic_file.write(path, 1, state, reserve=True)
+        atomic_file.probe(path)
+        assert atomic_file.read(path, 1, State) == state
+        assert {(file.stat().st_ino, file.stat().st_size) for file in tmp_path.iterdir()} == before

@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import pytest
 from msgspec.structs import replace
 
-from hbcore.daemon.api.status import Extra, snapshot
+from hbcore.api.analysis.health import health
+from hbcore.api.schema import LvsDirector, LvsServer, LvsService
+from hbcore.daemon.api.status import Extra, alarm_flags, snapshot
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.membership.peer import PeerLink
 from hbcore.model.heartbeat import GroupRunState, OwnershipState
@@ -66,3 +70,48 @@ def test_a_link_that_was_silent_before_is_not_why_a_node_is_lost() -> None:
 )
 def test_a_sentence_bears_a_few_names(count: int, text: str) -> None:
     assert abbreviate_names([f"a{n}" for n in range(count)]) == text
+
+
+def healthy_owner(alarm_flags: int = 0, state: GroupRunState = GroupRunState.STOPPED) -> Lone:
+    """Return the owner of a pair whose peer sends these flags and this state of the group."""
+    lone = owner()
+    beat = lone.beat(epoch=4, state=state)
+    lone.step(
+        replace(beat, heartbeat=replace(beat.heartbeat, report=replace(beat.heartbeat.report, alarm_flags=alarm_flags)))
+    )
+    return lone
+
+
+@pytest.mark.parametrize(
+    ("servers", "serving", "expected", "alert_s"),
+    [
+        (["up", "drained"], True, "ok", None),
+        (["up", "unknown"], True, "unknown", None),
+        (["up", "down"], True, "warning", 60),
+        (["down", "drained", "fallback"], True, "critical", 5),
+        (["down"], False, "warning", 60),
+    ],
+)
+def test_real_servers_decide_health_on_both_nodes(
+    servers: list[Any], serving: bool, expected: str, alert_s: int | None
+) -> None:
+    service = LvsService(place="10.0.0.1:80", servers=[LvsServer(place="10.0.0.2:80", state=s) for s in servers])
+    lone, extra = healthy_owner(), Extra(directors={"lb.cf": LvsDirector(serving=serving, services=[service])})
+    status = snapshot(lone.engine, extra, lone.now)
+    assert health(status).state == expected
+    sent = Watch().see(replace(status, nodes=sorted(status.nodes, key=lambda node: node.heard != "self")), 70)
+    assert [second - 1 for second, _ in sent] == ([alert_s] if alert_s else [])
+    peer = healthy_owner(alarm_flags(lone.engine.state, extra, lone.now))
+    assert health(snapshot(peer.engine, Extra(), peer.now)).state == expected
+
+
+@pytest.mark.parametrize("extra", [Extra(disk_probed=False), Extra(fencing_probed=False), Extra(directors={"f": None})])
+def test_unverified_precondition_is_unknown(extra: Extra) -> None:
+    lone = healthy_owner()
+    assert health(snapshot(lone.engine, extra, lone.now)).state == "unknown"
+
+
+def test_group_that_also_runs_on_the_peer_is_critical() -> None:
+    lone = healthy_owner(state=GroupRunState.STARTED)
+    result = health(snapshot(lone.engine, Extra(), lone.now))
+    assert (result.state, result.problems[0].code) == ("critical", "alarm-duplicate")

@@ -1,0 +1,82 @@
+"""Summarize this node's alarms for its heartbeats, and turn a peer's summary back into alarms.
+
+A summary has one bit for each kind of alarm (`AlarmFlag`). It travels in heartbeats because they are the only channel
+that is known to work whenever the peer counts as online. The details stay on the node that raised the alarm.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterable, Iterator
+
+from hbcore.api.analysis.health import alarm_state
+from hbcore.api.schema import Alarm
+from hbcore.messages import say
+from hbcore.model.heartbeat import AlarmFlag
+
+_FLAG_BY_CODE = {
+    "alarm-lost": AlarmFlag.CONTACT,
+    "alarm-lost-of-many": AlarmFlag.CONTACT,
+    "alarm-not-met": AlarmFlag.CONTACT,
+    "alarm-unheard": AlarmFlag.CONTACT,
+    "alarm-one-way": AlarmFlag.CONTACT,
+    "alarm-link": AlarmFlag.CONTACT,
+    "alarm-no-majority": AlarmFlag.CONTACT,
+    "alarm-control": AlarmFlag.PING,
+    "alarm-control-restless": AlarmFlag.PING,
+    "alarm-power": AlarmFlag.FENCE_DEVICE,
+    "alarm-real-server": AlarmFlag.LOAD_BALANCER,
+    "alarm-director": AlarmFlag.LOAD_BALANCER,
+    "alarm-no-real-server-standby": AlarmFlag.LOAD_BALANCER,
+    "alarm-no-real-server": AlarmFlag.NO_REAL_SERVER,
+}
+# Peers raise these alarms themselves from the rest of the heartbeat. The disk has its own flags, which give the cause.
+_NOT_SUMMARIZED = ("alarm-config", "alarm-both", "alarm-disk")
+_DISK_CAUSES = {
+    AlarmFlag.DISK_FULL: "disk-is-full",
+    AlarmFlag.DISK_READ_ONLY: "disk-is-read-only",
+    AlarmFlag.DISK_HANGS: "disk-hangs",
+    AlarmFlag.DISK_ERROR: "disk-fails",
+}
+_PEER_CODES = {
+    AlarmFlag.CONTACT: "peer-alarm-contact",
+    AlarmFlag.PING: "peer-alarm-ping",
+    AlarmFlag.GROUP_WARNING: "peer-alarm-group",
+    AlarmFlag.GROUP_CRITICAL: "peer-alarm-group-critical",
+    AlarmFlag.HOST_WARNING: "peer-alarm-host",
+    AlarmFlag.HOST_CRITICAL: "peer-alarm-host-critical",
+    AlarmFlag.FENCE_DEVICE: "peer-alarm-fence-device",
+    AlarmFlag.LOAD_BALANCER: "peer-alarm-load-balancer",
+    AlarmFlag.NO_REAL_SERVER: "peer-alarm-no-real-server",
+}
+_CRITICAL = AlarmFlag.GROUP_CRITICAL | AlarmFlag.HOST_CRITICAL | AlarmFlag.NO_REAL_SERVER
+# One fault usually raises these on every node, so a peer's flag adds nothing to a local alarm of the same kind.
+_CLUSTER_WIDE = (
+    AlarmFlag.CONTACT | AlarmFlag.PING | AlarmFlag.GROUP_WARNING | AlarmFlag.GROUP_CRITICAL | AlarmFlag.LOAD_BALANCER
+)
+
+
+def summarize(alarms: Iterable[Alarm], groups: Container[str]) -> AlarmFlag:
+    """Return the flags for a node's own alarms, except those of its state disk. `groups` has the group names."""
+    flags = AlarmFlag(0)
+    for alarm in alarms:
+        critical = alarm_state(alarm) == "critical"
+        if alarm.code in _FLAG_BY_CODE:
+            flags |= _FLAG_BY_CODE[alarm.code]
+        elif alarm.about in groups:
+            flags |= AlarmFlag.GROUP_CRITICAL if critical else AlarmFlag.GROUP_WARNING
+        elif alarm.code not in _NOT_SUMMARIZED:
+            flags |= AlarmFlag.HOST_CRITICAL if critical else AlarmFlag.HOST_WARNING
+    return flags
+
+
+def expand(node: str, flags: AlarmFlag, local_flags: AlarmFlag, since: float) -> Iterator[Alarm]:
+    """Yield an alarm for each of a peer's flags, except where a local alarm is likely to describe the same fault."""
+    for flag in flags & ~(local_flags & _CLUSTER_WIDE):
+        if flag in _DISK_CAUSES:
+            text = say("alarm-disk", node=node, error=say(_DISK_CAUSES[flag]))
+            yield Alarm(code="alarm-disk", text=text, since=since, about=node, severity="critical")
+        elif code := _PEER_CODES.get(flag):
+            text = say("peer-alarm", node=node, what=say(code))
+            yield Alarm(
+                code=code, text=text, since=since, about=node, severity="critical" if flag & _CRITICAL else "warning"
+            )

@@ -1,0 +1,126 @@
+"""Health and alerts of simulated clusters, judged against what really runs."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+import pytest
+
+from hbcore.alerts.incidents import Incident
+from hbcore.api.analysis.health import GROUP_DOWN, Health, health
+from hbcore.model.config import SECOND, ClusterConfig
+from hbcore.sim import majority_scenario, scenario
+from hbcore.sim.cluster.daemon import Agent
+from hbcore.sim.cluster.world import World
+from hbcore.sim.invariants.majority import Majority
+from hbcore.sim.majority_scenario import cluster, controlled, fenceable
+from hbcore.sim.run import run
+from tests.support.daemon.incidents import Watch
+from tests.support.sim.health_observer import HealthObserver, status_of
+
+
+def booted(config: ClusterConfig) -> World:
+    world = World(config, Majority(), seed=1, ppm=(0.0,) * len(config.nodes), offset_ns=(0,) * len(config.nodes))
+    HealthObserver(world)
+    for machine in world.machines:
+        machine.boot()
+    return world
+
+
+def settled(config: ClusterConfig) -> World:
+    world = booted(config)
+    world.run(5)
+    assert [result.state for result in results(world)] == ["ok"] * len(config.nodes)
+    return world
+
+
+def results(world: World) -> list[Health]:
+    return [health(status) for machine in world.machines if (status := status_of(machine))]
+
+
+def codes(result: Health) -> set[tuple[str, str]]:
+    return {(problem.code, problem.about) for problem in result.problems}
+
+
+def alerts(world: World, seconds: int, planned: tuple[str, ...] = (), sender: int = 0) -> list[Incident]:
+    """Run the cluster, and return the alerts that machine number `sender` sends meanwhile."""
+    watch, sent = Watch(planned), list[Incident]()
+    for _ in range(seconds):
+        world.run(1)
+        if status := status_of(world.machines[sender]):
+            sent += [incident for _, incident in watch.see(status, 1)]
+    return sent
+
+
+def test_failed_witness_disk_is_a_warning_on_every_node() -> None:
+    world = settled(fenceable(cluster(3, witnesses=1, heavy=1)))
+    world.machines[2].disk_full = True
+    world.run(2)
+    assert [(r.state, codes(r)) for r in results(world)] == [("warning", {("alarm-disk", "node3")})] * 3
+    assert [incident.alarms[0].code for incident in alerts(world, 8)] == ["alarm-disk"]
+    world.machines[2].disk_full = False
+    world.run(2)
+    assert [result.state for result in results(world)] == ["ok"] * 3
+
+
+def test_lost_standby_is_a_warning_and_lost_owner_is_critical() -> None:
+    world = settled(cluster(3, witnesses=1, heavy=1))
+    assert results(world)[0].manual_failover == ["mysqld0"], "without fencing, an operator confirms a takeover"
+    world.machines[1].power_off()
+    world.run(2)
+    for result in results(world):
+        assert result.state == "warning" and ("failover-no-standby", "mysqld0") in codes(result)
+    world.machines[1].boot()
+    world.run(5)
+    world.machines[0].power_off()
+    world.run(2)
+    assert [result.state for result in results(world)] == ["critical"] * 2
+
+
+def test_witness_ignores_ping_nodes() -> None:
+    world = settled(controlled(cluster(3, witnesses=1)))
+    world.network.pings_cut.add(2)
+    world.run(world.config.timing.deadping_ns / SECOND + 2)
+    assert [result.state for result in results(world)] == ["ok"] * 3
+    world.network.pings_cut.add(1)
+    world.run(world.config.timing.deadping_ns / SECOND + 2)
+    assert ("peer-alarm-ping", "node2") in codes(results(world)[0])
+
+
+def test_group_that_runs_nowhere_sends_an_alert_without_any_alarm() -> None:
+    world = settled(cluster(3, witnesses=1, heavy=1))
+    assert world.machines[0].order("standby", "node2") == ""
+    world.run(1)
+    world.machines[0].leave()
+    (incident,) = alerts(world, 30, planned=("node2",), sender=1)
+    assert world.owners("mysqld0") == []
+    assert (incident.about, [alarm.code for alarm in incident.alarms]) == ("mysqld0", [GROUP_DOWN])
+
+
+@pytest.mark.system
+def test_slow_start_and_planned_move_send_no_alert() -> None:
+    world = booted(majority_scenario.related(cluster(3, groups=2, heavy=2), "after"))
+    for machine in world.machines:
+        machine.agents["mysqld0", "mysqld"] = Agent(start_ns=25 * SECOND)
+    assert alerts(world, 32) == [] and world.owners("mysqld1")
+    world.machines[0].order("group-move", "node3", "mysqld0")
+    assert alerts(world, 32) == [] and world.owners("mysqld0") == [2]
+
+
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize("runs", [pytest.param(3, marks=pytest.mark.system), pytest.param(100, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("mode", ["two-node", "majority"])
+def test_health_is_not_ok_while_a_service_is_down_or_duplicated(mode: str, runs: int) -> None:
+    observers: list[HealthObserver] = []
+
+    def watch(world: World) -> None:
+        observers.append(HealthObserver(world))
+
+    for seed in range(runs):
+        if mode == "majority":
+            majority_scenario.play(seed, watch)
+        else:
+            run(scenario.plan(seed), watch=watch)
+    assert [(seed, observer.violations) for seed, observer in enumerate(observers) if observer.violations] == []
+    counts = sum((observer.counts for observer in observers), Counter[str]())
+    assert counts["ok"] and counts["faulty"], counts

@@ -1,0 +1,80 @@
+"""Evaluate health on every node of a simulated cluster, and compare it with what really runs."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+from hbcore.api.analysis.health import health
+from hbcore.api.schema import Status
+from hbcore.daemon.api.status import Extra, alarm_flags, snapshot
+from hbcore.model.config import MS, SECOND, GroupDef
+from hbcore.model.events import AlarmsChanged
+from hbcore.model.heartbeat import AlarmFlag
+from hbcore.sim.cluster.machine import Machine
+from hbcore.sim.cluster.world import World
+
+INTERVAL_NS = 500 * MS
+
+
+def status_of(machine: Machine) -> Status | None:
+    """Return the status that the machine's daemon would give now, or None if it would not answer."""
+    if machine.engine is None or not machine.awake or machine.hung:
+        return None
+    machine.engine.state.extend_steady_state(machine.now)
+    return snapshot(machine.engine, _extra(machine), machine.now)
+
+
+def _extra(machine: Machine) -> Extra:
+    return Extra(disk_error="ENOSPC", disk_flag=AlarmFlag.DISK_FULL) if machine.disk_full else Extra()
+
+
+class HealthObserver:
+    """Check that no node says OK for longer than the detection time while a wanted group is down or duplicated.
+
+    It also passes each node's alarm summary to its engine, as the daemon does, so it can change the course of a run.
+
+    Attributes:
+        violations: A description of each violation.
+        counts: How often each health state was seen, and how often a group was "faulty".
+    """
+
+    def __init__(self, world: World, detection_ns: int = 0) -> None:
+        """By default, `detection_ns` covers one monitor interval, a silent daemon and the loss of its node."""
+        self.violations: list[str] = []
+        self.counts = Counter[str]()
+        self._world = world
+        self._detection_ns = detection_ns or 15 * SECOND + world.config.timing.deadtime_ns
+        self._wrong_since: dict[tuple[str, str], int] = {}  # by node and group
+        world.later(INTERVAL_NS, self._sample)
+
+    def _sample(self) -> None:
+        world = self._world
+        faulty = {group.name for group in world.config.groups if not self._runs_once(group)}
+        self.counts["faulty"] += len(faulty)
+        wrong = []
+        for machine in world.machines:
+            if (status := status_of(machine)) is None:
+                continue
+            state = health(status).state
+            self.counts[state] += 1
+            if state == "ok":
+                wrong += [(machine.name, g.name) for g in status.groups if g.wanted == "started" and g.name in faulty]
+            self._report_alarms(machine)
+        self._wrong_since = {key: self._wrong_since.get(key, world.now) for key in wrong}
+        for (node, group), since_ns in self._wrong_since.items():
+            if 0 < world.now - since_ns - self._detection_ns <= INTERVAL_NS:
+                at_s = (since_ns - world.begun) / SECOND
+                self.violations.append(f"{node} says OK since {at_s:.1f} s, but {group} runs on {world.owners(group)}")
+        world.later(INTERVAL_NS, self._sample)
+
+    def _runs_once(self, group: GroupDef) -> bool:
+        owners = self._world.owners(group.name)
+        services = {(group.name, resource.name) for resource in group.resources if not resource.address}
+        return len(owners) == 1 and services <= self._world.machines[owners[0]].kernel.services
+
+    @staticmethod
+    def _report_alarms(machine: Machine) -> None:
+        assert machine.daemon is not None and machine.engine is not None
+        flags = int(alarm_flags(machine.engine.state, _extra(machine), machine.now))
+        if flags != machine.engine.state.alarm_flags:
+            machine.daemon.tell(AlarmsChanged(flags))
