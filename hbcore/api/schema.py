@@ -39,10 +39,13 @@ class Said(Struct, frozen=True, kw_only=True):
 
 
 class Quorum(Struct, frozen=True, kw_only=True):
+    """`forced`: an operator has forced quorum on the answering node; `quorate` is then true without a majority."""
+
     quorate: bool
     votes: int
     expected: int
     mode: str
+    forced: bool = False
 
 
 class Protection(Struct, frozen=True, kw_only=True):
@@ -359,9 +362,9 @@ class Action(Struct, frozen=True, kw_only=True):
     """A request to act.
 
     `verb`: standby | online | takeover | group-start | group-stop | group-move | group-clear | cleanup | fence;
-    acknowledge, which says that somebody has seen `alarm` (its code, a space, and what it is about); and group-inherit,
-    by which hbctl lets orders follow a group whose name changes in the files. Two verbs can only be previewed: if-off
-    (a node fails) and shutdown (hbcored stops on this node).
+    force-quorum; acknowledge, which says that somebody has seen `alarm` (its code, a space, and what it is about); and
+    group-inherit, by which hbctl lets orders follow a group whose name changes in the files. Two verbs can only be
+    previewed: if-off (a node fails) and shutdown (hbcored stops on this node).
 
     `resource`: of `group`, for cleanup; for group-inherit the group's former name. `also`: further nodes that are
     lost at the same time, for if-off.

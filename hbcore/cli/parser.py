@@ -134,6 +134,7 @@ def build() -> Parser:
     fence = _acting(command("fence"))
     fence.add_argument("node", metavar="NODE", help=say("help-fence-node"))
     fence.add_argument("--confirm-off", action="store_true", help=say("help-confirm-off"))
+    _cluster(command("cluster"), everywhere)
     check = command("check")
     check.add_argument("path", nargs="?", metavar="PATH", default=config, help=say("help-path"))
     check.add_argument("--node", metavar="N", help=say("help-check-node"))
@@ -202,6 +203,13 @@ def _acting(parser: Parser) -> Parser:
     parser.add_argument("--reason", metavar="TEXT", default="", help=say("help-reason"))
     parser.add_argument("--yes", "-y", action="store_true", help=say("help-yes"))
     return parser
+
+
+def _cluster(parser: Parser, everywhere: Parser) -> None:
+    """Add the commands that act on the cluster as a whole."""
+    acts = parser.add_subparsers(dest="act", metavar="ACT", required=True, parser_class=Parser)
+    text = say("help-cluster-force-quorum")
+    _acting(acts.add_parser("force-quorum", help=text, description=text, parents=[everywhere], allow_abbrev=False))
 
 
 def _group(parser: Parser, everywhere: Parser, config: str) -> None:

@@ -107,6 +107,7 @@ class Manager:
             version=__version__,
             votes=hello.votes,
             peer_liveness=hello.heard_of,
+            incarnation=hello.incarnation,
         )
         self._recorder = Recorder(self._engine, folder, now, self._log)
         self._network = Network(self._engine, self._pipe.send, self._sighted, self._log)

@@ -19,10 +19,10 @@ from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership.peer import PeerLink, PeerView
 from hbcore.engine.operator import planner
 from hbcore.engine.operator.overrides import OverrideSet
-from hbcore.engine.policy import fencing
+from hbcore.engine.policy import fencing, forced_quorum
 from hbcore.engine.policy.constraints import ConstraintIndex
 from hbcore.engine.policy.two_node_table import PeerState
-from hbcore.engine.state import ConfigSync, EngineState, PulseStatus
+from hbcore.engine.state import ConfigSync, EngineState, LocalMembership, PulseStatus
 from hbcore.model.commands import Command, CommandPlan
 from hbcore.model.config import SECOND, ClusterConfig, GroupDef
 from hbcore.model.effects import (
@@ -98,6 +98,7 @@ class Engine:
         version: str = "",
         votes: Mapping[int, int] | None = None,
         peer_liveness: Mapping[int, tuple[int, bool]] | None = None,
+        incarnation: int = 0,
     ) -> None:
         """Create the engine from the stored state and from what pulse has observed so far.
 
@@ -114,6 +115,7 @@ class Engine:
             version: The product version to report in heartbeats.
             votes: The votes that pulse is sending, by the group's wire ID, encoded as by `EngineState.encode_vote`.
             peer_liveness: By node index, the time from which the peer's silence counts and whether it has left.
+            incarnation: This node's incarnation, as in its heartbeats.
         """
         lease = compute_lease_timing(config.timing)
         links = {link.name: PeerLink(link.name, link.media.value) for link in config.links}
@@ -147,16 +149,19 @@ class Engine:
                 default=0,
             )
             groups[definition.name] = group
+        # A node that was confirmed off may have returned, and forced quorum, while this one was down.
+        overrides = (override for override in stored.overrides if resumed or override.kind != "off")
         self.state = EngineState(
             node_name,
             config,
             lease,
             peers,
             groups,
-            OverrideSet(stored.overrides),
+            OverrideSet(overrides),
             ConfigSync(config.digest()),
             ConstraintIndex.from_groups(config.groups),
             PulseStatus(initial_ping_sent_ns=dict(ping_sent_ns or {})),
+            LocalMembership(incarnation=incarnation),
             former_macs=stored.own_macs,
             version=version,
         )
@@ -267,6 +272,7 @@ class Engine:
         for event in events:
             affected |= self._affected_groups(event)
             self._apply_event(now_ns, event, effects)
+        forced_quorum.update(self.state, now_ns)
         awake, to_evaluate = self._select_groups(events, affected, now_ns)
         if self.state.pulse.is_stalled(now_ns, self.state.lease.lease_ns):
             event_handlers.extend_timeouts(self.state, self.state.pulse.drained_ns, now_ns)
@@ -424,6 +430,8 @@ class Engine:
         Returns:
             When the next probe is due, or 0 if none is scheduled.
         """
+        if lost_peers := forced_quorum.nodes_to_probe(self.state, group, now_ns):
+            return self._schedule_lost_node_probe(group, lost_peers, cycle_ns, now_ns, out)
         state, lease, address_probe = self.state, self.state.lease, group.address_probe
         if state.uses_majority:
             return self._schedule_conflict_probe(group, cycle_ns, now_ns, out)
@@ -495,6 +503,29 @@ class Engine:
         if check is None or check.connectivity(now_ns) is not Connectivity.FAILED:
             return False
         return now_ns - check.silent_since_ns >= 2 * self.state.lease.deadtime_ns
+
+    def _schedule_lost_node_probe(
+        self, group: Group, lost_peers: list[PeerView], cycle_ns: int, now_ns: int, out: list[Effect]
+    ) -> int:
+        """Like `_schedule_probe`, for a node without quorum: find out whether a lost node still answers."""
+        address_probe, facts = group.address_probe, group.environment
+        due_ns = address_probe.round_start_ns + max(OWNER_PROBE_INTERVAL_NS, cycle_ns)
+        if now_ns < due_ns:
+            return due_ns
+        base_ips = tuple(ip for peer in lost_peers for ip in peer.base_ips)
+        if probe := address_probe.request_round(
+            now_ns,
+            self._probe_seq + 1,
+            facts.device,
+            facts.source,
+            base_ips,
+            self.state.cluster_macs,
+            neighbours=False,
+            single_attempt=False,
+        ):
+            self._probe_seq += 1
+            out.append(probe)
+        return address_probe.due_ns
 
     def _is_network_verified(self, group: Group, now_ns: int) -> bool:
         """True unless a reply from the group's ping target is overdue.

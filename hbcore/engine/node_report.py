@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS
 from hbcore.engine.groups.group import Group
@@ -49,11 +50,14 @@ class GroupSnapshot(Struct, frozen=True):
 
 def snapshot_group(state: EngineState, group: Group, now_ns: int) -> GroupSnapshot:
     has_lease = group.holds_lease and not group.lifecycle.expired_ns  # owned or found running, and not expired
+    lease = _build_lease(state, group) if has_lease else None
+    if lease is not None and state.quorum_forced:
+        lease = replace(lease, alone=True, needs_majority=False)
     return GroupSnapshot(
         group.name,
         _build_group_report(state, group, now_ns),
         group.environment.ping_target,
-        _build_lease(state, group) if has_lease else None,
+        lease,
         group.phase is GroupPhase.PROBING,
         not group.light and not (group.lifecycle.fully_probed and group.lifecycle.stopped),
     )
@@ -118,7 +122,7 @@ def _is_armed(state: EngineState, group: Group) -> bool:
 
     The kernel guard enforces this for a non-exclusive group, and the watchdog for an exclusive one.
     """
-    if not state.uses_majority:
+    if not state.uses_majority or (state.quorum_forced and not group.light):  # the watchdog is fed without votes
         return False
     return group.gated and not state.pulse.guard_error if group.light else not state.pulse.watchdog_error
 

@@ -37,6 +37,7 @@ MAX_STORED_MACS = 16  # how many of this node's MAC addresses are remembered acr
 
 REACHABLE_STATES = (PeerState.TWO_WAY, PeerState.ONE_WAY)
 ACTIVE_STATES = (GroupRunState.STARTING, GroupRunState.STARTED, GroupRunState.STOPPING, GroupRunState.BLOCKED)
+FORCED_QUORUM_OVERRIDE = "forced"
 ABSENT_PEER_BLOCKERS = {PeerState.LEFT: Blocker.PEER_LEFT, PeerState.LOST: Blocker.PEER_LOST}
 
 
@@ -65,6 +66,8 @@ class LocalMembership(Struct):
     Attributes:
         leaving: hbcored has been asked to shut down.
         left: Every group has been stopped and released.
+        incarnation: This node's incarnation, which changes when hbcored is started but not when it is reloaded.
+        quorum_seen_ns: When a real majority last included this node, or else when this daemon started.
         refused: A host with the same node name joined first, so this one takes no part (see `DuplicateNodeName`).
         duplicate_seen_ns: When another host with this node's name was last seen; 0 if never.
         abstain_until_ns: This node casts no vote until then, because a vote of its previous incarnation may still
@@ -73,6 +76,8 @@ class LocalMembership(Struct):
 
     leaving: bool = False
     left: bool = False
+    incarnation: int = 0
+    quorum_seen_ns: int = 0
     refused: bool = False
     duplicate_seen_ns: int = 0
     abstain_until_ns: int = 0
@@ -188,8 +193,37 @@ class EngineState:
 
     @property
     def majority(self) -> int:
-        """The smallest number of votes that is more than half of all nodes."""
-        return len(self.config.nodes) // 2 + 1
+        """The number of votes needed for quorum: more than half of all nodes, or 1 while quorum is forced."""
+        return 1 if self.quorum_forced else len(self.config.nodes) // 2 + 1
+
+    @property
+    def quorum_forced(self) -> bool:
+        """True while an operator has forced quorum on this node (`hbcore.engine.policy.forced_quorum`)."""
+        incarnation = self.overrides.value(FORCED_QUORUM_OVERRIDE, self.node_name)
+        return bool(incarnation) and incarnation == str(self.membership.incarnation) and self.uses_majority
+
+    def is_forced_peer(self, peer: PeerView) -> bool:
+        """True if quorum was forced on the peer, and it is not known to have left or rebooted since."""
+        incarnation = self.overrides.value(FORCED_QUORUM_OVERRIDE, peer.name)
+        return incarnation.isdecimal() and int(incarnation) >= peer.incarnation and not peer.left
+
+    def find_forced_node(self, now_ns: int) -> str:
+        """Return the node, this one or a live peer, on which quorum is forced; "" if there is none."""
+        if self.quorum_forced:
+            return self.node_name
+        return min((name for name in self.live_peers(now_ns) if self.is_forced_peer(self.peers[name])), default="")
+
+    def absent_nodes(self, now_ns: int) -> list[str]:
+        """Return the names of the peers that are not heard."""
+        return [name for name, peer in self.peers.items() if peer.state(now_ns) not in REACHABLE_STATES]
+
+    def unfenced_nodes(self, now_ns: int) -> list[str]:
+        """Return the absent nodes that keep exclusive groups from starting under forced quorum; otherwise none.
+
+        They may have a majority of their own, so neither a watchdog nor a clean shutdown accounts for them.
+        """
+        absent = self.absent_nodes(now_ns) if self.quorum_forced else []
+        return [name for name in absent if not self.is_confirmed_off(self.peers[name])]
 
     def encode_vote(self, node: str) -> int:
         """Encode a vote as in heartbeats: the node's 1-based position in the sorted node list, or 0 for ""."""
@@ -242,16 +276,19 @@ class EngineState:
 
     def unprobed_nodes(self, group: Group, now_ns: int) -> list[str]:
         """Return the other servers that have not established whether the group's resources run there, unless down."""
+        unfenced = self.unfenced_nodes(now_ns)
         return [
             name
             for name, peer in self.peers.items()
-            if self._is_unprobed(peer, group, now_ns) and not self.is_down(peer, group, now_ns)
+            if name in unfenced or (self._is_unprobed(peer, group, now_ns) and not self.is_down(peer, group, now_ns))
         ]
 
     def _is_unprobed(self, peer: PeerView, group: Group, now_ns: int) -> bool:
         """True if the peer's probe is pending, has failed or hangs, or the peer has not probed these resources."""
         report = peer.group_report(group.wire_id)
         if report is not None and report.state is GroupRunState.UNKNOWN:
+            return True
+        if self.is_forced_peer(peer) and not self.quorum_forced:  # it may start the group at any time, without votes
             return True
         if peer.name in self.config.witnesses or peer.left:
             return False
@@ -530,6 +567,8 @@ class EngineState:
         if self.uses_majority and self._is_cut_off(group, now_ns):
             yield Blocker.CUT_OFF
         if self.uses_majority and not group.light and not group.is_owner:
+            if self.unfenced_nodes(now_ns):
+                yield Blocker.UNFENCED
             vote = group.ballot.vote  # that node is the expected owner, which stops the group before a move
             if any(node != vote for node in self.unprobed_nodes(group, now_ns)):
                 yield Blocker.UNPROBED
@@ -552,6 +591,8 @@ class EngineState:
         peer_state = peer.state(now_ns)
         if peer_state is not PeerState.TWO_WAY:
             yield ABSENT_PEER_BLOCKERS.get(peer_state, Blocker.PEER_ONE_WAY)
+        if self.quorum_forced:
+            yield Blocker.PEER_NO_QUORUM
         standby = self.is_standby(peer.name) or peer.report.mode is NodeMode.STANDBY
         if standby:
             yield Blocker.PEER_STANDBY

@@ -22,6 +22,7 @@ class CommandVerb(StrEnum):
     INHERIT = "group-inherit"
     CLEANUP = "cleanup"
     FENCE = "fence"
+    FORCE_QUORUM = "force-quorum"
     IF_OFF = "if-off"  # preview only: the impact of a node failure
     SHUTDOWN = "shutdown"  # preview only: the impact of stopping hbcored on this node
 

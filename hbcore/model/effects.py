@@ -36,7 +36,7 @@ class HeldLease(Struct, frozen=True):
         wire_id: The group's ID in heartbeats.
         ping_target: The ping node or gateway that checks the group's network, or "" if there is none.
         alone: A reply from any neighbour suffices for renewal, because the peer has been lost for long enough or has
-            left, or the connectivity check is suspended.
+            left, or the connectivity check is suspended. In majority mode: quorum is forced.
         light: The group is non-exclusive. Pulse removes its addresses if no daemon manages them any more.
         gated: The kernel guard protects the group's addresses.
         opened_ns: When opening the gate was last authorized. 0 if the group was found running, in which case the gate

@@ -167,6 +167,7 @@ class Override(Struct, frozen=True):
         run       group    "stopped", or "" to let it run
         pin       group    the node that it is pinned to, or ""
         clear     group    "cleared"; each new version clears the group's failures on all nodes
+        forced    node     the incarnation on which quorum is forced
         off       node     the incarnation that is confirmed to have ended
         reserved  group    the only node that may currently run it
     """

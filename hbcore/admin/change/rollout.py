@@ -51,6 +51,7 @@ class Cluster:
         self.others = [node.name for node in status.nodes if node.name not in (self.me, *self.down)]
         self.nodes = [node.name for node in status.nodes]
         self.ended = _ended_nodes(status)
+        self.quorum_forced = status.quorum.forced
         self.groups = {group.name: group for group in status.groups}
         self.running: dict[str, set[str]] = {}
         for group in status.groups:
@@ -77,13 +78,14 @@ class Cluster:
 
         With three or more nodes, a majority must take part in the change. With two, the peer must take part, have left
         cleanly, or be fenced or confirmed off. Nodes that were lost since this object was created do not count.
+        Forced quorum suffices in either case.
         """
-        present, ended = {self.me, *self.others}, self.ended
+        present, ended, forced = {self.me, *self.others}, self.ended, self.quorum_forced
         with contextlib.suppress(ControlError):  # the daemon is reloading
             status = local_daemon.status()
             present -= {node.name for node in status.nodes if node.state == "offline"}
-            ended = _ended_nodes(status)
-        if 2 * len(present) > len(self.nodes):
+            ended, forced = _ended_nodes(status), status.quorum.forced
+        if forced or 2 * len(present) > len(self.nodes):
             return
         absent = [node for node in self.nodes if node not in present]
         if len(self.nodes) > 2:

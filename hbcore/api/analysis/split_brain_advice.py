@@ -61,7 +61,7 @@ def sides(views: Sequence[View], found: Iterable[Contradiction]) -> list[Side]:
                 tuple(sorted(side)),
                 votes,
                 max((quorum.expected for quorum in quorums), default=0),
-                any(quorum.quorate for quorum in quorums),
+                any(quorum.quorate and not quorum.forced for quorum in quorums),
             )
         )
     return sorted(out, key=lambda side: (not side.majority, -len(side.nodes), side.nodes))

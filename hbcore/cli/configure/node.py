@@ -159,14 +159,18 @@ def _agreeing(texts: Texts) -> Texts:
 
 
 def _refuse(cluster: Cluster, wanted: Change) -> None:
-    """Raises ControlError where a node is down that stays, or one runs that goes."""
+    """Raises ControlError if a node that goes may be running, or one that stays is down without forced quorum."""
     if wanted.drop == cluster.me:
         raise ControlError("node-drop-me", node=wanted.drop)
     if wanted.drop in cluster.others:
         raise ControlError("node-drop-runs", node=wanted.drop)
     if wanted.drop and wanted.drop not in cluster.ended:
         raise ControlError("node-drop-unproved", node=wanted.drop)
-    if down := [node for node in cluster.down if node != wanted.drop]:
+    down = [node for node in cluster.down if node != wanted.drop]
+    if cluster.quorum_forced:
+        if unconfirmed := [node for node in down if node not in cluster.ended]:
+            raise ControlError("node-drop-unproved", node=unconfirmed[0])
+    elif down:
         raise ControlError("node-down", node=", ".join(down))
 
 

@@ -1,8 +1,8 @@
-"""The commands that act: standby, online, takeover, group, cleanup, maintenance, fence.
+"""The commands that act: standby, online, takeover, group, cleanup, maintenance, fence, cluster.
 
 Owns the way from a typed line to a done deed: names, plan, question, request, wait. Invariant: on a terminal nothing of
 confirmation level 2 or more happens without its plan shown and a yes (or --yes); off a terminal nothing is ever asked,
-the words of the line are the consent, and fence takes --confirm-off as its own.
+the words of the line are the consent, and fence takes --confirm-off as its own. force-quorum needs --yes there.
 Must not know how the daemon decides.
 """
 
@@ -14,7 +14,7 @@ import sys
 import msgspec
 
 from hbcore.admin import name_matching
-from hbcore.api.client.public import Client, Target, connect
+from hbcore.api.client.public import Client, ControlError, Target, connect
 from hbcore.api.client.transport import Ask
 from hbcore.api.schema import Action, Outcome, Plan, Settled, Status
 from hbcore.cli import render
@@ -28,7 +28,7 @@ def build(args: argparse.Namespace, status: Status) -> Action:
     node = getattr(args, "node", None)
     group: str | None = None
     resource: str | None = None
-    verb = args.command
+    verb = args.act if args.command == "cluster" else args.command
     if args.command == "group":
         verb = f"group-{args.act}"
         group = name_matching.group_of(args.group, status)
@@ -77,6 +77,8 @@ async def act(args: argparse.Namespace, target: Target, ask: Ask | None) -> int:
                 if not confirm(plan, action):
                     return 1
                 action = msgspec.structs.replace(action, generation=plan.generation)
+        elif action.verb == "force-quorum" and not args.yes:
+            raise ControlError("force-unconfirmed")
         outcome = await client.act(action)
         settled = await _settle(args, client, outcome)
     return _report(args, outcome, settled)

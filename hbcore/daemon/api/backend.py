@@ -275,6 +275,8 @@ def _command(action: Action) -> str:
         return " ".join(["hbctl whatif", action.node or "", *action.also])
     if action.verb == CommandVerb.SHUTDOWN:
         return "hbctl stop"
+    if action.verb == CommandVerb.FORCE_QUORUM:
+        return "hbctl cluster force-quorum"
     words = ["hbctl", *action.verb.split("-", 1)]
     if action.verb == "cleanup":
         words += [action.resource or "-", "--group"]

@@ -104,6 +104,7 @@ def snapshot(engine: Engine, extra: Extra, now_ns: int) -> schema.Status:
         "generation": engine.generation,
         "quorum": {
             "quorate": not state.uses_majority or votes >= state.majority,
+            "forced": state.quorum_forced,
             "votes": votes,
             "expected": len(state.config.nodes),
             "mode": "majority" if state.uses_majority else "classic",
@@ -485,7 +486,7 @@ ALARMING = {
     "start-failed-here": "critical", "config-differs": "warning", "script-missing-here": "warning",
     "one-way": "warning", "failback-damped": "warning", "address-no-subnet": "warning", "address-no-prefix": "warning",
     "address-device-down": "warning", "address-on-port": "critical", "takeover-waits": "critical",
-    "unlisted": "critical", "unprobed": "warning",
+    "unlisted": "critical", "unprobed": "warning", "unfenced": "critical",
     "takeover-later": "critical",
 }  # fmt: skip
 
@@ -531,6 +532,8 @@ def _alarms(state: EngineState, extra: Extra, now_ns: int) -> list[Alarm]:
         _peer_alarms(state, peer, extra, now_ns, alarm)
     if state.uses_majority and (votes := majority.count_reachable_voters(state, now_ns)) < state.majority:
         alarm("alarm-no-majority", state.node_name, "critical", votes=str(votes), expected=str(len(state.config.nodes)))
+    if forced_node := state.find_forced_node(now_ns):
+        alarm("alarm-forced-quorum", forced_node, "warning", node=forced_node)
     if state.config_sync.mismatch:
         others = ", ".join(
             name for name, peer in state.peers.items() if peer.report.config_digest != state.config_sync.digest

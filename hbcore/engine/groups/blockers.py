@@ -29,9 +29,11 @@ class Blocker(StrEnum):
     ACTIVE_ELSEWHERE = "active-elsewhere"  # a node other than the owner has not stopped the exclusive group
     HOST_NOT_INSPECTED = "host-unseen"  # this host has not been inspected for the active definition yet
     CONFIG_DIFFERS = "config-differs"
+    UNFENCED = "unfenced"  # quorum is forced, and an absent node is neither fenced nor confirmed off
     PEER_LEFT = "peer-left"
     PEER_LOST = "peer-lost"
     PEER_ONE_WAY = "peer-not-two-way"
+    PEER_NO_QUORUM = "peer-no-quorum"  # forced quorum applies only to the node on which it was forced
     PEER_STANDBY = "peer-standby"
     PEER_NOT_READY = "peer-not-ready"
     PEER_FAILED = "start-failed-peer"
@@ -43,7 +45,7 @@ DISK_LOCKED = "disk-locked"  # a disk that failed to respond once is no reason t
 SCRIPT_MISSING = "script-missing-here"  # the script may be in the middle of an update, and a stop needs it too
 
 # An exclusive group may still be running on another node.
-NOT_STOPPED_BLOCKERS = frozenset({Blocker.UNPROBED, Blocker.ACTIVE_ELSEWHERE})
+NOT_STOPPED_BLOCKERS = frozenset({Blocker.UNPROBED, Blocker.ACTIVE_ELSEWHERE, Blocker.UNFENCED})
 # These prevent a start, but do not stop a running group.
 START_ONLY_BLOCKERS = frozenset(
     {

@@ -11,22 +11,29 @@ from collections.abc import Callable, Container, Mapping
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, FAILURE_BLOCKERS, STANDBY_BLOCKERS, Blocker
+from hbcore.engine.groups.blockers import (
+    CONSTRAINT_BLOCKERS,
+    FAILURE_BLOCKERS,
+    NOT_STOPPED_BLOCKERS,
+    STANDBY_BLOCKERS,
+    Blocker,
+)
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.operator.overrides import MAX_STORED_OVERRIDES, PIN_DURATION_S
 from hbcore.engine.operator.what_if import forecast_node_loss
-from hbcore.engine.policy import constraints
+from hbcore.engine.policy import constraints, forced_quorum
 from hbcore.engine.policy.placement import FAILBACK_FAILED_BEFORE_RESTART
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus
-from hbcore.engine.state import REACHABLE_STATES, EngineState, definition_differs
+from hbcore.engine.state import FORCED_QUORUM_OVERRIDE, REACHABLE_STATES, EngineState, definition_differs
 from hbcore.model.commands import Command, CommandPlan, CommandVerb, MessageArgs, PlanStep
 from hbcore.model.effects import LogEvent
 from hbcore.model.events import CommandReceived
 from hbcore.model.heartbeat import MAX_NAME, GroupRunState, OwnershipState, is_valid_name
 
 MAX_PENDING_COMMANDS = 64
+QUORUM_VERBS = (CommandVerb.TAKEOVER, CommandVerb.MOVE, CommandVerb.START)  # these cannot succeed without quorum
 # Starting a group during a delayed takeover lifts these blockers.
 MANUAL_TAKEOVER_IGNORED_BLOCKERS = (
     Blocker.TAKEOVER_DELAYED,
@@ -62,9 +69,16 @@ class CommandRefusedError(Exception):
 def plan_command(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
     """Return what `command` would do in the current state. A refusal is reported in the plan's `refused` field."""
     try:
+        if command.verb in QUORUM_VERBS:
+            _require_quorum(state, now_ns)
         return _add_constraint_moves(state, PLANNERS[command.verb](state, command, now_ns), now_ns)
     except CommandRefusedError as refused:
         return CommandPlan(command, refused=refused.code, refused_args=refused.message_args, level=0)
+
+
+def _require_quorum(state: EngineState, now_ns: int) -> None:
+    if not forced_quorum.has_quorum(state, now_ns):
+        raise CommandRefusedError("command-no-quorum", node=state.node_name)
 
 
 def execute_plan(
@@ -154,6 +168,7 @@ LOG_KIND_BY_VERB = {
     CommandVerb.STANDBY: "standby",
     CommandVerb.ONLINE: "node",
     CommandVerb.FENCE: "fence",
+    CommandVerb.FORCE_QUORUM: "node",
     CommandVerb.TAKEOVER: "move",
     CommandVerb.MOVE: "move",
 }
@@ -297,6 +312,8 @@ def _choose_target(state: EngineState, group: Group, source: str, now_ns: int, i
 
 def _build_evacuation_steps(state: EngineState, groups: list[Group], node: str, now_ns: int) -> list[PlanStep]:
     """Return the steps that move `groups` off `node`. Raise CommandRefusedError if one of them has nowhere to go."""
+    if groups:
+        _require_quorum(state, now_ns)
     steps = [
         _build_move_step(state, group, node, _choose_target(state, group, node, now_ns), now_ns) for group in groups
     ]
@@ -462,7 +479,7 @@ def _plan_group_start(state: EngineState, command: Command, now_ns: int) -> Comm
     if state.is_enabled(group.name):
         return _plan_start_retry(state, command, group, location, now_ns)
     can_replicate = state.uses_majority or state.peer.state(now_ns) is PeerState.TWO_WAY
-    step = PlanStep("start", group.name, location or state.preferred_node(group))
+    step = PlanStep("start", group.name, location or _choose_start_node(state, group, now_ns))
     expected: tuple[tuple[str, str], ...] = ((group.name, step.node),)
     if not can_replicate and location != state.node_name:
         expected, report = (), state.peer.group_report(group.wire_id)
@@ -478,6 +495,15 @@ def _plan_group_start(state: EngineState, command: Command, now_ns: int) -> Comm
         undo=f"hbctl group stop {group.name}",
         expect=expected,
     )
+
+
+def _choose_start_node(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return the node on which a stopped group is expected to start. Under forced quorum, that can only be this one."""
+    if not state.quorum_forced:
+        return state.preferred_node(group)
+    if not group.light and state.unfenced_nodes(now_ns):
+        raise CommandRefusedError("cannot-move", group=group.name, node=state.node_name, why=Blocker.UNFENCED)
+    return state.node_name
 
 
 def _plan_manual_takeover(state: EngineState, command: Command, group: Group, now_ns: int) -> CommandPlan:
@@ -511,7 +537,7 @@ def _plan_start_retry(state: EngineState, command: Command, group: Group, locati
     if not blocked and not _has_failed_locally(group) and not any(report.failed for report in reports.values()):
         raise CommandRefusedError("not-stopped", group=group.name)
     cleanup_plan = _plan_clear(state, replace(command, verb=CommandVerb.CLEANUP), now_ns)
-    start_step = PlanStep("start", group.name, location or state.preferred_node(group))
+    start_step = PlanStep("start", group.name, location or _choose_start_node(state, group, now_ns))
     steps = cleanup_plan.lines if start_step in cleanup_plan.lines else (*cleanup_plan.lines, start_step)
     return replace(cleanup_plan, order=command, lines=steps, expect=((group.name, start_step.node),))
 
@@ -604,7 +630,8 @@ def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPla
     if command.device:
         return _plan_power_off(state, command, now_ns)
     peer_state = state.peers[command.node].state(now_ns)
-    if peer_state is not PeerState.LOST:
+    # Forced quorum needs a confirmation for a node that has left, too: hbcored may have been started there again.
+    if peer_state is not PeerState.LOST and not (peer_state is PeerState.LEFT and state.uses_majority):
         raise CommandRefusedError("fence-heard", node=command.node, heard=peer_state.value)
     for group in state.groups.values():
         if state.peer_macs and group.address_probe.address_status(now_ns) is VipStatus.PEER:
@@ -645,6 +672,39 @@ def _plan_power_off(state: EngineState, command: Command, now_ns: int) -> Comman
     forecast = _plan_node_loss(state, command, now_ns)
     expected = tuple((step.subject, step.to) for step in forecast.lines if step.kind == "move")
     return replace(forecast, lines=(power_off_step, *forecast.lines), level=4, expect=expected)
+
+
+def _plan_force_quorum(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
+    """Plan forcing quorum on this node. Exclusive groups start only once every absent node is known to be off."""
+    node = state.node_name
+    if command.node not in ("", node):
+        raise CommandRefusedError("force-other-node", node=command.node)
+    if refusal := forced_quorum.find_refusal(state, now_ns):
+        raise CommandRefusedError(refusal[0], **refusal[1])
+    absent, stale = state.absent_nodes(now_ns), forced_quorum.find_stale_confirmations(state, now_ns)
+    unfenced = [name for name in absent if name in stale or not state.is_confirmed_off(state.peers[name])]
+    steps = [PlanStep("mode", node, node, "", -1, "mode-forced", (("node", node),))]
+    steps += [
+        PlanStep("mode", name, name, "", -1, "declared-off", (("node", name),))
+        for name in absent
+        if name not in unfenced
+    ]
+    waiting = [
+        group
+        for group in state.groups.values()
+        if state.is_enabled(group.name) and not state.running_node(group.name, now_ns)
+    ]
+    for group in waiting:
+        code = state.find_local_blocker(group, now_ns, ignore=(*NOT_STOPPED_BLOCKERS, *CONSTRAINT_BLOCKERS))
+        code = code or (Blocker.UNFENCED if unfenced and not group.light else "")
+        steps.append(PlanStep("blocked" if code else "start", group.name, node, "", -1, code, (("node", node),)))
+    warnings: list[tuple[str, MessageArgs]] = [("force-risk", (("nodes", ", ".join(absent)),))]
+    if unfenced and not all(group.light for group in waiting):
+        warnings.append(("force-needs-fencing", (("nodes", ", ".join(unfenced)),)))
+    overrides = [("off", name, "", 0) for name in stale]
+    overrides.append((FORCED_QUORUM_OVERRIDE, node, str(state.membership.incarnation), 0))
+    expected = tuple((step.subject, node) for step in steps if step.kind == "start")
+    return CommandPlan(command, tuple(steps), tuple(warnings), level=4, sets=tuple(overrides), expect=expected)
 
 
 def _plan_node_loss(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
@@ -691,6 +751,7 @@ PLANNERS: dict[CommandVerb, Callable[[EngineState, Command, int], CommandPlan]] 
     CommandVerb.INHERIT: _plan_group_inherit,
     CommandVerb.CLEANUP: _plan_clear,
     CommandVerb.FENCE: _plan_fence,
+    CommandVerb.FORCE_QUORUM: _plan_force_quorum,
     CommandVerb.IF_OFF: _plan_node_loss,
     CommandVerb.SHUTDOWN: _plan_shutdown,
 }

@@ -45,6 +45,8 @@ def forecast_node_loss(
     ]
     survivors = [node for node in reachable if node not in lost_nodes]
     can_decide = len(survivors) >= state.majority if state.uses_majority else bool(survivors)
+    if state.quorum_forced and state.node_name in lost_nodes:
+        can_decide = False
     locations = {name: locate(group) for name, group in state.groups.items()}
     predicted = constraints.predict_locations(
         state.ranked_definitions,

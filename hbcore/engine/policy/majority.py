@@ -15,6 +15,7 @@ from hbcore.engine.groups.lifecycle import ACTIVE_PHASES, GroupPhase, OwnershipL
 from hbcore.engine.groups.vote import NOBODY
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy.delayed_takeover import find_lost_owner, is_reservation_unknown
+from hbcore.engine.policy.forced_quorum import elect_self
 from hbcore.engine.policy.interface import Keep, Lose, Verdict, Wait, Yield
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import REACHABLE_STATES, EngineState
@@ -44,6 +45,7 @@ def observe(state: EngineState, group: Group, now_ns: int) -> None:
 
 def decide(state: EngineState, group: Group, now_ns: int) -> Verdict:
     ballot = group.ballot
+    elect_self(state, group, now_ns)
     if ballot.vote == state.node_name and not group.is_owner:
         _advance_claim(state, group, now_ns)
     if not ballot.vote:

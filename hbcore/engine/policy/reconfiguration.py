@@ -18,7 +18,8 @@ def check_membership_change(state: EngineState, new: Voters, digest: int, now_ns
 
     If a peer already reports the new digest, it has checked the state of the cluster, and this node follows. Otherwise
     every remaining peer must have been in the current list for one deadtime. The peer need not be heard right now: it
-    may have switched already, and it never returns to an older list.
+    may have switched already, and it never returns to an older list. Under forced quorum, a remaining peer may instead
+    be confirmed off.
 
     Args:
         state: The engine state, with the current list.
@@ -44,8 +45,9 @@ def check_membership_change(state: EngineState, new: Voters, digest: int, now_ns
     for name in sorted(removed):
         if not _is_safely_removable(state, state.peers[name], now_ns):
             return "successor-not-off", name
+    forced = bool(state.find_forced_node(now_ns))
     for name, peer in state.peers.items():
-        if name in removed:
+        if name in removed or (forced and _is_safely_removable(state, peer, now_ns)):
             continue
         if not peer.two_way_since_ns or now_ns - peer.two_way_since_ns < state.lease.deadtime_ns:
             return "successor-unheard", name

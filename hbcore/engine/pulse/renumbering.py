@@ -52,7 +52,7 @@ def renumber_state(state: PulseState, node_name: str, old_voters: Voters, new_vo
         report=report,
         peers=peers,
         claims={group: state.claims.get(group) or ElectionClaim(1) for group in claimed_groups},
-        leases={name: _convert_lease(lease, new_voters) for name, lease in state.leases.items()},
+        leases={name: _convert_lease(lease, old_voters, new_voters) for name, lease in state.leases.items()},
     )
 
 
@@ -68,9 +68,11 @@ def _replace_votes(report: NodeReport, votes: Mapping[int, int]) -> NodeReport:
     return replace(report, groups=tuple(replace(group, vote=votes.get(group.group, 0)) for group in report.groups))
 
 
-def _convert_lease(lease: Lease, new_voters: Voters) -> Lease:
+def _convert_lease(lease: Lease, old_voters: Voters, new_voters: Voters) -> Lease:
     """Restrict a lease to evidence that is valid in both modes, until the next daemon sends its own lease list."""
     spec: HeldLease = lease.spec
+    if old_voters.uses_majority and spec.alone:  # quorum is forced, so there is no peer to supply evidence
+        return lease
     if new_voters.uses_majority:
-        return replace(lease, spec=replace(spec, ping_target="", needs_majority=spec.light))
+        return replace(lease, spec=replace(spec, ping_target="", alone=False, needs_majority=spec.light))
     return replace(lease, spec=replace(spec, ping_target=spec.ping_target or ECHO_ONLY, needs_majority=False))

@@ -68,6 +68,7 @@ class _Kind(StrEnum):
     RUN = "run"
     PIN = "pin"
     CLEAR = "clear"
+    FORCED = "forced"
     OFF = "off"  # of a node: the incarnation that is proved to be over
     RESERVED = "reserved"
 

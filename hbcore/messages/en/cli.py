@@ -144,6 +144,9 @@ exit codes: 0 done, 1 refused or failed, 2 usage, 3 no daemon, 4 not permitted""
     "help-one-node": "default: the answering node",
     "help-group-name": "as `hbctl status` names it; its beginning is enough",
     "help-group-node": "where to; default: as the cluster chooses",
+    "help-cluster": "commands for the cluster as a whole",
+    "help-cluster-force-quorum": "emergency only: let this node run groups although a majority of the nodes is down",
+    "force-unconfirmed": "forcing quorum needs confirmation: run the command in a terminal, or add --yes",
     "help-fence-node": "its full name or its short host name",
     "help-confirm-off": "I have looked: it is switched off",
     "help-path": "the directory with ha.cf, authkeys and haresources, or one file of it (default /etc/ha.d)",
@@ -196,7 +199,7 @@ exit codes: 0 done, 1 refused or failed, 2 usage, 3 no daemon, 4 not permitted""
     "review-refused": "Nothing was written, since hbcored would refuse the new files.",
     "review-ask": "Write this to {path}? [y/N]",
     "change-no-quorum": "configuration changes need quorum, and this node cannot reach {nodes}. Make the change on a "
-    "node that has quorum",
+    "node that has quorum. If the other nodes are down for good, see `hbctl cluster force-quorum`",
     "change-peer-unknown": "{node} is unreachable and may be running, so the configuration cannot be changed. Restore "
     "the connection, or make sure that it is off and run `hbctl fence {node} --confirm-off`",
     "review-down": "{node} is down. It takes the change on its return; until then new groups have no second node.",

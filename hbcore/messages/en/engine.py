@@ -220,7 +220,36 @@ SENTENCES: dict[str, str] = {
     "alarm-lost-of-many": "{node} is lost: no heartbeat arrives from it. Check its power and the network. {more} more "
     "nodes may be lost before no group runs",
     "alarm-no-majority": "this node reaches only {votes} of {expected} votes, counting its own. Without a majority "
-    "no group runs here",
+    "no group runs here. If the other nodes are down and cannot be restored, run `hbctl cluster force-quorum`",
+    # -- forced quorum
+    "alarm-forced-quorum": "quorum is forced on {node}, so there is no failover and no protection against split brain. "
+    "Restore the absent nodes, or replace them with `hbctl node replace`",
+    "asked-force-quorum": "quorum is forced on {about}",
+    "forced-quorum-ended": "forced quorum has ended",
+    "mode-forced": "{node} runs groups on its own vote until it reboots or a majority of the nodes is back",
+    "force-risk": "if {nodes} are in fact running, they may serve the same addresses and accept other configuration "
+    "changes",
+    "force-needs-fencing": "exclusive groups wait until {nodes} are off. Fence devices are used automatically; "
+    "otherwise check each machine and run `hbctl fence NODE --confirm-off`",
+    "force-two-nodes": "a two-node cluster does not use quorum. If the peer is off, run "
+    "`hbctl fence NODE --confirm-off`",
+    "force-already": "quorum is already forced on {node}",
+    "force-has-quorum": "this node already has quorum",
+    "force-witness": "{node} is a witness and cannot run groups. Force quorum on a server",
+    "force-other-node": "quorum can be forced only locally. Run the command on {node}",
+    "force-other-list": "a node with a different node list is sending heartbeats, so the cluster may be running "
+    "without this node",
+    "force-node-heard": "{node} is running: its heartbeats arrive, but it does not hear this node. Repair the network",
+    "force-initdead": "{node} may still be booting. Try again once initdead has passed",
+    "force-node-answers": "an absent node still answers on the network of {group}. Repair the heartbeat links, or "
+    "power that node off",
+    "force-watchdog": "{group} is still active here, and the other nodes rely on the watchdog to end it. Try again "
+    "once it has stopped",
+    "command-no-quorum": "{node} has no quorum, so no group can start or move. Restore the other nodes. If they are "
+    "down for good, run `hbctl cluster force-quorum`",
+    "why-unfenced": "quorum is forced, so it starts only after every absent node is fenced or confirmed off: "
+    "`hbctl fence NODE --confirm-off`",
+    "why-peer-no-quorum": "{peer} has no quorum: forced quorum applies only to this node",
     "why-control-lost": "not taken over: this node does not reach {control}, so it may itself be cut off",
     "why-control-unsteady": "not taken over yet: {control} must answer without a break for one deadtime",
     "why-machine-answers": "not taken over: {peer} is not heard, but its machine answers; "

@@ -105,6 +105,7 @@ class Daemon:
             resumed=resumed,
             votes=heart.votes,
             peer_liveness=heart.peer_silence,
+            incarnation=heart.incarnation_key[0],
         )
         self.waiting += (GuardStatus(heart.leases.guard_error), WallClockRead(UNIX + machine.now))
         self.waiting.append(WatchdogStatus("" if machine.config.watchdog else "none"))

@@ -141,7 +141,8 @@ FIELDS: dict[type, Fields] = {
         same="watchdog_error steady_state initial_ping_sent_ns", plain="guard_error", ages={"drained_ns": DEAD + 2}
     ),
     LocalMembership: _fields(
-        same="refused duplicate_seen_ns", reset={"leaving": bool, "left": bool, "abstain_until_ns": int}
+        same="refused duplicate_seen_ns incarnation quorum_seen_ns",
+        reset={"leaving": bool, "left": bool, "abstain_until_ns": int},
     ),
     PeerView: _fields(
         same="name timing lease macs base_ips",

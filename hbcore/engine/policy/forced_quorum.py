@@ -1,0 +1,149 @@
+"""Forced quorum: let the last survivor run groups on its own vote (docs/decisions/0031-forced-quorum.md).
+
+`hbctl cluster force-quorum` sets an override that names this node's incarnation, so it survives a reload but not a
+reboot. While it applies, `EngineState.majority` is 1 and leases need no votes. It never replaces fencing: see
+`EngineState.unfenced_nodes`.
+"""
+
+from __future__ import annotations
+
+from hbcore.engine.groups.group import Group
+from hbcore.engine.membership.peer import PeerView
+from hbcore.engine.policy.two_node_table import PeerState
+from hbcore.engine.state import FORCED_QUORUM_OVERRIDE, EngineState
+from hbcore.model.config import SECOND
+from hbcore.model.effects import LogEvent
+from hbcore.model.heartbeat import OwnershipState
+
+CONFIRMATION_MAX_AGE_S = 300  # an older confirmation that a node is off must be repeated after forcing quorum
+VOTE_WAIT_NS = 10 * SECOND  # how long a returning node may take to probe and vote, in addition to a deadtime
+
+
+def has_quorum(state: EngineState, now_ns: int) -> bool:
+    """True if this node has real or forced quorum, or the cluster does not vote.
+
+    A peer that is one-way only because a daemon has just restarted still counts.
+    """
+    voters = [name for name in state.live_peers(now_ns) if not state.peers[name].does_not_hear_us(now_ns)]
+    return not state.uses_majority or 1 + len(voters) >= state.majority
+
+
+# -- Beginning ---------------------------------------------------------------------------------------------------------
+
+
+def find_refusal(state: EngineState, now_ns: int) -> tuple[str, dict[str, str]] | None:
+    """Return the message code and arguments of the reason why quorum cannot be forced now, or None if it can."""
+    if not state.uses_majority:
+        return "force-two-nodes", {}
+    if forced_node := state.find_forced_node(now_ns):
+        return "force-already", {"node": forced_node}
+    if _has_real_majority(state, _two_way_peers(state, now_ns)):
+        return "force-has-quorum", {}
+    if state.is_witness:
+        return "force-witness", {"node": state.node_name}
+    if state.config_sync.has_node_list_mismatch(now_ns):
+        return "force-other-list", {}
+    for name, peer in state.peers.items():
+        if peer.state(now_ns) is PeerState.ONE_WAY:
+            return "force-node-heard", {"node": name}
+        if peer.state(now_ns) is PeerState.NEVER_SEEN:
+            return "force-initdead", {"node": name}
+    for group in state.groups.values():
+        probe = group.address_probe
+        answered = probe.round_end_ns and (probe.peer_host_answered or probe.peer_answered_ns == probe.round_end_ns)
+        if answered and _is_unserved(state, group, now_ns):
+            return "force-node-answers", {"group": group.name}
+        # A majority may be waiting for this node's watchdog. Renewing the lease would prevent the reset.
+        if not group.light and not group.lifecycle.stopped and state.pulse.watchdog_error in ("", "not yet"):
+            return "force-watchdog", {"group": group.name}
+    return None
+
+
+def nodes_to_probe(state: EngineState, group: Group, now_ns: int) -> list[PeerView]:
+    """Return the lost nodes to probe on a non-exclusive group's network, so that `find_refusal` knows if one answers.
+
+    Such a group would start as soon as quorum is forced, without any confirmation that those nodes are off.
+    """
+    if not state.uses_majority or not group.light or group.ballot.vote or has_quorum(state, now_ns):
+        return []
+    return [peer for peer in state.peers.values() if peer.state(now_ns) is PeerState.LOST]
+
+
+def find_stale_confirmations(state: EngineState, now_ns: int) -> list[str]:
+    """Return the nodes that were confirmed off too early to count: they may have rejoined the others unnoticed."""
+    oldest_s = max(state.unix_s(state.membership.quorum_seen_ns), state.unix_s(now_ns) - CONFIRMATION_MAX_AGE_S)
+    return [
+        name
+        for name in state.peers
+        if (off := state.overrides.get("off", name)) is not None and off.value and off.at_s < oldest_s
+    ]
+
+
+def _is_unserved(state: EngineState, group: Group, now_ns: int) -> bool:
+    return not group.holds_lease and not state.running_node(group.name, now_ns)
+
+
+# -- While it applies --------------------------------------------------------------------------------------------------
+
+
+def elect_self(state: EngineState, group: Group, now_ns: int) -> None:
+    """Count this node's own vote as a majority, if quorum is forced.
+
+    Once a real majority is in reach, only groups that this node already owns are confirmed in this way.
+    """
+    ballot = group.ballot
+    if not state.quorum_forced or ballot.vote != state.node_name or ballot.after_seq > state.durable_seq:
+        return
+    if group.is_owner or (
+        (group.light or not state.unfenced_nodes(now_ns))
+        and not _has_real_majority(state, _two_way_peers(state, now_ns))
+    ):
+        ballot.record_majority(now_ns)
+
+
+# -- End ---------------------------------------------------------------------------------------------------------------
+
+
+def update(state: EngineState, now_ns: int) -> None:
+    """Note whether this node has a real majority, and end forced quorum when it is due. Call this in every step."""
+    peers = _two_way_peers(state, now_ns) if state.uses_majority else []
+    if not state.membership.quorum_seen_ns or _has_real_majority(state, peers):
+        state.membership.quorum_seen_ns = now_ns
+    if not state.overrides.value(FORCED_QUORUM_OVERRIDE, state.node_name):
+        return
+    if state.quorum_forced and not _is_superseded(state, peers, now_ns):
+        return
+    now_s = state.unix_s(now_ns)
+    state.overrides.put(FORCED_QUORUM_OVERRIDE, state.node_name, "", now_s=now_s, by=state.node_name)
+    if not state.uses_majority:  # two-node mode would never revoke this confirmation
+        state.overrides.put("off", state.peer.name, "", now_s=now_s, by=state.node_name)
+    state.log.append(LogEvent("forced-quorum-ended", kind="node", about=state.node_name))
+
+
+def _is_superseded(state: EngineState, peers: list[PeerView], now_ns: int) -> bool:
+    """True if a real majority includes this node, or a peer that sorts first has forced quorum as well.
+
+    A node that has just booted does not vote at once. Forced quorum lasts until it does, or the leases would expire.
+    """
+    if any(peer.name < state.node_name and state.is_forced_peer(peer) for peer in peers):
+        return True
+    return _has_real_majority(state, [peer for peer in peers if _has_decided(state, peer, now_ns)])
+
+
+def _has_decided(state: EngineState, peer: PeerView, now_ns: int) -> bool:
+    """True if the peer votes for this node on all groups that it owns, contests one of them, or has had time to."""
+    if peer.two_way_for_ns(now_ns) >= state.lease.deadtime_ns + VOTE_WAIT_NS:
+        return True
+    reports = [peer.group_report(group.wire_id) for group in state.groups.values() if group.is_owner]
+    own_vote = state.encode_vote(state.node_name)
+    return all(report is not None and report.vote == own_vote for report in reports) or any(
+        report is not None and report.ownership is OwnershipState.HOLDS for report in reports
+    )
+
+
+def _two_way_peers(state: EngineState, now_ns: int) -> list[PeerView]:
+    return [peer for peer in state.peers.values() if peer.state(now_ns) is PeerState.TWO_WAY]
+
+
+def _has_real_majority(state: EngineState, peers: list[PeerView]) -> bool:
+    return 2 * (1 + len(peers)) > len(state.config.nodes)
