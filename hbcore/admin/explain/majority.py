@@ -21,7 +21,7 @@ def _power(view: View) -> Fault:
     here += view.of("m-light", "open", after=show(deadtime_ns + address_lifetime_s(view.lease) * SECOND))
     here += view.of("x-fenced", "fenced", deadtime=view.deadtime)
     here += view.of("m-watched", "watched", after=show(deadtime_ns + WATCHDOG_RESET_NS)) + view.of("m-waits", *HEAVY)
-    return Fault("when-power", (*here, *two_node.waiting(view), two_node.back(view)))
+    return Fault("when-power", (*here, *two_node.waiting(view), *two_node.back(view)))
 
 
 def _frozen(view: View) -> Fault:

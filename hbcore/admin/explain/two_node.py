@@ -40,7 +40,7 @@ def _power(view: View) -> Fault:
     here += waiting(view)
     if view.config.pings:
         here.append(("x-power-ping", {**times, "ping": view.ping}))
-    here.append(back(view))
+    here += back(view)
     heartbeat: list[Said] = [("hb-power", {"deadtime": show(view.hb_deadtime_ns)})]
     if "auto_failback" in view.left_out:
         heartbeat.append(("hb-power-legacy", {}))
@@ -56,9 +56,15 @@ def waiting(view: View) -> list[Said]:
     ]  # fmt: skip
 
 
-def back(view: View) -> Said:
+def back(view: View) -> list[Said]:
     """What happens when the node returns."""
-    return "x-back-on" if view.config.auto_failback else "x-back-off", {"well": show(2 * view.lease.deadtime_ns)}
+    config = view.config
+    said: list[Said] = [
+        ("x-back-on" if config.auto_failback else "x-back-off", {"well": show(2 * view.lease.deadtime_ns)})
+    ]
+    if exceptions := [group.name for group in config.groups if config.has_auto_failback(group) != config.auto_failback]:
+        said.append(("x-back-manual" if config.auto_failback else "x-back-auto", {"groups": ", ".join(exceptions)}))
+    return said
 
 
 def _frozen(view: View) -> Fault:

@@ -150,7 +150,8 @@ def _added(args: argparse.Namespace, old: Files, nodes: Sequence[str], folder: P
     else:
         raise ControlError("group-home", path=folder / "ha.cf")
     new = group_edit.add(old, [home, *map(_word, args.resources)], _line(args.note))
-    return _cared(args, new, len(groups), range(len(args.resources)), folder)
+    new = _cared(args, new, len(groups), range(len(args.resources)), folder)
+    return group_edit.with_default_failback(new, len(groups), args.weight)
 
 
 def _edited(args: argparse.Namespace, old: Files, nodes: Sequence[str], folder: Path) -> Files:

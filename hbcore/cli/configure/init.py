@@ -22,6 +22,7 @@ from hbcore.admin.check import preflight
 from hbcore.admin.doctor.collect import resolved
 from hbcore.api.errors import ControlError
 from hbcore.cli.operate.status import put_json, put_lines
+from hbcore.config.edit import group_edit
 from hbcore.config.load import FILES, OPTIONAL
 from hbcore.config.parsers.ha_cf_links import MCAST_EXAMPLE
 from hbcore.config.syntax import address, paste_artifacts, values
@@ -197,7 +198,12 @@ def compose(wish: Wish, key: str) -> dict[str, str]:
     files = dict(zip(FILES, (ha_cf, keys, resources), strict=True))
     if wish.witness:
         files[OPTIONAL] = ["schema: 1", *_comment("file-yaml-witness"), f"witness: [{', '.join(wish.witness)}]"]
-    return {name: "\n".join(lines) + "\n" for name, lines in files.items()}
+    texts = {name: "\n".join(lines) + "\n" for name, lines in files.items()}
+    if len(group) > 1:
+        written = group_edit.Files(texts["haresources"], texts.get(OPTIONAL, ""))
+        if yaml := group_edit.with_default_failback(written, 0).yaml:
+            texts[OPTIONAL] = yaml
+    return texts
 
 
 def _comment(code: str, **args: object) -> list[str]:

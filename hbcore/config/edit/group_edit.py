@@ -12,10 +12,11 @@ from collections.abc import Mapping, Sequence
 from msgspec import Struct, field
 from msgspec.structs import replace
 
+from hbcore.config import exclusivity
 from hbcore.config.edit import haresources_edit, yaml_edit
 from hbcore.config.parsers import haresources
 from hbcore.config.parsers.haresources import GroupLine
-from hbcore.model.config import Resource, Severity
+from hbcore.model.config import Resource, Severity, Weight
 
 Cares = Mapping[int, Mapping[str, str]]  # a resource's place in its group -> word of hbcore.yaml -> value
 
@@ -35,13 +36,14 @@ class Edit(Struct, frozen=True):
     """Changes of a group that is there. Resources are known by their place in it, from 0; None and "": as it is.
 
     `changed`: place -> its new word; `added`: (place of the resource before it, word); `weight` "auto": by
-    what it runs; `title` "": none. `cares`: by the places after the change.
+    what it runs; `title` "": none. `cares`: by the places after the change. `failback`: "auto" or "manual".
     """
 
     home: str = ""
     note: str | None = None
     weight: str = ""
     title: str | None = None
+    failback: str | None = None
     changed: Mapping[int, str] = field(default_factory=dict)
     dropped: Sequence[int] = ()
     added: Sequence[tuple[int, str]] = ()
@@ -62,6 +64,20 @@ def add(files: Files, words: Sequence[str], note: str = "") -> Files:
     """A new group at the end. `words`: its node, and its resources as haresources has them."""
     rows = [*_rows(files.haresources), _Row("", list(words), [""] * len(words))]
     return _finished(files, haresources_edit.add(files.haresources, words, note), rows)
+
+
+def with_default_failback(files: Files, group: int, weight: str = "") -> Files:
+    """Give a new group manual failback if it is exclusive, because each failback would restart its services.
+
+    `group` is its position in haresources, and `weight` its explicit weight, if any. Files with errors are returned
+    unchanged.
+    """
+    groups, problems = haresources.parse(files.haresources)
+    if any(problem.severity is Severity.ERROR for problem in problems):
+        return files
+    if weight in ("", "auto"):
+        weight = exclusivity.weigh(groups[group].resources)[0]
+    return edit(files, group, Edit(failback="manual")) if weight == Weight.HEAVY else files
 
 
 def delete(files: Files, group: int, *, keep_comments: bool = False) -> Files:
@@ -144,6 +160,7 @@ def _finished(
 def _said(yaml: str, group: GroupLine, wanted: Edit) -> str:
     top = ("groups", group.name)
     values = {"weight": {"": None, "auto": ""}.get(wanted.weight, wanted.weight), "name": wanted.title}
+    values["failback"] = wanted.failback
     for key, value in values.items():
         if value:
             yaml = yaml_edit.put(yaml, (*top, key), value)

@@ -189,7 +189,7 @@ SENTENCES: dict[str, str] = {
     "why-peer-not-ready": "{peer} is not ready for it yet",
     "why-peer-isolated": "{peer} does not reach {control}",
     "why-failback": "its home {home} is back",
-    "why-failback-off": "it stays: auto_failback is off",
+    "why-failback-off": "it stays: failback is manual (auto_failback in ha.cf, or failback in hbcore.yaml)",
     "why-failback-waits": "its home {home} is back; it goes there once that has been well for two deadtimes",
     "why-failback-damped": "it no longer returns to {home} by itself, since {home} was lost three times in ten "
     "minutes. When {home} is stable again: `hbctl group clear {group}`",

@@ -41,6 +41,8 @@ HERE = {
     "x-power-ping": "the node that takes over must have reached {ping} without a break for {deadtime}",
     "x-back-on": "when the node is back, its groups return to it once it has been well for {well} (auto_failback on)",
     "x-back-off": "when the node is back, its groups stay where they are (auto_failback off)",
+    "x-back-manual": "exception: {groups} will not move back until you run `hbctl group move` (failback: manual)",
+    "x-back-auto": "exception: {groups} will move back automatically (failback: auto)",
     "x-frozen-gated": "{groups}: the kernel silences the address {silent} after the last renewal of the lease (this "
     "needs nftables, see H6). The other node takes over about {takeover} after the last heartbeat, so both never "
     "answer at the same time",

@@ -21,7 +21,7 @@ FILES = {
     "file-ha-no-ping": "No router was found. With a line `ping ADDRESS` of a third machine that always answers, a "
     "node can tell whether it is cut off itself or the other node is down.",
     "file-ha-failback": "`on`: a group returns to its home by itself, once its home has been well for two deadtimes. "
-    "`off`: it stays until somebody moves it.",
+    "`off`: it stays until somebody moves it. `failback` in hbcore.yaml overrides this for one group.",
     "file-ha-node": "The nodes, as `uname -n` prints them.",
     "file-yaml-witness": "These nodes vote, and never run a group.",
     "file-keys": "The key that signs the heartbeats. Whoever has it can change the cluster's files, and so run "

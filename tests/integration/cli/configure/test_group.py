@@ -13,8 +13,9 @@ from pathlib import Path
 import pytest
 
 from hbcore.admin.check.preflight import examine, failed
+from hbcore.config.load import load
 from hbcore.host.storage.config_versions import NAMES, Versions
-from tests.support.config.invalid_configs import BASE, write
+from tests.support.config.invalid_configs import BASE, SCRIPT, write
 from tests.support.forking import run_module
 from tests.support.paths import ROOT
 
@@ -56,7 +57,7 @@ def test_a_group_comes_changes_and_goes(place: Path) -> None:
     )
     assert texts(place)["hbcore.yaml"] == before["hbcore.yaml"] + (
         "groups:\n  192.168.100.110:\n    name: shop\n    resources:\n      Filesystem: {status: 40}\n"
-        "      mysql: {start: 120, stop: 120, status: 30}\n"
+        "      mysql: {start: 120, stop: 120, status: 30}\n    failback: manual\n"
     )
     assert not failed(examine(place).problems)
     more = ("--add", "192.168.100.111", "--set", "Filesystem", SHOP[1] + "::noatime", "--care", "mysql:stop=300")
@@ -146,6 +147,7 @@ def test_a_file_behind_a_link_stays_there_and_keeps_its_mode(place: Path) -> Non
 KILLED = """
 import os, sys
 from pathlib import Path
+from hbcore.config.load import load
 from hbcore.host.storage.config_versions import Versions
 left = int(sys.argv[2])
 def step(event, args):
@@ -208,3 +210,22 @@ def test_a_word_that_is_no_resource_is_refused_in_a_sentence(place: Path, word: 
         refused = hbctl(place, "group", *act)
         assert refused.returncode == 1 and "Traceback" not in refused.stderr, refused
         assert texts(place) == before
+
+
+@pytest.mark.parametrize(
+    ("words", "automatic"),
+    [
+        (["httpd"], True),
+        (["httpd", "--weight", "heavy"], False),
+        (["ledger"], False),
+        (["ledger", "--weight", "light"], True),
+    ],
+)
+def test_new_exclusive_group_gets_manual_failback(place: Path, words: list[str], automatic: bool) -> None:
+    for name in ("httpd", "ledger"):
+        (place / "resource.d" / name).write_text(SCRIPT)
+        (place / "resource.d" / name).chmod(0o755)
+    done(place, "group", "add", "192.168.100.110/24/eth0", *words)
+    config = load(place, None).config
+    assert config is not None and config.auto_failback
+    assert config.has_auto_failback(config.groups[-1]) is automatic

@@ -190,3 +190,14 @@ def test_a_place_that_cannot_be_written_is_named(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
     done = hbctl("init", str(tmp_path / "file" / "ha.d"), "--peer", "node2")
     assert done.returncode == 1 and "cannot be written" in done.stderr and str(tmp_path / "file") in done.stderr
+
+
+@pytest.mark.parametrize("witness", [(), ("--witness", "node3")])
+def test_exclusive_group_gets_manual_failback(place: Path, witness: tuple[str, ...]) -> None:
+    (place / "resource.d/httpd").rename(place / "resource.d/ledger")
+    done = hbctl("init", str(place), *PLAIN[:-1], "ledger", *witness)
+    assert (done.returncode, done.stderr) == (0, "")
+    config = load(place, None).config
+    assert config is not None and config.auto_failback
+    assert not config.has_auto_failback(config.groups[0])
+    assert config.witnesses == witness[1:]
