@@ -109,7 +109,10 @@ def _build_group_report(state: EngineState, group: Group, now_ns: int) -> GroupR
         digest=group.digest,
         failed=group.lifecycle.failed or (group.lifecycle.failed_before_restart and group.phase is GroupPhase.IDLE),
         state=group.lifecycle.run_state,
-        ready=group.phase in READY_PHASES and not state.find_local_blocker(group, now_ns, ignore=CONSTRAINT_BLOCKERS),
+        # A node without carrier may run the group as a last resort, but is never the target of a move.
+        ready=group.phase in READY_PHASES
+        and not group.carrier_lost_ns
+        and not state.find_local_blocker(group, now_ns, ignore=CONSTRAINT_BLOCKERS),
         connectivity=state.group_connectivity(group, now_ns),
         vote=state.encode_vote(group.ballot.vote if group.ballot.after_seq <= state.durable_seq else ""),
         armed=_is_armed(state, group),

@@ -32,6 +32,7 @@ from hbcore.model.timing import WATCHDOG_RESET_NS, LeaseTiming
 
 NODE_LIST_MISMATCH_TTL_NS = 5 * SECOND  # how long a mismatch counts after it was last seen
 STEADY_STATE_TTL_NS = 1500 * MS  # how long SteadyStateBegan is valid; pulse repeats it every second
+CARRIER_GRACE_NS = 5 * SECOND  # how long an exclusive group stays on a node that has lost a carrier
 NEIGHBOUR_FRESH_NS = 400 * MS  # four probe rounds
 MAX_STORED_MACS = 16  # how many of this node's MAC addresses are remembered across restarts
 
@@ -558,6 +559,8 @@ class EngineState:
             yield Blocker.FAILED_HERE
         if group.environment.problem:
             yield group.environment.problem
+        if self._must_yield_for_carrier(group, now_ns):
+            yield Blocker.NO_CARRIER
         if group.takeover_delayed:
             yield Blocker.TAKEOVER_DELAYED
         if group.ballot.unlisted_node:
@@ -585,6 +588,23 @@ class EngineState:
                 peer_report.connectivity is Connectivity.OK and not any(self._node_blockers(name, group, now_ns))
                 for name, peer_report in self.peer_reports(group).items()
             )
+        )
+
+    def _must_yield_for_carrier(self, group: Group, now_ns: int) -> bool:
+        """True if one of the group's interfaces has no carrier here, and a peer can run the group instead.
+
+        An active exclusive group waits for the grace period first. The peer's report must postdate the loss, because
+        the same fault may have cut the heartbeats or the peer's own link.
+        """
+        lost_ns = group.carrier_lost_ns
+        if not lost_ns:
+            return False
+        if not group.light and not group.lifecycle.stopped and now_ns - lost_ns < CARRIER_GRACE_NS:
+            return False
+        return any(
+            peer.report_as_of_ns > lost_ns + self.lease.keepalive_ns
+            and not any(self._node_blockers(name, group, now_ns))
+            for name, peer in self.peers.items()
         )
 
     def _peer_blockers(self, peer: PeerView, group: Group, now_ns: int) -> Iterator[str]:

@@ -48,6 +48,7 @@ class GroupEnvironment(Struct, frozen=True):
         source: This node's own address on that interface, or "".
         ping_target: The ping node or gateway on that network, or "".
         problem: Message code of the reason why the group cannot start here, or "".
+        no_carrier: The interfaces of the group's addresses that have no carrier.
     """
 
     group: str
@@ -55,6 +56,7 @@ class GroupEnvironment(Struct, frozen=True):
     source: str = ""
     ping_target: str = ""
     problem: str = ""
+    no_carrier: tuple[str, ...] = ()
 
 
 class InterfacesRead(Struct, frozen=True, tag="interfaces-read"):

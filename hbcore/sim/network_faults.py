@@ -43,14 +43,21 @@ def _card(world: World, machine: Machine, fault: Fault) -> Undo:
     """detail: down | silent | no-tx | no-rx."""
     world.network.cards[machine.number, fault.device] = fault.detail
     if fault.detail == "down":
-        machine.tell(CarrierChanged(fault.device, False))
+        report_carrier(machine, fault.device)
     return lambda: card_up(world, machine, fault.device)
 
 
 def card_up(world: World, machine: Machine, device: str) -> None:
     was = world.network.cards.pop((machine.number, device), "")
     if was == "down":
-        machine.tell(CarrierChanged(device, True))
+        report_carrier(machine, device)
+
+
+def report_carrier(machine: Machine, device: str) -> None:
+    """Notify the daemon that the interface's carrier has changed. It then reads the interfaces again."""
+    machine.tell(CarrierChanged(device, machine.world.network.carrier(machine.number, device)))
+    if machine.daemon is not None:
+        machine.daemon.inspect_host()
 
 
 def _flap(world: World, machine: Machine, fault: Fault) -> Undo:

@@ -649,6 +649,8 @@ def _group_alarms(state: EngineState, group: Group, extra: Extra, now_ns: int, a
         alarm("why-stop-fails", name, "warning", group.lifecycle.since_ns, **_args(state, group, extra, now_ns))
     if group.phase is GroupPhase.BLOCKED:
         alarm("group-blocked", name, "critical", group.lifecycle.since_ns, group=name, node=state.node_name)
+    if devices := ", ".join(group.environment.no_carrier):
+        alarm("alarm-carrier", name, "warning", group.carrier_lost_ns, group=name, node=state.node_name, device=devices)
     if group.ownership.contested:
         alarm("both-hold", name, "critical", 0, group=name, peer=", ".join(state.peers))
     elif len(nodes := _running_nodes(state, group, now_ns)) > 1:

@@ -104,8 +104,10 @@ def _group(
         return GroupEnvironment(group.name, problem=problem or ("address-on-port" if on_port else "")), places
     here = host.own(first.device)
     own[first.device] = tuple(a.ip for a in here)
+    links = (host.by_index[place.ifindex] for place in places)
+    no_carrier = tuple(sorted({link.name for link in links if not link.carrier}))
     return GroupEnvironment(
-        group.name, first.device, first.base, _control(config, first, here, gateway), problem
+        group.name, first.device, first.base, _control(config, first, here, gateway), problem, no_carrier
     ), places
 
 

@@ -69,6 +69,7 @@ class Lookout:
         look = host_facts.gather(self._config, by, host, self._config_dir, locked=self._locked())
         found, self.own, self._looked = look.facts, look.own, by
         self._devices = frozenset([link.device for link in self._config.links] + [g.device for g in found.groups])
+        self._devices |= {host.device(place.ifindex) for place in look.places}
         watched: dict[str, list[str]] = {}
         addresses = {g.name: [a.ip for a in g.addresses] for g in by}
         for group in found.groups:

@@ -19,6 +19,7 @@ class Blocker(StrEnum):
     STANDBY_HERE = "standby-here"
     FAILED_HERE = "start-failed-here"
     CUT_OFF = "cut-off-here"  # this node cannot reach the group's network, but another eligible node can
+    NO_CARRIER = "no-carrier"  # one of the group's interfaces has no carrier here, and another node is eligible
     # The owner is lost, but the takeover is not allowed yet (policy/delayed_takeover.py).
     TAKEOVER_DELAYED = "takeover-waits"
     AFTER = "waits-for-group"  # AFTER, TOGETHER and APART are the constraints in policy/constraints.py

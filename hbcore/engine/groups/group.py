@@ -58,6 +58,7 @@ class Group:
     # The owner is lost, but this node may not take over yet (policy/delayed_takeover.py).
     takeover_delayed: bool = False
     isolated_since_ns: int = 0  # since when this node has reached no other host; 0 if it reaches one
+    carrier_lost_ns: int = 0  # since when one of the group's interfaces has had no carrier; 0 if all have one
     idle_until_ns: int = 0  # until then only new input can change a decision (hbcore/engine/idle_groups.py)
     # Majority mode: names of the resources whose location is known for every server (policy/majority.py).
     located_resources: tuple[str, ...] = ()

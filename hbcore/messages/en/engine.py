@@ -214,6 +214,10 @@ SENTENCES: dict[str, str] = {
     "why-waits-for-proof": "{vote} may still run it, and is not heard. Look whether it is off. If it is: "
     "hbctl fence {vote} --confirm-off",
     "why-cut-off-here": "{node} does not reach the ping node or gateway of its network, and another node does",
+    "why-no-carrier": "one of its interfaces has no carrier on {node}",
+    "cause-no-carrier": "one of its interfaces lost its carrier",
+    "alarm-carrier": "{device} has no carrier on {node}, so {group} runs there only if no other node can run it. "
+    "Check the cable and the switch port",
     "why-witness-here": "{node} is a witness: it votes, and runs nothing",
     "why-no-quorum": "no majority of the nodes was reached any more",
     "cause-no-quorum": "no majority of the nodes was reached any more",

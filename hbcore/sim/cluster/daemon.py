@@ -17,7 +17,7 @@ from msgspec import Struct
 from hbcore.engine.effect_dispatch import dispatch_effects
 from hbcore.engine.engine import Engine
 from hbcore.model.commands import Command, CommandVerb
-from hbcore.model.config import MS, NEVER, SECOND
+from hbcore.model.config import MS, NEVER, SECOND, GroupDef
 from hbcore.model.effects import (
     Effect,
     FenceNode,
@@ -150,12 +150,23 @@ class Daemon:
         self.due = machine.true(self.engine.next_deadline()) + 1
         if self._looked != self.engine.definitions:
             self._looked = self.engine.definitions
-            self._later(LOOK_NS, lambda: self.tell(self._facts()))
+            self.inspect_host()
+
+    def inspect_host(self) -> None:
+        self._later(LOOK_NS, lambda: self.tell(self._facts()))
+
+    def _without_carrier(self, group: GroupDef) -> tuple[str, ...]:
+        network = self.machine.world.network
+        devices = {address.device or network.service for address in group.addresses}
+        return tuple(sorted(device for device in devices if not network.carrier(self.machine.number, device)))
 
     def _facts(self) -> InterfacesRead:
         machine = self.machine
         device, pings = machine.world.network.service, machine.config.pings
-        groups = tuple(GroupEnvironment(g.name, device, machine.base, pings[0] if pings else "") for g in self._looked)
+        groups = tuple(
+            GroupEnvironment(g.name, device, machine.base, pings[0] if pings else "", "", self._without_carrier(g))
+            for g in self._looked
+        )
         return InterfacesRead((InterfaceInfo(machine.mac, machine.base),), groups)
 
     # -- Effects (hbcore.engine.effect_dispatch.EffectHandler) ---------------------------------------------------------

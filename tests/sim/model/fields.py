@@ -179,7 +179,7 @@ FIELDS: dict[type, Fields] = {
         },
     ),
     Group: _fields(
-        same="definition deadtime_ns environment configured wire_id digest ballot",
+        same="definition deadtime_ns environment configured wire_id digest ballot carrier_lost_ns",
         plain="settled",
         hand="ownership failback claim lifecycle address_probe log last_shared isolated_since_ns",
         reset={

@@ -1,0 +1,35 @@
+"""Carrier tracking with real daemons and interfaces."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.membership import NODES, files, together
+from tests.support.cluster.queries import until, write
+
+
+def ip(c: Cluster, node: str, line: str) -> None:
+    done = c.run(node, "ip", *line.split())
+    assert done.code == 0, done
+
+
+@pytest.mark.system
+@pytest.mark.needs("ip")
+def test_group_moves_when_its_second_interface_loses_carrier() -> None:
+    nodes = NODES[:2]
+    with Cluster(nodes=nodes) as c:
+        files(c, nodes)
+        for node in nodes:
+            write(c.folder(node, "config") / "haresources", "node1 192.168.100.100/24/eth0 10.8.1.100/24/back httpd\n")
+        c.start()
+        for node in nodes:
+            for line in ("link add back type veth peer name port", "link set port up", "link set back up"):
+                ip(c, node, line)
+        together(c, *nodes)
+        c.wait_served(by="node1")
+        ip(c, "node1", "link set port down")
+        c.wait_served(by="node2")
+        until(lambda: "alarm-carrier" in {alarm["code"] for alarm in c.status("node1")["alarms"]})
+        ip(c, "node1", "link set port up")
+        c.wait_served(by="node1")

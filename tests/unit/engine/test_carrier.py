@@ -1,0 +1,85 @@
+"""Carrier tracking in the simulator. The group has a second address on an interface that carries no heartbeats."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from hbcore.model.config import Address, Resource
+from hbcore.sim.majority_scenario import DEVICE, cluster, controlled
+from hbcore.sim.network_faults import card_up, report_carrier
+from tests.support.engine.majority import Play
+
+pytestmark = pytest.mark.parametrize(
+    ("nodes", "witnesses"), [(2, 0), (3, 1), (3, 0)], ids=["two nodes", "two and a witness", "three nodes"]
+)
+BACKEND = "eth9"
+
+
+def start(nodes: int, witnesses: int, *, heavy: int = 0) -> Play:
+    config = controlled(cluster(nodes, witnesses=witnesses, heavy=heavy))
+    (group,) = config.groups
+    second = Resource("10.8.1.100", "address", "10.8.1.100", (), Address("10.8.1.100", 24, BACKEND))
+    play = Play(replace(config, groups=(replace(group, resources=(group.resources[0], second, *group.resources[1:])),)))
+    play.run(2)
+    play.judge.counts.clear()
+    return play
+
+
+def unplug(play: Play, *numbers: int, device: str = BACKEND) -> None:
+    for number in numbers:
+        play.world.network.cards[number - 1, device] = "down"
+        report_carrier(play.node(number), device)
+
+
+def test_non_exclusive_group_moves_at_once_and_returns_with_the_carrier(nodes: int, witnesses: int) -> None:
+    play = start(nodes, witnesses)
+    unplug(play, 1)
+    play.run(0.5)
+    assert play.owners() == ["node2"]
+    play.run(5)
+    assert play.judge.counts["moving"] == 1
+    card_up(play.world, play.node(1), BACKEND)
+    play.run(6)
+    assert play.owners() == ["node1"]
+
+
+def test_exclusive_group_moves_only_after_the_grace_period(nodes: int, witnesses: int) -> None:
+    play = start(nodes, witnesses, heavy=1)
+    unplug(play, 1)
+    play.run(3)
+    card_up(play.world, play.node(1), BACKEND)
+    play.run(1)
+    unplug(play, 1)
+    play.run(4.5)
+    assert (play.owners("mysqld0"), play.judge.counts["moving"]) == (["node1"], 0)
+    play.run(2)
+    assert play.owners("mysqld0") == ["node2"]
+
+
+def test_group_with_nowhere_to_go_keeps_running(nodes: int, witnesses: int) -> None:
+    play = start(nodes, witnesses)
+    unplug(play, *range(1, nodes + 1))
+    play.run(7)
+    assert (play.owners(), play.judge.counts["moving"]) == (["node1"], 0)
+    card_up(play.world, play.node(2), BACKEND)
+    play.run(1)
+    assert play.owners() == ["node2"]
+
+
+def test_node_without_carrier_takes_over_only_as_a_last_resort(nodes: int, witnesses: int) -> None:
+    play = start(nodes, witnesses)
+    unplug(play, 2)
+    play.run(1)
+    play.node(1).power_off()
+    play.run(3)
+    assert play.owners() == ["node3" if nodes - witnesses == 3 else "node2"]
+
+
+def test_brief_loss_on_the_heartbeat_interface_moves_nothing(nodes: int, witnesses: int) -> None:
+    play = start(nodes, witnesses)
+    unplug(play, 1, device=DEVICE)
+    play.run(0.1)
+    card_up(play.world, play.node(1), DEVICE)
+    play.run(2)
+    assert (play.owners(), play.judge.counts["moving"]) == (["node1"], 0)
