@@ -164,7 +164,8 @@ def make(
     """Asks every node that is up. Raises ControlError where one of them cannot take part, has other files, or still
     runs for another group what a group is to have, and if there is no quorum (`Cluster.require_quorum`).
 
-    Every replicated edit passes through this function. `needs_quorum` is False only to roll back an unfinished change.
+    Every replicated edit passes through this function. `needs_quorum` is False only to finish or roll back a change of
+    the node list whose first step had quorum.
     """
     changes = nodes is not None or any(before[name] != after[name] for name in NAMES)
     cluster = Cluster.around(folder) if changes and not only_here else None

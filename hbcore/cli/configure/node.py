@@ -184,8 +184,13 @@ def _carried_out(
     if wanted.drop and not args.only_here:
         _rest(folder)  # it may have left just now
     for number, (texts, nodes) in enumerate(steps):
-        step = changeset.make(folder, versions, versions.present(), texts, only_here=args.only_here, nodes=nodes)
+        # The last step from three nodes to two must go through, or a pair that has just lost a node serves nothing.
+        needs_quorum = number == 0 or bool(nodes.add)
+        present = versions.present()
         try:
+            step = changeset.make(
+                folder, versions, present, texts, only_here=args.only_here, nodes=nodes, needs_quorum=needs_quorum
+            )
             if step.cluster is not None and nodes.add:
                 _refuse(step.cluster, wanted)  # one may have gone down since the step before
             step.write(args.line, args.reason)
