@@ -593,16 +593,19 @@ class EngineState:
     def _must_yield_for_carrier(self, group: Group, now_ns: int) -> bool:
         """True if one of the group's interfaces has no carrier here, and a peer can run the group instead.
 
-        An active exclusive group waits for the grace period first. The peer's report must postdate the loss, because
-        the same fault may have cut the heartbeats or the peer's own link.
+        The same fault may have cut the heartbeats or the peer's own link, so the peer's report must postdate the loss.
+        An active group also waits until the peer has been eligible for a while, because the ports of a rebooted switch
+        return one by one. An active exclusive group waits for the grace period in both respects.
         """
         lost_ns = group.carrier_lost_ns
         if not lost_ns:
             return False
-        if not group.light and not group.lifecycle.stopped and now_ns - lost_ns < CARRIER_GRACE_NS:
+        stable_ns = 0 if group.lifecycle.stopped else 2 * self.lease.deadtime_ns if group.light else CARRIER_GRACE_NS
+        if not group.light and now_ns - lost_ns < stable_ns:
             return False
         return any(
             peer.report_as_of_ns > lost_ns + self.lease.keepalive_ns
+            and now_ns - (peer.group_history(group.wire_id).eligible_since_ns or now_ns) >= stable_ns
             and not any(self._node_blockers(name, group, now_ns))
             for name, peer in self.peers.items()
         )

@@ -63,8 +63,20 @@ def test_group_with_nowhere_to_go_keeps_running(nodes: int, witnesses: int) -> N
     play.run(7)
     assert (play.owners(), play.judge.counts["moving"]) == (["node1"], 0)
     card_up(play.world, play.node(2), BACKEND)
-    play.run(1)
+    play.run(2)
     assert play.owners() == ["node2"]
+
+
+def test_switch_reboot_does_not_move_an_exclusive_group(nodes: int, witnesses: int) -> None:
+    """The owner's port returns last."""
+    play = start(nodes, witnesses, heavy=1)
+    unplug(play, *range(1, nodes + 1))
+    play.run(7)
+    for number in range(nodes, 0, -1):
+        play.run(3 if number == 1 else 0)
+        card_up(play.world, play.node(number), BACKEND)
+    play.run(3)
+    assert (play.owners("mysqld0"), play.judge.counts["moving"]) == (["node1"], 0)
 
 
 def test_node_without_carrier_takes_over_only_as_a_last_resort(nodes: int, witnesses: int) -> None:
