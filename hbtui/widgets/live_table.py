@@ -14,6 +14,7 @@ from textual import events
 from textual.binding import Binding
 from textual.geometry import Size
 from textual.message import Message
+from textual.reactive import reactive
 from textual.strip import Strip
 
 from hbcore.messages.i18n import here
@@ -44,6 +45,8 @@ class LiveTable(LineView):
         Binding("enter", "open", "Open", show=False, id="table.open"),
     ]
 
+    empty_text = reactive("")  # shown while there are no rows; a change repaints the table
+
     class Highlighted(Message):
         """The cursor is on another row, or on none ("")."""
 
@@ -68,7 +71,6 @@ class LiveTable(LineView):
         self.columns: tuple[Column, ...] = ()
         self.rows: list[Row] = []
         self.cursor_key = ""
-        self.empty_text = ""
         self.head = 1  # lines of the head; 0 where every line counts
         self._place: dict[str, int] = {}
 

@@ -7,6 +7,7 @@ import time
 from msgspec.structs import replace
 
 from hbcore.api.schema import LvsDirector, LvsServer, LvsService, Said
+from hbtui.widgets.live_table import LiveTable
 from tests.support.tui.memory_cluster import ONE, TWO
 from tests.support.tui.pilot import NARROW, WIDE, window
 
@@ -50,3 +51,12 @@ async def test_without_a_load_balancer_it_is_said_how_to_have_one() -> None:
     async with window(NARROW) as it:
         await it.press("b")
         await it.shows("ldirectord::ldirectord.cf in haresources")
+
+
+async def test_empty_table_is_repainted_when_only_its_placeholder_changes() -> None:
+    async with window(NARROW) as it:
+        await it.press("b")
+        await it.shows("ldirectord::ldirectord.cf in haresources")
+        table = it.app.screen.query_one(LiveTable)
+        table.empty_text = "a late answer"
+        assert table._repaint_required

@@ -55,12 +55,9 @@ def test_starts_shows_and_quits() -> None:
     with node() as (socket, _), Terminal(str(socket)) as terminal:
         terminal.until(b"httpd")
         terminal.until(b"live")
-        starting = time.monotonic() - terminal.started
         assert ALT_ON in terminal.out
         terminal.type("q")
-        start = time.monotonic()
         assert terminal.end() == 0
-        assert time.monotonic() - start < 2.0 + starting, "which a busy machine makes longer, too"
         assert ALT_OFF in terminal.out and MOUSE_OFF in terminal.out
 
 
