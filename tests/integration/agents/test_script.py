@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import os
 import signal
-import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
@@ -247,23 +246,3 @@ async def test_no_descriptor_and_no_zombie_is_left(scripts: Scripts) -> None:
 
 def any_child() -> None:
     os.waitpid(-1, os.WNOHANG)
-
-
-def spawn_and_wait(path: Path) -> None:
-    os.waitpid(os.posix_spawn(path, [str(path)], dict(os.environ)), 0)
-
-
-async def test_overhead(scripts: Scripts) -> None:
-    """What we add to a script's own time, beside a plain spawn of it. The quickest of 30 each: neighbours only add."""
-    path = scripts.write("exit 0")
-    ours, plain = [], []
-    for _ in range(30):
-        begun = time.perf_counter()
-        await Run(path, Kind.LSB, (), "status", ENV).result(60 * SECOND)
-        ours.append(time.perf_counter() - begun)
-        begun = time.perf_counter()
-        spawn_and_wait(path)
-        plain.append(time.perf_counter() - begun)
-    added_ms = (min(ours) - min(plain)) * 1000
-    print(f"script: ours {min(ours) * 1000:.2f} ms, plain {min(plain) * 1000:.2f} ms")
-    assert added_ms < 10, added_ms

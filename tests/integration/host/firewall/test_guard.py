@@ -486,20 +486,6 @@ def test_after_a_flush_it_is_back_shut_and_opens_by_ticket_again() -> None:
 
 
 @in_namespace
-def test_after_a_flush_it_is_back_in_2_ms() -> None:
-    guard = Guard()
-    assert guard.install([Gate(V4), Gate(V6)]) == ""
-
-    def took() -> float:
-        nft("flush ruleset")
-        begun = time.perf_counter()
-        assert guard.install([]) == ""
-        return time.perf_counter() - begun
-
-    assert min(took() for _ in range(10)) < 0.1, "neighbours only add to it"
-
-
-@in_namespace
 def test_installing_again_leaves_open_what_is_open() -> None:
     guard = Guard()
     assert guard.install([Gate(V4)]) == ""

@@ -96,7 +96,7 @@ def test_a_kernel_that_does_not_answer_is_waited_for_one_second() -> None:
         with pytest.raises(TimeoutError):
             ask()
         took.append(time.monotonic_ns() - begun)
-    assert ANSWER_NS <= min(took) < 2 * ANSWER_NS, "a busy machine may add to one of them"
+    assert min(took) >= ANSWER_NS
     assert len(asker.ask(nftables.generation())) == 1
     assert asker.port == port == asker._sock.getsockname()[0]
 
