@@ -10,7 +10,7 @@ unexport PYTHONDONTWRITEBYTECODE # otherwise every daemon that a test starts com
 
 BIN := .venv/bin
 PYTEST := $(BIN)/python -m pytest -q
-LONG := %_commands.py %_corpus.py %_monitoring.py %_properties.py %_replay_protection.py %_scenarios.py \
+LONG := %_commands.py %_corpus.py %_monitoring.py %_period.py %_properties.py %_replay_protection.py %_scenarios.py \
 	tests/unit/engine/test_spec_% # too slow for `make quick`
 QUICK := $(filter-out $(LONG), $(sort $(shell find tests/unit/model tests/unit/engine tests/unit/config -name 'test_*.py'))) \
 	tests/sim/test_stories.py

@@ -34,7 +34,7 @@ UNAVAILABLE = (GROUP_DOWN, GROUP_OWNER_LOST, GROUP_PENDING)  # a wanted group is
 # Reasons for a stopped group that normally end by themselves, after a time that depends on deadtime.
 STARTS_SOON = (
     "why-votes-soon", "why-claiming-now", "why-rival-claim", "why-less-preferred-waits", "why-control-unsteady",
-    "why-probing",
+    "why-probing", "why-grace-period", "why-waits-for-stop",
 )  # fmt: skip
 
 # Seconds. An alarm has to last so long before it is told:

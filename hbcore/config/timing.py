@@ -101,6 +101,8 @@ def _fill(base: Timing, given: Mapping[str, Said], *, fixed: bool) -> Timing:
         deadtime_ns=deadtime,
         initdead_ns=said.get("initdead", max(base.initdead_ns, deadtime)),
         deadping_ns=said.get("deadping", deadtime),
+        grace_ns=said.get("grace", base.grace_ns),
+        stop_allowance_ns=said.get("stop_allowance", base.stop_allowance_ns),
     )
 
 
@@ -127,6 +129,8 @@ def _relations(timing: Timing, given: Mapping[str, Said], *, fixed: bool) -> Non
         _unsafe(h, d, place, alone=keepalive is None)
     if (said := given.get("initdead")) and said.ns < d:
         said.found.error(said.line, "initdead-short", initdead=spell(said.ns), deadtime=spell(d))
+    if (said := given.get("grace")) and not d <= said.ns <= MAX_DEADTIME_NS:
+        said.found.error(said.line, "grace-range", grace=spell(said.ns), least=spell(d), most=spell(MAX_DEADTIME_NS))
     if (said := given.get("deadping")) and said.ns <= 2 * h:
         said.found.error(said.line, "deadping-short", deadping=spell(said.ns), least=spell(2 * h + MS))
     if (said := given.get("warntime")) and not h < said.ns < d:

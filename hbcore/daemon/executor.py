@@ -64,7 +64,7 @@ class Hands:
         self.send_to_pulse = tell
         self.shut_down = leave
         self.announce = arp.announce
-        self.fence = power.fence
+        self.fence, self.cancel_fence = power.fence, power.cancel
         self._note = note
         self._runner, self._addresses, self._gates, self._shares = runner, addresses, gates, shares
         self._arp, self._disk = arp, disk

@@ -30,6 +30,8 @@ from hbcore.engine.policy import delayed_takeover, majority, two_node
 from hbcore.engine.policy.interface import HandOver, Keep, Lose, OwnershipPolicy, Wait, Yield
 from hbcore.engine.policy.placement import AUTOMATIC_MOVES, choose_placement
 from hbcore.engine.state import EngineState
+from hbcore.model.config import SECOND
+from hbcore.model.heartbeat import NodeMode
 
 STOPPABLE_PHASES = (*ACTIVE_PHASES, GroupPhase.SUSPENDED)
 INACTIVE_PHASES = (GroupPhase.PROBING, GroupPhase.IDLE, GroupPhase.CLAIMING)
@@ -55,6 +57,8 @@ def evaluate_group(state: EngineState, group: Group, now_ns: int) -> None:
             return
         _finish_probe(state, group, now_ns)
     policy.observe(state, group, now_ns)
+    group.lifecycle.expire_failure(now_ns)
+    _escalate_failed_stop(state, group, now_ns)
     _finish_stop(state, group, now_ns)
     if state.membership.leaving:
         _shut_down(state, group, now_ns)
@@ -93,11 +97,12 @@ def can_start_resources(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if a resource of the group may start on this node now. Checked before every single start.
 
     The policy must have verified this node's ownership in the latest evaluation, and no other node or group may be
-    using the resources of an exclusive group.
+    using the resources of an exclusive group. Nothing starts on a node that may lose its power at any moment.
     """
     return (
         group.is_owner
         and group.ownership.verified
+        and not state.is_being_fenced(state.node_name)
         and not find_exclusion_blocker(state, group, now_ns)
         and state.find_resource_holder(group, active_only=True) is None
     )
@@ -128,7 +133,19 @@ def _start(state: EngineState, group: Group, now_ns: int) -> None:
     if group.phase is GroupPhase.FOUND:
         # The daemon that added the addresses may have died before announcing them.
         state.pending_announcements.add(group.name)
+    group.failback.record_start(state.unix_s(now_ns), unplanned=_is_displaced_by_fault(state, group))
     group.lifecycle.begin_start(now_ns)
+
+
+def _is_displaced_by_fault(state: EngineState, group: Group) -> bool:
+    """True if this is not the group's preferred node, and no operator's action explains why it starts here."""
+    preferred = state.peers.get(state.preferred_node(group))
+    return (
+        preferred is not None
+        and preferred.report.mode not in (NodeMode.LEAVING, NodeMode.BYE)
+        and not state.is_standby(preferred.name)
+        and not state.pinned_node(group.name)
+    )
 
 
 def _resume_or_stop(state: EngineState, group: Group, now_ns: int) -> None:
@@ -251,12 +268,29 @@ def _shut_down(state: EngineState, group: Group, now_ns: int) -> None:
         _release(state, group, now_ns)
 
 
+def _escalate_failed_stop(state: EngineState, group: Group, now_ns: int) -> None:
+    """Stop retrying after the grace period if this node can be fenced. Reporting BLOCKED lets a peer do that."""
+    if group.light or group.phase not in (GroupPhase.STOPPING, GroupPhase.RECOVERING):
+        return
+    if state.node_name in state.config.fenceable_nodes:
+        group.lifecycle.block_if_stop_fails_since(now_ns - state.lease.grace_ns, now_ns)
+
+
+def _check_stop_duration(state: EngineState, group: Group, now_ns: int) -> None:
+    """Warn if the stop took longer than the peer would wait for it after losing contact (safety.md 12)."""
+    took_ns, allowance_ns = now_ns - group.lifecycle.since_ns, state.config.timing.stop_allowance_ns
+    group.slow_stop_ns = took_ns if took_ns > allowance_ns and state.config.presumes_stop(group.definition) else 0
+    if group.slow_stop_ns:
+        group.log.add("stop-slow", "warning", "stop", seconds=f"{took_ns / SECOND:.0f}", node=state.node_name)
+
+
 def _finish_stop(state: EngineState, group: Group, now_ns: int) -> None:
     """Enter IDLE once every resource has stopped. Only then may another node acquire the group."""
     lifecycle = group.lifecycle
     if group.phase is not GroupPhase.STOPPING or not lifecycle.stopped:
         return
     reason, _ = lifecycle.stop_reason
+    _check_stop_duration(state, group, now_ns)
     lifecycle.enter_phase(GroupPhase.IDLE, now_ns)
     group.log.add("group-stopped", kind="stop", why=reason)
     # A planned move is abandoned if its target has been lost meanwhile: the group then restarts here.
@@ -271,6 +305,7 @@ def _finish_stop(state: EngineState, group: Group, now_ns: int) -> None:
 def _release(state: EngineState, group: Group, now_ns: int) -> None:
     assert group.lifecycle.stopped, "a release tells the other nodes that everything has stopped"
     select_policy(state).release(state, group, now_ns)
+    group.failback.record_release()
 
 
 # -- Events ------------------------------------------------------------------------------------------------------------

@@ -12,6 +12,7 @@ from typing import Protocol, assert_never
 
 from hbcore.model.effects import (
     AnnounceAddress,
+    CancelFence,
     Effect,
     FenceNode,
     LogEvent,
@@ -43,6 +44,8 @@ class EffectHandler(Protocol):
     def fence(self, fence: FenceNode) -> None:
         """Fence a node. A FenceFinished event always follows, even if the node has no fencing device."""
 
+    def cancel_fence(self, node: str) -> None: ...
+
     def announce(self, device: str, ips: Sequence[str]) -> None: ...
 
     def log_event(self, event: LogEvent) -> None: ...
@@ -66,6 +69,8 @@ def dispatch_effects(effects: Iterable[Effect], handler: EffectHandler) -> None:
                 handler.persist(effect)
             case FenceNode():
                 handler.fence(effect)
+            case CancelFence(node):
+                handler.cancel_fence(node)
             case AnnounceAddress(device):
                 handler.announce(device, [item.ip for item in batch if isinstance(item, AnnounceAddress)])
             case LogEvent():

@@ -16,6 +16,7 @@ from hbcore.engine import controller, event_handlers, idle_groups, node_report
 from hbcore.engine.checkpoint import Checkpoint
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.membership import grace
 from hbcore.engine.membership.peer import PeerLink, PeerView
 from hbcore.engine.operator import planner
 from hbcore.engine.operator.overrides import OverrideSet
@@ -273,6 +274,7 @@ class Engine:
             affected |= self._affected_groups(event)
             self._apply_event(now_ns, event, effects)
         forced_quorum.update(self.state, now_ns)
+        grace.update_timers(self.state, now_ns)
         awake, to_evaluate = self._select_groups(events, affected, now_ns)
         if self.state.pulse.is_stalled(now_ns, self.state.lease.lease_ns):
             event_handlers.extend_timeouts(self.state, self.state.pulse.drained_ns, now_ns)
@@ -430,11 +432,9 @@ class Engine:
         Returns:
             When the next probe is due, or 0 if none is scheduled.
         """
-        if lost_peers := forced_quorum.nodes_to_probe(self.state, group, now_ns):
-            return self._schedule_lost_node_probe(group, lost_peers, cycle_ns, now_ns, out)
         state, lease, address_probe = self.state, self.state.lease, group.address_probe
         if state.uses_majority:
-            return self._schedule_conflict_probe(group, cycle_ns, now_ns, out)
+            return self._schedule_majority_probe(group, cycle_ns, now_ns, out)
         if self._is_probing_suppressed(group, now_ns):
             return 0
         peer_suspect = state.peer.state(now_ns) is not PeerState.TWO_WAY or state.peer.is_late(now_ns)
@@ -461,18 +461,29 @@ class Engine:
             state.cluster_macs,
             neighbours=not self._is_network_verified(group, now_ns),
             single_attempt=routine and group.is_owner,
+            ping_ips=self._overdue_ping_ips(group, now_ns) if active_owner else (),
         )
         if probe is not None:
             self._probe_seq += 1
             out.append(probe)
         return address_probe.due_ns
 
-    def _schedule_conflict_probe(self, group: Group, cycle_ns: int, now_ns: int, out: list[Effect]) -> int:
-        """Like `_schedule_probe`, for majority mode: only the owner probes, to detect address conflicts."""
+    def _schedule_majority_probe(self, group: Group, cycle_ns: int, now_ns: int, out: list[Effect]) -> int:
+        """Like `_schedule_probe`, for majority mode.
+
+        The owner probes to detect address conflicts, and to verify a ping failure. The other nodes probe lost nodes,
+        so that an operator can neither confirm one off nor force quorum while it answers.
+        """
         state, address_probe = self.state, group.address_probe
-        if not group.is_owner or group.phase is not GroupPhase.RUNNING:
+        holders = state.silent_holders(group, now_ns) if state.is_enabled(group.name) else []
+        lost_peers = holders or forced_quorum.nodes_to_probe(state, group, now_ns)
+        if not lost_peers and not (group.is_owner and group.phase is GroupPhase.RUNNING):
+            address_probe.clear_veto()
             return 0
-        due_ns = address_probe.round_start_ns + max(OWNER_PROBE_INTERVAL_NS, cycle_ns)
+        ping_ips = () if lost_peers else self._overdue_ping_ips(group, now_ns)
+        routine = not holders and not ping_ips
+        interval_ns = max(OWNER_PROBE_INTERVAL_NS, cycle_ns) if routine else state.lease.lease_ns // 2
+        due_ns = address_probe.round_start_ns + interval_ns
         if now_ns < due_ns:
             return due_ns
         facts = group.environment
@@ -481,14 +492,22 @@ class Engine:
             self._probe_seq + 1,
             facts.device,
             facts.source,
-            (),
+            tuple(ip for peer in lost_peers for ip in peer.base_ips),
             state.cluster_macs,
             neighbours=False,
-            single_attempt=True,
+            single_attempt=routine and not lost_peers,
+            ping_ips=ping_ips,
         ):
             self._probe_seq += 1
             out.append(probe)
         return address_probe.due_ns
+
+    def _overdue_ping_ips(self, group: Group, now_ns: int) -> tuple[str, ...]:
+        """Return the addresses of the group's ping target if it has failed here but may be answering a peer."""
+        check = self.state.connectivity.get(group.environment.ping_target)
+        if check is None or check.connectivity(now_ns) is not Connectivity.FAILED:
+            return ()
+        return self.state.config.ping_addresses(check.name)
 
     def _is_probing_suppressed(self, group: Group, now_ns: int) -> bool:
         """True if this node may not claim the group: it has just released it, or has long had no connectivity.
@@ -503,29 +522,6 @@ class Engine:
         if check is None or check.connectivity(now_ns) is not Connectivity.FAILED:
             return False
         return now_ns - check.silent_since_ns >= 2 * self.state.lease.deadtime_ns
-
-    def _schedule_lost_node_probe(
-        self, group: Group, lost_peers: list[PeerView], cycle_ns: int, now_ns: int, out: list[Effect]
-    ) -> int:
-        """Like `_schedule_probe`, for a node without quorum: find out whether a lost node still answers."""
-        address_probe, facts = group.address_probe, group.environment
-        due_ns = address_probe.round_start_ns + max(OWNER_PROBE_INTERVAL_NS, cycle_ns)
-        if now_ns < due_ns:
-            return due_ns
-        base_ips = tuple(ip for peer in lost_peers for ip in peer.base_ips)
-        if probe := address_probe.request_round(
-            now_ns,
-            self._probe_seq + 1,
-            facts.device,
-            facts.source,
-            base_ips,
-            self.state.cluster_macs,
-            neighbours=False,
-            single_attempt=False,
-        ):
-            self._probe_seq += 1
-            out.append(probe)
-        return address_probe.due_ns
 
     def _is_network_verified(self, group: Group, now_ns: int) -> bool:
         """True unless a reply from the group's ping target is overdue.

@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import assert_never
 
 from hbcore.engine import controller
+from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.policy import fencing, two_node
 from hbcore.engine.policy.two_node_table import PeerState
@@ -167,7 +168,7 @@ def _on_heartbeat(state: EngineState, event: HeartbeatReceived, now_ns: int) -> 
 def _on_probe_finished(state: EngineState, event: ProbeFinished, now_ns: int) -> list[Effect]:
     """Record a probe round, and return the evidence with which pulse can renew the group's lease."""
     if state.uses_majority:
-        return _on_conflict_probe_finished(state, event, now_ns)
+        return _on_majority_probe_finished(state, event, now_ns)
     evidence: list[Effect] = []
     two_way = state.peer.state(now_ns) is PeerState.TWO_WAY
     # A reply from the peer vetoes a takeover only once the peer is lost. Until then, the owner is expected to reply.
@@ -200,17 +201,30 @@ def _on_probe_finished(state: EngineState, event: ProbeFinished, now_ns: int) ->
     return evidence
 
 
-def _on_conflict_probe_finished(state: EngineState, event: ProbeFinished, now_ns: int) -> list[Effect]:
-    """Record a probe round in majority mode, where probes only serve to detect address conflicts."""
+def _on_majority_probe_finished(state: EngineState, event: ProbeFinished, now_ns: int) -> list[Effect]:
+    """Record a probe round in majority mode, where probes never renew a lease."""
     for group in state.groups.values():
         if event.probe and group.address_probe.pending_id == event.probe:
             if event.failed:
                 group.address_probe.record_send_failure(event.ended_ns)
                 continue
-            group.address_probe.record_round(event, state.cluster_macs, state.own_macs, veto=False, expected=False)
-            if group.is_owner and group.address_probe.foreign_macs:
-                group.record_conflict(now_ns, group.address_probe.foreign_macs[0])
+            veto = bool(state.silent_holders(group, now_ns))
+            group.address_probe.record_round(event, state.cluster_macs, state.own_macs, veto=veto, expected=False)
+            group.address_probe.throttle_if_vetoed()
+            if group.is_owner and (macs := _find_other_users(state, group, event)):
+                group.record_conflict(now_ns, macs[0])
     return []
+
+
+def _find_other_users(state: EngineState, group: Group, event: ProbeFinished) -> tuple[bytes, ...]:
+    """Return the hosts that answered the owner's probe for the group's addresses.
+
+    Another node counts once the previous owner's address must be gone. A witness, which never probes its own
+    addresses, would otherwise keep a stray one unnoticed.
+    """
+    probe = group.address_probe
+    settled = event.started_ns - group.lifecycle.since_ns >= state.lease.deadtime_ns
+    return probe.foreign_macs or (probe.peer_macs if settled and probe.peer_answered_ns == event.ended_ns else ())
 
 
 def extend_timeouts(state: EngineState, from_ns: int, to_ns: int) -> None:
@@ -218,6 +232,8 @@ def extend_timeouts(state: EngineState, from_ns: int, to_ns: int) -> None:
 
     Peer timeouts are extended, connectivity must prove stable again, and probe results are discarded.
     """
+    if to_ns - from_ns >= state.lease.deadtime_ns:
+        state.membership.observing_since_ns = 0
     for peer in state.peers.values():
         peer.record_local_stall(from_ns, to_ns)
     for check in state.connectivity.values():
@@ -251,8 +267,16 @@ def is_relevant(state: EngineState, event: AddressObserved) -> bool:
     """
     groups = (group for group in state.groups.values() if event.ip in group.address_probe.ips)
     return any(
-        group.phase is GroupPhase.CLAIMING or (event.kind == "announce" and group.holds_lease) for group in groups
+        group.phase is GroupPhase.CLAIMING
+        or (group.holds_lease and (event.kind == "announce" or _is_probe_by_lost_peer(state, event)))
+        for group in groups
     )
+
+
+def _is_probe_by_lost_peer(state: EngineState, event: AddressObserved) -> bool:
+    if state.uses_majority or event.kind != "probe":
+        return False
+    return event.mac in state.peer_macs and state.peer.state(event.at_ns) is PeerState.LOST
 
 
 def _on_address_observed(state: EngineState, event: AddressObserved, now_ns: int) -> None:
@@ -264,6 +288,8 @@ def _on_address_observed(state: EngineState, event: AddressObserved, now_ns: int
         if event.kind == "announce" and group.holds_lease:
             if event.mac not in state.peer_macs:
                 group.record_conflict(now_ns, event.mac)
+        elif group.is_owner and _is_probe_by_lost_peer(state, event):
+            group.address_probe.record_peer_probe(event.at_ns)
         elif group.phase is not GroupPhase.CLAIMING:
             continue
         elif event.kind == "announce":
@@ -280,6 +306,7 @@ def _on_carrier_changed(state: EngineState, event: CarrierChanged, now_ns: int) 
     code = "mac-changed" if event.mac_changed else "carrier-up" if up else "carrier-down"
     args = (("device", device),)
     state.log.append(LogEvent(code, args, "info" if up else "warning", "link", device))
+    state.membership.observing_since_ns = 0 if up else state.membership.observing_since_ns
     for group in state.groups.values():
         if group.environment.device == device:
             if up and group.phase is GroupPhase.RUNNING:

@@ -74,6 +74,7 @@ def build_report(state: EngineState, snapshots: Iterable[GroupSnapshot], now_ns:
         mode=state.mode(),
         config_digest=state.config_sync.pending_digest or state.config_sync.digest,
         deadtime_ms=state.lease.deadtime_ns // 1_000_000,
+        grace_ms=state.lease.grace_ns // 1_000_000,
         groups=tuple(snapshot.report for snapshot in snapshots),
         interfaces=state.interfaces,
         overrides_digest=state.overrides.digest(),
@@ -138,7 +139,7 @@ def _build_lease(state: EngineState, group: Group) -> HeldLease | None:
     if state.uses_majority and not group.light and not state.config.watchdog:
         return None
     opened_ns = 0 if group.phase in (GroupPhase.FOUND, GroupPhase.CLAIMING) else group.lifecycle.opened_ns
-    removable = group.definition.can_be_gated
+    removable, grace_ns = group.definition.can_be_gated, 0 if group.light else state.lease.grace_ns
     if state.uses_majority:
         return HeldLease(
             group.name,
@@ -148,10 +149,19 @@ def _build_lease(state: EngineState, group: Group) -> HeldLease | None:
             removable,
             group.gated,
             opened_ns,
-            needs_majority=group.light or not state.pulse.watchdog_error,
+            # A watchdog that this pulse has not fed yet may have been armed by its predecessor.
+            needs_majority=group.light or state.pulse.watchdog_error in ("", "not yet"),
+            grace_ns=grace_ns,
         )
     check = state.connectivity.get(group.environment.ping_target)
     neighbour_suffices = group.settled or state.peer.left or (check is not None and check.suspended)
     return HeldLease(
-        group.name, group.wire_id, group.environment.ping_target, neighbour_suffices, removable, group.gated, opened_ns
+        group.name,
+        group.wire_id,
+        group.environment.ping_target,
+        neighbour_suffices,
+        removable,
+        group.gated,
+        opened_ns,
+        grace_ns=grace_ns,
     )

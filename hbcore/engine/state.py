@@ -18,6 +18,7 @@ from msgspec.structs import replace
 from hbcore.engine.groups.blockers import STANDBY_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.membership import grace
 from hbcore.engine.membership.connectivity import ConnectivityCheck
 from hbcore.engine.membership.peer import PeerGroupHistory, PeerView
 from hbcore.engine.operator.overrides import OverrideSet
@@ -35,6 +36,7 @@ STEADY_STATE_TTL_NS = 1500 * MS  # how long SteadyStateBegan is valid; pulse rep
 CARRIER_GRACE_NS = 5 * SECOND  # how long an exclusive group stays on a node that has lost a carrier
 NEIGHBOUR_FRESH_NS = 400 * MS  # four probe rounds
 MAX_STORED_MACS = 16  # how many of this node's MAC addresses are remembered across restarts
+FENCING_OVERRIDE = "fencing"
 
 REACHABLE_STATES = (PeerState.TWO_WAY, PeerState.ONE_WAY)
 ACTIVE_STATES = (GroupRunState.STARTING, GroupRunState.STARTED, GroupRunState.STOPPING, GroupRunState.BLOCKED)
@@ -73,6 +75,7 @@ class LocalMembership(Struct):
         duplicate_seen_ns: When another host with this node's name was last seen; 0 if never.
         abstain_until_ns: This node casts no vote until then, because a vote of its previous incarnation may still
             count.
+        observing_since_ns: Since when this node has had quorum without a stall (`hbcore.engine.membership.grace`).
     """
 
     leaving: bool = False
@@ -82,6 +85,7 @@ class LocalMembership(Struct):
     refused: bool = False
     duplicate_seen_ns: int = 0
     abstain_until_ns: int = 0
+    observing_since_ns: int = 0
 
     def has_duplicate_name(self, now_ns: int, deadtime_ns: int) -> bool:
         return self.refused or (bool(self.duplicate_seen_ns) and now_ns - self.duplicate_seen_ns <= deadtime_ns)
@@ -260,12 +264,30 @@ class EngineState:
         return confirmed_incarnation.isdecimal() and int(confirmed_incarnation) >= max(incarnation, peer.incarnation, 1)
 
     def is_down(self, peer: PeerView, group: Group, now_ns: int, incarnation: int = 0) -> bool:
-        """True if a silent node cannot be running the exclusive group: it is fenced, or its watchdog has reset it."""
+        """True if a silent node cannot be running the exclusive group: it is fenced, or its watchdog has reset it.
+
+        The watchdog does not count for a node with a fence device, because a paused machine's watchdog is paused too.
+        """
         if peer.state(now_ns) not in (PeerState.LOST, PeerState.NEVER_SEEN):
             return False
+        if self.is_confirmed_off(peer, incarnation):
+            return True
         peer_report = peer.group_report(group.wire_id)
-        reset = peer_report is not None and peer_report.armed and now_ns - peer.lost_at_ns() >= WATCHDOG_RESET_NS
-        return reset or self.is_confirmed_off(peer, incarnation)
+        return (
+            peer_report is not None
+            and peer_report.armed
+            and peer.name not in self.config.fenceable_nodes
+            and now_ns - peer.lost_at_ns() >= peer.grace_ns + WATCHDOG_RESET_NS
+            and grace.has_expired(self, peer, group, now_ns)
+        )
+
+    def silent_holders(self, group: Group, now_ns: int) -> list[PeerView]:
+        """Return the lost nodes that last held an exclusive group which has no live owner. Majority mode only."""
+        if group.light or group.holds_lease:
+            return []
+        reports = self.peer_reports(group).items()
+        holders = [self.peers[name] for name, report in reports if report.state in ACTIVE_STATES]
+        return holders if all(peer.state(now_ns) is PeerState.LOST for peer in holders) else []
 
     def active_nodes(self, group: Group, now_ns: int) -> list[str]:
         """Return the other nodes whose last report shows resources of the group as active, and that are not down."""
@@ -339,13 +361,8 @@ class EngineState:
         return max(peer.incarnation or self.unix_s(now_ns), *voted_incarnations, 1)
 
     def is_lost_to_majority(self, peer: PeerView, now_ns: int) -> bool:
-        """True if a majority of the nodes, including this one, has not heard the peer for a deadtime."""
-        others = [
-            other for other in self.peers.values() if other is not peer and other.state(now_ns) is PeerState.TWO_WAY
-        ]
-        node_index = self.encode_vote(peer.name) - 1
-        not_hearing = sum(other.echo_age_ns(node_index) >= self.lease.deadtime_ns for other in others)
-        return peer.state(now_ns) is PeerState.LOST and 1 + not_hearing >= self.majority
+        """True if a majority of the nodes, including this one, has had no contact with a lost peer for a deadtime."""
+        return peer.state(now_ns) is PeerState.LOST and peer.unreachable_since_ns > 0
 
     def next_epoch(self, group: Group) -> int:
         """Return an epoch higher than this node's and than any that a peer has reported."""
@@ -505,8 +522,15 @@ class EngineState:
 
     def _node_blockers(self, node: str, group: Group, now_ns: int) -> Iterator[str]:
         """Yield all blockers except those caused by constraints between groups."""
-        is_local = node == self.node_name
-        return self._local_blockers(group, now_ns) if is_local else self._peer_blockers(self.peers[node], group, now_ns)
+        if node == self.node_name:
+            yield from self._local_blockers(group, now_ns)
+        else:
+            yield from self._peer_blockers(self.peers[node], group, now_ns)
+        if self.is_being_fenced(node):
+            yield Blocker.FENCING
+
+    def is_being_fenced(self, node: str) -> bool:
+        return bool(self.overrides.value(FENCING_OVERRIDE, node))
 
     def _constraint_blockers(self, node: str, group: Group, now_ns: int) -> Iterator[str]:
         """Yield the blockers caused by constraints between groups."""
@@ -577,6 +601,31 @@ class EngineState:
                 yield Blocker.UNPROBED
             if vote and any(node != vote for node in self.active_nodes(group, now_ns)):
                 yield Blocker.ACTIVE_ELSEWHERE
+            if self._is_confirmation_disproved(group, now_ns):
+                yield Blocker.STILL_ANSWERS
+
+    def _is_confirmation_disproved(self, group: Group, now_ns: int) -> bool:
+        """True if an operator has confirmed the group's lost holder off, but its address answers (decision 0018)."""
+        if group.address_probe.address_status(now_ns) is not VipStatus.PEER:
+            return False
+        confirmations = (self.overrides.get("off", peer.name) for peer in self.silent_holders(group, now_ns))
+        return any(off is not None and off.value and off.by not in self.config.nodes for off in confirmations)
+
+    def is_ping_failure_actionable(self, group: Group, now_ns: int) -> bool:
+        """True if a ping target that answers only other nodes justifies moving the group away from this node.
+
+        Routers treat ICMP as low-priority traffic, so a target that still answers ARP or Neighbour Discovery, or that
+        answers only intermittently, moves a non-exclusive group only after the grace period. An exclusive group always
+        waits that long, and stays for as long as the target answers ARP.
+        """
+        check = self.connectivity.get(group.environment.ping_target)
+        if check is None or group.lifecycle.stopped:
+            return True
+        seen_ns = group.address_probe.ping_target_seen_ns
+        answers_arp = seen_ns > 0 and now_ns - seen_ns <= self.lease.grace_ns
+        if now_ns - check.silent_since_ns < self.lease.grace_ns:
+            return group.light and not answers_arp and not check.is_flapping(now_ns)
+        return group.light or not answers_arp
 
     def _is_cut_off(self, group: Group, now_ns: int) -> bool:
         """True if the group's ping target answers a peer that could run the group, but not this node."""
@@ -584,6 +633,7 @@ class EngineState:
         return (
             check is not None
             and check.answers_peer_only(now_ns)
+            and self.is_ping_failure_actionable(group, now_ns)
             and any(
                 peer_report.connectivity is Connectivity.OK and not any(self._node_blockers(name, group, now_ns))
                 for name, peer_report in self.peer_reports(group).items()
@@ -656,7 +706,8 @@ class EngineState:
     def decision_inputs(self, group: Group, now_ns: int) -> DecisionInputs:
         """Collect the inputs of the two-node decision table (safety.md 4) for the group."""
         peer_state = self.peer.state(now_ns)
-        host_alive = self._is_peer_host_alive(group, now_ns)
+        # A machine that a device has fenced may be answering again because it has rebooted.
+        host_alive = False if self.peer.fenced_by_device else self._is_peer_host_alive(group, now_ns)
         if self.peer.is_departure_stale(now_ns) and not group.is_owner:
             # Treat the peer as lost, so that the addresses are probed before a takeover. Its host may still
             # reply, but runs no resources.
@@ -667,6 +718,7 @@ class EngineState:
         peer_epoch = peer_report.epoch if peer_report is not None else 0
         check = self.connectivity.get(group.environment.ping_target)
         stable = check is None or check.is_steady(now_ns)
+        peer_only_replies = self.peer_history(group).peer_only_replies
         return DecisionInputs(
             peer=peer_state,
             connectivity=self.group_connectivity(group, now_ns),
@@ -681,7 +733,9 @@ class EngineState:
             peer_knows_epoch=peer_epoch >= group.ownership.epoch,
             peer_outranks=(peer_epoch, not self.is_preferred(group))
             > (group.ownership.epoch, self.is_preferred(group)),
-            peer_only_ping_replies=self.peer_history(group).peer_only_replies,
+            peer_only_ping_replies=peer_only_replies
+            if peer_only_replies and self.is_ping_failure_actionable(group, now_ns)
+            else 0,
             peer_ready=peer_report is not None and peer_report.ready and not peer_report.refuses_start,
             peer_host_reachable=now_ns - group.address_probe.peer_host_seen_ns <= self.lease.lease_ns
             and group.address_probe.peer_host_seen_ns > 0,

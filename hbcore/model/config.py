@@ -59,8 +59,8 @@ class Problem(Struct, frozen=True):
 class Timing(Struct, frozen=True):
     """The configured timers. The defaults are the "standard" profile.
 
-    The first five fields correspond to the ha.cf directives. The last three come from the timing profile and are inputs
-    to `hbcore.model.timing.compute_lease_timing`.
+    The first five fields correspond to the ha.cf directives. The next three come from the timing profile and are inputs
+    to `hbcore.model.timing.compute_lease_timing`. The last two are set in hbcore.yaml (safety.md 12).
     """
 
     keepalive_ns: int = 100 * MS
@@ -71,6 +71,8 @@ class Timing(Struct, frozen=True):
     token_ns: int = 50 * MS  # lifetime of a renewal token
     slack_ns: int = 50 * MS  # minimum safety margin between lease expiry and takeover
     max_lease_ns: int = 0  # upper limit of the lease; 0 means 60% of the deadtime
+    grace_ns: int = 5 * SECOND  # grace period for exclusive groups; the deadtime applies instead if it is longer
+    stop_allowance_ns: int = 10 * SECOND  # two nodes without fencing: time for an isolated owner to stop a group
 
 
 class AppliedDefault(Struct, frozen=True):
@@ -362,6 +364,12 @@ class FenceDevice(Struct, frozen=True):
     location: SourceLocation = SourceLocation("")
 
     @property
+    def delay_ns(self) -> int:
+        """The agents' `delay` option. hbcored waits this long itself, so that it can still cancel the attempt."""
+        seconds = dict(self.options).get("delay", "")
+        return int(seconds) * SECOND if seconds.isdecimal() else 0
+
+    @property
     def is_storage_fence(self) -> bool:
         """True if the agent revokes access to shared disks and leaves the machine running."""
         return self.agent in STORAGE_FENCE_AGENTS
@@ -434,6 +442,12 @@ class ClusterConfig(Struct, frozen=True):
         """Return whether the group moves back automatically once its preferred node can run it again."""
         return self.auto_failback if group.failback is None else group.failback
 
+    def presumes_stop(self, group: GroupDef) -> bool:
+        """True if the exclusive group is taken over on the assumption that its silent owner has stopped it."""
+        unfenced = not set(self.nodes) <= set(self.fenceable_nodes)
+        automatic = group.takeover_delay_ns != MANUAL_TAKEOVER
+        return group.weight is Weight.HEAVY and unfenced and automatic and not self.uses_majority
+
     def peers_of(self, node: str) -> tuple[str, ...]:
         return tuple(name for name in self.nodes if name != node)
 
@@ -465,6 +479,8 @@ class ClusterConfig(Struct, frozen=True):
                 "lease-renewal-ns": timing.token_ns,
                 "lease-slack-ns": timing.slack_ns,
                 "lease-max-ns": timing.max_lease_ns,
+                "grace-ns": timing.grace_ns,
+                "stop-allowance-ns": timing.stop_allowance_ns,
             }
         )
 

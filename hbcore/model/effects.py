@@ -42,6 +42,7 @@ class HeldLease(Struct, frozen=True):
         opened_ns: When opening the gate was last authorized. 0 if the group was found running, in which case the gate
             may be kept open but not opened.
         needs_majority: Only a majority of votes renews the lease.
+        grace_ns: How much longer than usual the lease lasts: the grace period of an exclusive group, otherwise 0.
     """
 
     group: str
@@ -51,7 +52,8 @@ class HeldLease(Struct, frozen=True):
     light: bool
     gated: bool = False
     opened_ns: int = 0
-    needs_majority: bool = False  # only a majority of the votes prolongs it
+    needs_majority: bool = False
+    grace_ns: int = 0
 
 
 class SetLeases(Struct, frozen=True, tag="set-leases"):
@@ -141,6 +143,12 @@ class FenceNode(Struct, frozen=True, tag="fence-node"):
     status_only: bool = False  # only query whether the node is off
 
 
+class CancelFence(Struct, frozen=True, tag="cancel-fence"):
+    """Send no further command to the node's fence devices. The `FenceNode` request is still answered."""
+
+    node: str
+
+
 class AnnounceAddress(Struct, frozen=True, tag="announce-address"):
     """Repeat the gratuitous ARP for a virtual IP address of this node."""
 
@@ -173,6 +181,7 @@ Effect = (
     | RunOperation
     | SendProbe
     | FenceNode
+    | CancelFence
     | AnnounceAddress
     | LogEvent
     | Shutdown

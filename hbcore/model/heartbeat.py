@@ -40,9 +40,9 @@ def is_valid_name(text: str) -> bool:
 def max_groups(nodes: int) -> int:
     """Return how many groups fit in a heartbeat of a cluster with `nodes` nodes.
 
-    Each echo takes 15 bytes, each group 18, and everything else at most 190.
+    Each echo takes 15 bytes, each group 18, and everything else at most 198.
     """
-    return min(MAX_GROUPS, (MAX_BYTES - 190 - 15 * (nodes - 1)) // 18)
+    return min(MAX_GROUPS, (MAX_BYTES - 198 - 15 * (nodes - 1)) // 18)
 
 
 def age_ms(at_ns: int, now_ns: int) -> int:
@@ -169,6 +169,7 @@ class Override(Struct, frozen=True):
         clear     group    "cleared"; each new version clears the group's failures on all nodes
         forced    node     the incarnation on which quorum is forced
         off       node     the incarnation that is confirmed to have ended
+        fencing   node     the node that is fencing it; nothing starts on it meanwhile
         reserved  group    the only node that may currently run it
     """
 
@@ -203,6 +204,7 @@ class NodeReport(Struct, frozen=True, cache_hash=True):
     overrides: tuple[Override, ...] = ()  # those that the peer lacks
     release: str = ""  # product version, for clusters with mixed versions
     deadtime_ms: int = 0  # the deadtime on which the sender's leases are based, 0..2**32-1
+    grace_ms: int = 0  # how much longer the leases of its exclusive groups last, 0..2**32-1
     alarm_flags: int = 0  # AlarmFlag bits
 
     @property

@@ -18,6 +18,7 @@ from hbcore.model.config import MS, SECOND, Timing
 DAEMON_GRACE_NS = 5000 * MS  # how long pulse reports a dead or hung daemon as alive (safety.md 7)
 WATCHDOG_NS = 10 * SECOND  # the watchdog reboots the machine this long after it was last fed
 WATCHDOG_RESET_NS = WATCHDOG_NS + 2 * SECOND  # with a margin for the kernel's whole seconds and for clock drift
+TAKEOVER_MARGIN_NS = SECOND  # for scheduling delays and clock drift
 DRIFT_DIVISOR = 500  # slack >= D / 500: 500 ppm for each of two clocks, doubled as a margin
 
 STANDARD = Timing()
@@ -37,6 +38,7 @@ class LeaseTiming(Struct, frozen=True):
     keepalive_ns: int  # h
     slack_ns: int
     deadtime_ns: int  # D
+    grace_ns: int  # G: no exclusive group is stopped, and no node is fenced, for a shorter loss of contact
 
     @property
     def claim_ns(self) -> int:
@@ -62,7 +64,16 @@ def compute_lease_timing(timing: Timing) -> LeaseTiming:
     length = min(timing.max_lease_ns or deadtime * 6 // 10, deadtime - keepalive - token - slack)
     if length < keepalive + token:
         raise ValueError("lease")
-    return LeaseTiming(length, token, keepalive, slack, deadtime)
+    return LeaseTiming(length, token, keepalive, slack, deadtime, max(timing.grace_ns, deadtime))
+
+
+def unfenced_takeover_ns(lease: LeaseTiming, grace_ns: int, stop_allowance_ns: int) -> int:
+    """Return how long one of two nodes waits before it takes an exclusive group from an owner that it cannot fence.
+
+    An isolated owner's lease ends L + G after its last evidence of connectivity. It waits another D for a chance to
+    resume, and then has the allowance to stop the group. `grace_ns` is the owner's grace period.
+    """
+    return lease.lease_ns + grace_ns + lease.deadtime_ns + stop_allowance_ns + TAKEOVER_MARGIN_NS
 
 
 def needs_realtime(timing: Timing) -> bool:

@@ -17,6 +17,7 @@ from msgspec.structs import replace
 
 from hbcore.model.config import (
     MANUAL_TAKEOVER,
+    MS,
     RELATIONS,
     SECOND,
     Address,
@@ -29,6 +30,7 @@ from hbcore.model.config import (
     Timing,
     Weight,
 )
+from hbcore.sim.cluster.daemon import Agent
 from hbcore.sim.cluster.machine import Machine
 from hbcore.sim.cluster.world import Happened, Noise, World
 from hbcore.sim.invariants.checker import Broken, Overlap
@@ -254,9 +256,38 @@ def _start(machine: Machine) -> None:
         machine.start_ours()
 
 
+def _unplug(world: World, machine: Machine, s: Stream) -> None:
+    """The machine's switch port fails, possibly for longer than the grace period."""
+    port = machine.number, world.network.service
+    world.network.cards[port] = "silent"
+    world.later(s.ns(500, 12_000), partial(_plug, world, port))
+
+
+def _plug(world: World, port: tuple[int, str]) -> None:
+    world.network.cards.pop(port, None)
+
+
+def _firewall(world: World, machine: Machine, s: Stream) -> None:
+    """The machine sends, but drops all IP input."""
+    world.network.firewalled.add(machine.number)
+    world.later(s.ns(500, 12_000), lambda: world.network.firewalled.discard(machine.number))
+
+
+def _disk(world: World, machine: Machine, s: Stream) -> None:
+    """The state disk becomes slow or refuses writes."""
+    machine.disk_ns, machine.disk_full = s.ns(20, 400), s.chance(0.3)
+
+
+def _slow_stop(world: World, machine: Machine, s: Stream) -> None:
+    """Services take seconds to stop."""
+    for group in world.config.groups:
+        for resource in group.resources:
+            machine.agents[group.name, resource.name] = Agent(stop_ns=s.ns(500, 3_000))
+
+
 FAULTS: dict[Callable[[World, Machine, Stream], None], float] = {
     _power: 3.0, _cut: 3.0, _part: 1.5, _freeze: 2.0, _hang: 1.0, _pause: 0.5, _daemon: 1.0, _pulse: 1.0, _leave: 1.0,
-    _ping: 1.5,
+    _ping: 1.5, _unplug: 2.0, _firewall: 1.5, _disk: 1.0, _slow_stop: 1.0,
 }  # fmt: skip
 
 
@@ -267,6 +298,8 @@ def heal(world: World, nodes: Container[str] | None = None) -> None:
     for machine in world.machines:
         if nodes is not None and machine.name not in nodes:
             continue
+        machine.disk_ns, machine.disk_full = MS, False
+        machine.agents.clear()
         if machine.paused:
             machine.resume()
         if machine.frozen:

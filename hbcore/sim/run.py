@@ -14,6 +14,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.model.config import SECOND
+from hbcore.model.timing import compute_lease_timing, unfenced_takeover_ns
 from hbcore.sim import faults
 from hbcore.sim.cluster.world import Happened, World
 from hbcore.sim.invariants.checker import AFTERMATH_NS, Broken, Judge, Overlap
@@ -134,7 +135,10 @@ def serve_ns(plan: Plan) -> int:
     timing = plan.config.timing
     scripts = sum(len(g.resources) for g in plan.config.groups)
     agents = 2 * scripts * (plan.agent.start_ns + plan.agent.stop_ns)
-    return 6 * timing.deadtime_ns + 4 * timing.keepalive_ns + agents + 4 * SECOND
+    lease = compute_lease_timing(timing)
+    presumed = any(map(plan.config.presumes_stop, plan.config.groups))
+    wait_ns = unfenced_takeover_ns(lease, lease.grace_ns, timing.stop_allowance_ns) if presumed else 0
+    return 6 * timing.deadtime_ns + 4 * timing.keepalive_ns + agents + 4 * SECOND + wait_ns
 
 
 def bound_ns(plan: Plan) -> int:

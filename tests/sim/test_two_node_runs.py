@@ -54,7 +54,7 @@ def test_a_machine_that_is_paused_in_the_middle_of_its_claim_is_hole_h5() -> Non
                 Fault(16 * SECOND, "card", 0, "eth0", 25 * SECOND, 0, "silent"),
                 Fault(17 * SECOND, "noise", 1, "eth1", 4 * SECOND, 826, "slow"),
             ),
-            {"H3", "H1"},
+            {"H3"},
         ),
         (
             (PING,),

@@ -63,7 +63,7 @@ from hbcore.model.config import (
     Severity,
 )
 from hbcore.model.keys import Keyring
-from hbcore.model.timing import STANDARD, needs_realtime
+from hbcore.model.timing import STANDARD, compute_lease_timing, needs_realtime, unfenced_takeover_ns
 
 SLOW_NS = 10 * SECOND  # heartbeat's tutorials say 30 s; profile wan has 5 s
 
@@ -191,6 +191,10 @@ def _told(config: ClusterConfig) -> list[Problem]:
             res.note(group.location.line, "group-weight-unknown", group=group.name, weight=group.weight, why=why)
         else:
             res.note(group.location.line, "group-weight", group=group.name, weight=group.weight, why=why)
+        if config.presumes_stop(group):
+            lease, allowance_ns = compute_lease_timing(config.timing), config.timing.stop_allowance_ns
+            delay = show(unfenced_takeover_ns(lease, lease.grace_ns, allowance_ns))
+            res.note(group.location.line, "unfenced-delay", group=group.name, delay=delay, allowance=show(allowance_ns))
         if group.guard is GuardMode.OFF and group.can_be_gated:
             res.warning(group.location.line, "guard-off", group=group.name)
     return [*ha.close(), *res.close()]

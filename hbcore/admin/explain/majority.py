@@ -19,8 +19,9 @@ def _power(view: View) -> Fault:
     deadtime_ns = view.lease.deadtime_ns
     here = view.of("m-light", "gated", "bare", after=view.deadtime)
     here += view.of("m-light", "open", after=show(deadtime_ns + address_lifetime_s(view.lease) * SECOND))
-    here += view.of("x-fenced", "fenced", deadtime=view.deadtime)
-    here += view.of("m-watched", "watched", after=show(deadtime_ns + WATCHDOG_RESET_NS)) + view.of("m-waits", *HEAVY)
+    here += view.of("x-fenced", "fenced", grace=view.grace)
+    here += view.of("m-watched", "watched", after=show(deadtime_ns + view.lease.grace_ns + WATCHDOG_RESET_NS))
+    here += view.of("m-waits", *HEAVY)
     return Fault("when-power", (*here, *two_node.waiting(view), *two_node.back(view)))
 
 
@@ -33,7 +34,9 @@ def _frozen(view: View) -> Fault:
 
 def _minority(view: View) -> Fault:
     here = view.of("m-minority-light", *LIGHT, "bare", lease=show(view.lease.lease_ns), majority=view.majority)
-    here += view.of("m-minority-watched", "watched", watchdog=show(WATCHDOG_NS), majority=view.majority)
+    here += view.of(
+        "m-minority-watched", "watched", grace=view.grace, watchdog=show(WATCHDOG_NS), majority=view.majority
+    )
     here += view.of("m-minority-heavy", *HEAVY, "fenced")
     return Fault("when-minority", tuple(here))
 

@@ -12,7 +12,7 @@ from hbcore.config.syntax.values import show
 from hbcore.config.timing import HEARTBEATS_DEADTIME_NS, HEARTBEATS_KEEPALIVE_NS
 from hbcore.engine.groups.address_probe import ROUND_NS
 from hbcore.model.config import ClusterConfig, GroupDef, Weight
-from hbcore.model.timing import LeaseTiming
+from hbcore.model.timing import LeaseTiming, unfenced_takeover_ns
 
 LIGHT = ("gated", "open")
 HEAVY = ("heavy", "heavy-bare")
@@ -70,6 +70,15 @@ class View(Struct, frozen=True):
         A claim lasts for a round of ARP questions at least.
         """
         return show(self.lease.deadtime_ns + max(self.lease.claim_ns, ROUND_NS))
+
+    @property
+    def unfenced_takeover(self) -> str:
+        """The same for an exclusive group on two nodes without fencing."""
+        return show(unfenced_takeover_ns(self.lease, self.lease.grace_ns, self.config.timing.stop_allowance_ns))
+
+    @property
+    def grace(self) -> str:
+        return show(self.lease.grace_ns)
 
     @property
     def deadtime(self) -> str:

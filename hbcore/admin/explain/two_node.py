@@ -35,8 +35,12 @@ def _presumed(view: View, code: str, control: str = "") -> list[Said]:
 
 def _power(view: View) -> Fault:
     times = {"takeover": view.takeover, "deadtime": view.deadtime}
-    here = view.of("x-power-light", *LIGHT, **times) + view.of("x-power-heavy", "heavy", **times)
-    here += view.of("x-power-bare", "bare", "heavy-bare", **times) + view.of("x-fenced", "fenced", **times)
+    here = view.of("x-power-light", *LIGHT, **times) + view.of(
+        "x-power-heavy", "heavy", takeover=view.unfenced_takeover
+    )
+    here += view.of("x-power-bare", "bare", **times)
+    here += view.of("x-power-bare", "heavy-bare", takeover=view.unfenced_takeover)
+    here += view.of("x-fenced", "fenced", grace=view.grace)
     here += waiting(view)
     if view.config.pings:
         here.append(("x-power-ping", {**times, "ping": view.ping}))
@@ -72,7 +76,7 @@ def _frozen(view: View) -> Fault:
     here = view.of("x-frozen-gated", "gated", silent=silent, takeover=view.takeover)
     here += view.of("x-frozen-open", "open", valid=f"{address_lifetime_s(view.lease)} s")
     here += view.of("x-frozen-bare", "bare") + view.of("x-frozen-heavy", *HEAVY)
-    here += view.of("x-fenced", "fenced", deadtime=view.deadtime)
+    here += view.of("x-fenced", "fenced", grace=view.grace)
     heavy, unguarded = view.groups(*HEAVY), view.groups("open")
     holes = [hole("H4", heavy)] if heavy else []
     if unguarded:
@@ -98,10 +102,12 @@ def one_link(view: View) -> Fault:
 
 def _all_links(view: View) -> Fault:
     here = view.of("x-cut-veto", *LIGHT) + view.of("x-cut-heavy", "heavy")
-    here += view.of("x-cut-block", "bare", "heavy-bare") + view.of("x-fenced", "fenced", deadtime=view.deadtime)
+    here += view.of("x-cut-block", "bare", "heavy-bare") + view.of("x-fenced", "fenced", grace=view.grace)
     here += view.of("x-fenced-both", "fenced", behind=show(FENCE_DELAY_NS))
     times = {"lease": show(view.lease.lease_ns), "deadtime": view.deadtime, "takeover": view.takeover}
-    here.append(("x-cut-ping", times | {"ping": view.ping}) if view.config.pings else ("x-cut-gateway", {}))
+    here.append(
+        ("x-cut-ping", times | {"ping": view.ping, "grace": view.grace}) if view.config.pings else ("x-cut-gateway", {})
+    )
     cut = _presumed(view, "H2", control=view.ping) if view.config.pings else _presumed(view, "H3")
     holes = [*cut, *_twice(view)]
     restart = show(view.hb_deadtime_ns + SECOND)  # it sleeps so long, that the other may notice
@@ -114,7 +120,7 @@ def _card(view: View) -> Fault | None:
     devices = {a.device for g in view.config.groups for a in g.addresses}
     if not devices or {link.device for link in view.config.links} == devices:
         return None
-    ping = {"ping": view.ping, "deadtime": view.deadtime}
+    ping = {"ping": view.ping, "deadtime": view.deadtime, "grace": view.grace}
     here: Said = ("x-card-ping", ping) if view.config.pings else ("x-card-gateway", ping)
     if not (view.ipfail and view.config.pings):
         return Fault("when-card", (here,), (("hb-card", {}),))
@@ -159,7 +165,8 @@ def start(view: View) -> Fault:
 
 def stop(view: View) -> Fault:
     hangs = monitoring.hanging("x-stop-hangs", view.config.groups, lambda one: one.stop_ns)
-    return Fault("when-stop", (("x-stop", {"tries": 1 + STOP_RETRIES}), *hangs), (("hb-stop", {}),))
+    fenced = view.of("x-stop-fenced", "fenced", grace=view.grace)
+    return Fault("when-stop", (("x-stop", {"tries": 1 + STOP_RETRIES}), *fenced, *hangs), (("hb-stop", {}),))
 
 
 ANSWERS: tuple[Callable[[View], Fault | None], ...] = (

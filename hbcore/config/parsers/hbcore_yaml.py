@@ -2,7 +2,7 @@
 
     schema: 1
     profile: fast                          # standard, fast, vm or wan; or single times:
-    timing: {keepalive: 200ms, deadtime: 2}
+    timing: {keepalive: 200ms, deadtime: 2, grace: 5, stop_allowance: 10}
     guard: auto                            # required or off
     witness: [node3]                       # nodes that vote, and never run a group
     quorum: majority                       # with two nodes, too: both have to agree; or auto
@@ -60,6 +60,7 @@ from hbcore.model.timing import PROFILES
 
 SCHEMA = "1"
 KEYS = ("schema", "profile", "timing", "guard", "witness", "quorum", "fencing", "alerts", "groups")
+TIMING_KEYS = (*TIMES, "grace", "stop_allowance")
 GROUP_KEYS = ("name", "prefer", "takeover", "failback", *RELATIONS, "weight", "guard", "resources")
 CARE_TIMES = ("monitor", "start", "stop", "status", "forget")
 CARE_KEYS = (*CARE_TIMES, "restarts", "on_fail")
@@ -144,7 +145,7 @@ def _root(root: yaml.Node, found: Findings) -> HbcoreYaml:
     return HbcoreYaml(
         profile or "",
         profile_line,
-        _times(below(entries, "timing", TIMES, found), found),
+        _times(below(entries, "timing", TIMING_KEYS, found), found),
         GuardMode(guard) if guard else None,
         guard_line,
         tuple(tag for tag in groups if tag is not None),

@@ -486,7 +486,7 @@ ALARMING = {
     "start-failed-here": "critical", "config-differs": "warning", "script-missing-here": "warning",
     "one-way": "warning", "failback-damped": "warning", "address-no-subnet": "warning", "address-no-prefix": "warning",
     "address-device-down": "warning", "address-on-port": "critical", "takeover-waits": "critical",
-    "unlisted": "critical", "unprobed": "warning", "unfenced": "critical",
+    "unlisted": "critical", "unprobed": "warning", "unfenced": "critical", "still-answers": "critical",
     "takeover-later": "critical",
 }  # fmt: skip
 
@@ -651,6 +651,10 @@ def _group_alarms(state: EngineState, group: Group, extra: Extra, now_ns: int, a
         alarm("group-blocked", name, "critical", group.lifecycle.since_ns, group=name, node=state.node_name)
     if devices := ", ".join(group.environment.no_carrier):
         alarm("alarm-carrier", name, "warning", group.carrier_lost_ns, group=name, node=state.node_name, device=devices)
+    if group.slow_stop_ns:
+        alarm(
+            "stop-slow", name, "warning", group=name, node=state.node_name, seconds=f"{group.slow_stop_ns / SECOND:.0f}"
+        )
     if group.ownership.contested:
         alarm("both-hold", name, "critical", 0, group=name, peer=", ".join(state.peers))
     elif len(nodes := _running_nodes(state, group, now_ns)) > 1:

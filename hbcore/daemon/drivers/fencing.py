@@ -54,6 +54,7 @@ class Power:
     ) -> None:
         self.answers = dict.fromkeys(devices, Answer())
         self._step, self._spawn = step, spawn
+        self._cancellations: dict[str, asyncio.Event] = {}  # by node, for its latest attempt
         self._verified_until = 0.0  # monotonic seconds
 
     @property
@@ -62,7 +63,12 @@ class Power:
         return not self.answers or time.monotonic() < self._verified_until
 
     def fence(self, fence: FenceNode) -> None:
-        self._spawn(self._look(fence) if fence.status_only else self._fence(fence))
+        cancelled = self._cancellations[fence.node] = asyncio.Event()
+        self._spawn(self._look(fence) if fence.status_only else self._fence(fence, cancelled))
+
+    def cancel(self, node: str) -> None:
+        """Send no further "off" for the node. An agent that is already running is left to finish."""
+        self._cancellations[node].set()
 
     async def watch(self) -> None:
         """Ask now and then, so that a dead device is known before it is needed."""
@@ -74,13 +80,13 @@ class Power:
             self._verified_until = time.monotonic() + 2 * EVERY_S
             await asyncio.sleep(RECHECK_S if any(answer.error for answer in self.answers.values()) else EVERY_S)
 
-    async def _fence(self, fence: FenceNode) -> None:
+    async def _fence(self, fence: FenceNode, cancelled: asyncio.Event) -> None:
         """One device after the other, until one has switched the node off; some do it together."""
         errors = []
         for devices in sets([one for one in self.answers if one.node == fence.node]):
             done = []
             for device in devices:
-                if error := await self._off(device):
+                if error := await self._off(device, cancelled):
                     errors.append(f"{device.agent}: {error}")
                     break
                 done.append(device)
@@ -115,9 +121,13 @@ class Power:
             if not code:
                 break
 
-    async def _off(self, device: FenceDevice) -> str:
+    async def _off(self, device: FenceDevice, cancelled: asyncio.Event) -> str:
+        with contextlib.suppress(TimeoutError):
+            await asyncio.wait_for(cancelled.wait(), device.delay_ns / SECOND)
         error = ""
         for _ in range(TRIES):
+            if cancelled.is_set():
+                return "cancelled"
             error = await off(device)
             self.answers[device] = Answer(time.time(), error)
             if not error:
@@ -161,7 +171,8 @@ async def run(device: FenceDevice, action: str) -> tuple[int, str]:
         secrets = [(option, await asyncio.to_thread(secret_of, file)) for option, file in device.secrets]
     except OSError as error:
         return 1, f"{error.filename}: {error.strerror}"
-    given = [("action", action), ("nodename", device.node), *device.options, *secrets]
+    options = [(name, value) for name, value in device.options if name != "delay" or not device.delay_ns]
+    given = [("action", action), ("nodename", device.node), *options, *secrets]
     try:
         process = await asyncio.create_subprocess_exec(
             path, stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.DEVNULL, stderr=asyncio.subprocess.PIPE,

@@ -18,6 +18,7 @@ VETO_INTERVAL_NS = SECOND  # interval between rounds while a lost peer keeps ans
 CONFLICT_NS = 3 * SECOND  # a foreign host must answer for this long to confirm a conflict
 CONFLICT_ROUNDS = 3  # and in this many consecutive rounds
 FRESH_ROUNDS = 3  # a result stays valid for this many round intervals
+PEER_PROBE_GAP_NS = VETO_INTERVAL_NS // 2  # the longest gap in a series of probes at the full rate
 ROUND_TIMEOUT_NS = 2 * SECOND  # a round without a result is abandoned after this time
 
 
@@ -46,8 +47,13 @@ class AddressProbe(Struct):
     foreign_macs: tuple[bytes, ...] = ()  # foreign hosts that answered in the last round
     peer_host_answered: bool | None = None  # whether a base address answered in the last round; None if unknown
     peer_host_seen_ns: int = 0  # start of the last round in which a base address answered
+    peer_silent_since_ns: int = 0  # start of the series of rounds in which the peer answered for no address at all
+    ping_target_seen_ns: int = 0  # start of the last round in which the ping target answered
+    peer_probing_since_ns: int = 0  # start of the peer's latest uninterrupted series of probes for the addresses
+    peer_probed_ns: int = 0  # when the last of these probes arrived
     neighbour_seen_ns: int = 0  # start of the last round in which any neighbour answered
     peer_base_ips: tuple[str, ...] = field(default=())  # the base addresses probed in the latest round
+    ping_ips: tuple[str, ...] = field(default=())  # the ping target's addresses probed in the latest round
 
     @property
     def due_ns(self) -> int:
@@ -65,6 +71,7 @@ class AddressProbe(Struct):
         *,
         neighbours: bool,
         single_attempt: bool,
+        ping_ips: tuple[str, ...] = (),
     ) -> SendProbe | None:
         """Start a probe round and return its effect; None if no round is due or there is no interface.
 
@@ -78,13 +85,14 @@ class AddressProbe(Struct):
             neighbours: Also check whether any neighbour answers.
             single_attempt: Send one request instead of three. For routine rounds, where no reply is expected and the
                 next round would catch a missed one.
+            ping_ips: Also probed, to tell a ping target that drops ICMP from one that is unreachable.
         """
         if not device or now_ns < self.due_ns:
             return None
         self.pending_id, self.requested_ns, self.peer_base_ips = probe_id, now_ns, peer_base_ips
-        return SendProbe(
-            probe_id, device, source, (*self.ips, *peer_base_ips), macs, neighbours, 1 if single_attempt else 3
-        )
+        self.ping_ips = ping_ips
+        targets = (*self.ips, *peer_base_ips, *ping_ips)
+        return SendProbe(probe_id, device, source, targets, macs, neighbours, 1 if single_attempt else 3)
 
     def record_round(
         self,
@@ -121,6 +129,10 @@ class AddressProbe(Struct):
             self.peer_host_seen_ns = event.started_ns
         if event.neighbours:
             self.neighbour_seen_ns = event.started_ns
+        if any(reply.ip in self.ping_ips for reply in event.replies):
+            self.ping_target_seen_ns = event.started_ns
+        peer_silent = not peer_replies and not self.peer_host_answered
+        self.peer_silent_since_ns = (self.peer_silent_since_ns or event.started_ns) if peer_silent else 0
         self.expected_rounds += expected
         self._record_peer_answers(event, peer_replies, veto)
         self._record_foreign_answers(event, foreign_replies)
@@ -169,8 +181,19 @@ class AddressProbe(Struct):
 
     def clear_veto(self) -> None:
         """Drop the veto and the last results because heartbeats from the peer have resumed."""
-        self.vetoed = False
+        self.vetoed, self.peer_silent_since_ns = False, 0
         self.discard_results()
+
+    def record_peer_probe(self, at_ns: int) -> None:
+        """Record that the peer has probed one of the addresses."""
+        if not self.peer_probing_for_ns(at_ns) and at_ns != self.peer_probed_ns:
+            self.peer_probing_since_ns = at_ns
+        self.peer_probed_ns = at_ns
+
+    def peer_probing_for_ns(self, now_ns: int) -> int:
+        """Return how long the peer has been probing at the full rate, as it does when it is ready to take over."""
+        is_probing = self.peer_probed_ns and now_ns - self.peer_probed_ns <= PEER_PROBE_GAP_NS
+        return now_ns - self.peer_probing_since_ns if is_probing else 0
 
     def is_fresh(self, now_ns: int) -> bool:
         """Return True if the last completed round is recent enough to base a decision on."""

@@ -59,6 +59,7 @@ class Group:
     takeover_delayed: bool = False
     isolated_since_ns: int = 0  # since when this node has reached no other host; 0 if it reaches one
     carrier_lost_ns: int = 0  # since when one of the group's interfaces has had no carrier; 0 if all have one
+    slow_stop_ns: int = 0  # duration of the last stop if it exceeded the stop allowance, otherwise 0
     idle_until_ns: int = 0  # until then only new input can change a decision (hbcore/engine/idle_groups.py)
     # Majority mode: names of the resources whose location is known for every server (policy/majority.py).
     located_resources: tuple[str, ...] = ()
@@ -218,9 +219,8 @@ class Group:
             self.environment = replace(self.environment, problem=Blocker.HOST_NOT_INSPECTED)
         return True
 
-    def record_takeover(self, lost_owner: str, now_s: int, *, on_backup_node: bool) -> None:
+    def record_takeover(self, lost_owner: str) -> None:
         """Record that this node has acquired the group from a lost node. The log event triggers an alert."""
-        self.failback.record_takeover(now_s, on_backup_node=on_backup_node)
         self.log.add("taken-over", "warning", "move", peer=lost_owner)
 
     def record_conflict(self, now_ns: int, mac: bytes) -> None:

@@ -29,6 +29,8 @@ from hbcore.model.heartbeat import GroupRunState
 STOP_RETRY_NS = SECOND
 NOTIFY_TIMEOUT_NS = 5 * SECOND  # the longest that a notifier may delay the resources after it
 STOP_RETRIES = 10  # as in Linux-HA heartbeat: ten retries, each one second after the previous attempt ended
+FAILURE_BACKOFF_NS = 10 * SECOND  # a node is not used for this long after a failure
+MAX_BACKOFF_DOUBLINGS = 5
 
 
 class OwnershipLoss(StrEnum):
@@ -108,8 +110,10 @@ class GroupLifecycle:
     since_ns: int = 0  # when the current phase began
     after_stop: AfterStop = AfterStop.KEEP
     stop_reason: tuple[str, MessageArgs] = ("", ())  # message code and arguments for the current or last stop
-    failed: bool = False  # a start or recovery failed on this node and has not been cleared
-    failed_before_restart: bool = False  # it failed before this node restarted, so it does not return automatically
+    failed: bool = False  # a start or recovery failed on this node, which is not used until a backoff has passed
+    failed_before_restart: bool = False  # the node may run the group again, but the group does not fail back to it yet
+    failed_since_ns: int = 0  # since when the group has been idle with one of these two flags
+    failure_streak: int = 0  # failures that were not separated by a lasting success
     removing_addresses: bool = False  # remove the addresses at once, regardless of other operations
     has_started: bool = False  # the group has reached RUNNING since its start was last authorized
     opened_ns: int = 0  # when this node was last authorized to open the gate for the addresses
@@ -194,7 +198,7 @@ class GroupLifecycle:
                 self.log.add("status-unproved", "warning", resource=entry.resource.name)
             entry.presumed_running = False
         self.opened_ns, self.expired_ns, self.removing_addresses = now_ns, 0, False
-        self.has_started = False
+        self.has_started, self.failed_since_ns = False, 0
         self.enter_phase(GroupPhase.STARTING, now_ns)
 
     def begin_recovery(self, now_ns: int) -> None:
@@ -229,9 +233,43 @@ class GroupLifecycle:
         """Remove the addresses at once during a stop that is already in progress, and make `loss` its reason."""
         self.removing_addresses, self.stop_reason = True, (loss, ())
 
+    def expire_failure(self, now_ns: int) -> None:
+        """Let a start or monitor failure expire in two stages, each twice as long for every further failure.
+
+        After FAILURE_BACKOFF_NS the node may run the group again if it is needed. After the resources' `forget` time,
+        the group may also fail back to it. A failed stop never expires, because the group does not become idle.
+        """
+        if not (self.phase is GroupPhase.IDLE and (self.failed or self.failed_before_restart)):
+            if self.failure_streak and self.phase is GroupPhase.RUNNING and now_ns - self.since_ns >= self._forget_ns:
+                self.failure_streak = 0
+            # A claim is no attempt to start, so it must not count as a new failure when it is withdrawn.
+            self.failed_since_ns = self.failed_since_ns if self.phase is GroupPhase.CLAIMING else 0
+            return
+        if not self.failed_since_ns:
+            self.failed_since_ns = now_ns
+            self.failure_streak += self.failed
+        scaled_age_ns = (now_ns - self.failed_since_ns) >> min(max(self.failure_streak - 1, 0), MAX_BACKOFF_DOUBLINGS)
+        if scaled_age_ns >= self._forget_ns:
+            self.failed = self.failed_before_restart = False
+            self.log.add("failure-expired")
+        elif self.failed and scaled_age_ns >= FAILURE_BACKOFF_NS:
+            self.failed, self.failed_before_restart = False, True
+
+    @property
+    def _forget_ns(self) -> int:
+        services = [entry for entry in self.resources if entry.resource.agent != "address"] or self.resources
+        return max(entry.resource.policy.forget_ns for entry in services)
+
+    def block_if_stop_fails_since(self, since_ns: int, now_ns: int) -> None:
+        """Enter BLOCKED if the attempts to stop a resource have been failing since `since_ns` or longer."""
+        for entry in self.resources:
+            if entry.stop_failures and entry.stop_failing_since_ns <= since_ns:
+                self._block(entry, now_ns)
+
     def clear_failures(self, now_ns: int) -> None:
         """Reset all failure flags and counters. A blocked group is probed again."""
         self.failed = self.failed_before_restart = False
+        self.failure_streak = 0
         for entry in self.resources:
             entry.failures = entry.stop_failures = entry.retry_ns = 0
             entry.failure_times_ns = ()
@@ -375,7 +413,7 @@ class GroupLifecycle:
         if self.phase in (GroupPhase.STOPPING, GroupPhase.SUSPENDED, GroupPhase.BLOCKED, GroupPhase.RECOVERING):
             # This is the status check after a failed stop.
             if event.outcome is OperationOutcome.STOPPED:
-                entry.set_state(ResourcePhase.STOPPED, now_ns)
+                self._record_stopped(now_ns, entry)
             else:
                 self._retry_stop(now_ns, entry)
             return
@@ -427,7 +465,7 @@ class GroupLifecycle:
     def _stop_done(self, now_ns: int, entry: ResourceState, event: OperationFinished) -> None:
         entry.stop_took_ns = event.duration_ns
         if event.outcome is OperationOutcome.OK:
-            entry.set_state(ResourcePhase.STOPPED, now_ns)
+            self._record_stopped(now_ns, entry)
             return
         entry.failures += 1
         if entry.resource.is_notifier:
@@ -438,6 +476,13 @@ class GroupLifecycle:
         # Check the actual state before retrying, as the ResourceManager of Linux-HA heartbeat did.
         entry.operation = STATUS_AFTER_STOP
 
+    def _record_stopped(self, now_ns: int, entry: ResourceState) -> None:
+        """Record a successful stop. If the group was blocked by that resource, its stop continues."""
+        entry.set_state(ResourcePhase.STOPPED, now_ns)
+        if self.phase is GroupPhase.BLOCKED and entry.stop_failures:
+            self.enter_phase(GroupPhase.STOPPING, now_ns)
+        entry.stop_failures = 0
+
     def _skip_failed_notification(self, now_ns: int, entry: ResourceState, state: ResourcePhase, detail: str) -> None:
         """Log a notifier's failure and treat it as a success: an undelivered message must not affect the service."""
         entry.set_state(state, now_ns)
@@ -445,12 +490,20 @@ class GroupLifecycle:
 
     def _retry_stop(self, now_ns: int, entry: ResourceState) -> None:
         """Schedule another stop attempt, and block the group once STOP_RETRIES is exceeded."""
+        entry.stop_failing_since_ns = entry.stop_failing_since_ns if entry.stop_failures else now_ns
         entry.stop_failures += 1
         entry.set_state(ResourcePhase.FAILED, now_ns)
         entry.retry_ns = now_ns + STOP_RETRY_NS
-        if entry.stop_failures > STOP_RETRIES and self.phase is not GroupPhase.BLOCKED:
-            self.enter_phase(GroupPhase.BLOCKED, now_ns)
-            self.log.add("stop-blocked", "error", "failure", resource=entry.resource.name)
+        if entry.stop_failures > STOP_RETRIES:
+            self._block(entry, now_ns)
+
+    def _block(self, entry: ResourceState, now_ns: int) -> None:
+        if self.phase is GroupPhase.BLOCKED:
+            return
+        if self.phase is GroupPhase.RECOVERING:  # applies if an attempt that is still running succeeds
+            self.after_stop, self.stop_reason = AfterStop.RELEASE, ("stop-fails", ())
+        self.enter_phase(GroupPhase.BLOCKED, now_ns)
+        self.log.add("stop-blocked", "error", "failure", resource=entry.resource.name)
 
     def record_address_loss(self, ip: str, now_ns: int) -> bool:
         """Record that `ip` was removed externally, so that a running group adds it again.

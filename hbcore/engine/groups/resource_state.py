@@ -46,6 +46,7 @@ class ResourceState(Struct):
     failed_checks: int = 0  # consecutive monitor results other than "running"
     next_monitor_ns: int = 0  # 0 if no monitor is scheduled
     stop_failures: int = 0  # consecutive failed stops
+    stop_failing_since_ns: int = 0  # when the first of them ended
     retry_ns: int = 0  # earliest time to retry a stop or an inconclusive probe
     detail: str = ""  # the last non-empty detail text of an operation
     since_ns: int = 0  # when `state` last changed

@@ -28,6 +28,7 @@ class ConnectivityCheck(Struct):
     last_success_ns: int = 0  # send time of the latest request that was answered
     rtt_ns: int = 0
     steady_since_ns: int = 0  # start of the current period without an outage, local stall or carrier change
+    connected_since_ns: int = 0  # see `hbcore.engine.membership.grace`
     both_failing_since_ns: int = 0  # since when the target has answered neither node
     peer_only_since_ns: int = 0  # since when the target has answered only the peer
     suspended: bool = False

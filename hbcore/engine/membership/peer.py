@@ -100,7 +100,10 @@ class FenceAttempt(Struct):
     """The progress and result of fencing one peer (see `hbcore.engine.policy.fencing`)."""
 
     requested: bool = False  # the operator requested fencing, and the attempt has not started yet
+    due_since_ns: int = 0  # since when there has been a cause, while this node waits for its turn
     started_ns: int = 0  # 0 if no attempt is in progress
+    cancellable: bool = False  # the attempt is automatic, so it ends with its cause
+    cancelled: bool = False
     status_only: bool = False  # the attempt only queries the power state
     confirmed_off_ns: int = 0  # when the fence device confirmed the power-off; 0 once that has been processed
     incarnation: int = 0  # the incarnation of the peer to which the confirmation applies
@@ -133,6 +136,8 @@ class PeerView(Struct):
     stall_end_ns: int = 0  # end of a local stall since the latest heartbeat; 0 if there was none
     first_stall_end_ns: int = 0  # end of the first stall in the current series
     fenced_incarnation: int = -1  # the incarnation confirmed to be powered off; -1 if none
+    fenced_by_device: bool = False  # that confirmation came from a fence device, not from an operator
+    unreachable_since_ns: int = 0  # see `hbcore.engine.membership.grace`
     fence_attempt: FenceAttempt = field(default_factory=FenceAttempt)
     created_ns: int = 0  # when this daemon created the view; it knows nothing about earlier times
     _lost_at_ns: int = 0  # cached result of lost_at_ns(); 0 if it must be recomputed
@@ -168,7 +173,8 @@ class PeerView(Struct):
         # A heartbeat that was queued during a local stall does not cancel the extension for that stall.
         if event.at_ns >= self.stall_end_ns:
             self.stall_end_ns = self.first_stall_end_ns = 0
-        self.fenced_incarnation = -1  # a heartbeat disproves any confirmation that the peer is off
+        # A heartbeat disproves any confirmation that the peer is off.
+        self.fenced_incarnation, self.fenced_by_device = -1, False
         if two_way:
             if not self.two_way_since_ns or event.at_ns - self.two_way_ns >= self.lease.lease_ns or restarted:
                 self.two_way_since_ns = event.at_ns
@@ -258,6 +264,15 @@ class PeerView(Struct):
         honoured the peer's deadtime.
         """
         return min(self.report.deadtime_ms, MAX_DEADTIME_MS) * MS
+
+    @property
+    def grace_ns(self) -> int:
+        """The longer of this node's grace period and the one that the peer advertises."""
+        return max(self.lease.grace_ns, min(self.report.grace_ms, MAX_DEADTIME_MS) * MS)
+
+    def is_in_contact(self, now_ns: int) -> bool:
+        """True if a two-way heartbeat arrived within the deadtime. Unlike TWO_WAY, this tolerates some packet loss."""
+        return not self.left and self.two_way_ns > 0 and now_ns - self.two_way_ns < self.timing.deadtime_ns
 
     def state(self, now_ns: int) -> PeerState:
         if self.left:

@@ -634,10 +634,20 @@ def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPla
     if peer_state is not PeerState.LOST and not (peer_state is PeerState.LEFT and state.uses_majority):
         raise CommandRefusedError("fence-heard", node=command.node, heard=peer_state.value)
     for group in state.groups.values():
+        if state.uses_majority and state.peers[command.node] not in state.silent_holders(group, now_ns):
+            continue
         if state.peer_macs and group.address_probe.address_status(now_ns) is VipStatus.PEER:
             raise CommandRefusedError(
                 "fence-answers", node=command.node, group=group.name, ip=abbreviate_names(group.address_probe.ips)
             )
+        # Two nodes accept the confirmation, and take over only once the machine is silent. A majority would not wait.
+        if (
+            state.uses_majority
+            and group.address_probe.peer_host_answered
+            and not state.is_confirmed_off(state.peers[command.node])
+        ):
+            base_ips = abbreviate_names(group.address_probe.peer_base_ips)
+            raise CommandRefusedError("fence-answers", node=command.node, group=group.name, ip=base_ips)
     steps = [PlanStep("mode", command.node, command.node, "", -1, "declared-off", (("node", command.node),))]
     warnings: list[tuple[str, MessageArgs]] = [("fence-word", (("node", command.node),))]
     if state.uses_majority:  # the vote decides where the groups start

@@ -15,7 +15,7 @@ from hbcore.engine.state import EngineState
 from hbcore.model.commands import Command, CommandPlan, MessageArgs, PlanStep
 from hbcore.model.config import MANUAL_TAKEOVER
 from hbcore.model.heartbeat import GroupRunState
-from hbcore.model.timing import WATCHDOG_RESET_NS
+from hbcore.model.timing import WATCHDOG_RESET_NS, unfenced_takeover_ns
 
 # Maps (group, node) to the code of the blocker that prevents the group from running there; "" if there is none.
 BlockerLookup = Callable[[Group, str], str]
@@ -117,16 +117,23 @@ def _forecast_group(
         code = Blocker.TAKEOVER_DELAYED if group.definition.takeover_delay_ns == MANUAL_TAKEOVER else "takeover-in-time"
         yield PlanStep("blocked", group.name, source, target, code=code, args=(("node", target),))
         return
-    deadtime_ns = state.lease.deadtime_ns
+    deadtime_ns, grace_ns = state.lease.deadtime_ns, state.lease.grace_ns
     if group.light:
         yield PlanStep("move", group.name, source, target, deadtime_ns)
     elif source in state.config.fenceable_nodes:
         yield PlanStep("move", group.name, source, target, code="after-device", args=(("node", source),))
     elif not state.uses_majority:
-        yield PlanStep("move", group.name, source, target, deadtime_ns, "after-silence", (("node", source),))
+        wait_ns = unfenced_takeover_ns(state.lease, grace_ns, state.config.timing.stop_allowance_ns)
+        yield PlanStep("move", group.name, source, target, wait_ns, "after-silence", (("node", source),))
     elif _is_watchdog_armed(state, source, group):
         yield PlanStep(
-            "move", group.name, source, target, deadtime_ns + WATCHDOG_RESET_NS, "after-watchdog", (("node", source),)
+            "move",
+            group.name,
+            source,
+            target,
+            deadtime_ns + grace_ns + WATCHDOG_RESET_NS,
+            "after-watchdog",
+            (("node", source),),
         )
     else:
         yield PlanStep("blocked", group.name, source, target, code="waits-for-proof", args=(("vote", source),))

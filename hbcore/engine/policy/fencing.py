@@ -1,8 +1,9 @@
 """Decide when to fence another node, and record the result (safety.md 11).
 
-Unless an operator requests it, a node is fenced only if an exclusive group waits for proof that it no longer runs
-there, and only by a node that can run that group. The proof applies to the incarnation that was known when fencing was
-requested.
+Unless an operator requests it, a node is fenced only if it keeps an exclusive group from running, and only by a node
+that can run that group. There are two causes: the node has been unreachable for the grace period, or it has failed to
+stop the group. An attempt is cancelled when its cause ends. The proof applies to the incarnation that was known when
+fencing was requested.
 
 In two-node mode, a peer that has not been heard since this node started is only queried for its power status. Otherwise
 two nodes that boot with a broken heartbeat cable would fence each other forever. A majority does fence such a node.
@@ -11,24 +12,37 @@ two nodes that boot with a broken heartbeat cable would fence each other forever
 from __future__ import annotations
 
 from collections.abc import Iterator
+from enum import StrEnum
 
-from hbcore.engine.groups.blockers import NOT_STOPPED_BLOCKERS
+from hbcore.engine.groups.blockers import NOT_STOPPED_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
+from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.membership import grace
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.policy.two_node_table import PeerState
-from hbcore.engine.state import EngineState
+from hbcore.engine.policy.two_node_table import PeerState, has_stable_connectivity
+from hbcore.engine.state import ACTIVE_STATES, FENCING_OVERRIDE, EngineState
 from hbcore.model.config import SECOND
-from hbcore.model.effects import FenceNode, LogEvent
+from hbcore.model.effects import CancelFence, FenceNode, LogEvent
 from hbcore.model.events import FenceFinished
-from hbcore.model.heartbeat import OwnershipState
+from hbcore.model.heartbeat import Connectivity, GroupRunState, OwnershipState
 
 FENCE_RETRY_NS = 60 * SECOND  # pause after all devices have failed
 IN_FLIGHT_GRACE_NS = 2 * SECOND  # heartbeats sent before the node was fenced have arrived by then
 FENCE_DELAY_NS = 10 * SECOND  # head start for the peer in a two-node fence race; longer than a device needs
+FENCER_HEAD_START_NS = 2 * SECOND  # majority mode: time for an earlier node to announce that it is fencing
+AGENT_CALLS_PER_DEVICE = 4  # two attempts, each followed by a status query
 
 
-def request_due_fences(state: EngineState, now_ns: int) -> Iterator[FenceNode]:
-    """Yield a request for each node that must be fenced or queried now, and mark the attempt as started."""
+class FenceCause(StrEnum):
+    """Why a node is fenced. Each value is the code of the log event."""
+
+    SILENT = "fencing"
+    DEAF = "fencing-deaf"  # it is heard, but receives nothing
+    STOP_FAILED = "fencing-stop-failed"
+
+
+def request_due_fences(state: EngineState, now_ns: int) -> Iterator[FenceNode | CancelFence]:
+    """Yield a request for each node that must be fenced or queried now, and cancel those whose cause has ended."""
     _revoke_confirmations(state, now_ns)
     for name in state.config.fenceable_nodes:
         peer = state.peers.get(name)
@@ -36,31 +50,52 @@ def request_due_fences(state: EngineState, now_ns: int) -> Iterator[FenceNode]:
             continue
         _confirm_fenced(state, peer, now_ns)
         attempt = peer.fence_attempt
-        if attempt.started_ns or not (attempt.requested or _is_fence_due(state, peer, now_ns)):
-            continue
-        status_only = not attempt.requested and not peer.heard_ns and not state.uses_majority
-        if not attempt.requested and not status_only:
-            state.log.append(LogEvent("fencing", (("node", name),), "warning", "fence", name))
-        attempt.requested, attempt.started_ns, attempt.status_only = False, now_ns, status_only
-        yield FenceNode(
-            name, state.current_incarnation(peer, now_ns) if state.uses_majority else peer.incarnation, status_only
-        )
+        if attempt.started_ns:
+            if attempt.cancellable and _has_recovered(state, peer, now_ns):
+                attempt.cancellable, attempt.cancelled = False, True
+                yield CancelFence(name)
+        elif attempt.requested:
+            yield _begin_attempt(state, peer, None, now_ns)
+        elif cause := _find_due_cause(state, peer, now_ns):
+            yield _begin_attempt(state, peer, cause, now_ns)
+        elif state.overrides.value(FENCING_OVERRIDE, name) == state.node_name and not attempt.confirmed_off_ns:
+            state.overrides.put(FENCING_OVERRIDE, name, "", now_s=state.unix_s(now_ns), by=state.node_name)
+
+
+def _begin_attempt(state: EngineState, peer: PeerView, cause: FenceCause | None, now_ns: int) -> FenceNode:
+    """Mark an attempt as started and tell the other nodes. `cause` is None if an operator requested it."""
+    attempt = peer.fence_attempt
+    status_only = cause is not None and not peer.heard_ns and not state.uses_majority
+    attempt.requested, attempt.started_ns, attempt.due_since_ns, attempt.status_only = False, now_ns, 0, status_only
+    attempt.cancellable, attempt.cancelled = cause is not None and not status_only, False
+    if not status_only:
+        if cause is not None:
+            state.log.append(LogEvent(cause.value, (("node", peer.name),), "warning", "fence", peer.name))
+        # The expiry matters only if this node is lost before it has the result.
+        devices = [device for device in state.config.fencing if device.node == peer.name]
+        limit_ns = sum(device.delay_ns + AGENT_CALLS_PER_DEVICE * device.timeout_ns for device in devices)
+        now_s, by = state.unix_s(now_ns), state.node_name
+        state.overrides.put(FENCING_OVERRIDE, peer.name, by, now_s=now_s, by=by, expires_s=now_s + limit_ns // SECOND)
+    incarnation = state.current_incarnation(peer, now_ns) if state.uses_majority else peer.incarnation
+    return FenceNode(peer.name, incarnation, status_only)
 
 
 def on_fence_result(state: EngineState, event: FenceFinished, now_ns: int) -> None:
     """Record the result of a fencing attempt. A failed attempt may be repeated after `FENCE_RETRY_NS`."""
     peer = state.peers[event.node]
     attempt = peer.fence_attempt
-    attempt.started_ns, attempt.error = 0, event.error
-    if event.error:
+    attempt.started_ns, attempt.error = 0, "" if attempt.cancelled else event.error
+    if event.error and attempt.cancelled:
+        state.log.append(LogEvent("fence-cancelled", (("node", event.node),), "info", "fence", event.node))
+    elif event.error:
         attempt.retry_ns = now_ns + FENCE_RETRY_NS
         args = (("node", event.node), ("error", event.error))
         if not attempt.status_only:  # status queries repeat indefinitely, and the alarm already covers them
             state.log.append(LogEvent("fence-failed", args, "error", "failure", event.node))
-        return
-    state.log.append(LogEvent("fenced", (("node", event.node),), "warning", "fence", event.node))
-    attempt.confirmed_off_ns, attempt.incarnation = now_ns, event.incarnation
-    _confirm_fenced(state, peer, now_ns)
+    else:
+        state.log.append(LogEvent("fenced", (("node", event.node),), "warning", "fence", event.node))
+        attempt.confirmed_off_ns, attempt.incarnation = now_ns, event.incarnation
+        _confirm_fenced(state, peer, now_ns)
 
 
 def _revoke_confirmations(state: EngineState, now_ns: int) -> None:
@@ -81,9 +116,16 @@ def _revoke_confirmations(state: EngineState, now_ns: int) -> None:
 
 
 def _confirm_fenced(state: EngineState, peer: PeerView, now_ns: int) -> None:
-    """Accept the device's confirmation once the peer is lost, unless the peer was heard after it."""
+    """Accept the device's confirmation once the peer is lost. Discard it if the peer is heard afterwards."""
     attempt = peer.fence_attempt
-    if not attempt.confirmed_off_ns or peer.state(now_ns) is not PeerState.LOST:
+    if not attempt.confirmed_off_ns:
+        return
+    if peer.heard_ns > attempt.confirmed_off_ns + IN_FLIGHT_GRACE_NS:
+        attempt.confirmed_off_ns = 0
+        if peer.incarnation <= attempt.incarnation:  # the device acted on another machine
+            attempt.retry_ns = now_ns + FENCE_RETRY_NS
+        return
+    if peer.state(now_ns) is not PeerState.LOST:
         return
     silent, attempt.confirmed_off_ns = peer.heard_ns <= attempt.confirmed_off_ns, 0
     if silent and state.uses_majority:
@@ -92,65 +134,121 @@ def _confirm_fenced(state: EngineState, peer: PeerView, now_ns: int) -> None:
             "off", peer.name, str(attempt.incarnation), now_s=now_s, by=state.node_name, reason="", expires_s=0
         )
     elif silent and peer.incarnation == attempt.incarnation:
-        peer.fenced_incarnation = attempt.incarnation
+        peer.fenced_incarnation, peer.fenced_by_device = attempt.incarnation, True
+        for group in state.groups.values():  # earlier replies came from a machine that is off now
+            group.address_probe.clear_veto()
+            group.address_probe.schedule_now()
 
 
-def _is_fence_due(state: EngineState, peer: PeerView, now_ns: int) -> bool:
-    groups = list(_groups_awaiting_fence(state, peer, now_ns))
-    return bool(groups) and now_ns >= max(
-        peer.fence_attempt.retry_ns, peer.lost_at_ns() + _fence_delay_ns(state, peer, groups, now_ns)
-    )
+# -- Causes ------------------------------------------------------------------------------------------------------------
 
 
-def _groups_awaiting_fence(state: EngineState, peer: PeerView, now_ns: int) -> Iterator[Group]:
-    """Yield the exclusive groups that this node could run once the peer is confirmed off."""
-    if peer.state(now_ns) is not PeerState.LOST or peer.fenced or state.is_confirmed_off(peer):
-        return
-    lost_to_majority = state.uses_majority and state.is_lost_to_majority(peer, now_ns)
-    for group in state.groups.values():
-        awaits_fence = (
-            lost_to_majority and _blocks_takeover(state, peer, group, now_ns)
-            if state.uses_majority
-            else group.decision == "F2"
-        )
-        if (
-            awaits_fence
-            and not group.light
-            and not state.find_local_blocker(group, now_ns, ignore=NOT_STOPPED_BLOCKERS)
-        ):
-            yield group
-
-
-def _blocks_takeover(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
-    """True if the group may still be running on this peer, and every node where it may be running can be fenced."""
-    suspects = {group.ballot.vote, *state.nodes_not_stopped(group, now_ns)} & state.peers.keys()
-    return (
-        not group.is_owner
-        and peer.name in suspects
-        and all(
-            node in state.config.fenceable_nodes and state.is_lost_to_majority(state.peers[node], now_ns)
-            for node in suspects
-        )
-    )
-
-
-def _fence_delay_ns(state: EngineState, peer: PeerView, groups: list[Group], now_ns: int) -> int:
-    """Return how long this node waits after losing the peer before it fences the peer.
-
-    In two-node mode the delay prevents a fence race: the node that runs fewer exclusive groups waits, or on a tie the
-    one whose name sorts last. A node that runs none does not wait. In majority mode the highest-ranked eligible node
-    goes first, and each further node waits until all devices could have timed out for the previous one.
-    """
+def _find_due_cause(state: EngineState, peer: PeerView, now_ns: int) -> FenceCause | None:
+    """Return why this node must fence the peer now, or None if there is no cause or it is another node's turn."""
+    attempt = peer.fence_attempt
+    causes = [(group, cause) for group in state.groups.values() if (cause := _find_cause(state, peer, group, now_ns))]
+    fencer = state.peers.get(state.overrides.value(FENCING_OVERRIDE, peer.name))
+    if not causes or attempt.confirmed_off_ns or (fencer is not None and fencer.is_in_contact(now_ns)):
+        attempt.due_since_ns = 0
+        return None
+    attempt.due_since_ns = attempt.due_since_ns or now_ns
+    cause = causes[0][1]
     if state.uses_majority:
-        nodes_ahead = min(
-            sum(
-                not state.find_blocker(node, group, now_ns)
-                for node in state.rank_nodes(group)
-                if state.is_ranked_higher(group, node)
-            )
-            for group in groups
+        delay_ns = _turn_delay_ns(state, peer, [group for group, _ in causes], now_ns)
+    else:
+        delay_ns = 0 if cause is FenceCause.STOP_FAILED else _race_delay_ns(state, peer)
+    return cause if now_ns >= max(attempt.retry_ns, attempt.due_since_ns + delay_ns) else None
+
+
+def _find_cause(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> FenceCause | None:
+    """Return why the peer keeps an exclusive group from running, provided that this node could run it."""
+    if group.light:
+        return None
+    cause = None
+    if _is_blocked_on(peer, group, now_ns):
+        cause = FenceCause.STOP_FAILED if _is_expendable(state, peer, now_ns) else None
+    elif grace.has_expired(state, peer, group, now_ns) and _may_be_running_on(state, peer, group, now_ns):
+        cause = FenceCause.SILENT if peer.state(now_ns) is PeerState.LOST else FenceCause.DEAF
+    if cause is None or state.find_local_blocker(group, now_ns, ignore=NOT_STOPPED_BLOCKERS):
+        return None
+    # A delayed takeover reserves the group only once its owner is silent, so fencing would merely begin that wait.
+    return cause if cause is FenceCause.SILENT or not group.definition.takeover_delay_ns else None
+
+
+def _has_recovered(state: EngineState, peer: PeerView, now_ns: int) -> bool:
+    """True if two-way contact with the peer has returned, and it reports no failed stop."""
+    return peer.state(now_ns) is PeerState.TWO_WAY and not any(
+        _is_blocked_on(peer, group, now_ns) for group in state.groups.values() if not group.light
+    )
+
+
+def _is_blocked_on(peer: PeerView, group: Group, now_ns: int) -> bool:
+    report = peer.group_report(group.wire_id)
+    return report is not None and report.state is GroupRunState.BLOCKED and peer.is_in_contact(now_ns)
+
+
+def _is_expendable(state: EngineState, peer: PeerView, now_ns: int) -> bool:
+    """True if the cluster keeps its quorum without the peer, and other nodes can run every group that it holds."""
+    others = [name for name, other in state.peers.items() if other is not peer and other.is_in_contact(now_ns)]
+    if state.uses_majority and 1 + len(others) < state.majority:
+        return False
+    # Two nodes with a failed stop each must not fence each other.
+    if peer.name < state.node_name and any(group.phase is GroupPhase.BLOCKED for group in state.groups.values()):
+        return False
+    ignored = {*NOT_STOPPED_BLOCKERS, Blocker.TOGETHER, Blocker.APART, Blocker.AFTER}
+    return all(
+        any(not state.find_blocker(node, group, now_ns, ignored) for node in (state.node_name, *others))
+        for group in state.groups.values()
+        if state.running_node(group.name, now_ns) == peer.name
+    )
+
+
+def _may_be_running_on(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
+    """True if fencing the unreachable peer is what this node needs to take the group over."""
+    contact = peer.state(now_ns)
+    if group.is_owner or contact is PeerState.NEVER_SEEN or peer.fenced or state.is_confirmed_off(peer):
+        return False
+    report = peer.group_report(group.wire_id)
+    if contact is not PeerState.LOST and (report is None or report.state not in ACTIVE_STATES):
+        return False  # it is heard, and says that the group has stopped
+    if state.uses_majority:
+        suspects = {group.ballot.vote, *state.nodes_not_stopped(group, now_ns)} & state.peers.keys()
+        return peer.name in suspects and all(
+            node in state.config.fenceable_nodes and state.peers[node].unreachable_since_ns for node in suspects
         )
-        return nodes_ahead * sum(device.timeout_ns for device in state.config.fencing if device.node == peer.name)
+    if contact is PeerState.LOST:
+        return group.decision == "F2"
+    # A peer that still gets ping replies only misses this node's heartbeats, and is serving its clients.
+    is_deaf = report is not None and report.connectivity is not Connectivity.OK
+    return is_deaf and has_stable_connectivity(state.decision_inputs(group, now_ns))
+
+
+# -- Choosing the fencer -----------------------------------------------------------------------------------------------
+
+
+def _turn_delay_ns(state: EngineState, peer: PeerView, groups: list[Group], now_ns: int) -> int:
+    """Return the head start that this node gives to the nodes that sort before it and could run one of the groups.
+
+    A node that begins fencing sets the override `FENCING_OVERRIDE`, and the others then wait for its result.
+    """
+    # A node that waits for this very fencing reports that it is not ready.
+    ignored = (Blocker.PEER_NOT_READY,)
+    nodes_ahead = sum(
+        any(
+            name in group.definition.prefer and not state.find_blocker(name, group, now_ns, ignored) for group in groups
+        )
+        for name in state.peers
+        if name < state.node_name and name != peer.name
+    )
+    return nodes_ahead * max(FENCER_HEAD_START_NS, state.lease.deadtime_ns)
+
+
+def _race_delay_ns(state: EngineState, peer: PeerView) -> int:
+    """Return the delay that keeps two nodes from fencing each other.
+
+    The node that runs fewer exclusive groups waits, or on a tie the one whose name sorts last. A node that runs none
+    does not wait.
+    """
     local_count = sum(not group.light and group.is_owner for group in state.groups.values())
     peer_count = sum(
         not group.light and report is not None and report.ownership is OwnershipState.HOLDS

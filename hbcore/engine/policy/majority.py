@@ -13,6 +13,7 @@ from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import ACTIVE_PHASES, GroupPhase, OwnershipLoss
 from hbcore.engine.groups.vote import NOBODY
+from hbcore.engine.membership import grace
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy.delayed_takeover import find_lost_owner, is_reservation_unknown
 from hbcore.engine.policy.forced_quorum import elect_self
@@ -26,6 +27,7 @@ from hbcore.model.timing import address_lifetime_s
 OWNS_STOPPED_GROUPS = False
 LEASE_LOSS = OwnershipLoss.NO_QUORUM
 CLAIM_TIMEOUT_HEARTBEATS = 3  # rule 8: longer than the round trip of a heartbeat and its echo
+DURABLE_CLAIM_TIMEOUT_NS = 30 * SECOND  # the same for votes that must first be written to disk
 PREFERENCE_DELAY_HEARTBEATS = 3  # head start that a node gives to higher-ranked nodes
 HOLD_OFF_DEADTIMES = 2  # a node that gave up a group does not claim it again for this long
 
@@ -314,7 +316,7 @@ def _advance_claim(state: EngineState, group: Group, now_ns: int) -> None:
     may_own = group.lifecycle.fully_running or not state.nodes_not_stopped(group, now_ns)
     if ballot.elected_ns and may_own and (group.light or not group.takeover_delayed):
         if lost_owner := find_lost_owner(state, group, now_ns):
-            group.record_takeover(lost_owner, state.unix_s(now_ns), on_backup_node=not state.is_preferred(group))
+            group.record_takeover(lost_owner)
         group.ownership.confirm(state.next_epoch(group), "votes")
         group.lifecycle.return_to_idle_or_found(now_ns)
         group.lifecycle.set_lease_expiry(0)
@@ -325,14 +327,24 @@ def _advance_claim(state: EngineState, group: Group, now_ns: int) -> None:
     higher_ranked = next(
         (node for node in _peer_candidates(state, group, now_ns) if state.is_ranked_higher(group, node)), ""
     )
-    waited_ns = now_ns - ballot.since_ns
-    if (
-        higher_ranked
-        or waited_ns >= CLAIM_TIMEOUT_HEARTBEATS * state.lease.keepalive_ns
-        or state.find_local_blocker(group, now_ns)
-    ):
+    if higher_ranked or _has_claim_timed_out(state, group, now_ns) or state.find_local_blocker(group, now_ns):
         ballot.withdraw()
         group.lifecycle.return_to_idle_or_found(now_ns)
+
+
+def _has_claim_timed_out(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if the claim should be withdrawn, so that a split vote can be repeated.
+
+    A vote for an exclusive group appears only once it is on disk. Such a claim therefore stands for as long as the
+    nodes that have not voted could still complete its majority: a retry would only queue more writes on a slow disk.
+    """
+    waited_ns = now_ns - group.ballot.since_ns
+    if waited_ns < CLAIM_TIMEOUT_HEARTBEATS * state.lease.keepalive_ns:
+        return False
+    if group.light or waited_ns >= DURABLE_CLAIM_TIMEOUT_NS:
+        return True
+    attainable = sum(_count_fresh_votes(state, group, node, now_ns) for node in (state.node_name, NOBODY)) - 1
+    return attainable < state.majority
 
 
 # -- Owner -------------------------------------------------------------------------------------------------------------
@@ -381,8 +393,12 @@ def explain_not_running(state: EngineState, group: Group, now_ns: int) -> str:
     """Return the message code of the reason why this node does not run the group, or "" if none applies."""
     vote = group.ballot.vote
     if vote and vote != state.node_name:
-        silent = state.peers[vote].state(now_ns) is PeerState.LOST
-        return "waits-for-proof" if silent and not group.light else ""
+        peer = state.peers[vote]
+        if group.light or peer.state(now_ns) is not PeerState.LOST:
+            return ""
+        if peer.unreachable_since_ns and vote in state.config.fenceable_nodes and not peer.fence_attempt.error:
+            return "fencing" if grace.has_expired(state, peer, group, now_ns) else "grace-period"
+        return "waits-for-proof"
     if group.ballot.unlisted_node:
         return Blocker.UNLISTED
     if count_reachable_voters(state, now_ns) < state.majority:

@@ -115,7 +115,6 @@ def release_ownership(state: EngineState, group: Group, now_ns: int) -> None:
     """
     group.ownership.release(peer_epoch(state, group), state.next_persist_seq, now_ns)
     begin_hold_off(state, group, now_ns)
-    group.failback.record_release()
 
 
 def begin_hold_off(state: EngineState, group: Group, now_ns: int) -> None:

@@ -12,7 +12,7 @@ from hbcore.engine.groups.blockers import START_ONLY_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.state import EngineState
 
-# A start failed on the target before its restart. Trying again there would interrupt a working service.
+# A start failed on the target a while ago. Trying again there would interrupt a working service.
 FAILBACK_FAILED_BEFORE_RESTART = "failback-doubted"
 # Reasons for moves that are neither requested nor urgent. These moves are rate-limited.
 AUTOMATIC_MOVES = ("failback", Blocker.APART)
@@ -79,6 +79,9 @@ def _find_move_delay(state: EngineState, group: Group, node: str, now_ns: int) -
     if state.has_failed_before_restart(node, group):
         return FAILBACK_FAILED_BEFORE_RESTART
     peer, stable_ns = state.peers[node], 2 * state.lease.deadtime_ns
+    if group.failback.unplanned:
+        stable_ns = max(stable_ns, 0 if group.light else state.lease.grace_ns)
+        stable_ns <<= group.failback.count_recent(state.unix_s(now_ns))
     since_ns = peer.group_history(group.wire_id).eligible_since_ns
     if not since_ns or now_ns - since_ns < stable_ns or peer.two_way_for_ns(now_ns) < stable_ns:
         return "failback-waits"

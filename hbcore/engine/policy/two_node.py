@@ -12,6 +12,7 @@ from hbcore.engine.groups.lifecycle import (
     GroupPhase,
     OwnershipLoss,
 )
+from hbcore.engine.membership import grace
 from hbcore.engine.policy import ownership_transfer
 from hbcore.engine.policy.interface import HandOver, Keep, Lose, Verdict, Wait, Yield
 from hbcore.engine.policy.two_node_table import (
@@ -24,12 +25,11 @@ from hbcore.engine.policy.two_node_table import (
     select_row,
 )
 from hbcore.engine.state import EngineState
-from hbcore.model.config import SECOND
 from hbcore.model.heartbeat import Connectivity, OwnershipState
+from hbcore.model.timing import unfenced_takeover_ns
 
 OWNS_STOPPED_GROUPS = True
 LEASE_LOSS = OwnershipLoss.LEASE_EXPIRED
-EXCLUSIVE_GRACE_NS = 5 * SECOND  # row O7: how long an exclusive group keeps running on an isolated node
 
 
 def observe(state: EngineState, group: Group, now_ns: int) -> None:
@@ -111,6 +111,8 @@ def _decide_as_owner(
     state: EngineState, group: Group, inputs: DecisionInputs, row: DecisionRow, now_ns: int
 ) -> Verdict:
     peer = state.peer.name
+    if _is_deaf(state, group, inputs, now_ns):
+        return Lose(OwnershipLoss.ONE_WAY_CLAIM)
     match row.action:
         case TableAction.YIELD:  # O2
             group.ownership.lose(ownership_transfer.peer_epoch(state, group))
@@ -135,6 +137,20 @@ def _decide_as_owner(
     if not verified and state.is_enabled(group.name) and _is_only_peer_connected(state, group, inputs):
         return HandOver(peer, "isolated-handover")
     return Keep(verified)
+
+
+def _is_deaf(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> bool:
+    """True if this node receives ARP but no IP traffic, and the peer is waiting to take a non-exclusive group.
+
+    ARP replies renew the lease, so a firewall that drops all input would otherwise keep the group here. The peer probes
+    at the full rate only while it hears this node, has connectivity and can run the group.
+    """
+    return (
+        group.light
+        and inputs.peer is PeerState.LOST
+        and inputs.connectivity is Connectivity.FAILED
+        and group.address_probe.peer_probing_for_ns(now_ns) >= max(state.lease.grace_ns, 2 * state.lease.settled_ns)
+    )
 
 
 def _is_ownership_verified(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> bool:
@@ -178,7 +194,7 @@ def _is_isolation_final(state: EngineState, group: Group, now_ns: int) -> bool:
     if check is not None and check.is_awaiting_first_reply(now_ns):
         return False
     group.isolated_since_ns = group.isolated_since_ns or now_ns
-    return group.light or now_ns - group.isolated_since_ns >= EXCLUSIVE_GRACE_NS
+    return group.light or now_ns - group.isolated_since_ns >= state.lease.grace_ns
 
 
 # -- Non-owner ---------------------------------------------------------------------------------------------------------
@@ -205,6 +221,8 @@ def find_claim_blocker(state: EngineState, group: Group, inputs: DecisionInputs,
     code = state.find_local_blocker(group, now_ns)
     if code:
         return code
+    if _may_still_be_stopping(state, group, inputs, now_ns):
+        return "waits-for-stop"
     if now_ns < group.claim.backoff_until_ns:
         return "rival-claim"
     report = state.peer.group_report(group.wire_id)
@@ -213,6 +231,16 @@ def find_claim_blocker(state: EngineState, group: Group, inputs: DecisionInputs,
     if defers_to_peer and _claimable_for_ns(state, inputs, now_ns) < state.lease.deadtime_ns:
         return "less-preferred-waits"
     return ""
+
+
+def _may_still_be_stopping(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> bool:
+    """True until a silent, unfenced peer has had the time to notice its isolation and stop an exclusive group."""
+    peer = state.peer
+    if group.light or inputs.fenced or peer.state(now_ns) is not PeerState.LOST or group.lifecycle.fully_running:
+        return False
+    silent_ns = now_ns - (group.address_probe.peer_silent_since_ns or now_ns)
+    required_ns = unfenced_takeover_ns(state.lease, peer.grace_ns, state.config.timing.stop_allowance_ns)
+    return min(silent_ns, grace.unreachable_for_ns(state, peer, group, now_ns)) < required_ns
 
 
 def _claimable_for_ns(state: EngineState, inputs: DecisionInputs, now_ns: int) -> int:
@@ -252,7 +280,7 @@ def _advance_claim(state: EngineState, group: Group, inputs: DecisionInputs, now
         now_ns,
         group.decision,
     )
-    group.record_takeover(state.peer.name, state.unix_s(now_ns), on_backup_node=not state.is_preferred(group))
+    group.record_takeover(state.peer.name)
     if group.address_probe.foreign_macs:
         group.record_conflict(now_ns, group.address_probe.foreign_macs[0])
 
@@ -269,7 +297,7 @@ def explain_not_running(state: EngineState, group: Group, now_ns: int) -> str:
         case TableAction.WITHHOLD:
             return "control-lost" if inputs.connectivity is Connectivity.FAILED else "control-unsteady"
         case TableAction.FENCE:
-            return "fencing"
+            return "fencing" if grace.has_expired(state, state.peer, group, now_ns) else "grace-period"
         case TableAction.BLOCK:
             return "machine-answers"
         case TableAction.CONFLICT:

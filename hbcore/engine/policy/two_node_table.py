@@ -44,7 +44,7 @@ class TableAction(StrEnum):
     RELEASE = "release"  # remove the addresses, stop and release
     HAND_OVER = "hand-over"  # stop in the normal order, then release to the peer
     AWAIT_LEASE_EXPIRY = "await-lapse"  # nothing renews the lease; pulse reports when it expires
-    ISOLATED = "isolated"  # stop a non-exclusive group at once, an exclusive one after 5 s
+    ISOLATED = "isolated"  # stop a non-exclusive group at once, an exclusive one after the grace period
     START = "start"  # needs no handler: ownership_transfer.apply_peer_report acquires ownership
     CLAIM = "claim"  # take over
     CONFLICT = "conflict"  # a foreign host answers: probe three times over 3 s, then S5 or S7 with an alarm

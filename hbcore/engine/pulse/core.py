@@ -214,7 +214,7 @@ class PulseCore:
         self.duplicate_detector.first_echoed_ns = self.duplicate_detector.first_echoed_ns or at_ns
         self._last_received_ns = at_ns
         rtt_ns = max(0, at_ns - echo_ns - echo.age_us * 1000) if echo_ns else 0
-        if routine and self._steady_state.announced is not None:
+        if routine and self._steady_state.withholds(header.seq):
             return kind, None
         steady_state_end = None if routine else self._steady_state.end_steady_state(at_ns, self.peers, self.pings)
         event = HeartbeatReceived(link, at_ns, heartbeat, echo_ns, kind is HeartbeatClass.REPEAT, rtt_ns)
@@ -443,11 +443,13 @@ class PulseCore:
     def can_feed_watchdog(self, now_ns: int) -> bool:
         """Return True if every exclusive group that may be running here has a valid lease.
 
-        The result is False until a daemon has reported which groups those are.
+        The result is False until a daemon has reported which groups those are. A new lease counts only once evidence
+        has confirmed it, so restarting hbcored cannot postpone the reset that the other nodes rely on.
         """
         leases, at_risk = self.leases.by_group, self.daemon.at_risk
         return at_risk is not None and all(
-            name in leases and not leases[name].expired_ns and now_ns <= leases[name].until_ns for name in at_risk
+            name in leases and not leases[name].expired_ns and now_ns <= leases[name].verified_until_ns
+            for name in at_risk
         )
 
     def _renew_leases(self, now_ns: int) -> list[PulseEffect]:

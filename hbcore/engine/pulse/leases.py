@@ -115,6 +115,7 @@ class Lease(Struct):
     Attributes:
         spec: The daemon's description of the lease.
         until_ns: When the lease ends unless it is renewed.
+        verified_until_ns: When it would end by evidence alone. Earlier than `until_ns` only for a new lease.
         gate_until_ns: The expiry time last set on the gate, or 0 if the gate is not known to be open.
         needs_reopen: The gate was recreated in the closed state while the lease was valid.
         expired_ns: When the lease expired, or 0 if it has not.
@@ -131,6 +132,7 @@ class Lease(Struct):
     refreshed_ns: int = 0
     peer_address_ns: int = 0
     neighbor_ns: int = 0
+    verified_until_ns: int = 0
 
 
 class LeaseTable:
@@ -168,10 +170,7 @@ class LeaseTable:
         for spec in specs:
             lease = previous.pop(spec.group, None)
             if lease is None or spec.opened_ns > max(lease.expired_ns, lease.spec.opened_ns):
-                until_ns = spec.opened_ns + self._timing.lease_ns if spec.opened_ns else now_ns + self._grace_ns
-                # In majority mode, the votes extend the lease at the renewal that follows immediately.
-                until_ns = now_ns if spec.needs_majority else until_ns
-                lease = Lease(spec, until_ns)
+                lease = Lease(spec, self._initial_expiry_ns(spec, now_ns))
             lease.spec = spec
             self.by_group[spec.group] = lease
         self._grace_ns = self._timing.lease_ns
@@ -183,6 +182,14 @@ class LeaseTable:
         if released := tuple(name for name, lease in previous.items() if lease.spec.gated):
             effects.append(CloseGates(released))
         return effects
+
+    def _initial_expiry_ns(self, spec: HeldLease, now_ns: int) -> int:
+        if spec.needs_majority:  # the votes extend the lease at the renewal that follows immediately
+            return now_ns + spec.grace_ns
+        if spec.opened_ns:
+            return spec.opened_ns + self._timing.lease_ns + spec.grace_ns
+        # An exclusive group that was found running gets no new grace period: the peer may be timing the old one.
+        return now_ns + (self._timing.lease_ns if spec.grace_ns else self._grace_ns)
 
     def restore_leases(self, by_group: dict[str, Lease]) -> None:
         """Adopt a predecessor's leases after a hot restart. Groups added later get a full lease as grace period."""
@@ -232,15 +239,14 @@ class LeaseTable:
             evidence = LeaseEvidence(
                 echo_ns, last_answered_ns.get(spec.ping_target, 0), lease.peer_address_ns, lease.neighbor_ns
             )
+            length_ns = self._timing.lease_ns + spec.grace_ns
             until_ns = compute_lease_expiry(
-                now_ns,
-                self._timing.lease_ns,
-                evidence,
-                alone=spec.alone or peer_left,
-                has_ping_target=bool(spec.ping_target),
+                now_ns, length_ns, evidence, alone=spec.alone or peer_left, has_ping_target=bool(spec.ping_target)
             )
             if spec.needs_majority:
-                until_ns = majority_ns.get(spec.wire_id, 0) + self._timing.lease_ns
+                voted_ns = majority_ns.get(spec.wire_id, 0)
+                until_ns = voted_ns and voted_ns + length_ns
+            lease.verified_until_ns = max(lease.verified_until_ns, until_ns)
             # Without a ping target or votes, the only evidence is that pulse ran without interruption. Such a lease is
             # extended only after the expiry check.
             if spec.ping_target or spec.needs_majority:

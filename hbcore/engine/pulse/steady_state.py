@@ -15,6 +15,7 @@ from hbcore.engine.pulse.ping_schedule import PingSchedule
 from hbcore.model.config import NEVER, SECOND, Timing
 from hbcore.model.events import SteadyStateBegan, SteadyStateEnded
 
+SAMPLE_INTERVAL = 10  # heartbeats
 SETTLE_INTERVALS = 5  # heartbeat intervals without a change before the steady state begins
 CONFIRM_INTERVAL_NS = SECOND  # how often the announcement is repeated, to show that pulse is still listening
 MAX_LINK_LAG = 2  # heartbeats by which a link may trail the fastest one and still count as active
@@ -35,6 +36,14 @@ class SteadyStateFilter:
         self._enabled = enabled
         self._last_change_ns = 0  # when the latest non-routine event occurred
         self._next_check_ns = 0  # when to check again, unless something becomes overdue first
+        self._peer_missing = False  # the announcement does not cover every peer
+
+    def withholds(self, seq: int) -> bool:
+        """True if a routine heartbeat with this sequence number need not reach the daemon.
+
+        While a peer is missing, the daemon gets a sample, because the echoes show who else has lost that peer.
+        """
+        return self.announced is not None and not (self._peer_missing and seq % SAMPLE_INTERVAL == 0)
 
     def end_steady_state(
         self, now_ns: int, peers: Mapping[int, PeerSession], pings: PingSchedule
@@ -92,6 +101,7 @@ class SteadyStateFilter:
             now_ns >= self._ping_overdue_ns(pings.last_answered_ns.get(ping, 0)) for ping in pings.due_ns
         ):
             return None
+        self._peer_missing = len({node for node, _ in links}) < len(peers)
         return SteadyStateBegan(now_ns, tuple(links), tuple(pings.due_ns))
 
     def _ping_overdue_ns(self, last_answered_ns: int) -> int:

@@ -10,8 +10,8 @@ Layout, big endian; the digest has 4, 16, 20 or 32 bytes by the key's method and
     magic 4 | version 1 | key id 1 | payload length 2 | cluster 8 | digest | payload
 
 udp_payload.py defines the payload. The longest beat there can be without rules (64 groups, 8 services, every
-number at its bound, sha256) has 1393 bytes and always fits; only operators' rules may have to wait. In the tutorial's
-cluster (one group, one service interface, sha1) a beat has 131 bytes when young and 135 after years; each further group
+number at its bound, sha256) has 1398 bytes and always fits; only operators' rules may have to wait. In the tutorial's
+cluster (one group, one service interface, sha1) a beat has 132 bytes when young and 136 after years; each further group
 adds 18, sha256 adds 12.
 """
 

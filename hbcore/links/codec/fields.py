@@ -71,9 +71,10 @@ class _Kind(StrEnum):
     FORCED = "forced"
     OFF = "off"  # of a node: the incarnation that is proved to be over
     RESERVED = "reserved"
+    FENCING = "fencing"
 
 
-_VALUES = {  # a pin's and a reservation's: a node's name or ""
+_VALUES = {  # the other kinds take a node name, an incarnation or ""
     _Kind.MODE: ("", "online", "standby"),
     _Kind.RUN: ("", "started", "stopped"),
     _Kind.CLEAR: ("", "cleared"),

@@ -69,7 +69,7 @@ def encode(beat: Heartbeat, key: AuthKey, *, rich: bool) -> bytes:
     release = clean(words.release, MAX_RELEASE).encode()
     numbers = (
         frame.incarnation, frame.generation, frame.seq, echo.seq, cap(echo.age_us, U32), frame.max_version,
-        cap(words.deadtime_ms, U32), len(release),
+        cap(words.deadtime_ms, U32), cap(words.grace_ms, U32), len(release),
     )  # fmt: skip
     body = _FIXED.pack(
         frame.node << 3 | words.mode, frame.nonce, echo.nonce, words.config_digest, words.overrides_digest
@@ -167,7 +167,7 @@ class _Reader(Struct):
 def _beat(reader: _Reader, cluster: bytes) -> Heartbeat:
     who, nonce, your_nonce, config, rules_digest = _FIXED.unpack(reader.piece(_FIXED.size))
     incarnation, generation, seq, echo_seq = (reader.number(U63) for _ in range(4))
-    echo_age_us, reads, deadtime_ms = (reader.number(most) for most in (U32, 255, U32))
+    echo_age_us, reads, deadtime_ms, grace_ms = (reader.number(most) for most in (U32, 255, U32, U32))
     release = reader.piece(reader.number(MAX_RELEASE * 4)).decode()
     if not nonce or not reads or not clean_enough(release):
         raise ValueError
@@ -193,6 +193,7 @@ def _beat(reader: _Reader, cluster: bytes) -> Heartbeat:
             release=release,
             alarm_flags=alarm_flags,
             deadtime_ms=deadtime_ms,
+            grace_ms=grace_ms,
         ),
         tuple(ages_ms),
     )

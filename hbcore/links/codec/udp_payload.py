@@ -78,6 +78,7 @@ class _Report(msgspec.Struct, array_like=True, forbid_unknown_fields=True, froze
     rules_digest: Number
     release: Release
     deadtime_ms: Number
+    grace_ms: Number
     groups: Annotated[bytes, Meta(max_length=MAX_GROUPS * _GROUP.size)]
     services: Annotated[bytes, Meta(max_length=MAX_MACS * fields.INTERFACE_SIZE)]
     rules: Annotated[tuple[WireRule, ...], Meta(max_length=MAX_OVERRIDES)]
@@ -146,6 +147,7 @@ def _report_out(report: NodeReport, rules: tuple[WireRule, ...]) -> bytes:
             rules_digest=report.overrides_digest,
             release=clean(report.release, MAX_RELEASE),
             deadtime_ms=cap(report.deadtime_ms, U32),
+            grace_ms=cap(report.grace_ms, U32),
             groups=b"".join(map(_group_out, report.groups)),
             services=fields.pack_interfaces(report.interfaces[:MAX_MACS]),
             rules=rules,
@@ -171,6 +173,7 @@ def _report_in(data: bytes) -> NodeReport:
         overrides_digest=r.rules_digest,
         release=r.release,
         deadtime_ms=r.deadtime_ms,
+        grace_ms=r.grace_ms,
         groups=tuple(group_in(name, digest, what, high << 32 | low) for name, digest, what, high, low in groups),
         interfaces=fields.unpack_interfaces(r.services),
         overrides=tuple(map(rule_in, r.rules)),

@@ -247,6 +247,9 @@ TIMING = {
     "{theirs}: remove that, or the profile",
     "initdead-short": "initdead {initdead} is shorter than deadtime {deadtime}: write initdead {deadtime} or more, "
     "better twice that",
+    "unfenced-delay": "{group} has no fencing, so a takeover from a silent node waits {delay}. That is safe only if "
+    "the group stops within {allowance} (`stop_allowance` under `timing` in hbcore.yaml)",
+    "grace-range": "grace {grace} is out of range: write at least the deadtime ({least}) and at most {most}",
     "deadping-short": "deadping {deadping} must be more than twice the keepalive: write {least} or more",
     "warntime-late": "warntime {warntime} is not shorter than deadtime, so it would never warn: write warntime {write}",
     "warntime-early": "warntime {warntime} is not longer than keepalive, so it would always warn: write warntime "

@@ -77,6 +77,9 @@ SENTENCES: dict[str, str] = {
     "stop-failed": "{group}: {resource} did not stop on {node}: {detail}",
     "stop-blocked": "{group}: {resource} did not stop, so no node may start the group. Stop {resource} by hand on "
     "this node, then: `hbctl group clear {group}`",
+    "stop-slow": "{group} took {seconds} s to stop on {node}, longer than the stop allowance. After a loss of contact "
+    "it could run on both nodes. Configure fencing, or raise `stop_allowance` under `timing` in hbcore.yaml",
+    "failure-expired": "{group}: the failure on this node has expired, so the group may fail back to it",
     "status-unknown": "{group}: it is not known whether {resource} runs: {detail}",
     "address-gone": "{group}: somebody removed {ip}; it is put on again",
     "vip-conflict": "{group}: IP address conflict: another machine (MAC {mac}) also uses {ip}, so clients may reach "
@@ -147,8 +150,10 @@ SENTENCES: dict[str, str] = {
     "why-namesake": "another live machine has this node's name: nothing is begun here",
     "why-standby-here": "{node} is in standby",
     "why-standby": "{node} is in standby",
-    "why-start-failed-here": "{failed_here}. Correct that, then: `hbctl group clear {group}`",
-    "why-start-failed-peer": "{failed_there}. Correct that, then: `hbctl group clear {group}`",
+    "why-start-failed-here": "{failed_here}. The node is retried after a delay. To retry now: `hbctl group clear "
+    "{group}`",
+    "why-start-failed-peer": "{failed_there}. The node is retried after a delay. To retry now: `hbctl group clear "
+    "{group}`",
     "failed-somehow": "it failed on {node}: `hbctl events` there says why",
     "why-start-failed": "it did not start on this node",
     "why-start-unready": "the network device of its address is not there",
@@ -190,11 +195,11 @@ SENTENCES: dict[str, str] = {
     "why-peer-isolated": "{peer} does not reach {control}",
     "why-failback": "its home {home} is back",
     "why-failback-off": "it stays: failback is manual (auto_failback in ha.cf, or failback in hbcore.yaml)",
-    "why-failback-waits": "its home {home} is back; it goes there once that has been well for two deadtimes",
-    "why-failback-damped": "it no longer returns to {home} by itself, since {home} was lost three times in ten "
-    "minutes. When {home} is stable again: `hbctl group clear {group}`",
-    "why-failback-doubted": "it does not return to {home} by itself, since it failed to start there last "
-    "time. When the cause is corrected: `hbctl group clear {group}`",
+    "why-failback-waits": "it fails back to {home} once that node has been stable for long enough",
+    "why-failback-damped": "automatic failback is off, because the group had to leave {home} again after three "
+    "failbacks in ten minutes. When {home} is stable: `hbctl group clear {group}`",
+    "why-failback-doubted": "it does not fail back to {home} until the recent failure there has expired. To fail back "
+    "now: `hbctl group clear {group}`",
     "why-isolated-handover": "this node does not reach {control}, {peer} does",
     "why-one-way-claim": "the other node takes over",
     "why-yielded": "{peer} runs it",
@@ -267,8 +272,8 @@ SENTENCES: dict[str, str] = {
     "level-address": "a node that is lost cannot keep an address",
     "level-classic": "before a takeover a node asks on the network whether the other one still answers",
     "level-none": "nothing keeps two nodes from running a group at the same time",
-    "hole-H1": "if the other node is paused or cut off but alive, this group could run on both nodes: no "
-    "device switches that node off (`fencing` in hbcore.yaml names one)",
+    "hole-H1": "there is no fence device (`fencing` in hbcore.yaml), so this group could run on both nodes if its "
+    "owner is paused, or is cut off and does not stop it in time",
     "hole-H2": "if every direct path between the nodes is cut while both still reach {control}, both nodes would run "
     "the group",
     "hole-H3": "there is no ping node and no gateway on its network, so a node that is cut off would take groups "
@@ -397,6 +402,9 @@ SENTENCES: dict[str, str] = {
     "standby-because": "standby by {by}: {reason}",
     # -- the two processes
     "fencing": "{node} is lost and may still run a database or a file system: it is being switched off",
+    "fence-cancelled": "fencing of {node} was cancelled because the node has recovered",
+    "fencing-stop-failed": "fencing {node}: it failed to stop an exclusive group",
+    "fencing-deaf": "fencing {node}: it runs an exclusive group but receives no traffic",
     "fenced": "{node} is off, or may not write any more, as its device confirms. Its groups may start here",
     "not-off": "{node} is heard, although {by} said that it is off: that was wrong, and counts no more",
     "fence-failed": "{node} could not be switched off: {error}. It is tried again in a minute. If you know that it is "
@@ -418,7 +426,13 @@ SENTENCES: dict[str, str] = {
     "disk-key-not-yet": "its key is not registered yet",
     "alarm-power": "{agent}, which switches {node} off, does not answer: {error}. If {node} is lost now, its database "
     "waits for you",
-    "why-fencing": "its machine is switched off first",
+    "why-fencing": "its previous node is being fenced",
+    "why-still-answers": "its previous node was confirmed off, but the machine with MAC {holder} still answers for "
+    "{ip}",
+    "why-being-fenced": "the node is being fenced, so nothing starts on it until the result is known",
+    "why-waits-for-stop": "{peer} is unreachable and has no fence device. The takeover waits until {peer} has had "
+    "time to stop the group. If it is off: `hbctl fence {peer} --confirm-off`",
+    "why-grace-period": "{peer} is unreachable, and is fenced unless it returns within the grace period",
     "daemon-started": "hbcored {version} started",
     "daemon-resumed": "hbcored's managing process was replaced; the services went on",
     "scripts-ended": "{count} scripts that the former hbcored had left running were ended; their resources are asked "

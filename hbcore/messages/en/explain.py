@@ -52,9 +52,9 @@ HERE = {
     "waits for `hbctl fence NODE --confirm-off`",
     "x-frozen-heavy": "{groups}: it goes on there without a manager. The other node sees that the machine lives, "
     "raises an alarm, and waits for `hbctl fence NODE --confirm-off`",
-    "x-fenced": "{groups}: after {deadtime} of silence another node has this machine switched off, and the group "
-    "starts elsewhere as soon as the device says that it is off. If no device does, an alarm says so, and the group "
-    "waits for `hbctl fence NODE --confirm-off`",
+    "x-fenced": "{groups}: after {grace} of silence another node fences this one, and the group starts elsewhere as "
+    "soon as the device confirms it. If no device does, an alarm is raised and the group waits for `hbctl fence NODE "
+    "--confirm-off`",
     "x-fenced-both": "{groups}: of two nodes that only lost each other, the one that runs fewer of these groups waits "
     "{behind} longer, so that they do not switch each other off",
     "x-process": "a process that died is started again at once, and takes charge of what runs. If one hangs, light "
@@ -67,15 +67,15 @@ HERE = {
     "x-cut-heavy": "{groups}: nothing moves as long as the owner answers for the address, or its machine answers at "
     "all. An alarm says so",
     "x-cut-block": "{groups}: nothing moves as long as the owner's machine answers. An alarm says so",
-    "x-cut-ping": "if the owner does not reach {ping} either, it removes its addresses {lease} after the last "
-    "answer, and stops the rest {deadtime} later. If the other node reaches it, that one has them about {takeover} "
-    "after the last heartbeat",
+    "x-cut-ping": "if the owner does not reach {ping} either, it removes its addresses {lease} after the last answer, "
+    "and stops the rest {deadtime} later. If the other node reaches it, that one has them about {takeover} after the "
+    "last heartbeat. An exclusive group runs {grace} longer, and is taken over as after a power loss",
     "x-cut-gateway": "no ping node is named, so hbcored asks the gateway of an address's network, where there is "
     "one. Where there is none, an owner that is cut off goes on, and the other node takes over, too",
-    "x-card-ping": "the owner does not reach {ping} and the other node does: everything is handed over in order, a "
-    "little more than {deadtime} later",
-    "x-card-gateway": "everything is handed over in order a little more than {deadtime} later, if the network of the "
-    "address has a gateway that only the other node reaches. Otherwise nothing moves",
+    "x-card-ping": "the owner does not reach {ping} and the other node does: groups are handed over in order after "
+    "{deadtime}, exclusive ones after {grace}",
+    "x-card-gateway": "if the network of the address has a gateway that only the other node reaches, groups are "
+    "handed over in order after {deadtime}, exclusive ones after {grace}. Otherwise nothing moves",
     "x-ping": "nothing moves. When neither node has reached it for {deadtime}, it no longer counts in a decision "
     "until it answers again",
     "x-idle": "nothing moves",
@@ -91,11 +91,13 @@ HERE = {
     "x-service-ignore": "{who}noticed within {every} and reported. Nothing else is done",
     "x-service-never": "{who}not noticed, since its status is never asked",
     "x-address": "an address that somebody removes is added again",
-    "x-start": "the rest of its group is stopped, and another node starts the group. If it starts on none, "
-    "the service is down until somebody corrects the cause and runs `hbctl group clear`",
+    "x-start": "the rest of its group is stopped, and another node starts the group. If it starts on none, the nodes "
+    "are retried at growing intervals",
     "x-start-hangs": "{who}a start that hangs counts as failed after {limit}",
     "x-stop": "it is tried {tries} times, a second apart. Then the group is blocked there, with an alarm, and starts "
-    "nowhere until `hbctl group clear`. Other groups go on, and nothing is rebooted",
+    "nowhere until `hbctl group clear`. Other groups go on",
+    "x-stop-fenced": "{groups}: if the stop still fails after {grace}, another node that can run the group fences "
+    "this one",
     "x-stop-hangs": "{who}a stop that hangs is ended after {limit}, and counts as failed",
 }
 
@@ -113,8 +115,8 @@ MAJORITY = {
     "so long",
     "m-minority-light": "{groups}: stops {lease} later, and starts by itself as soon as {majority} nodes hear each "
     "other",
-    "m-minority-watched": "{groups}: stops, and starts by itself as soon as {majority} nodes hear each other. A "
-    "machine that cannot stop it restarts itself within {watchdog}",
+    "m-minority-watched": "{groups}: stops after {grace}, and starts again as soon as {majority} nodes hear each "
+    "other. If it cannot be stopped, the watchdog resets the machine within another {watchdog}",
     "m-minority-heavy": "{groups}: goes on where it runs, and starts nowhere",
     "m-parted": "the side with {majority} nodes or more runs everything, and takes over from the other side as when "
     "machines lose their power. On the other side there is no majority, as above",

@@ -59,6 +59,7 @@ UNIX = 1_700_000_000 * SECOND
 GAP_NS, MARGIN_NS = 30 * MS, 5 * MS
 ADDRESS_NS = 2 * MS
 FOREIGN, FOREIGN_MAC = "a foreign machine", b"\x02\0\0\0\0\x66"
+GATEWAY_MAC = b"\x02\0\0\0\0\xfe"
 STATUS_NS = MS
 LOOK_NS = 5 * MS  # another look at the host
 OFF_NS, ON_NS = 800 * MS, 2 * SECOND  # what a power switch takes
@@ -93,6 +94,7 @@ class Daemon:
         self.waiting: deque[Event] = deque()
         self.said: deque[PublishReport | SetLeases | ReportEvidence] = deque()
         self._ticket = 0
+        self._cancelled: set[str] = set()  # nodes whose fencing was cancelled
         heart = pulse.heart
         self.engine = Engine(
             machine.config,
@@ -183,13 +185,25 @@ class Daemon:
             self._later(STATUS_NS, partial(self.tell, FenceFinished(fence.node, fence.incarnation, error)))
             return
 
+        self._cancelled.discard(fence.node)
+
+        def send() -> None:
+            if fence.node in self._cancelled or machine.world.fence_devices_fail:
+                self.tell(FenceFinished(fence.node, fence.incarnation, "not switched off"))
+            else:
+                machine.later_kernel(OFF_NS, off)
+
         def off() -> None:
+            machine.world.judge.count("switched off")
             if target.powered:
                 target.power_off()
                 machine.world.later(ON_NS, lambda: None if target.powered else target.boot())
             self._later(STATUS_NS, partial(self.tell, FenceFinished(fence.node, fence.incarnation)))
 
-        machine.later_kernel(OFF_NS, off)
+        self._later(next(device.delay_ns for device in machine.config.fencing if device.node == fence.node), send)
+
+    def cancel_fence(self, node: str) -> None:
+        self._cancelled.add(node)
 
     def announce(self, device: str, ips: Sequence[str]) -> None:
         """What is put on is announced there; nothing else hangs on it here."""
@@ -307,6 +321,8 @@ class Daemon:
             self._broadcast(ip, "probe")
         if world.network.foreign in probe.targets and world.network.on_lan(machine.number):
             found[FOREIGN] = FOREIGN_MAC
+        if world.network.gateway_answers_arp(machine.number) and not world.frame_lost():
+            found |= {ip: GATEWAY_MAC for ip in probe.targets if ip in machine.config.pings}
         for other in machine.others:
             if not other.powered or other.paused or not world.network.lan(machine.number, other.number):
                 continue

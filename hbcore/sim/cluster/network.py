@@ -34,6 +34,8 @@ class Network(Struct):
     lan_cut: bool = False  # questions between the nodes are lost on the service segment, heartbeats are not
     ping_down: bool = False
     pings_cut: set[int] = field(default_factory=set)  # these machines do not reach it, though their cards work
+    icmp_dropped: set[int] = field(default_factory=set)  # it answers their ARP requests, but not their pings
+    firewalled: set[int] = field(default_factory=set)  # these machines drop all IP input; ARP still works
     foreign: str = ""  # an address that a foreign machine says it has
     neighbours: bool = False  # another machine on the service segment answers, too
 
@@ -43,6 +45,8 @@ class Network(Struct):
         self.switches_down.clear()
         self.pairs_cut.clear()
         self.pings_cut.clear()
+        self.icmp_dropped.clear()
+        self.firewalled.clear()
         self.lan_cut = self.ping_down = False
         self.foreign = ""
 
@@ -59,6 +63,7 @@ class Network(Struct):
         return (
             device not in self.pairs_cut
             and (device, source, target) not in self.beats_cut
+            and target not in self.firewalled
             and self.sends(source, device)
             and self.receives(target, device)
         )
@@ -78,10 +83,13 @@ class Network(Struct):
 
     def control(self, machine: int) -> bool:
         """The ping node is reached, and its answer comes back."""
+        return self.gateway_answers_arp(machine) and machine not in self.icmp_dropped and machine not in self.firewalled
+
+    def gateway_answers_arp(self, machine: int) -> bool:
         return self.controlled and not self.ping_down and machine not in self.pings_cut and self.on_lan(machine)
 
     def any_neighbour(self, machine: int) -> bool:
-        return self.on_lan(machine) and (self.neighbours or self.control(machine))
+        return self.on_lan(machine) and (self.neighbours or self.gateway_answers_arp(machine))
 
     def heard(self, source: int, target: int) -> bool:
         """Beats from one to the other pass by at least one link."""

@@ -72,6 +72,7 @@ class World:
         count = len(config.nodes)
         each = zip(configs or (config,) * count, ppm or (0.0,) * count, offset_ns or (0,) * count, strict=True)
         self.machines = [Machine(self, n, own, ppm=drift, offset_ns=off) for n, (own, drift, off) in enumerate(each)]
+        self.fence_devices_fail = False
         self.happened: list[Happened] = []
         # By resource name, the key in `Kernel.services` of a service that is the same in whichever group names it.
         self.shared_services: dict[str, tuple[str, str]] = {}

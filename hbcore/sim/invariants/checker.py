@@ -21,7 +21,7 @@ from hbcore.engine.operator.planner import MAX_PENDING_COMMANDS
 from hbcore.engine.pulse.core import MAX_SEND_TIMES
 from hbcore.engine.pulse.effects import LeaseRenewal
 from hbcore.engine.pulse.peer_session import MAX_INCARNATIONS
-from hbcore.model.config import MS, SECOND
+from hbcore.model.config import MS, SECOND, GroupDef, Weight
 from hbcore.model.effects import Effect, LogEvent, RunOperation, StoredState
 from hbcore.model.heartbeat import NodeMode
 from hbcore.sim.invariants.liveness import should
@@ -133,8 +133,6 @@ class Judge:
                 self._holes["H3", ""] = now
             elif all(network.control(m.number) for m in alive):
                 self._holes["H2", ""] = now
-        if len(alive) == 2 and (network.split or late):
-            self._holes["H1", ""] = now
         for m in alive:
             if m.paused:
                 self._paused[m.number] = now
@@ -143,6 +141,8 @@ class Judge:
                 name = group.name
                 if not world.holds(m, name):
                     continue
+                if len(alive) == 2 and (network.split or late) and not _stops_in_time(m, group):
+                    self._holes["H1", name] = now
                 if m.paused:
                     self._holes["H5", name] = self._holes["H1", name] = now
                 if stopped and world.by_address[name] and name not in m.kernel.gated:
@@ -361,6 +361,17 @@ class Judge:
             if not complete:
                 return False
         return True
+
+
+def _stops_in_time(machine: Machine, group: GroupDef) -> bool:
+    """True if the machine, once isolated, stops the group before its peer takes over (safety.md 12)."""
+    agents = [agent for (name, _), agent in machine.agents.items() if name == group.name]
+    return (
+        group.weight is Weight.HEAVY  # the peer does not wait for a non-exclusive group
+        and machine.daemon is not None
+        and not any({"stop", "status"} & (agent.fails | agent.hangs) or "start" in agent.hangs for agent in agents)
+        and sum(agent.stop_ns for agent in agents) <= machine.config.timing.stop_allowance_ns
+    )
 
 
 COUNTED = {

@@ -18,6 +18,7 @@ from tests.support.cluster.web_site import HURRY, NEEDS, QUICK, Writer, at, rows
 HA_CF = "logfile /var/log/ha-log\nmcast eth0 225.100.0.1 694 1 0\nnode {nodes}\nping 192.168.100.254\n"
 WEB = "node1 192.168.100.100/24/eth0 httpd\n"
 YAML = """schema: 1
+timing: {{grace: 2}}
 groups:
   192.168.100.100: {{weight: heavy}}
 fencing:
@@ -62,6 +63,16 @@ def test_a_frozen_owner_is_switched_off_and_its_database_starts_elsewhere(c: Clu
         print(c.outage_ms(since=frozen), codes(c, "node2"))
         assert "fenced" in codes(c, "node2")
         assert not c.report(frozen)["two_owners"]
+
+
+@pytest.mark.system
+def test_owner_that_drops_all_input_is_fenced(c: Cluster) -> None:
+    begun(c, list(c.ready["nodes"]))
+    firewall = "add table inet oops; add chain inet oops input { type filter hook input priority 0; policy drop; }"
+    with judged(c):
+        assert c.run("node1", "nft", firewall).code == 0
+        c.wait_served(by="node2")
+        assert codes(c, "node2").count("fencing-deaf") == codes(c, "node2").count("fenced") == 1
 
 
 @pytest.mark.system

@@ -190,7 +190,14 @@ class Codec:
         for renewed_code, alone, opened in held:
             renewed: Lease = get(Lease, renewed_code, None)
             renewed.spec = HeldLease(
-                group.name, self._number, settings.control, alone, settings.light, settings.gated, time(opened)
+                group.name,
+                self._number,
+                settings.control,
+                alone,
+                settings.light,
+                settings.gated,
+                time(opened),
+                grace_ns=0 if settings.light else settings.lease.grace_ns,
             )
             heart.leases.by_group[group.name] = renewed
         leases = () if unsure else tuple(r.spec for r in heart.leases.by_group.values())

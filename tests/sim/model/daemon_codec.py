@@ -21,7 +21,7 @@ from tests.sim.model.fields import BORN, COUNT, DEAD, EPOCH, LEASE, NOW, OLD, Co
 from tests.sim.model.heartbeats import Beats
 from tests.sim.model.node import LIFE, TICK, Restless, Settings
 
-GRACE = 51  # ticks: longer than an isolated heavy group is left running (O7)
+GRACE = 6  # ticks: longer than an isolated heavy group is left running (O7)
 ENDS = (GroupPhase.STOPPING, GroupPhase.SUSPENDED, GroupPhase.BLOCKED)
 
 

@@ -114,7 +114,7 @@ FIELDS: dict[type, Fields] = {
         plain="needs_reopen",
         hand="spec",
         ages={"until_ns": OLD, "gate_until_ns": OLD, "expired_ns": OLD, "peer_address_ns": LEASE, "neighbor_ns": LEASE},
-        reset={"refreshed_ns": int},
+        reset={"refreshed_ns": int, "verified_until_ns": int},
     ),
     Restless: _fields(
         same="_logged_peer_states _cluster_fingerprint",
@@ -142,7 +142,7 @@ FIELDS: dict[type, Fields] = {
     ),
     LocalMembership: _fields(
         same="refused duplicate_seen_ns incarnation quorum_seen_ns",
-        reset={"leaving": bool, "left": bool, "abstain_until_ns": int},
+        reset={"leaving": bool, "left": bool, "abstain_until_ns": int, "observing_since_ns": int},
     ),
     PeerView: _fields(
         same="name timing lease macs base_ips",
@@ -161,6 +161,8 @@ FIELDS: dict[type, Fields] = {
             "change_count": int,
             "left_ns": int,
             "fenced_incarnation": lambda: -1,
+            "fenced_by_device": bool,
+            "unreachable_since_ns": int,
             "fence_attempt": FenceAttempt,
             "frame": lambda: None,
             "_lost_at_ns": int,
@@ -170,7 +172,7 @@ FIELDS: dict[type, Fields] = {
         same="name lease",
         plain="suspended",
         hand="started_ns",
-        reset={"rtt_ns": int, "flap_count": int},
+        reset={"rtt_ns": int, "flap_count": int, "connected_since_ns": int},
         ages={
             "last_success_ns": OLD,
             "steady_since_ns": DEAD,
@@ -187,6 +189,7 @@ FIELDS: dict[type, Fields] = {
             "located_resources": tuple,
             "decision": str,
             "conflict": AddressConflict,
+            "slow_stop_ns": int,
             "idle_until_ns": int,
             "takeover_delayed": bool,
         },
@@ -222,6 +225,8 @@ FIELDS: dict[type, Fields] = {
             "resumed": bool,  # it only counts for a status that says yes to everything, and there is none here
             "failed": bool,
             "failed_before_restart": bool,
+            "failed_since_ns": int,
+            "failure_streak": int,
             "has_started": bool,  # only a majority asks
             "since_ns": int,
         },
@@ -238,6 +243,7 @@ FIELDS: dict[type, Fields] = {
             "failed_checks": int,
             "next_monitor_ns": int,
             "stop_failures": int,
+            "stop_failing_since_ns": int,
             "retry_ns": int,
             "detail": str,
             "since_ns": int,
@@ -258,6 +264,11 @@ FIELDS: dict[type, Fields] = {
             "foreign_rounds": int,
             "foreign_macs": tuple,
             "peer_macs": tuple,
+            "peer_silent_since_ns": int,
+            "ping_target_seen_ns": int,
+            "peer_probing_since_ns": int,
+            "peer_probed_ns": int,
+            "ping_ips": tuple,
         },
     ),
 }

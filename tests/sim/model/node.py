@@ -13,6 +13,7 @@ from collections import deque
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from enum import IntEnum
+from unittest import mock
 
 from msgspec import Struct, field
 from msgspec.structs import replace
@@ -21,6 +22,7 @@ from hbcore.engine import engine
 from hbcore.engine.effect_dispatch import dispatch_effects
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.group import Group
+from hbcore.engine.policy import two_node
 from hbcore.engine.pulse.core import PulseCore
 from hbcore.engine.pulse.effects import (
     CloseGates,
@@ -80,7 +82,8 @@ from hbcore.model.timing import compute_lease_timing
 from hbcore.sim.cluster.kernel import Kernel
 
 TICK = 100 * MS
-TIMING = Timing(TICK, 250 * MS, 490 * MS, 790 * MS, 490 * MS)  # off the grid of ticks: < and <= mean the same
+# Off the grid of ticks, so that < and <= mean the same.
+TIMING = Timing(TICK, 250 * MS, 490 * MS, 790 * MS, 490 * MS, grace_ns=490 * MS)
 NAMES = ("node1", "node2")
 VIP = "192.168.100.100"
 PING = "192.168.100.254"
@@ -121,12 +124,17 @@ class Settings:
 
     @contextmanager
     def in_force(self) -> Iterator[None]:
-        """The engine's paces are its module's; within this they are as `paced` says."""
+        """The engine's paces are its module's; within this they are as `paced` says.
+
+        An unfenced takeover does not wait for the owner's stop here, which would multiply the states by the ticks of
+        that wait. tests/unit/engine/test_grace_period.py covers it.
+        """
         before = engine.OWNER_PROBE_INTERVAL_NS, engine.NON_OWNER_PROBE_INTERVAL_NS
         if not self.paced:
             engine.OWNER_PROBE_INTERVAL_NS = engine.NON_OWNER_PROBE_INTERVAL_NS = NEVER
         try:
-            yield
+            with mock.patch.object(two_node, "unfenced_takeover_ns", lambda *_: 0):
+                yield
         finally:
             engine.OWNER_PROBE_INTERVAL_NS, engine.NON_OWNER_PROBE_INTERVAL_NS = before
 
@@ -377,6 +385,9 @@ class Node:
 
     def log_event(self, event: LogEvent) -> None:
         self.notes.append(event)
+
+    def cancel_fence(self, node: str) -> None:
+        raise AssertionError("the model has no fence devices")
 
     def fence(self, fence: FenceNode) -> None:
         raise AssertionError("no device is configured")

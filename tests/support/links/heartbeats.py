@@ -74,6 +74,7 @@ def longest() -> Heartbeat:
             (),
             "x" * 24,
             2**32 - 1,
+            2**32 - 1,
             alarm_flags=MAX_ALARM_FLAGS,
         ),
         (65535,) * MAX_GROUPS,

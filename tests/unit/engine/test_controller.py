@@ -21,6 +21,7 @@ every_topology = pytest.mark.parametrize(("nodes", "witnesses"), [PAIR, WITNESS,
 with_majority = pytest.mark.parametrize(("nodes", "witnesses"), [WITNESS, THREE])
 GROUP = "mysqld0"
 PAST_INITDEAD_S = 14
+UNFENCED_TAKEOVER_S = 17.5
 
 
 def reload(play: Play, config: ClusterConfig, *numbers: int) -> None:
@@ -211,7 +212,7 @@ def test_probe_result_ends_when_another_local_group_starts_the_resource() -> Non
     split = replace(config, groups=(without_database(config), replace(other_group(config), prefer=config.nodes)))
     reload(play, split, 2)
     play.node(1).power_off()
-    run_exclusively(play, 3)
+    run_exclusively(play, UNFENCED_TAKEOVER_S + 1)
     assert running(play) == ["node2"]
     play.node(1).config = split
     boot(play, 1)
@@ -226,7 +227,7 @@ def test_survivor_starts_its_resources_without_pauses_and_without_the_ping_node(
     play.world.network.neighbours = True
     play.node(2).agents[DB] = Agent(start_ns=3 * SECOND)
     play.node(1).power_off()
-    run_exclusively(play, 3)
+    run_exclusively(play, UNFENCED_TAKEOVER_S + 2)
     play.world.network.ping_down = True
     run_exclusively(play, 1.5)
     assert running(play, PROXY) == ["node2"]
@@ -283,3 +284,13 @@ def test_failed_resource_is_restarted_by_an_owner_without_peers(nodes: int, witn
     play.node(1).services_die()
     run_exclusively(play, 5)
     assert running(play) == ["node1"]
+
+
+def test_stray_address_on_a_witness_is_reported_as_a_conflict() -> None:
+    config = database(3, witnesses=1)
+    play = Play(config)
+    run_exclusively(play, 3)
+    assert play.judge.counts["vip-conflict"] == 0
+    play.node(3).kernel.addresses.add(config.groups[0].addresses[0].ip)
+    run_exclusively(play, 3)
+    assert (play.judge.counts["vip-conflict"], running(play)) == (1, ["node1"])

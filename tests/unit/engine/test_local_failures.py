@@ -346,9 +346,7 @@ def test_who_rests_and_is_heard_one_way_leaves_it_to_who_has_a_control(
     assert ("right-passed" in lone.codes) is passes
 
 
-@pytest.mark.parametrize(
-    ("ago_ns", "stops"), [(two_node.EXCLUSIVE_GRACE_NS - 1, False), (two_node.EXCLUSIVE_GRACE_NS, True)]
-)
+@pytest.mark.parametrize(("ago_ns", "stops"), [(5 * SECOND - 1, False), (5 * SECOND, True)])
 def test_an_isolated_heavy_group_is_stopped_after_its_grace(ago_ns: int, stops: bool) -> None:
     lone = owner(Weight.HEAVY)
     state, group = lone.engine.state, lone.group

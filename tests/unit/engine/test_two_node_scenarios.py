@@ -487,13 +487,13 @@ def test_of_two_stored_rights_only_the_newer_one_counts() -> None:
     for weight in Weight:
         duo = up(Duo(config(weight)))
         duo.power_off(0)
-        duo.until(lambda: duo.where() == (1,), 5)  # noqa: B023
+        duo.until(lambda: duo.where() == (1,), 20)  # noqa: B023
         duo.run(3)
         duo.power_off(1)
         duo.run(2)
         duo.boot(0)
         duo.boot(1)
-        duo.run(5)
+        duo.run(8)
         assert duo.where() == (0,) and not duo.twice(), "home by failback, from the one that had the newer right"
         assert "yielded" not in duo.boxes[0].codes()
 
@@ -530,7 +530,7 @@ def test_a_lapse_while_no_daemon_listens_is_told_to_the_next_one() -> None:
         isolate(duo, 0)
         duo.run(0.6)
         duo.new_daemon(0)
-        duo.run(5)
+        duo.run(6)
         assert not box.running, "shut, stopped and released"
 
 

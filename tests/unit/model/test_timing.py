@@ -89,7 +89,7 @@ def test_the_parts_fit_into_the_deadtime(pair: tuple[int, int]) -> None:
 def test_the_profiles(profile: str, keepalive: int, deadtime: int, length: int, ticket: int, slack: int) -> None:
     timing = PROFILES[profile]
     assert compute_lease_timing(timing) == LeaseTiming(
-        length * MS, ticket * MS, keepalive * MS, slack * MS, deadtime * MS
+        length * MS, ticket * MS, keepalive * MS, slack * MS, deadtime * MS, 5000 * MS
     )
     assert needs_realtime(timing) is (profile == "fast")
     assert timing.warntime_ns == timing.deadtime_ns // 2 and timing.deadping_ns == timing.deadtime_ns

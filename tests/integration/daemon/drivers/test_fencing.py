@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Coroutine
 from pathlib import Path
 from typing import Any
@@ -92,3 +93,25 @@ async def test_one_that_hangs_is_ended(bin: Path) -> None:
 async def test_without_an_agent_the_node_is_not_off(bin: Path) -> None:
     assert "there is no fence_c" in (await fenced(FenceDevice("node1", "fence_c"))).error
     assert (await fenced()).error == "no device"
+
+
+async def test_cancelling_during_the_delay_sends_no_command(bin: Path) -> None:
+    agent(bin)
+    results: list[Event] = []
+    jobs: list[Coroutine[Any, Any, None]] = []
+    device = FenceDevice("node1", "fence_a", (("delay", "3600"),))
+    power = fencing.Power((device, FenceDevice("node1", "fence_a")), lambda *facts: results.extend(facts), jobs.append)
+    power.fence(FenceNode("node1", 7))
+    attempt = asyncio.create_task(jobs[0])
+    await asyncio.sleep(0.1)
+    power.cancel("node1")
+    await attempt
+    (result,) = results
+    assert isinstance(result, FenceFinished) and result.error
+    assert not (bin / "fence_a.log").exists() and not power.answers[device].error
+
+
+async def test_delay_is_not_passed_to_the_agent(bin: Path) -> None:
+    agent(bin)
+    assert (await fenced(FenceDevice("node1", "fence_a", (("delay", "1"),)))).error == ""
+    assert "delay" not in (bin / "fence_a.given").read_text()

@@ -296,8 +296,10 @@ def test_a_machine_that_answered_must_be_silent_for_a_deadtime() -> None:
     lone.run(1500)
     assert lone.group.decision == "S7"
     lone.machine, silent = False, lone.now
-    lone.claims()
-    assert 300 * MS <= lone.now - silent <= 800 * MS  # the last answer was asked for up to two rounds before
+    while lone.group.decision == "S7" and lone.now - silent <= 800 * MS:
+        lone.run(10)
+    assert lone.group.decision == "S5"
+    assert lone.now - silent >= 300 * MS  # the last answer was asked for up to two rounds before
 
 
 @pytest.mark.rule("0003.5")
@@ -335,7 +337,7 @@ def test_a_machine_that_was_not_asked_yet_is_unknown() -> None:
 
 
 @pytest.mark.parametrize(("me", "failbacks", "before", "manual"), [
-    (0, 3, False, True), (1, 3, False, True), (1, 2, False, False), (1, 0, True, True),
+    (0, 3, False, False), (1, 3, False, True), (1, 2, False, False), (1, 0, True, True),
 ])  # fmt: skip
 def test_a_claim_away_from_home_is_unplanned_and_the_fourth_in_ten_minutes_waits_for_a_person(
     me: int, failbacks: int, before: bool, manual: bool

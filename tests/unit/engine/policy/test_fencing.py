@@ -22,7 +22,7 @@ def fenced(play: Play) -> int:
 def test_a_database_goes_on_elsewhere_after_its_machine_was_switched_off() -> None:
     play = Play(THREE)
     play.node(1).freeze()
-    play.run(2)
+    play.run(7)
     assert (play.owners(DATABASE), fenced(play)) == (["node2"], 1)
 
 
@@ -30,14 +30,14 @@ def test_nobody_is_switched_off_whom_a_majority_hears() -> None:
     """One wire is cut, between two of the three."""
     play = Play(THREE)
     play.world.network.beats_cut |= {("eth0", 0, 1), ("eth0", 1, 0)}
-    play.run(5)
+    play.run(9)
     assert (play.owners(DATABASE), fenced(play)) == (["node1"], 0)
 
 
 def test_a_web_server_is_no_reason_to_switch_a_machine_off() -> None:
     play = Play(fenceable(cluster(3)))
     play.node(1).freeze()
-    play.run(3)
+    play.run(7)
     assert (play.owners(), fenced(play)) == (["node2"], 0)
 
 
@@ -62,14 +62,14 @@ def test_two_nodes_do_not_switch_each_other_off() -> None:
     assert (play.owners("mysqld0"), play.owners("mysqld1")) == (["node1"], ["node2"])
     play.part(1)
     play.world.network.pairs_cut.add("eth0")
-    play.run(1.4)
+    play.run(6.4)
     assert (fenced(play), play.node(1).powered, play.node(2).powered) == (1, True, False)
 
 
 def test_after_a_failure_it_is_tried_again() -> None:
     play = Play(THREE)
     play.node(1).power_off()
-    play.run(0.6)
+    play.run(5.2)
     engine, now = play.node(2).engine, play.node(2).now
     assert engine is not None
     fencing.on_fence_result(engine.state, FenceFinished("node1", 1, "no route"), now)
@@ -85,7 +85,7 @@ def test_without_devices_the_watchdog_ends_what_runs_without_a_majority() -> Non
     play.node(1).freeze()
     play.run(9)
     assert play.owners(DATABASE) == ["node1"], "it may still run"
-    play.run(4)
+    play.run(9)
     assert play.owners(DATABASE) == ["node2"]
     assert play.judge.counts["restarted by the watchdog"] == 1
 
@@ -93,7 +93,7 @@ def test_without_devices_the_watchdog_ends_what_runs_without_a_majority() -> Non
 def test_an_owner_that_is_cut_off_stops_its_database_and_need_not_restart() -> None:
     play = Play(watched(cluster(3, 1, heavy=1)))
     play.part(1)
-    play.run(2)
+    play.run(7)
     assert play.owners(DATABASE) == []
     play.run(12)
     assert (play.owners(DATABASE), play.judge.counts["restarted by the watchdog"]) == (["node2"], 0)
@@ -170,7 +170,7 @@ def test_without_a_device_the_word_of_a_person_frees_what_a_dead_machine_ran() -
 
 def test_a_machine_that_was_wrongly_said_to_be_off_gives_way() -> None:
     play = Play(cluster(3, 1, heavy=1))
-    play.part(1)
+    play.world.network.cards[0, "eth0"] = "silent"
     play.run(2)
     play.judge.counts.clear()
     assert play.node(2).order("fence", "node1") == ""
@@ -189,7 +189,7 @@ def test_who_left_in_order_is_not_switched_off_by_a_new_daemon() -> None:
     play.node(1).leave()
     play.run(2)
     play.node(2).kill_daemon()
-    play.run(5)
+    play.run(8)
     assert (play.owners(DATABASE), fenced(play)) == (["node2"], 0)
 
 

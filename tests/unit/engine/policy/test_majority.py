@@ -298,7 +298,7 @@ def test_group_found_running_stops_before_it_starts_elsewhere(watchdog: bool) ->
     boot(play, 1, 3)
     run_exclusively(play, 2)
     boot(play, 2)
-    run_exclusively(play, 8)
+    run_exclusively(play, 11)
     assert running(play) == ["node1"]
 
 
@@ -327,7 +327,7 @@ def test_group_found_running_blocks_a_start_until_its_node_is_off(fault: str) ->
         play.part(2)
     run_exclusively(play, 13)
     play.node(2).power_off()
-    run_exclusively(play, 1)
+    run_exclusively(play, 2)
     assert running(play) == []
     assert play.node(3).order("fence", "node2") == ""
     run_exclusively(play, 2)
@@ -441,7 +441,7 @@ def test_node_lost_while_probing_is_fenced_with_the_owner() -> None:
     play.run(1)
     play.node(5).agents.clear()
     play.node(1).power_off()
-    run_exclusively(play, 4)
+    run_exclusively(play, 9)
     assert running(play) == ["node2"]
 
 

@@ -98,9 +98,10 @@ def test_a_standby_that_was_ordered_here_counts_before_the_other_says_it() -> No
 def test_three_failbacks_in_ten_minutes_are_enough() -> None:
     lone = Lone()
     now_s = lone.engine.state.unix_s(lone.now)
-    for ago, enough in (((1, 2, 599), True), ((1, 2, 600), False), ((1, 2), False)):
+    for ago, enough in (((1, 2, 600), False), ((1, 2), False), ((1, 2, 599), True)):
         lone.group.failback.history_s = tuple(now_s - s for s in ago)
-        assert lone.group.failback.is_limit_reached(lone.engine.state.unix_s(lone.now)) is enough
+        lone.group.failback.record_start(now_s, unplanned=True)
+        assert lone.group.failback.manual is enough
 
 
 def away(ms: int = 3000) -> Lone:

@@ -53,7 +53,7 @@ def with_groups(*groups: GroupReport) -> Heartbeat:
 
 def test_layout_computed_by_hand() -> None:
     report = [
-        *(1, 0xABCDEF12, 0xABCDEF01, "0.1.0", 500),  # mode, configuration, rules' digest, release, deadtime
+        *(1, 0xABCDEF12, 0xABCDEF01, "0.1.0", 500, 0),  # mode, two digests, release, deadtime, grace period
         bytes.fromhex("deadbeef cafebabe 0125 0000 00000007"),
         bytes.fromhex("020000000001 0a000001"),
         [],
@@ -135,12 +135,12 @@ def test_crc_is_plain_crc32() -> None:
 def test_sizes_the_docstring_tells() -> None:
     echo = replace(YOUNG.header.echoes[0], seq=2**31 + 5)
     old = replace(YOUNG, header=replace(YOUNG.header, seq=2**31 + 5, echoes=(echo,)))
-    assert (len(encode(YOUNG, SHA1)), len(encode(old, SHA1))) == (131, 135)
-    assert len(encode(with_groups(GROUP, GROUP), SHA1)) == 149
+    assert (len(encode(YOUNG, SHA1)), len(encode(old, SHA1))) == (132, 136)
+    assert len(encode(with_groups(GROUP, GROUP), SHA1)) == 150
     data = encode(longest(), KEYS[3])
-    assert len(data) == 1393 < MAX_BYTES
+    assert len(data) == 1398 < MAX_BYTES
     assert decode(data, RING, CLUSTER, 256) == longest()
-    for figure in ("1393", "131 bytes", "135 after", "adds 18"):
+    for figure in ("1398", "132 bytes", "136 after", "adds 18"):
         assert figure in (envelope.__doc__ or "")
 
 

@@ -1,0 +1,77 @@
+"""Measure how long a peer has been unreachable, for the decisions that wait for the grace period (safety.md 12).
+
+Silence says something about a peer only while this node could have heard it. The time therefore counts from the latest
+of these: the last two-way contact, the return of this node's connectivity, the return of quorum, and the end of a local
+stall. After a switch has rebooted, every node gets a full grace period to reappear.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from hbcore.engine.policy.two_node_table import PeerState
+from hbcore.model.config import SECOND
+
+if TYPE_CHECKING:
+    from hbcore.engine.groups.group import Group
+    from hbcore.engine.membership.connectivity import ConnectivityCheck
+    from hbcore.engine.membership.peer import PeerView
+    from hbcore.engine.state import EngineState
+
+# A few lost pings must not restart the grace period, or a lossy network would postpone a takeover indefinitely.
+PING_LOSS_TOLERANCE_NS = SECOND
+
+
+def update_timers(state: EngineState, now_ns: int) -> None:
+    """Start or reset the timers that `unreachable_for_ns` reads. Call this in every step."""
+    in_contact = [peer for peer in state.peers.values() if peer.is_in_contact(now_ns)]
+    quorate = not state.uses_majority or 1 + len(in_contact) >= state.majority
+    membership = state.membership
+    membership.observing_since_ns = (membership.observing_since_ns or now_ns) if quorate else 0
+    for check in state.connectivity.values():
+        connected = _is_connected(state, check, now_ns, has_contact=bool(in_contact))
+        check.connected_since_ns = (check.connected_since_ns or now_ns) if connected else 0
+    for peer in state.peers.values():
+        if peer.left or peer.is_in_contact(now_ns) or not _majority_lacks_contact(state, peer, in_contact, now_ns):
+            peer.unreachable_since_ns = 0
+        elif not peer.unreachable_since_ns:
+            peer.unreachable_since_ns = now_ns - state.lease.deadtime_ns  # the time that it took to notice
+
+
+def unreachable_for_ns(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> int:
+    """Return how long the peer has been unreachable while this node was connected to the group's network; or 0."""
+    starts = [peer.unreachable_since_ns, state.membership.observing_since_ns]
+    if check := state.connectivity.get(group.environment.ping_target):
+        starts.append(check.connected_since_ns)
+    return now_ns - max(starts) if all(starts) else 0
+
+
+def has_expired(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
+    """True if the peer has been unreachable for the grace period. This alone never permits a start."""
+    return unreachable_for_ns(state, peer, group, now_ns) >= peer.grace_ns
+
+
+def _is_connected(state: EngineState, check: ConnectivityCheck, now_ns: int, *, has_contact: bool) -> bool:
+    """True if the ping target answers or, while it answers no node, a peer or a neighbour does."""
+    limit_ns = state.lease.lease_ns + PING_LOSS_TOLERANCE_NS
+    answers_ns = [check.last_success_ns]
+    if check.suspended:
+        if has_contact:
+            return True
+        groups = (group for group in state.groups.values() if group.environment.ping_target == check.name)
+        answers_ns += [group.address_probe.neighbour_seen_ns for group in groups]
+    return 0 < max(answers_ns) >= now_ns - limit_ns
+
+
+def _majority_lacks_contact(state: EngineState, peer: PeerView, in_contact: list[PeerView], now_ns: int) -> bool:
+    """True if enough other nodes to form a majority with this one do not hear the peer, or are not heard by it."""
+    if not state.uses_majority:
+        return True
+    deadtime_ns, index = state.lease.deadtime_ns, state.encode_vote(peer.name) - 1
+    is_heard = peer.state(now_ns) is PeerState.ONE_WAY and peer.silent_ns(now_ns) < deadtime_ns
+    lacking = sum(
+        other.echo_age_ns(index) >= deadtime_ns
+        or (is_heard and peer.echo_age_ns(state.encode_vote(other.name) - 1) >= deadtime_ns)
+        for other in in_contact
+    )
+    return 1 + lacking >= state.majority

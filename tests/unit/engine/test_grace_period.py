@@ -1,0 +1,378 @@
+"""The grace period, fencing causes, damping and failure expiry, on every topology (safety.md 11 and 12).
+
+The real engine and pulse run in the simulator. The tests judge by the services and the power of the simulated hosts,
+and watch past the longest takeover delay.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import pytest
+from msgspec.structs import replace
+
+from hbcore.model.config import MS, SECOND, ClusterConfig, FenceDevice, ResourcePolicy
+from hbcore.sim.cluster.daemon import OFF_NS, Agent
+from hbcore.sim.cluster.world import Noise
+from hbcore.sim.majority_scenario import DEVICE, cluster, controlled, fenceable, watched
+from tests.support.engine.majority import DB, Play, database, run_exclusively, running
+
+GROUP = "mysqld0"
+GRACE_S, PAST_EVERY_DELAY_S = 5, 20
+PAIR, WITNESS, THREE = (controlled(database(nodes, witnesses=count)) for nodes, count in ((2, 0), (3, 1), (3, 0)))
+FENCED = {"two nodes": fenceable(PAIR), "two and a witness": fenceable(WITNESS), "three nodes": fenceable(THREE)}
+SETUPS = {**FENCED, "two nodes, unfenced": PAIR, "watchdog": watched(WITNESS)}
+
+
+def on(setups: dict[str, ClusterConfig]) -> pytest.MarkDecorator:
+    """Run a test on each setup: the first in tier 1, and the others in tier 2."""
+    cases = [
+        pytest.param(config, id=name, marks=[pytest.mark.system] if index else [])
+        for index, (name, config) in enumerate(setups.items())
+    ]
+    return pytest.mark.parametrize("config", cases)
+
+
+with_fencing, every_setup = on(FENCED), on(SETUPS)
+both_policies = on({"two nodes": PAIR, "three nodes": THREE})
+
+
+def settled(config: ClusterConfig) -> Play:
+    play = Play(config)
+    assert running(play) == ["node1"]
+    play.judge.counts.clear()
+    return play
+
+
+def resets(play: Play) -> int:
+    return play.judge.counts["switched off"] + play.judge.counts["restarted by the watchdog"]
+
+
+def assert_undisturbed(play: Play) -> None:
+    assert (running(play), play.judge.counts["group-stopped"], resets(play)) == (["node1"], 0, 0)
+    assert play.owners(GROUP) == ["node1"]
+
+
+def seconds_until(play: Play, condition: Callable[[], object], limit_s: float = 30) -> float:
+    begun = play.world.now
+    while not condition():
+        assert play.world.now - begun < limit_s * SECOND, play.judge.why()
+        run_exclusively(play, 0.05)
+    return (play.world.now - begun) / SECOND
+
+
+def unplug(play: Play, *numbers: int) -> None:
+    play.world.network.cards |= {(number - 1, DEVICE): "silent" for number in numbers}
+
+
+def with_delay(config: ClusterConfig, seconds: int) -> ClusterConfig:
+    options = (("delay", str(seconds)),)
+    return replace(config, fencing=tuple(FenceDevice(node, "fence_lab", options) for node in config.nodes))
+
+
+# -- Short faults ------------------------------------------------------------------------------------------------------
+
+
+@every_setup
+def test_short_faults_cause_no_restart_and_no_fencing(config: ClusterConfig) -> None:
+    play = settled(config)
+    owner, network = play.node(1), play.world.network
+    for begin, end in (
+        (owner.freeze, owner.thaw),
+        (owner.pause, owner.resume),
+        (lambda: unplug(play, 1), network.heal),
+        (lambda: network.switches_down.add(DEVICE), network.heal),
+        (owner.kill_pulse, lambda: None),
+    ):
+        begin()
+        run_exclusively(play, 3)
+        end()
+        run_exclusively(play, 1)
+    run_exclusively(play, PAST_EVERY_DELAY_S)
+    assert_undisturbed(play)
+
+
+@every_setup
+def test_packet_loss_causes_no_restart(config: ClusterConfig) -> None:
+    play = settled(config)
+    play.world.noises[0] = Noise(loss=0.2)
+    run_exclusively(play, PAST_EVERY_DELAY_S)
+    assert_undisturbed(play)
+
+
+@with_fencing
+@pytest.mark.parametrize("outage_s", [1.2, 12])
+def test_switch_reboot_with_a_late_port_causes_no_fencing(config: ClusterConfig, outage_s: float) -> None:
+    play = settled(config)
+    play.world.network.switches_down.add(DEVICE)
+    unplug(play, 1)
+    run_exclusively(play, outage_s)
+    play.world.network.switches_down.clear()
+    run_exclusively(play, 3)
+    play.world.network.heal()
+    run_exclusively(play, 8)
+    assert (len(running(play)), resets(play)) == (1, 0)
+
+
+@both_policies
+def test_gateway_that_drops_pings_does_not_move_the_database(config: ClusterConfig) -> None:
+    play = settled(config)
+    play.world.network.icmp_dropped.add(0)
+    run_exclusively(play, 12)
+    assert_undisturbed(play)
+
+
+@both_policies
+def test_unreachable_gateway_moves_the_database_after_the_grace_period(config: ClusterConfig) -> None:
+    play = settled(config)
+    play.world.network.pings_cut.add(0)
+    assert GRACE_S - 0.2 <= seconds_until(play, lambda: running(play) == ["node2"]) <= GRACE_S + 1
+
+
+# -- Takeover ----------------------------------------------------------------------------------------------------------
+
+
+@with_fencing
+def test_frozen_owner_is_fenced_once_after_the_grace_period(config: ClusterConfig) -> None:
+    play = settled(config)
+    play.node(1).freeze()
+    took_s = seconds_until(play, lambda: running(play) == ["node2"]) - OFF_NS / SECOND
+    assert GRACE_S - 0.2 <= took_s <= GRACE_S + 1
+    run_exclusively(play, 6)
+    assert (running(play), resets(play)) == (["node2"], 1)
+
+
+@pytest.mark.parametrize("stop_s", [0.1, 10])
+def test_unfenced_takeover_waits_for_the_isolated_owner_to_stop(stop_s: float) -> None:
+    play = settled(PAIR)
+    play.node(1).agents[DB] = Agent(stop_ns=int(stop_s * SECOND))
+    unplug(play, 1)
+    assert seconds_until(play, lambda: running(play) == ["node2"]) <= 20
+
+
+def test_unfenced_takeover_counts_from_the_silence_of_the_machine() -> None:
+    """The heartbeats fail long before the owner is isolated."""
+    play = settled(PAIR)
+    play.node(1).agents[DB] = Agent(stop_ns=10 * SECOND)
+    play.part(1)
+    run_exclusively(play, 18)
+    unplug(play, 1)
+    seconds_until(play, lambda: running(play) == ["node2"])
+
+
+def test_unfenced_takeover_honours_the_longer_grace_period_of_the_owner() -> None:
+    patient = replace(PAIR, timing=replace(PAIR.timing, grace_ns=20 * SECOND))
+    play = Play(PAIR, lambda play: setattr(play.node(1), "config", patient))
+    unplug(play, 1)
+    seconds_until(play, lambda: running(play) == ["node2"], 40)
+
+
+def test_stop_longer_than_the_allowance_is_reported() -> None:
+    play = settled(replace(PAIR, timing=replace(PAIR.timing, stop_allowance_ns=SECOND)))
+    play.node(1).agents[DB] = Agent(stop_ns=2 * SECOND)
+    assert play.node(1).order("standby", "node1") == ""
+    seconds_until(play, lambda: running(play) == ["node2"])
+    assert play.judge.counts["stop-slow"] == 1
+
+
+def test_fenced_node_that_boots_within_the_deadtime_does_not_block_the_takeover() -> None:
+    config = fenceable(PAIR)
+    timing = replace(config.timing, keepalive_ns=SECOND, deadtime_ns=10 * SECOND, warntime_ns=5 * SECOND)
+    play = Play(replace(config, timing=timing))
+    seconds_until(play, lambda: running(play) == ["node1"])
+    run_exclusively(play, 12)
+    play.part(1)
+    seconds_until(play, lambda: running(play) == ["node2"])
+    run_exclusively(play, PAST_EVERY_DELAY_S)
+    assert (running(play), resets(play), play.node(1).powered) == (["node2"], 1, True)
+
+
+@pytest.mark.parametrize("disk_ms", [150, 1500])
+def test_slow_disks_delay_an_election_without_preventing_it(disk_ms: int) -> None:
+    play = settled(WITNESS)
+    for machine in play.world.machines:
+        machine.disk_ns = disk_ms * MS
+    assert play.node(1).order("standby", "node1") == ""
+    assert seconds_until(play, lambda: running(play) == ["node2"]) <= 1 + 8 * disk_ms / 1000
+
+
+# -- Watchdog ----------------------------------------------------------------------------------------------------------
+
+
+def test_watchdog_is_no_proof_for_a_node_with_a_fence_device() -> None:
+    play = settled(watched(fenceable(THREE)))
+    play.world.fence_devices_fail = True
+    play.node(1).pause()
+    run_exclusively(play, 25)
+    play.node(1).resume()
+    run_exclusively(play, 3)
+    assert_undisturbed(play)
+
+
+@pytest.mark.parametrize("restart_after_s", [9, *(pytest.param(s, marks=pytest.mark.system) for s in (3, 14))])
+def test_restarting_hbcored_does_not_postpone_the_watchdog(restart_after_s: int) -> None:
+    play = settled(watched(THREE))
+    play.node(1).agents[DB] = Agent(hangs=frozenset({"stop"}))
+    unplug(play, 1)
+    run_exclusively(play, restart_after_s)
+    play.node(1).kill_pulse()
+    seconds_until(play, lambda: running(play) == ["node2"])
+    assert resets(play) == 1
+
+
+# -- Fencing causes ----------------------------------------------------------------------------------------------------
+
+
+@with_fencing
+def test_owner_that_receives_nothing_is_fenced(config: ClusterConfig) -> None:
+    play = settled(config)
+    play.world.network.firewalled.add(0)
+    assert seconds_until(play, lambda: running(play) == ["node2"]) >= GRACE_S
+    run_exclusively(play, PAST_EVERY_DELAY_S)
+    assert (running(play), resets(play)) == (["node2"], 1)
+
+
+def test_owner_that_receives_nothing_gives_up_a_non_exclusive_group() -> None:
+    play = Play(controlled(cluster(2)))
+    play.world.network.firewalled.add(0)
+    play.run(10)
+    assert play.owners() == ["node2"]
+
+
+def test_lost_heartbeats_and_lost_gateway_do_not_stop_a_non_exclusive_group() -> None:
+    play = Play(controlled(cluster(2)))
+    play.part(1)
+    play.world.network.ping_down = True
+    play.run(10)
+    assert (play.owners(), play.judge.gaps) == (["node1"], [])
+
+
+@with_fencing
+def test_failed_stop_leads_to_fencing(config: ClusterConfig) -> None:
+    play = settled(config)
+    play.node(1).agents[DB] = Agent(fails=frozenset({"stop"}))
+    assert play.node(1).order("standby", "node1") == ""
+    seconds_until(play, lambda: running(play) == ["node2"], 10)
+    run_exclusively(play, 6)
+    assert (running(play), resets(play)) == (["node2"], 1)
+
+
+@pytest.mark.parametrize("fault", ["standby left", "witness left"])
+def test_failed_stop_does_not_fence_an_indispensable_node(fault: str) -> None:
+    play = settled(fenceable(WITNESS))
+    play.node(1).agents[DB] = Agent(fails=frozenset({"stop"}))
+    assert play.node(1).order("standby", "node1") == ""
+    play.node(2 if fault == "standby left" else 3).leave()
+    run_exclusively(play, 15)
+    assert (running(play), resets(play)) == (["node1"], 0)
+
+
+@with_fencing
+def test_unsent_fence_is_cancelled_when_contact_returns(config: ClusterConfig) -> None:
+    play = settled(with_delay(config, 4))
+    play.part(1)
+    seconds_until(play, lambda: play.judge.counts["fencing"])
+    play.world.network.heal()
+    run_exclusively(play, 10)
+    assert_undisturbed(play)
+    assert (play.judge.counts["fencing"], play.judge.counts["fence-cancelled"]) == (1, 1)
+
+
+def test_unsent_fence_is_cancelled_when_the_stop_succeeds() -> None:
+    (group,) = THREE.groups
+    impatient = tuple(replace(resource, policy=ResourcePolicy(stop_ns=SECOND)) for resource in group.resources)
+    play = settled(with_delay(replace(THREE, groups=(replace(group, resources=impatient),)), 6))
+    play.node(1).agents[DB] = Agent(hangs=frozenset({"stop"}))
+    assert play.node(1).order("standby", "node1") == ""
+    seconds_until(play, lambda: play.judge.counts["fencing-stop-failed"])
+    play.node(1).kernel.services.discard(DB)
+    assert play.node(1).order("group-clear", "", GROUP) == ""
+    run_exclusively(play, 10)
+    assert (running(play), resets(play)) == (["node2"], 0)
+
+
+@with_fencing
+def test_nothing_starts_on_a_node_while_its_fence_is_in_flight(config: ClusterConfig) -> None:
+    play = settled(config)
+    play.node(1).freeze()
+    seconds_until(play, lambda: play.judge.counts["fencing"])
+    play.node(1).services_die()
+    play.node(1).thaw()
+    run_exclusively(play, 0.3)
+    play.node(1).kill_daemon()  # its successor finds the database stopped
+    while not resets(play):
+        run_exclusively(play, 0.01)
+        assert running(play) == []
+    seconds_until(play, lambda: running(play))
+
+
+def test_five_nodes_choose_one_fencer() -> None:
+    play = settled(with_delay(database(5), 8))
+    play.node(1).freeze()
+    seconds_until(play, lambda: running(play) == ["node2"])
+    assert (play.judge.counts["fencing"], resets(play)) == (1, 1)
+
+
+def test_owner_is_fenced_when_its_last_link_fails_long_after_the_others() -> None:
+    play = settled(fenceable(WITNESS))
+    play.world.network.beats_cut |= {(DEVICE, 0, 1), (DEVICE, 1, 0)}
+    run_exclusively(play, 8)
+    play.node(1).freeze()
+    assert seconds_until(play, lambda: running(play) == ["node2"]) >= GRACE_S
+
+
+@on({"three nodes": THREE, "two nodes": PAIR})
+def test_node_that_answers_cannot_be_confirmed_off(config: ClusterConfig) -> None:
+    play = settled(config)
+    play.part(1)
+    run_exclusively(play, 2)
+    assert play.node(2).order("fence", "node1") == "fence-answers"
+    play.node(1).power_off()
+    run_exclusively(play, 2)
+    assert play.node(2).order("fence", "node1") == ""
+    seconds_until(play, lambda: running(play) == ["node2"], 2)
+
+
+# -- Failure expiry and failback ---------------------------------------------------------------------------------------
+
+
+@both_policies
+def test_failed_nodes_are_retried_with_backoff(config: ClusterConfig) -> None:
+    play = settled(config)
+    for machine in play.world.machines:
+        machine.agents[DB] = Agent(fails=frozenset({"start"}))
+    play.node(1).services_die()
+    play.node(1).kill_daemon()
+    run_exclusively(play, 25)
+    assert play.judge.counts["start-failed"] == 2 * len(config.nodes)  # at once, and after 10 s
+    play.node(2).agents.clear()
+    seconds_until(play, lambda: running(play) == ["node2"], 15)
+
+
+@both_policies
+def test_failback_waits_until_the_failure_has_expired(config: ClusterConfig) -> None:
+    (group,) = config.groups
+    resources = tuple(replace(resource, policy=ResourcePolicy(forget_ns=15 * SECOND)) for resource in group.resources)
+    config = replace(config, groups=(replace(group, resources=resources, failback=True),))
+    play = Play(config, lambda play: play.node(1).agents.update({DB: Agent(fails=frozenset({"start"}))}))
+    seconds_until(play, lambda: running(play) == ["node2"])
+    play.node(1).agents.clear()
+    assert seconds_until(play, lambda: running(play) == ["node1"]) >= 13
+
+
+@pytest.mark.parametrize("nodes", [2, 3])
+def test_failback_backs_off_and_ends_whatever_displaces_the_group(nodes: int) -> None:
+    play = Play(controlled(cluster(nodes)))
+    waits_s = []
+    for _ in range(3):
+        play.world.network.pings_cut.add(0)
+        seconds_until(play, lambda: play.owners() == ["node2"])
+        play.world.network.heal()
+        waits_s.append(seconds_until(play, lambda: play.owners() == ["node1"]))
+        play.run(11)
+    assert waits_s[0] + 0.5 < waits_s[1] < waits_s[2] - 1
+    play.world.network.pings_cut.add(0)
+    seconds_until(play, lambda: play.owners() == ["node2"])
+    play.world.network.heal()
+    play.run(12)
+    assert play.owners() == ["node2"]
