@@ -141,6 +141,7 @@ class FenceNode(Struct, frozen=True, tag="fence-node"):
     node: str
     incarnation: int  # the incarnation of the node that fencing ends
     status_only: bool = False  # only query whether the node is off
+    keep_off: bool = False  # the node must not come back by itself, or it could join a majority that excludes this node
 
 
 class CancelFence(Struct, frozen=True, tag="cancel-fence"):

@@ -17,7 +17,9 @@ from hbcore.model.config import MS, SECOND, Timing
 
 DAEMON_GRACE_NS = 5000 * MS  # how long pulse reports a dead or hung daemon as alive (safety.md 7)
 WATCHDOG_NS = 10 * SECOND  # the watchdog reboots the machine this long after it was last fed
-WATCHDOG_RESET_NS = WATCHDOG_NS + 2 * SECOND  # with a margin for the kernel's whole seconds and for clock drift
+# The kernel feeds the watchdog once more when pulse dies, which may be just before the reset (watchdog_release() in
+# drivers/watchdog/watchdog_dev.c). Two more seconds cover the kernel's rounding and clock drift.
+WATCHDOG_RESET_NS = 2 * WATCHDOG_NS + 2 * SECOND
 TAKEOVER_MARGIN_NS = SECOND  # for scheduling delays and clock drift
 DRIFT_DIVISOR = 500  # slack >= D / 500: 500 ppm for each of two clocks, doubled as a margin
 

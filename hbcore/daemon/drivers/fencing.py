@@ -84,6 +84,9 @@ class Power:
         """One device after the other, until one has switched the node off; some do it together."""
         errors = []
         for devices in sets([one for one in self.answers if one.node == fence.node]):
+            if fence.keep_off and any(device.is_storage_fence or device.is_reset_only for device in devices):
+                errors.append(f"{devices[0].agent}: cannot keep the node off")
+                continue
             done = []
             for device in devices:
                 if error := await self._off(device, cancelled):
@@ -95,7 +98,8 @@ class Power:
                     await asyncio.sleep(RESTART_S)
                 self._step(FenceFinished(fence.node, fence.incarnation))
             for device in done:  # one that was locked out restarts, and registers its own key again
-                if not (device.is_storage_fence or device.is_reset_only) and (device.reboot or done != devices):
+                power_on = (device.reboot and not fence.keep_off) or done != devices
+                if power_on and not (device.is_storage_fence or device.is_reset_only):
                     await self._on(device)  # the machine goes on, and needs both its power supplies
             if done == devices:
                 return

@@ -1,8 +1,8 @@
 """Measure how long a peer has been unreachable, for the decisions that wait for the grace period (safety.md 12).
 
 Silence says something about a peer only while this node could have heard it. The time therefore counts from the latest
-of these: the last two-way contact, the return of this node's connectivity, the return of quorum, and the end of a local
-stall. After a switch has rebooted, every node gets a full grace period to reappear.
+of these: the last two-way contact, the return of this node's connectivity (two nodes) or of quorum, and the end of a
+local stall. After a switch has rebooted, every node gets a full grace period to reappear.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ def update_timers(state: EngineState, now_ns: int) -> None:
     quorate = not state.uses_majority or 1 + len(in_contact) >= state.majority
     membership = state.membership
     membership.observing_since_ns = (membership.observing_since_ns or now_ns) if quorate else 0
-    for check in state.connectivity.values():
+    for check in () if state.uses_majority else state.connectivity.values():
         connected = _is_connected(state, check, now_ns, has_contact=bool(in_contact))
         check.connected_since_ns = (check.connected_since_ns or now_ns) if connected else 0
     for peer in state.peers.values():
@@ -41,7 +41,9 @@ def update_timers(state: EngineState, now_ns: int) -> None:
 def unreachable_for_ns(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> int:
     """Return how long the peer has been unreachable while this node was connected to the group's network; or 0."""
     starts = [peer.unreachable_since_ns, state.membership.observing_since_ns]
-    if check := state.connectivity.get(group.environment.ping_target):
+    # Quorum proves connectivity. Asking for ping replies as well would prevent a takeover whenever the gateway fails
+    # together with the owner, since a witness cannot confirm that it answers nobody.
+    if not state.uses_majority and (check := state.connectivity.get(group.environment.ping_target)):
         starts.append(check.connected_since_ns)
     return now_ns - max(starts) if all(starts) else 0
 

@@ -45,21 +45,42 @@ def request_due_fences(state: EngineState, now_ns: int) -> Iterator[FenceNode | 
     """Yield a request for each node that must be fenced or queried now, and cancel those whose cause has ended."""
     _revoke_confirmations(state, now_ns)
     for name in state.config.fenceable_nodes:
+        if state.is_being_fenced(name) and _is_attempt_over(state, name, now_ns):
+            state.overrides.put(FENCING_OVERRIDE, name, "", now_s=state.unix_s(now_ns), by=state.node_name)
         peer = state.peers.get(name)
         if peer is None:
             continue
         _confirm_fenced(state, peer, now_ns)
         attempt = peer.fence_attempt
+        if peer.is_in_contact(now_ns):
+            attempt.owned_at_contact = sum(not group.light and group.is_owner for group in state.groups.values())
         if attempt.started_ns:
-            if attempt.cancellable and _has_recovered(state, peer, now_ns):
+            if attempt.cancellable and not _find_causes(state, peer, now_ns):
                 attempt.cancellable, attempt.cancelled = False, True
                 yield CancelFence(name)
         elif attempt.requested:
             yield _begin_attempt(state, peer, None, now_ns)
         elif cause := _find_due_cause(state, peer, now_ns):
             yield _begin_attempt(state, peer, cause, now_ns)
-        elif state.overrides.value(FENCING_OVERRIDE, name) == state.node_name and not attempt.confirmed_off_ns:
-            state.overrides.put(FENCING_OVERRIDE, name, "", now_s=state.unix_s(now_ns), by=state.node_name)
+
+
+def _is_attempt_over(state: EngineState, target: str, now_ns: int) -> bool:
+    """True if the fencer that the override names has its result, or can no longer send a command."""
+    fencer_name = state.overrides.value(FENCING_OVERRIDE, target)
+    if fencer_name != state.node_name or target not in state.peers:
+        fencer = state.peers.get(fencer_name)
+        return fencer is None or fencer.left or fencer.fenced or _is_silent_and_off(state, fencer, now_ns)
+    peer = state.peers[target]
+    if peer.fence_attempt.announced:
+        return not peer.fence_attempt.started_ns and not peer.fence_attempt.confirmed_off_ns
+    # The previous daemon began the attempt, and its agent may still be running.
+    return all(
+        now_ns - peer.created_ns >= device.timeout_ns for device in state.config.fencing if device.node == target
+    )
+
+
+def _is_silent_and_off(state: EngineState, peer: PeerView, now_ns: int) -> bool:
+    return peer.state(now_ns) is PeerState.LOST and state.is_confirmed_off(peer)
 
 
 def _begin_attempt(state: EngineState, peer: PeerView, cause: FenceCause | None, now_ns: int) -> FenceNode:
@@ -71,13 +92,14 @@ def _begin_attempt(state: EngineState, peer: PeerView, cause: FenceCause | None,
     if not status_only:
         if cause is not None:
             state.log.append(LogEvent(cause.value, (("node", peer.name),), "warning", "fence", peer.name))
+        attempt.announced = True
         # The expiry matters only if this node is lost before it has the result.
         devices = [device for device in state.config.fencing if device.node == peer.name]
         limit_ns = sum(device.delay_ns + AGENT_CALLS_PER_DEVICE * device.timeout_ns for device in devices)
         now_s, by = state.unix_s(now_ns), state.node_name
         state.overrides.put(FENCING_OVERRIDE, peer.name, by, now_s=now_s, by=by, expires_s=now_s + limit_ns // SECOND)
     incarnation = state.current_incarnation(peer, now_ns) if state.uses_majority else peer.incarnation
-    return FenceNode(peer.name, incarnation, status_only)
+    return FenceNode(peer.name, incarnation, status_only, keep_off=state.quorum_forced)
 
 
 def on_fence_result(state: EngineState, event: FenceFinished, now_ns: int) -> None:
@@ -125,7 +147,7 @@ def _confirm_fenced(state: EngineState, peer: PeerView, now_ns: int) -> None:
         if peer.incarnation <= attempt.incarnation:  # the device acted on another machine
             attempt.retry_ns = now_ns + FENCE_RETRY_NS
         return
-    if peer.state(now_ns) is not PeerState.LOST:
+    if peer.state(now_ns) not in (PeerState.LOST, PeerState.LEFT):
         return
     silent, attempt.confirmed_off_ns = peer.heard_ns <= attempt.confirmed_off_ns, 0
     if silent and state.uses_majority:
@@ -146,7 +168,7 @@ def _confirm_fenced(state: EngineState, peer: PeerView, now_ns: int) -> None:
 def _find_due_cause(state: EngineState, peer: PeerView, now_ns: int) -> FenceCause | None:
     """Return why this node must fence the peer now, or None if there is no cause or it is another node's turn."""
     attempt = peer.fence_attempt
-    causes = [(group, cause) for group in state.groups.values() if (cause := _find_cause(state, peer, group, now_ns))]
+    causes = _find_causes(state, peer, now_ns)
     fencer = state.peers.get(state.overrides.value(FENCING_OVERRIDE, peer.name))
     if not causes or attempt.confirmed_off_ns or (fencer is not None and fencer.is_in_contact(now_ns)):
         attempt.due_since_ns = 0
@@ -158,6 +180,10 @@ def _find_due_cause(state: EngineState, peer: PeerView, now_ns: int) -> FenceCau
     else:
         delay_ns = 0 if cause is FenceCause.STOP_FAILED else _race_delay_ns(state, peer)
     return cause if now_ns >= max(attempt.retry_ns, attempt.due_since_ns + delay_ns) else None
+
+
+def _find_causes(state: EngineState, peer: PeerView, now_ns: int) -> list[tuple[Group, FenceCause]]:
+    return [(group, cause) for group in state.groups.values() if (cause := _find_cause(state, peer, group, now_ns))]
 
 
 def _find_cause(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> FenceCause | None:
@@ -173,13 +199,6 @@ def _find_cause(state: EngineState, peer: PeerView, group: Group, now_ns: int) -
         return None
     # A delayed takeover reserves the group only once its owner is silent, so fencing would merely begin that wait.
     return cause if cause is FenceCause.SILENT or not group.definition.takeover_delay_ns else None
-
-
-def _has_recovered(state: EngineState, peer: PeerView, now_ns: int) -> bool:
-    """True if two-way contact with the peer has returned, and it reports no failed stop."""
-    return peer.state(now_ns) is PeerState.TWO_WAY and not any(
-        _is_blocked_on(peer, group, now_ns) for group in state.groups.values() if not group.light
-    )
 
 
 def _is_blocked_on(peer: PeerView, group: Group, now_ns: int) -> bool:
@@ -214,7 +233,8 @@ def _may_be_running_on(state: EngineState, peer: PeerView, group: Group, now_ns:
     if state.uses_majority:
         suspects = {group.ballot.vote, *state.nodes_not_stopped(group, now_ns)} & state.peers.keys()
         return peer.name in suspects and all(
-            node in state.config.fenceable_nodes and state.peers[node].unreachable_since_ns for node in suspects
+            state.peers[node].left or (node in state.config.fenceable_nodes and state.peers[node].unreachable_since_ns)
+            for node in suspects
         )
     if contact is PeerState.LOST:
         return group.decision == "F2"
@@ -246,13 +266,16 @@ def _turn_delay_ns(state: EngineState, peer: PeerView, groups: list[Group], now_
 def _race_delay_ns(state: EngineState, peer: PeerView) -> int:
     """Return the delay that keeps two nodes from fencing each other.
 
-    The node that runs fewer exclusive groups waits, or on a tie the one whose name sorts last. A node that runs none
-    does not wait.
+    The node that ran fewer exclusive groups waits, or on a tie the one whose name sorts last. If only one node ran any,
+    that node waits, so that an ordinary failover is not delayed. Both use the counts from their last contact, on which
+    they agree even if they have stopped their groups since.
     """
-    local_count = sum(not group.light and group.is_owner for group in state.groups.values())
+    local_count = peer.fence_attempt.owned_at_contact
     peer_count = sum(
         not group.light and report is not None and report.ownership is OwnershipState.HOLDS
         for group in state.groups.values()
         for report in [peer.group_report(group.wire_id)]
     )
-    return FENCE_DELAY_NS if local_count and (local_count, peer.name) < (peer_count, state.node_name) else 0
+    if bool(local_count) != bool(peer_count):
+        return FENCE_DELAY_NS if local_count else 0
+    return FENCE_DELAY_NS if (local_count, peer.name) < (peer_count, state.node_name) else 0

@@ -197,7 +197,7 @@ class Daemon:
             machine.world.judge.count("switched off")
             if target.powered:
                 target.power_off()
-                machine.world.later(ON_NS, lambda: None if target.powered else target.boot())
+                machine.world.later(ON_NS, lambda: None if target.powered or fence.keep_off else target.boot())
             self._later(STATUS_NS, partial(self.tell, FenceFinished(fence.node, fence.incarnation)))
 
         self._later(next(device.delay_ns for device in machine.config.fencing if device.node == fence.node), send)

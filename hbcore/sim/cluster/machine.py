@@ -141,6 +141,8 @@ class Machine:
 
     def end_ours(self) -> None:
         """All of ours is gone (killed, or left); the kernel and the services stay as they are."""
+        if self.powered and self.pulse is not None and self.kernel.fed_ns > self.pulse.born_ns:
+            self.feed()  # the kernel does that when the watchdog's device is closed
         self._ours += 1
         self.returning = self.still = False
         self.pulse = None

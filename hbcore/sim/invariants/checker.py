@@ -369,6 +369,7 @@ def _stops_in_time(machine: Machine, group: GroupDef) -> bool:
     return (
         group.weight is Weight.HEAVY  # the peer does not wait for a non-exclusive group
         and machine.daemon is not None
+        and not machine.world.network.any_neighbour(machine.number)
         and not any({"stop", "status"} & (agent.fails | agent.hangs) or "start" in agent.hangs for agent in agents)
         and sum(agent.stop_ns for agent in agents) <= machine.config.timing.stop_allowance_ns
     )

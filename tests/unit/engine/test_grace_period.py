@@ -11,7 +11,9 @@ from collections.abc import Callable
 import pytest
 from msgspec.structs import replace
 
+from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MS, SECOND, ClusterConfig, FenceDevice, ResourcePolicy
+from hbcore.model.events import Actor, CommandReceived
 from hbcore.sim.cluster.daemon import OFF_NS, Agent
 from hbcore.sim.cluster.world import Noise
 from hbcore.sim.majority_scenario import DEVICE, cluster, controlled, fenceable, watched
@@ -203,13 +205,13 @@ def test_watchdog_is_no_proof_for_a_node_with_a_fence_device() -> None:
     play = settled(watched(fenceable(THREE)))
     play.world.fence_devices_fail = True
     play.node(1).pause()
-    run_exclusively(play, 25)
+    run_exclusively(play, 30)
     play.node(1).resume()
     run_exclusively(play, 3)
     assert_undisturbed(play)
 
 
-@pytest.mark.parametrize("restart_after_s", [9, *(pytest.param(s, marks=pytest.mark.system) for s in (3, 14))])
+@pytest.mark.parametrize("restart_after_s", [14, *(pytest.param(s, marks=pytest.mark.system) for s in (3, 9))])
 def test_restarting_hbcored_does_not_postpone_the_watchdog(restart_after_s: int) -> None:
     play = settled(watched(THREE))
     play.node(1).agents[DB] = Agent(hangs=frozenset({"stop"}))
@@ -304,6 +306,52 @@ def test_nothing_starts_on_a_node_while_its_fence_is_in_flight(config: ClusterCo
         run_exclusively(play, 0.01)
         assert running(play) == []
     seconds_until(play, lambda: running(play))
+
+
+def test_unsent_fence_is_cancelled_when_the_fencer_loses_quorum() -> None:
+    play = settled(with_delay(WITNESS, 4))
+    play.part(1)
+    seconds_until(play, lambda: play.judge.counts["fencing"])
+    play.world.network.heal()
+    play.part(2)
+    run_exclusively(play, 6)
+    assert_undisturbed(play)
+
+
+def test_two_nodes_that_have_stopped_everything_do_not_fence_each_other() -> None:
+    play = settled(fenceable(PAIR))
+    play.world.network.switches_down.add(DEVICE)
+    play.part(1)
+    run_exclusively(play, 10)
+    play.world.network.switches_down.clear()
+    seconds_until(play, lambda: running(play))
+    assert play.judge.counts["fencing"] == 1
+
+
+def test_gateway_that_fails_with_the_owner_does_not_prevent_the_takeover() -> None:
+    play = settled(fenceable(WITNESS))
+    play.world.network.ping_down = True
+    play.node(1).power_off()
+    seconds_until(play, lambda: running(play) == ["node2"], 8)
+
+
+def test_node_fenced_under_forced_quorum_stays_off() -> None:
+    play = settled(fenceable(THREE))
+    play.node(3).leave()
+    run_exclusively(play, 1)
+    unplug(play, 1)
+    run_exclusively(play, 3)
+    assert play.node(2).order("force-quorum") == ""
+    daemon = play.node(2).daemon
+    assert daemon is not None
+    daemon.tell(
+        CommandReceived(
+            1, daemon.engine.plan(play.node(2).now, Command(CommandVerb.FENCE, "node3", device=True)), Actor()
+        )
+    )
+    seconds_until(play, lambda: running(play) == ["node2"])
+    run_exclusively(play, 4)
+    assert [machine.powered for machine in play.world.machines] == [False, True, False]
 
 
 def test_five_nodes_choose_one_fencer() -> None:

@@ -85,7 +85,7 @@ def test_without_devices_the_watchdog_ends_what_runs_without_a_majority() -> Non
     play.node(1).freeze()
     play.run(9)
     assert play.owners(DATABASE) == ["node1"], "it may still run"
-    play.run(9)
+    play.run(19)
     assert play.owners(DATABASE) == ["node2"]
     assert play.judge.counts["restarted by the watchdog"] == 1
 
@@ -95,7 +95,7 @@ def test_an_owner_that_is_cut_off_stops_its_database_and_need_not_restart() -> N
     play.part(1)
     play.run(7)
     assert play.owners(DATABASE) == []
-    play.run(12)
+    play.run(22)
     assert (play.owners(DATABASE), play.judge.counts["restarted by the watchdog"]) == (["node2"], 0)
 
 
