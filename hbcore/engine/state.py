@@ -33,7 +33,6 @@ from hbcore.model.timing import WATCHDOG_RESET_NS, LeaseTiming
 
 NODE_LIST_MISMATCH_TTL_NS = 5 * SECOND  # how long a mismatch counts after it was last seen
 STEADY_STATE_TTL_NS = 1500 * MS  # how long SteadyStateBegan is valid; pulse repeats it every second
-CARRIER_GRACE_NS = 5 * SECOND  # how long an exclusive group stays on a node that has lost a carrier
 NEIGHBOUR_FRESH_NS = 400 * MS  # four probe rounds
 MAX_STORED_MACS = 16  # how many of this node's MAC addresses are remembered across restarts
 FENCING_OVERRIDE = "fencing"
@@ -650,7 +649,8 @@ class EngineState:
         lost_ns = group.carrier_lost_ns
         if not lost_ns:
             return False
-        stable_ns = 0 if group.lifecycle.stopped else 2 * self.lease.deadtime_ns if group.light else CARRIER_GRACE_NS
+        active_ns = 2 * self.lease.deadtime_ns if group.light else self.lease.grace_ns
+        stable_ns = 0 if group.lifecycle.stopped else active_ns
         if not group.light and now_ns - lost_ns < stable_ns:
             return False
         return any(

@@ -109,6 +109,10 @@ class Change:
         if tried % PATIENCE == PATIENCE - 1 and gone:
             self.world.judge.count("stopped and started")
             machine.leave()
+        if not config.uses_majority and not any(
+            m.config.uses_majority for m in machine.others if m.name in config.nodes
+        ):
+            self.world.network.heal()  # without votes or a ping node, a partition is protection gap H3
         if machine.pulse is None and not machine.returning:
             machine.config = config  # it reads its files when it starts
             if machine.awake:

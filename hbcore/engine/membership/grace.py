@@ -40,6 +40,8 @@ def update_timers(state: EngineState, now_ns: int) -> None:
 
 def unreachable_for_ns(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> int:
     """Return how long the peer has been unreachable while this node was connected to the group's network; or 0."""
+    if not state.uses_majority and group.environment.device in group.environment.no_carrier:
+        return 0
     starts = [peer.unreachable_since_ns, state.membership.observing_since_ns]
     # Quorum proves connectivity. Asking for ping replies as well would prevent a takeover whenever the gateway fails
     # together with the owner, since a witness cannot confirm that it answers nobody.

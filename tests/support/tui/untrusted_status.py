@@ -25,7 +25,7 @@ def spoiled(value: Any, text: str) -> Any:
 
 
 # Closed sets of the schema: a server cannot send others, the decoder refuses them.
-CLOSED = {"level", "kind", "severity", "weight", "wanted", "source"}
+CLOSED = {"level", "kind", "severity", "weight", "wanted", "source", "takeover"}
 
 
 def hostile_status(text: str) -> Status:

@@ -17,6 +17,7 @@ from hbcore.model.events import Actor, CommandReceived
 from hbcore.sim.cluster.daemon import OFF_NS, Agent
 from hbcore.sim.cluster.world import Noise
 from hbcore.sim.majority_scenario import DEVICE, cluster, controlled, fenceable, watched
+from hbcore.sim.network_faults import report_carrier
 from tests.support.engine.majority import DB, Play, database, run_exclusively, running
 
 GROUP = "mysqld0"
@@ -326,6 +327,14 @@ def test_two_nodes_that_have_stopped_everything_do_not_fence_each_other() -> Non
     play.world.network.switches_down.clear()
     seconds_until(play, lambda: running(play))
     assert play.judge.counts["fencing"] == 1
+
+
+def test_standby_without_carrier_does_not_fence_the_owner() -> None:
+    play = settled(fenceable(database(2)))  # without a ping node
+    play.world.network.cards[1, DEVICE] = "down"
+    report_carrier(play.node(2), DEVICE)
+    run_exclusively(play, 8)
+    assert_undisturbed(play)
 
 
 def test_gateway_that_fails_with_the_owner_does_not_prevent_the_takeover() -> None:

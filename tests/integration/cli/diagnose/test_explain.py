@@ -96,7 +96,7 @@ def test_a_heavy_group_waits_for_somebody(tmp_path: Path) -> None:
     whole, faults = told(tmp_path, haresources=HEAVY)
     assert [g["kind"] for g in whole["groups"]] == ["heavy", "gated"]
     assert (
-        "192.168.100.100: the other node takes over about 700 ms after the last heartbeat, if neither"
+        "192.168.100.100: the other node takes over about 16.8 s after the last heartbeat, if neither"
         in faults["when-power"]
     )
     assert "192.168.100.100: it goes on there without a manager" in faults["when-frozen"]
@@ -139,7 +139,7 @@ def test_paths_on_other_wires(tmp_path: Path) -> None:
     _, two = told(tmp_path / "two", ha_cf=both)
     assert "After 500 ms the link is shown as down" in two["when-one-link"]
     assert "without ipfail nobody acts" in two["when-card"]
-    assert "a little more than 500 ms later" in two["when-card"]
+    assert "after 500 ms, exclusive ones after 5 s" in two["when-card"]
     respawn = "respawn hacluster /usr/lib/heartbeat/ipfail\n"
     _, three = told(tmp_path / "three", ha_cf=both + respawn)
     assert "called dead (500 ms)" in three["when-card"] and "away 200 ms later" in three["when-card"]
@@ -213,7 +213,7 @@ def test_each_kind_of_link_is_named(tmp_path: Path) -> None:
 def test_a_hole_says_whose_it_is(tmp_path: Path) -> None:
     told(tmp_path, haresources=HEAVY)
     text = hbctl("explain", str(tmp_path / "ha.d")).stdout
-    assert "not protected (H1): 192.168.100.100: if the other node" in text and "not protected (H2): if every" in text
+    assert "not protected (H1): 192.168.100.100: there is no fence" in text and "not protected (H2): if every" in text
 
 
 def test_the_text_says_the_same(tmp_path: Path) -> None:
@@ -257,7 +257,7 @@ def test_with_a_device_a_heavy_group_waits_for_nobody(tmp_path: Path) -> None:
     whole, faults = told(tmp_path, haresources=HEAVY, hbcore_yaml=two)
     assert [g["kind"] for g in whole["groups"]] == ["fenced", "gated"]
     for code in ("when-power", "when-frozen", "when-all-links"):
-        assert "192.168.100.100: after 500 ms of silence another node has this machine switched off" in faults[code]
+        assert "192.168.100.100: after 5 s of silence another node fences this one" in faults[code]
     assert "waits 10 s longer" in faults["when-all-links"]
     holes = {f["code"]: [(h["code"], "100.100" in h["text"]) for h in f["holes"]] for f in whole["faults"]}
     assert holes["when-paused"] == [("hole-H5", False)] and holes["when-all-links"] == [("hole-H2", False)]
@@ -283,7 +283,7 @@ def test_three_nodes_and_a_witness(tmp_path: Path) -> None:
 def test_an_even_number_of_nodes_a_device_or_a_watchdog(tmp_path: Path) -> None:
     whole, faults = many(tmp_path / "four", 4, haresources=HEAVY, more="watchdog /dev/watchdog\n")
     assert whole["groups"][0]["kind"] == "watched" and "an odd number" in faults["when-parted"]
-    assert "about 12.5 s after the last heartbeat" in faults["when-power"]
+    assert "about 27.5 s after the last heartbeat" in faults["when-power"]
     assert "else on node2, node3, node4" in whole["groups"][0]["why"]
     whole, faults = many(tmp_path / "three", 3, haresources=HEAVY, hbcore_yaml=FENCING)
     assert whole["groups"][0]["kind"] == "fenced" and "has this machine switched off" in faults["when-power"]

@@ -297,7 +297,7 @@ def test_a_machine_that_answered_must_be_silent_for_a_deadtime() -> None:
     assert lone.group.decision == "S7"
     lone.machine, silent = False, lone.now
     while lone.group.decision == "S7" and lone.now - silent <= 800 * MS:
-        lone.run(10)
+        lone.run(20)
     assert lone.group.decision == "S5"
     assert lone.now - silent >= 300 * MS  # the last answer was asked for up to two rounds before
 

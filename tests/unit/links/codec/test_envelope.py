@@ -22,7 +22,6 @@ from hbcore.model.heartbeat import (
     MAX_NAME,
     MAX_OVERRIDES,
     MAX_REASON,
-    PACKED_ECHO,
     VERSION,
     Connectivity,
     Echo,
@@ -35,6 +34,7 @@ from hbcore.model.heartbeat import (
     NodeReport,
     Override,
     OwnershipState,
+    max_groups,
 )
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 from tests.support.links.heartbeats import CLUSTER, GROUP, KEYS, RING, RULE, SHA1, YOUNG, longest, with_rules
@@ -85,10 +85,16 @@ def test_a_report_without_news_is_the_same_object() -> None:
     assert heard(YOUNG).report is first.report, "also after others were heard"
 
 
-def test_32_nodes_and_64_groups_fit_once_epochs_and_ages_are_left_out() -> None:
-    """For a quorum each group has one byte more, the vote; every number is at its bound."""
-    two = len(encode(longest(), KEYS[3]))
-    assert two + 30 * PACKED_ECHO.size - MAX_GROUPS * (6 + 2) + MAX_GROUPS + 3 <= MAX_BYTES
+@pytest.mark.parametrize("nodes", [3, 5, 8, 32])
+def test_largest_permitted_heartbeat_fits(nodes: int) -> None:
+    beat, count = longest(), max_groups(nodes)
+    beat = replace(
+        beat,
+        header=replace(beat.header, echoes=beat.header.echoes * (nodes - 1)),
+        report=replace(beat.report, groups=beat.report.groups[:count]),
+        ping_ages_ms=beat.ping_ages_ms[:count],
+    )
+    assert len(encode(beat, KEYS[3])) <= MAX_BYTES
 
 
 @pytest.mark.parametrize(("key", "length"), list(zip(KEYS, (4, 20, 16, 32), strict=True)))
