@@ -40,9 +40,9 @@ def is_valid_name(text: str) -> bool:
 def max_groups(nodes: int) -> int:
     """Return how many groups fit in a heartbeat of a cluster with `nodes` nodes.
 
-    Each echo takes 15 bytes, each group 18, and everything else at most 198.
+    Each echo takes 15 bytes, each group 18, and everything else at most 232.
     """
-    return min(MAX_GROUPS, (MAX_BYTES - 198 - 15 * (nodes - 1)) // 18)
+    return min(MAX_GROUPS, (MAX_BYTES - 232 - 15 * (nodes - 1)) // 18)
 
 
 def age_ms(at_ns: int, now_ns: int) -> int:

@@ -286,4 +286,4 @@ def test_an_even_number_of_nodes_a_device_or_a_watchdog(tmp_path: Path) -> None:
     assert "about 27.5 s after the last heartbeat" in faults["when-power"]
     assert "else on node2, node3, node4" in whole["groups"][0]["why"]
     whole, faults = many(tmp_path / "three", 3, haresources=HEAVY, hbcore_yaml=FENCING)
-    assert whole["groups"][0]["kind"] == "fenced" and "has this machine switched off" in faults["when-power"]
+    assert whole["groups"][0]["kind"] == "fenced" and "another node fences this one" in faults["when-power"]

@@ -85,7 +85,7 @@ def test_without_devices_the_watchdog_ends_what_runs_without_a_majority() -> Non
     play.node(1).freeze()
     play.run(9)
     assert play.owners(DATABASE) == ["node1"], "it may still run"
-    play.run(19)
+    play.run(5)
     assert play.owners(DATABASE) == ["node2"]
     assert play.judge.counts["restarted by the watchdog"] == 1
 
