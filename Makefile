@@ -3,7 +3,7 @@ SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help venv lint quick test test-system test-all unit integration sim tui cluster repo stories soak bench kernel61 \
+.PHONY: help venv lint quick test test-system test-all unit integration sim tui cluster repo stories soak chaos bench kernel61 \
 	debian13 golden demo lock deb rpm installed clean
 
 unexport PYTHONDONTWRITEBYTECODE # otherwise every daemon that a test starts compiles its modules again
@@ -59,6 +59,10 @@ soak: ## what takes hours, and docs/internals/measurements.md made of it (stops 
 	@$(if $(ARGS),,$(PYTEST) -m "hypothesis or soak" --hypothesis-profile=random --soak)
 	@$(BIN)/python -m tests.tools.soak $(ARGS)
 	@$(if $(ARGS),,$(BIN)/python -m tests.tools.soak.majority)
+
+chaos: ## random faults against real daemons, judged by a shared write ledger (root; 2 h; resumes; ARGS="--minutes 10")
+	@scripts/setup test
+	@$(BIN)/python -m tests.tools.chaos $(ARGS)
 
 bench: ## what a member costs at rest, and how fast many addresses move (root; 20 min; ARGS="--keep now", --only WORD)
 	@scripts/setup test
