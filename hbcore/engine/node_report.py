@@ -108,7 +108,7 @@ def _build_group_report(state: EngineState, group: Group, now_ns: int) -> GroupR
         ownership=group.ownership_state,
         epoch=group.ownership.advertised_epoch,
         digest=group.digest,
-        failed=group.lifecycle.failed or (group.lifecycle.failed_before_restart and group.phase is GroupPhase.IDLE),
+        failed=group.lifecycle.failed or (group.lifecycle.failed_earlier and group.phase is GroupPhase.IDLE),
         state=group.lifecycle.run_state,
         # A node without carrier may run the group as a last resort, but is never the target of a move.
         ready=group.phase in READY_PHASES

@@ -377,15 +377,15 @@ class EngineState:
         reports = {name: peer.group_report(group.wire_id) for name, peer in self.peers.items()}
         return {name: peer_report for name, peer_report in reports.items() if peer_report is not None}
 
-    def has_failed_before_restart(self, node: str, group: Group) -> bool:
+    def has_failed_earlier(self, node: str, group: Group) -> bool:
         """True if the group failed to start on `node` before that node restarted.
 
         Such a node may take the group over, but the group does not fail back to it automatically.
         """
         if node == self.node_name:
-            return group.lifecycle.failed_before_restart
+            return group.lifecycle.failed_earlier
         peer_report = self.peers[node].group_report(group.wire_id)
-        return peer_report is not None and peer_report.failed_before_restart
+        return peer_report is not None and peer_report.failed_earlier
 
     def peer_history(self, group: Group) -> PeerGroupHistory:
         """Return what the peer has reported about the group over time. Two-node mode only."""

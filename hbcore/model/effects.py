@@ -91,7 +91,7 @@ class StoredGroup(Struct, frozen=True):
     active_definition: GroupDef | None = None  # the definition in use; None if it is the configured one
     vote: str = ""  # the node voted for; stored for exclusive groups, whose votes must survive a restart
     vote_incarnation: int = 0  # the incarnation of that node which received the vote
-    failed_before_restart: bool = False  # see GroupLifecycle.failed_before_restart
+    failed_earlier: bool = False  # see GroupLifecycle.failed_earlier
     located_resources: tuple[str, ...] = ()  # see Group.located_resources; ignored after a restart of hbcored
 
 

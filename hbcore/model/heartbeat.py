@@ -125,7 +125,7 @@ class GroupReport(Struct, frozen=True):
         group: The group's ID, which is the CRC-32 of its name.
         epoch: The ownership epoch. Heartbeats carry up to 47 bits of it.
         digest: `GroupDef.digest()`, by which nodes compare definitions.
-        failed: A start failed on the sender and has not been cleared. See also `failed_before_restart`.
+        failed: A start failed on the sender and has not been cleared. See also `failed_earlier`.
         ready: The sender has probed the group and is allowed and able to run it.
         connectivity: The sender's connectivity check for the network of the group's address.
         vote: The number of the node that the sender votes for, plus 1. 0 means no vote.
@@ -149,10 +149,10 @@ class GroupReport(Struct, frozen=True):
     @property
     def refuses_start(self) -> bool:
         """True if a start failed on the sender, which will not retry until the failure is cleared."""
-        return self.failed and not self.failed_before_restart
+        return self.failed and not self.failed_earlier
 
     @property
-    def failed_before_restart(self) -> bool:
+    def failed_earlier(self) -> bool:
         """True if a start failed before the sender was last restarted, so that it is willing to retry."""
         return self.failed and self.state is GroupRunState.STOPPED
 

@@ -34,7 +34,7 @@ from hbcore.engine.groups.resource_state import ResourcePhase, ResourceState
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.operator.planner import locate_group
 from hbcore.engine.policy import delayed_takeover, majority
-from hbcore.engine.policy.placement import FAILBACK_FAILED_BEFORE_RESTART, choose_placement
+from hbcore.engine.policy.placement import FAILBACK_FAILED_EARLIER, choose_placement
 from hbcore.engine.policy.protection_gaps import find_protection_gaps, protection_level
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
@@ -665,10 +665,10 @@ def _group_alarms(state: EngineState, group: Group, extra: Extra, now_ns: int, a
     if (
         group.is_owner
         and home != state.node_name
-        and state.has_failed_before_restart(home, group)
-        and choose_placement(state, group, now_ns).code == FAILBACK_FAILED_BEFORE_RESTART
+        and state.has_failed_earlier(home, group)
+        and choose_placement(state, group, now_ns).code == FAILBACK_FAILED_EARLIER
     ):
-        alarm(f"why-{FAILBACK_FAILED_BEFORE_RESTART}", name, "warning", 0, group=name, home=home)
+        alarm(f"why-{FAILBACK_FAILED_EARLIER}", name, "warning", 0, group=name, home=home)
     if group.conflict.at_ns and now_ns - group.conflict.at_ns < CONFLICT_EXPIRY_NS:
         code, args = group.conflict_message
         alarm(code, name, "critical", group.conflict.at_ns, group=name, mac=group.conflict.mac, **args)

@@ -173,7 +173,7 @@ class Group:
             active_definition,
             "" if self.light else self.ballot.vote or self.ballot.unlisted_node,
             0 if self.light else self.ballot.incarnation,
-            self.lifecycle.failed_before_restart,
+            self.lifecycle.failed_earlier,
             self.located_resources,
         )
 
@@ -190,7 +190,7 @@ class Group:
         self.last_shared = stored.last_shared and self._without_removed_names(stored.last_shared)
         if not self.light:
             self.ballot.vote, self.ballot.incarnation = stored.vote, stored.vote_incarnation
-        self.lifecycle.failed_before_restart = stored.failed_before_restart or (stored.failed and not resumed)
+        self.lifecycle.failed_earlier = stored.failed_earlier or (stored.failed and not resumed)
         if resumed:
             self.lifecycle.resume(failed=stored.failed)
             # Running resources must be monitored and stopped with the definition that started them.

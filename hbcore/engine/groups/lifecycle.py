@@ -111,7 +111,7 @@ class GroupLifecycle:
     after_stop: AfterStop = AfterStop.KEEP
     stop_reason: tuple[str, MessageArgs] = ("", ())  # message code and arguments for the current or last stop
     failed: bool = False  # a start or recovery failed on this node, which is not used until a backoff has passed
-    failed_before_restart: bool = False  # the node may run the group again, but the group does not fail back to it yet
+    failed_earlier: bool = False  # the node may run the group again, but the group does not fail back to it yet
     failed_since_ns: int = 0  # since when the group has been idle with one of these two flags
     failure_streak: int = 0  # failures that were not separated by a lasting success
     removing_addresses: bool = False  # remove the addresses at once, regardless of other operations
@@ -239,7 +239,7 @@ class GroupLifecycle:
         After FAILURE_BACKOFF_NS the node may run the group again if it is needed. After the resources' `forget` time,
         the group may also fail back to it. A failed stop never expires, because the group does not become idle.
         """
-        if not (self.phase is GroupPhase.IDLE and (self.failed or self.failed_before_restart)):
+        if not (self.phase is GroupPhase.IDLE and (self.failed or self.failed_earlier)):
             if self.failure_streak and self.phase is GroupPhase.RUNNING and now_ns - self.since_ns >= self._forget_ns:
                 self.failure_streak = 0
             # A claim is no attempt to start, so it must not count as a new failure when it is withdrawn.
@@ -250,10 +250,10 @@ class GroupLifecycle:
             self.failure_streak += self.failed
         scaled_age_ns = (now_ns - self.failed_since_ns) >> min(max(self.failure_streak - 1, 0), MAX_BACKOFF_DOUBLINGS)
         if scaled_age_ns >= self._forget_ns:
-            self.failed = self.failed_before_restart = False
+            self.failed = self.failed_earlier = False
             self.log.add("failure-expired")
         elif self.failed and scaled_age_ns >= FAILURE_BACKOFF_NS:
-            self.failed, self.failed_before_restart = False, True
+            self.failed, self.failed_earlier = False, True
 
     @property
     def _forget_ns(self) -> int:
@@ -268,7 +268,7 @@ class GroupLifecycle:
 
     def clear_failures(self, now_ns: int) -> None:
         """Reset all failure flags and counters. A blocked group is probed again."""
-        self.failed = self.failed_before_restart = False
+        self.failed = self.failed_earlier = False
         self.failure_streak = 0
         for entry in self.resources:
             entry.failures = entry.stop_failures = entry.retry_ns = 0
@@ -322,7 +322,7 @@ class GroupLifecycle:
         due = _next_batch(self.resources, ResourcePhase.STARTED)
         if not due:
             self.enter_phase(GroupPhase.RUNNING, now_ns)
-            self.failed = self.failed_before_restart = False
+            self.failed = self.failed_earlier = False
             self.has_started = True
             for entry in self.resources:
                 entry.schedule_monitor(now_ns, first=True)

@@ -24,7 +24,7 @@ from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.operator.overrides import MAX_STORED_OVERRIDES, PIN_DURATION_S
 from hbcore.engine.operator.what_if import forecast_node_loss
 from hbcore.engine.policy import constraints, forced_quorum
-from hbcore.engine.policy.placement import FAILBACK_FAILED_BEFORE_RESTART
+from hbcore.engine.policy.placement import FAILBACK_FAILED_EARLIER
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus
 from hbcore.engine.state import FORCED_QUORUM_OVERRIDE, REACHABLE_STATES, EngineState, definition_differs
 from hbcore.model.commands import Command, CommandPlan, CommandVerb, MessageArgs, PlanStep
@@ -245,13 +245,9 @@ def _build_failback_step(state: EngineState, group: Group, now_ns: int, ignore: 
     if location in ("", preferred_node) or not state.config.has_auto_failback(group.definition):
         return None
     step = _build_move_step(state, group, location, preferred_node, now_ns, ignore)
-    if (
-        step.kind == "move"
-        and Blocker.PEER_FAILED not in ignore
-        and state.has_failed_before_restart(preferred_node, group)
-    ):
+    if step.kind == "move" and Blocker.PEER_FAILED not in ignore and state.has_failed_earlier(preferred_node, group):
         return replace(
-            step, kind="blocked", outage_ns=-1, code=FAILBACK_FAILED_BEFORE_RESTART, args=(("home", preferred_node),)
+            step, kind="blocked", outage_ns=-1, code=FAILBACK_FAILED_EARLIER, args=(("home", preferred_node),)
         )
     return replace(step, code="by-failback") if step.kind == "move" else step
 
@@ -523,7 +519,7 @@ def _plan_manual_takeover(state: EngineState, command: Command, group: Group, no
 
 def _has_failed_locally(group: Group) -> bool:
     """Return whether this node has an uncleared start failure, from this incarnation or an earlier one."""
-    return group.lifecycle.failed or group.lifecycle.failed_before_restart
+    return group.lifecycle.failed or group.lifecycle.failed_earlier
 
 
 def _plan_start_retry(state: EngineState, command: Command, group: Group, location: str, now_ns: int) -> CommandPlan:

@@ -13,7 +13,7 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.state import EngineState
 
 # A start failed on the target a while ago. Trying again there would interrupt a working service.
-FAILBACK_FAILED_BEFORE_RESTART = "failback-doubted"
+FAILBACK_FAILED_EARLIER = "failback-doubted"
 # Reasons for moves that are neither requested nor urgent. These moves are rate-limited.
 AUTOMATIC_MOVES = ("failback", Blocker.APART)
 
@@ -76,13 +76,15 @@ def _find_move_delay(state: EngineState, group: Group, node: str, now_ns: int) -
     """Return the code of the reason why an automatic move to `node` must wait, or "" if it may begin."""
     if group.failback.manual:
         return "failback-damped"
-    if state.has_failed_before_restart(node, group):
-        return FAILBACK_FAILED_BEFORE_RESTART
+    if state.has_failed_earlier(node, group):
+        return FAILBACK_FAILED_EARLIER
     peer, stable_ns = state.peers[node], 2 * state.lease.deadtime_ns
     if group.failback.unplanned:
         stable_ns = max(stable_ns, 0 if group.light else state.lease.grace_ns)
         stable_ns <<= group.failback.count_recent(state.unix_s(now_ns))
     since_ns = peer.group_history(group.wire_id).eligible_since_ns
+    if not state.membership.observing_since_ns and state.uses_majority:
+        return "failback-waits"  # without quorum, nobody could start the group again
     if not since_ns or now_ns - since_ns < stable_ns or peer.two_way_for_ns(now_ns) < stable_ns:
         return "failback-waits"
     return ""

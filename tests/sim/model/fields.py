@@ -224,7 +224,7 @@ FIELDS: dict[type, Fields] = {
         reset={
             "resumed": bool,  # it only counts for a status that says yes to everything, and there is none here
             "failed": bool,
-            "failed_before_restart": bool,
+            "failed_earlier": bool,
             "failed_since_ns": int,
             "failure_streak": int,
             "has_started": bool,  # only a majority asks

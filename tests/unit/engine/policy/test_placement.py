@@ -125,8 +125,8 @@ def test_what_failed_before_a_boot_is_tried_again_only_where_it_has_to_be() -> N
     home = Lone(stored=failed)
     home.run(1000, home.beat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED))
     said = home.said()
-    assert said.failed_before_restart and said.ready and not said.refuses_start
-    assert home.group.to_stored().failed_before_restart and not home.group.to_stored().failed, "also after another boot"
+    assert said.failed_earlier and said.ready and not said.refuses_start
+    assert home.group.to_stored().failed_earlier and not home.group.to_stored().failed, "also after another boot"
     lone = away()
     lone.run(200, lone.beat(epoch=4, failed=True))
     assert placed(lone) == ("node2", "failback-doubted")
@@ -134,7 +134,7 @@ def test_what_failed_before_a_boot_is_tried_again_only_where_it_has_to_be() -> N
     assert placed(lone) == ("node1", "standby-here"), "an operator wants it"
     home.claims().run(3000)
     assert home.group.is_owner and home.group.phase is GroupPhase.RUNNING, "the other node is lost"
-    assert not home.group.to_stored().failed_before_restart
+    assert not home.group.to_stored().failed_earlier
 
 
 def test_a_group_goes_home_unless_something_is_named() -> None:
