@@ -378,7 +378,7 @@ class EngineState:
         return {name: peer_report for name, peer_report in reports.items() if peer_report is not None}
 
     def has_failed_earlier(self, node: str, group: Group) -> bool:
-        """True if the group failed to start on `node` before that node restarted.
+        """True if the group has a failure on `node` whose backoff has passed, but which has not expired yet.
 
         Such a node may take the group over, but the group does not fail back to it automatically.
         """

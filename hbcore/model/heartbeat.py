@@ -125,7 +125,7 @@ class GroupReport(Struct, frozen=True):
         group: The group's ID, which is the CRC-32 of its name.
         epoch: The ownership epoch. Heartbeats carry up to 47 bits of it.
         digest: `GroupDef.digest()`, by which nodes compare definitions.
-        failed: A start failed on the sender and has not been cleared. See also `failed_earlier`.
+        failed: A start failed on the sender, and that has not expired. See also `failed_earlier`.
         ready: The sender has probed the group and is allowed and able to run it.
         connectivity: The sender's connectivity check for the network of the group's address.
         vote: The number of the node that the sender votes for, plus 1. 0 means no vote.
@@ -148,12 +148,12 @@ class GroupReport(Struct, frozen=True):
 
     @property
     def refuses_start(self) -> bool:
-        """True if a start failed on the sender, which will not retry until the failure is cleared."""
+        """True if a start failed on the sender, which will not retry until its backoff has passed."""
         return self.failed and not self.failed_earlier
 
     @property
     def failed_earlier(self) -> bool:
-        """True if a start failed before the sender was last restarted, so that it is willing to retry."""
+        """True if a start failed on the sender, which is willing to retry: its backoff has passed, or it restarted."""
         return self.failed and self.state is GroupRunState.STOPPED
 
 

@@ -33,6 +33,7 @@ HA_CF = "logfile /var/log/ha-log\nmcast eth0 225.100.0.1 694 1 0\nnode {nodes}\n
 INSTALL_AGENT = shlex.join((sys.executable, "-c", "from hbcore.lab.pacemaker import agent; agent()"))
 BOOT = ("sh", "-c", f'[ -x /usr/sbin/fence_lab ] || {INSTALL_AGENT}; . /var/log/at-boot; exec "$@"', "boot", *HBCORED)
 DROP_INPUT = "add table inet chaos; add chain inet chaos input { type filter hook input priority 0; policy drop; }"
+UNDO_FAULTS = "nft delete table inet chaos; [ -w /var/lib/hbcore ] || umount -l /var/lib/hbcore"
 Result = dict[str, Any]
 
 
@@ -117,9 +118,7 @@ class Round:
         for node in self.nodes:
             (self.cluster.folder(node, "log") / "db-stop-fails").unlink(missing_ok=True)
             with suppress(Refused):  # a fence that was under way has just switched it off
-                self.cluster.run(
-                    node, "sh", "-c", "nft delete table inet chaos; [ -w /var/lib/hbcore ] || umount -l /var/lib/hbcore"
-                )
+                self.cluster.run(node, "sh", "-c", UNDO_FAULTS)
 
     def wait_for_writer(self) -> bool:
         """True once one instance has written for three seconds in a row. No operator command is given."""
@@ -161,21 +160,20 @@ def play(seed: int) -> Result:
         current.repair()
         if not current.wait_for_writer():
             problems.append("the database did not come back")
-        records, logs = current.ledger.records(), _read_logs(cluster)
+        records = current.ledger.records()
+        logs, errors = _read_logs(cluster, "ha-log"), _read_logs(cluster, "hbcored.err")
     problems += [f"{older} wrote after {newer} had started" for older, newer in sorted(find_overlaps(records))]
-    problems += ["a daemon logged a traceback"] if "Traceback" in logs else []
+    problems += ["a daemon logged a traceback"] if "Traceback" in errors else []
     if problems:
-        (RAW_RESULTS / f"chaos-{seed}.log").write_text(logs)
+        (RAW_RESULTS / f"chaos-{seed}.log").write_text(errors)
     return {
         "seed": seed, "commit": commit(), "topology": topology, "seconds": round(time.monotonic() - begun),
         "faults": faults, "starts": len(set(records)), "fences": logs.count(" fenced: "), "problems": problems,
     }  # fmt: skip
 
 
-def _read_logs(cluster: Cluster) -> str:
-    paths = [
-        cluster.folder(node, "log") / name for node in cluster.ready["nodes"] for name in ("ha-log", "hbcored.err")
-    ]
+def _read_logs(cluster: Cluster, name: str) -> str:
+    paths = [cluster.folder(node, "log") / name for node in cluster.ready["nodes"]]
     return "".join(path.read_text(errors="replace") for path in paths if path.exists())
 
 

@@ -1,0 +1,14 @@
+"""Random runs with configuration edits, services at boot, failing stops and rolled-back disks."""
+
+from __future__ import annotations
+
+import pytest
+
+from hbcore.sim import lifecycle_scenario
+
+
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize("runs", [pytest.param(6, marks=pytest.mark.system), pytest.param(200, marks=pytest.mark.slow)])
+def test_database_never_runs_twice_and_the_cluster_converges(runs: int) -> None:
+    broken = {seed: played.broken[0] for seed in range(runs) if (played := lifecycle_scenario.play(seed)).broken}
+    assert broken == {}
