@@ -54,6 +54,7 @@ class Power:
     ) -> None:
         self.answers = dict.fromkeys(devices, Answer())
         self._step, self._spawn = step, spawn
+        self._off_failed: set[FenceDevice] = set()
         self._cancellations: dict[str, asyncio.Event] = {}  # by node, for its latest attempt
         self._verified_until = 0.0  # monotonic seconds
 
@@ -76,6 +77,9 @@ class Power:
         while self.answers:
             for device in self.answers:
                 code, said = await run(device, "monitor")
+                if not code and device in self._off_failed:  # `monitor` does not check the node's port
+                    code, said = await run(device, "status")
+                    code = 0 if code == OFF else code
                 self.answers[device] = Answer(time.time(), said if code else "")
             self._verified_until = time.monotonic() + 2 * EVERY_S
             await asyncio.sleep(RECHECK_S if any(answer.error for answer in self.answers.values()) else EVERY_S)
@@ -135,7 +139,9 @@ class Power:
             error = await off(device)
             self.answers[device] = Answer(time.time(), error)
             if not error:
+                self._off_failed.discard(device)
                 break
+            self._off_failed.add(device)
         return error
 
 
