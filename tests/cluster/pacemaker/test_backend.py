@@ -38,7 +38,7 @@ def test_all_that_is_there_is_shown(c: Cluster) -> None:
     version = c.run("node1", "crm_mon", "--version").out.splitlines()[0]
     assert (found["cluster"], found["node"], found["version"]) == ("demo", "node1", version)
     assert {node["name"]: node["state"] for node in found["nodes"]} == dict.fromkeys(NODES, "online")
-    assert found["quorum"] == {"quorate": True, "votes": 3, "expected": 3, "mode": "stop"}
+    assert found["quorum"] == {"quorate": True, "votes": 3, "expected": 3, "mode": "stop", "forced": False}
     assert {(link["peer"], link["state"]) for link in found["links"]} == {("node2", "up"), ("node3", "up")}
     group = website(c)
     assert (group["kind"], group["state"], group["node"]) == ("group", "started", where(c))

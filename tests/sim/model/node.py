@@ -83,7 +83,7 @@ from hbcore.sim.cluster.kernel import Kernel
 
 TICK = 100 * MS
 # Off the grid of ticks, so that < and <= mean the same.
-TIMING = Timing(TICK, 250 * MS, 490 * MS, 790 * MS, 490 * MS, grace_ns=490 * MS)
+TIMING = Timing(TICK, 250 * MS, 490 * MS, 790 * MS, 490 * MS, grace_ns=490 * MS, stop_allowance_ns=0)
 NAMES = ("node1", "node2")
 VIP = "192.168.100.100"
 PING = "192.168.100.254"

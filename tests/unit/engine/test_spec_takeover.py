@@ -20,6 +20,7 @@ from tests.support.engine.two_nodes import VIP, Box, Duo, config
 
 pytestmark = pytest.mark.system
 
+TAKEOVER_S = {Weight.LIGHT: 1.5, Weight.HEAVY: 19}
 WHOLE = {VIP, "httpd", "late"}
 SHORT = ResourcePolicy(start_ns=3 * SECOND, stop_ns=SECOND)  # timeouts (60 s each, where nothing is said)
 TRIES = STOP_RETRIES + 1
@@ -78,7 +79,7 @@ def test_e5_a_start_that_fails_in_the_middle_is_rolled_back_and_the_other_node_g
     once(duo)
 
 
-def test_e5_a_start_that_fails_on_both_nodes_is_tried_once_on_each_and_waits_for_a_person() -> None:
+def test_e5_a_start_that_fails_on_both_nodes_is_retried_with_backoff() -> None:
     """heartbeat could send it back and forth for ever."""
     duo = Duo(middle())
     for box in duo.boxes:
@@ -86,7 +87,7 @@ def test_e5_a_start_that_fails_on_both_nodes_is_tried_once_on_each_and_waits_for
     duo.boot(0)
     duo.boot(1)
     duo.run(60)
-    assert [box.codes().count("start-failed") for box in duo.boxes] == [1, 1]
+    assert [box.codes().count("start-failed") for box in duo.boxes] == [3, 3]  # after 0, 10 and 30 s
     assert [box.running.names() for box in duo.boxes] == [set(), set()]
     duo.boxes[1].fails = set()
     assert not duo.order(0, "group-clear", group="web").refused
@@ -170,7 +171,7 @@ def test_e6_of_one_that_held_its_own_these_are_taken(weight: Weight) -> None:
     """A heavy group, too, on the presumption that a machine that does not answer is off: hole H1, and it is shown."""
     duo = up(active(weight))
     duo.power_off(1)
-    assert comes(duo, {"web", "ftp"}, set()) < 1.5
+    assert comes(duo, {"web", "ftp"}, set(), 20) < TAKEOVER_S[weight]
     assert ("H1" in shown_holes(duo, 0, "ftp")) is (weight is Weight.HEAVY)
     assert "taken-over" in duo.boxes[0].codes()
 
@@ -182,7 +183,7 @@ def test_e6_of_one_that_held_all_all_are_taken(weight: Weight) -> None:
     comes(duo, {"web", "ftp"}, set())
     duo.run(2)
     duo.power_off(0)
-    assert comes(duo, set(), {"web", "ftp"}) < 1.5
+    assert comes(duo, set(), {"web", "ftp"}, 20) < TAKEOVER_S[weight]
     once(duo)
 
 
