@@ -392,7 +392,12 @@ class Engine:
         awaited_seqs = [max(ownership.start_after_seq, ownership.release_after_seq) for ownership in ownerships] + [
             group.ballot.after_seq for group in state.groups.values()
         ]
-        if stored != self._stored or max(awaited_seqs, default=0) > state.persist_seq:
+        # A vote counts only once it is on disk, so a failed write is repeated with each report.
+        vote_unsaved = any(
+            group.ballot.vote and group.ballot.after_seq > state.durable_seq for group in state.groups.values()
+        )
+        retry = vote_unsaved and self._completed_persist_seq == state.persist_seq and now_ns >= self._next_report_ns()
+        if retry or stored != self._stored or max(awaited_seqs, default=0) > state.persist_seq:
             self._stored = stored
             state.persist_seq += 1
             out.append(PersistState(state.persist_seq, stored))

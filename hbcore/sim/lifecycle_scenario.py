@@ -121,7 +121,7 @@ def _autostart(scenario: Scenario, s: Stream) -> None:
     def boot() -> None:
         if not machine.powered:
             machine.boot()
-        machine.kernel.services.add(PROXY)
+            machine.kernel.services.add(PROXY)
 
     world.later(s.ns(1_000, 9_000), boot)
 

@@ -139,6 +139,8 @@ SENTENCES: dict[str, str] = {
     "cause-isolated-handover": "cut off from the ping node",
     "cause-one-way-claim": "the other node takes over",
     "cause-yielded": "the other node holds it",
+    "cause-stop-fails": "a resource failed to stop",
+    "cause-being-fenced": "this node is being fenced",
     "cause-lapsed": "the network did not answer in time",
     "cause-isolated": "no machine on its network answers",
     "cause-abandoned": "hbcored was silent for too long",

@@ -71,7 +71,9 @@ def test_witness_without_the_services_votes_and_keeps_its_own(c: Cluster) -> Non
     until(lambda: "alarm-lost-of-many" in alarms(c, "node2"))
     assert c.hbctl("node2", "fence", "node1", "--confirm-off", "--yes").code == 0
     wait_started(c, "node2")
-    assert ledger(c, "proxy") == ["start node3", "start node1", "start node2"]
+    proxy = ledger(c, "proxy")  # if node1 booted last, node2 has run the group before it
+    assert [record for record in proxy if record.endswith("node3")] == ["start node3"]
+    assert proxy[-2:] == ["start node1", "start node2"]
 
 
 @pytest.mark.system

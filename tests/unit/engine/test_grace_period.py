@@ -199,6 +199,17 @@ def test_slow_disks_delay_an_election_without_preventing_it(disk_ms: int) -> Non
     assert seconds_until(play, lambda: running(play) == ["node2"]) <= 1 + 8 * disk_ms / 1000
 
 
+@pytest.mark.parametrize("node", [2, 3], ids=["candidate", "witness"])
+def test_election_completes_as_soon_as_a_failed_disk_is_repaired(node: int) -> None:
+    play = settled(WITNESS)
+    play.node(node).disk_full = True
+    play.node(1).leave()
+    run_exclusively(play, 3)
+    assert running(play) == []
+    play.node(node).disk_full = False
+    seconds_until(play, lambda: running(play) == ["node2"], 2)
+
+
 # -- Watchdog ----------------------------------------------------------------------------------------------------------
 
 
