@@ -42,7 +42,7 @@ class Round:
 
     def __init__(self, cluster: Cluster, server_count: int, dice: random.Random) -> None:
         self.cluster, self.dice = cluster, dice
-        self.nodes = list(cluster.ready["nodes"])
+        self.nodes: list[str] = list(cluster.ready["nodes"])
         self.servers = self.nodes[:server_count]
         self.ledger = Ledger(cluster, self.servers)  # a witness has no service installed
         devices = "".join(f"  {node}: {{agent: fence_lab}}\n" for node in self.servers)
