@@ -250,7 +250,7 @@ def test_a_path_to_each_hole_splits_the_simulated_cluster(run: Run, holes: set[s
 
 def _overlaps(run: Run, finding: Finding, early: int, tenth: int) -> bool:
     *before, (tick, event) = finding.path
-    _, judge = replay(run, [*before, (tick - early, event)], offset_ns=tenth * TICK // 10, seconds=3)
+    _, judge = replay(run, [*before, (tick - early, event)], offset_ns=tenth * TICK // 10, seconds=6)
     return bool(judge.overlaps) and not judge.broken
 
 

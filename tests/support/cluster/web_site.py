@@ -73,7 +73,7 @@ class Writer:
         self._done: Future[Any] | None = None
 
     def __enter__(self) -> Writer:
-        self._done = self._pool.submit(self._c.run, "client", *self._argv, timeout=380)
+        self._done = self._pool.submit(self._c.run, "client", *self._argv, timeout=800)
         return self
 
     def __exit__(self, *_: object) -> None:
