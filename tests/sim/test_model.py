@@ -228,7 +228,7 @@ def _before(echo: Echo) -> Echo:
 
 PLAYED = [
     (replace(Run("T1", "heavy", 2, 0), allowed=frozenset({"freeze A", "break pair", "break card A"})), {"H1", "H4"}),
-    (Run("T2", "bare", 2, 0), {"H1", "H4"}),
+    (Run("T2", "bare", 2, 0), {"H4"}),  # its H1 path needs a takeover that does not wait for the owner to stop
     (replace(Run("T1", "light", 3, 0), allowed=CUTS), {"H2"}),
 ]
 
