@@ -40,7 +40,7 @@ def is_valid_name(text: str) -> bool:
 def max_groups(nodes: int) -> int:
     """Return how many groups fit in a heartbeat of a cluster with `nodes` nodes.
 
-    Each echo takes 15 bytes, each group 18, and everything else at most 232.
+    A heartbeat needs 15 bytes per echo, 18 bytes per group, and at most 232 bytes for the other fields.
     """
     return min(MAX_GROUPS, (MAX_BYTES - 232 - 15 * (nodes - 1)) // 18)
 

@@ -74,7 +74,7 @@ class Cluster:
             raise
 
     def require_quorum(self) -> None:
-        """Raise ControlError unless the absent nodes are unable to accept a different change at the same time.
+        """Raise ControlError if the absent nodes could accept a conflicting change at the same time.
 
         With three or more nodes, a majority must take part in the change. With two, the peer must take part, have left
         cleanly, or be fenced or confirmed off. Nodes that were lost since this object was created do not count.

@@ -247,7 +247,7 @@ def _may_be_running_on(state: EngineState, peer: PeerView, group: Group, now_ns:
 
 
 def _turn_delay_ns(state: EngineState, peer: PeerView, groups: list[Group], now_ns: int) -> int:
-    """Return the head start that this node gives to the nodes that sort before it and could run one of the groups.
+    """Return this node's fencing delay, which grows with the number of eligible nodes whose names sort first.
 
     A node that begins fencing sets the override `FENCING_OVERRIDE`, and the others then wait for its result.
     """
