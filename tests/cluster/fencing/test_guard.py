@@ -22,6 +22,7 @@ from tests.support.cluster.queries import (
     both_hear,
     codes,
     judged,
+    logged,
     newest,
     told,
 )
@@ -94,7 +95,9 @@ def test_a_guard_that_somebody_removes_is_back_at_once(c: Cluster, kind: str) ->
     begun = time.monotonic()
     with judged(c):
         took = remove_guard(c, HURTS[kind])
-    assert took.away_ms <= RESTORED_MS + took.stalled_ms, took
+    # The 120 ms are promised with real-time scheduling only. Without it, pulse waits for a CPU after each netlink call.
+    limit_ms = LEASE_MS if "realtime-refused" in logged(c, "node1") else RESTORED_MS
+    assert took.away_ms <= limit_ms + took.stalled_ms, took
     gap = c.report(begun)["echo"]  # 30 ms on an idle machine
     assert sum(b - a for a, b in c.stalls.undisturbed(gap["from"], gap["to"])) <= LEASE_MS / 1000, gap
     for code, severity in (("guard-lost", "error"), ("guard-restored", "info")):
