@@ -60,7 +60,7 @@ soak: ## what takes hours, and docs/internals/measurements.md made of it (stops 
 	@$(BIN)/python -m tests.tools.soak $(ARGS)
 	@$(if $(ARGS),,$(BIN)/python -m tests.tools.soak.majority)
 
-chaos: ## random faults against real daemons, judged by a shared write ledger (root; 2 h; resumes; ARGS="--minutes 10")
+chaos: ## random faults against real daemons, judged by a shared write ledger (root; 2 h over two clusters; resumes; ARGS="--minutes 10")
 	@scripts/setup test
 	@$(BIN)/python -m tests.tools.chaos $(ARGS)
 

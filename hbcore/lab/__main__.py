@@ -30,6 +30,8 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
     parser.add_argument("--json", action="store_true", help="with --once: one JSON object instead of sentences")
     parser.add_argument("--patience", type=float, default=PATIENCE_S, help="with --once: seconds for each step")
     parser.add_argument("--nodes", default=",".join(Plan().nodes), help="host names, by commas")
+    parser.add_argument("--interfaces", default="", help="interface names of the nodes, by commas (default: eth0)")
+    parser.add_argument("--state-mb", type=int, default=0, help="give each node a state file system of this size")
     parser.add_argument("--config", type=Path, default=TEMPLATE, help="what each node gets as /etc/ha.d")
     parser.add_argument(
         "--command", default=shlex.join(hbcored()), help="what each node starts at boot; empty: nothing"
@@ -56,6 +58,8 @@ def main(argv: list[str] | None = None) -> int:
         address=options.address,
         beat_port=options.beat_port,
         demo=options.demo,
+        interfaces=tuple(filter(None, options.interfaces.split(","))),
+        state_mb=options.state_mb,
     )
     if sys.version_info < (3, 12):  # the child watcher of 3.11 would use a thread for each child
         asyncio.set_child_watcher(asyncio.PidfdChildWatcher())

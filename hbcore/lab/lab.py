@@ -29,7 +29,7 @@ from hbcore.lab.machines.namespace import HOST_KINDS, PATH, Cell
 from hbcore.lab.machines.node import ECHO_PORT, Machine, Node, Off
 from hbcore.lab.machines.rootfs import Disk
 from hbcore.lab.machines.sandbox import PLACE, Room
-from hbcore.lab.machines.switch import Cut, Switch
+from hbcore.lab.machines.switch import Cut, Impairment, Switch
 from hbcore.lab.probes.capture import Capture
 from hbcore.lab.probes.client import Client
 
@@ -50,7 +50,8 @@ class Plan(Struct, frozen=True):
     """What to build. `command` is what each node starts at boot; empty: nothing. `disk`: a folder outside for the
     nodes' configuration, state and logs, which then outlive the lab; else they are in memory.
     `demo`: prepare the nodes for interactive use (see `_prepare_demo`), and hide the host's init scripts from them:
-    those need the host's /var, so the group wizard would offer services that cannot start."""
+    those need the host's /var, so the group wizard would offer services that cannot start.
+    `interfaces`: the interface names of the first nodes; the others have eth0. `state_mb`: see `Disk.make`."""
 
     nodes: tuple[str, ...] = ("node1.xiaofei.com", "node2.xiaofei.com")
     config: Path = TEMPLATE
@@ -59,10 +60,12 @@ class Plan(Struct, frozen=True):
     beat_port: int = 694
     disk: Path | None = None
     demo: bool = False
+    interfaces: tuple[str, ...] = ()
+    state_mb: int = 0
 
 
-def _machine(name: str, host: str, number: int) -> Machine:
-    return Machine(name, host, name, f"{NET}.{number}", f"{NET6}:{number}", f"02:68:62:00:00:{number:02x}")
+def _machine(name: str, host: str, number: int, interface: str = "eth0") -> Machine:
+    return Machine(name, host, name, f"{NET}.{number}", f"{NET6}:{number}", f"02:68:62:00:00:{number:02x}", interface)
 
 
 def _name(folder: Path, nodes: Sequence[str]) -> None:
@@ -96,7 +99,8 @@ class Lab:
         self.plan = plan
         self.room = room
         self.switch = Switch(plan.beat_port)
-        machines = [_machine(f"node{i}", host, i) for i, host in enumerate(plan.nodes, 1)]
+        interfaces = dict(enumerate(plan.interfaces, 1))
+        machines = [_machine(f"node{i}", host, i, interfaces.get(i, "eth0")) for i, host in enumerate(plan.nodes, 1)]
         self._hosts = {
             "ping": _machine("ping", f"ping.{NET}.254", 254),
             "client": _machine("client", "client", 200),
@@ -115,13 +119,14 @@ class Lab:
         self._beats: set[tuple[str, str]] = set()
         self._link: set[str] = set()
         self._traffic: set[str] = set()
+        self._impairment = Impairment()
         self.ping = True
         self.foreign = False
         self.capture: Capture | None = None
 
     def _disk(self, name: str) -> Disk:
         place = (self.plan.disk or PLACE / "disk") / name
-        disk = Disk.make(place, PLACE / name, self.plan.config, host_services=not self.plan.demo)
+        disk = Disk.make(place, PLACE / name, self.plan.config, not self.plan.demo, self.plan.state_mb)
         if self.plan.config == TEMPLATE and self.plan.nodes != Plan().nodes:
             _name(disk.config, self.plan.nodes)
         return disk
@@ -221,8 +226,19 @@ class Lab:
         (self._traffic if silent else self._link).add(self.node(name).machine.name)
         self._apply()
 
+    def restore_link(self, name: str) -> None:
+        """Undo `cut_link` for one node."""
+        for cut in (self._link, self._traffic):
+            cut.discard(self.node(name).machine.name)
+        self._apply()
+
+    def impair(self, impairment: Impairment) -> None:
+        self._impairment = impairment
+        self._apply()
+
     def heal(self) -> None:
-        """Every cut of heartbeats, links and traffic is undone; nothing else."""
+        """Undo the impairment and every cut of heartbeats, links and traffic; nothing else."""
+        self._impairment = Impairment()
         self._beats.clear()
         self._link.clear()
         self._traffic.clear()
@@ -245,7 +261,7 @@ class Lab:
         ports = [*self.nodes, *self._hosts]
         cuts = {Cut("beats", s, t) for s, t in self._beats}
         cuts |= {Cut("traffic", a, b) for m in mute for p in ports if p != m for a, b in ((m, p), (p, m))}
-        self.switch.set_cuts(cuts)
+        self.switch.set_cuts(cuts, self._impairment)
         self.switch.set_down(self._link | (set() if self.ping else {"ping"}))
 
     # what was seen

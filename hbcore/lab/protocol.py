@@ -15,7 +15,9 @@ one. Times are CLOCK_MONOTONIC seconds, the same clock as Python's time.monotoni
   kill      {"node", "kind": "pulse|daemon|ours|web", "signal": "KILL"}                 -> {"pids"}
   cut       {"what": "beats", "from": NODE?, "to": NODE?}   heartbeats in this direction; both left out: all
             {"what": "link", "node"}                    the cable is out     {"what": "traffic", "node"} frames vanish
-  heal      {}                                          undoes all cuts
+  restore_link {"node"}                                 undoes "link" and "traffic" for one node
+  impair    {"loss_percent": 0, "pings_per_s": 0}       random loss of all frames; a limit on ICMP echo requests
+  heal      {}                                          undoes all cuts and the impairment
   ping_on / ping_off / foreign_on / foreign_off {}      the ping node; a foreign host that has the service's address
   run       {"node", "argv": [...], "timeout": 30, "stdin": ""}      -> {"code", "stdout", "stderr"}; also "client"
   find      {"node", "kind": as for kill, or "all"}     -> {"pids": [...]}, their numbers outside
@@ -65,6 +67,7 @@ from msgspec.structs import asdict
 from hbcore.lab.errors import LabError
 from hbcore.lab.lab import Lab
 from hbcore.lab.machines import pdu
+from hbcore.lab.machines.switch import Impairment
 from hbcore.messages import say
 
 STATS_S = 0.25
@@ -101,6 +104,8 @@ class Server:
             "thaw": lambda c: {"pids": lab.thaw(word(c, "node"))},
             "kill": self._kill,
             "cut": self._cut,
+            "restore_link": lambda c: lab.restore_link(word(c, "node")),
+            "impair": lambda c: lab.impair(Impairment(int(c.get("loss_percent", 0)), int(c.get("pings_per_s", 0)))),
             "heal": lambda c: lab.heal(),
             "ping_on": lambda c: lab.set_ping(True),
             "ping_off": lambda c: lab.set_ping(False),

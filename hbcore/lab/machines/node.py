@@ -48,16 +48,18 @@ class Machine(Struct, frozen=True):
     address: str
     six: str
     mac: str
+    interface: str = "eth0"
 
     def wire(self, cell: Cell, switch: Switch, gateway: str = "") -> None:
-        """Gives eth0 of a new cell its cable and addresses; `brd +`, or broadcasts go to 0.0.0.0."""
-        switch.plug(self.port, cell, self.mac)
-        lines = ["link set lo up", f"addr add {self.address}/24 brd + dev eth0", "link set eth0 up"]
+        """Connect a new cell to the switch and add its addresses. Without `brd +`, broadcasts go to 0.0.0.0."""
+        device = self.interface
+        switch.plug(self.port, cell, self.mac, device)
+        lines = ["link set lo up", f"addr add {self.address}/24 brd + dev {device}", f"link set {device} up"]
         if gateway:
             lines.append(f"route add default via {gateway}")
         cell.run(["ip", "-batch", "-"], "\n".join(lines) + "\n")
         with suppress(LabError):  # a machine without IPv6
-            cell.run(["ip", "addr", "add", f"{self.six}/64", "dev", "eth0", "nodad"])
+            cell.run(["ip", "addr", "add", f"{self.six}/64", "dev", device, "nodad"])
 
 
 class Off(Struct, frozen=True):

@@ -35,11 +35,16 @@ class Disk(Struct, frozen=True):
     host_services: bool = True  # whether the host's init scripts appear in /etc/init.d
 
     @staticmethod
-    def make(place: Path, runtime: Path, template: Path, host_services: bool = True) -> Disk:
-        """New folders, the configuration copied from `template`; authkeys readable by its owner only."""
+    def make(place: Path, runtime: Path, template: Path, host_services: bool = True, state_mb: int = 0) -> Disk:
+        """Create the folders and copy the configuration from `template`; authkeys is readable by its owner only.
+
+        With `state_mb`, the state folder is a file system of that size, so that it can be filled.
+        """
         disk = Disk(place / "ha.d", place / "state", place / "log", runtime, host_services)
         for folder in (disk.state, disk.log, disk.run):
             folder.mkdir(parents=True, exist_ok=True)
+        if state_mb:
+            syscalls.mount("state", str(disk.state), "tmpfs", data=f"size={state_mb}m")
         disk.state.chmod(0o700)
         if not disk.config.exists():
             shutil.copytree(template, disk.config)

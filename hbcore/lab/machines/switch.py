@@ -26,9 +26,20 @@ class Cut(Struct, frozen=True):
     target: str
 
 
-def ruleset(cuts: Iterable[Cut], beat_port: int) -> str:
+class Impairment(Struct, frozen=True):
+    """Network-wide faults: the share of all frames that is lost, and a limit on ICMP echo requests (0: none)."""
+
+    loss_percent: int = 0
+    pings_per_s: int = 0
+
+
+def ruleset(cuts: Iterable[Cut], beat_port: int, impairment: Impairment) -> str:
     """All cuts as one nftables transaction, which replaces the one before."""
     rules = []
+    if impairment.loss_percent:
+        rules.append(f"numgen random mod 100 <= {impairment.loss_percent - 1} drop")
+    if impairment.pings_per_s:
+        rules.append(f"icmp type echo-request limit rate over {impairment.pings_per_s}/second drop")
     for cut in sorted(cuts, key=lambda c: (c.source, c.target, c.what)):
         which = f"udp dport {beat_port} " if cut.what == "beats" else ""
         rules.append(f'iifname "{cut.source}" oifname "{cut.target}" {which}drop')
@@ -41,14 +52,15 @@ class Switch:
         self._beat_port = beat_port
         self._plugged: set[str] = set()
         self.cuts: frozenset[Cut] = frozenset()
+        self.impairment = Impairment()
         self.down: frozenset[str] = frozenset()
         bridge = f"link add {BRIDGE} type bridge forward_delay 0 stp_state 0 mcast_snooping 0"
         run(["ip", "-batch", "-"], f"{bridge}\nlink set lo up\nlink set {BRIDGE} up\n")
 
-    def plug(self, port: str, cell: Cell, mac: str) -> None:
-        """A new cable between `port` and the cell's eth0."""
+    def plug(self, port: str, cell: Cell, mac: str, interface: str) -> None:
+        """Connect `port` to a new `interface` in the cell."""
         lines = [
-            f"link add {port} type veth peer name eth0 address {mac} netns {cell.net}",
+            f"link add {port} type veth peer name {interface} address {mac} netns {cell.net}",
             f"link set {port} master {BRIDGE}",
             *([f"link set {port} up"] if port not in self.down else []),
         ]
@@ -75,9 +87,9 @@ class Switch:
             syscalls.set_link(port, up=port not in wanted)
         self.down = wanted
 
-    def set_cuts(self, cuts: Iterable[Cut]) -> None:
-        """Exactly these cuts, in one step."""
+    def set_cuts(self, cuts: Iterable[Cut], impairment: Impairment) -> None:
+        """Replace all cuts and the impairment in one step."""
         wanted = frozenset(cuts)
-        if wanted != self.cuts:
-            run(["nft", "-f", "-"], ruleset(wanted, self._beat_port))
-            self.cuts = wanted
+        if (wanted, impairment) != (self.cuts, self.impairment):
+            run(["nft", "-f", "-"], ruleset(wanted, self._beat_port, impairment))
+            self.cuts, self.impairment = wanted, impairment

@@ -57,7 +57,7 @@ class Ran(Struct, frozen=True):
 class Cluster:
     """`command`: what each node starts at boot (None: hbcored, (): nothing). `config`: a folder for each node's
     /etc/ha.d (None: the tutorial's files and the lab's httpd). `address`: the one that serves ("": the tutorial's).
-    `prefix`: before the lab's own command, e.g. setpriv."""
+    `prefix`: before the lab's own command, e.g. setpriv. `interfaces`, `state_mb`: see hbcore.lab.lab.Plan."""
 
     def __init__(
         self,
@@ -69,6 +69,8 @@ class Cluster:
         prefix: Sequence[str] = (),
         python: str = sys.executable,
         code: Path = ROOT,
+        interfaces: Sequence[str] = (),
+        state_mb: int = 0,
     ) -> None:
         argv = [*prefix, python, "-m", "hbcore.lab"]
         argv += ["--command", shlex.join(command)] if command is not None else []
@@ -76,6 +78,8 @@ class Cluster:
         argv += ["--nodes", ",".join(nodes)] if nodes else []
         argv += ["--disk", str(disk)] if disk else []
         argv += ["--address", address] if address else []
+        argv += ["--interfaces", ",".join(interfaces)] if interfaces else []
+        argv += ["--state-mb", str(state_mb)] if state_mb else []
         self._argv = argv
         self._code = code
         self._number = 0
@@ -189,6 +193,12 @@ class Cluster:
 
     def cut_link(self, node: str, silent: bool = False) -> dict[str, Any]:
         return self.do("cut", what="traffic" if silent else "link", node=node)
+
+    def restore_link(self, node: str) -> dict[str, Any]:
+        return self.do("restore_link", node=node)
+
+    def impair(self, loss_percent: int = 0, pings_per_s: int = 0) -> dict[str, Any]:
+        return self.do("impair", loss_percent=loss_percent, pings_per_s=pings_per_s)
 
     def heal(self) -> dict[str, Any]:
         return self.do("heal")

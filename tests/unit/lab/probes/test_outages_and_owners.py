@@ -13,7 +13,7 @@ from socket import AF_INET6, inet_pton
 import pytest
 
 from hbcore.host.neighbor import ndp
-from hbcore.lab.machines.switch import Cut, ruleset
+from hbcore.lab.machines.switch import Cut, Impairment, ruleset
 from hbcore.lab.probes.address_owners import Sighting, capture, episodes, two_owners
 from hbcore.lab.probes.outages import Record, Tally
 
@@ -157,7 +157,7 @@ def test_a_capture_is_read(tmp_path: Path) -> None:
 
 
 def test_cuts_become_one_transaction() -> None:
-    text = ruleset([Cut("beats", "node1", "node2"), Cut("traffic", "node2", "ping")], 694)
+    text = ruleset([Cut("beats", "node1", "node2"), Cut("traffic", "node2", "ping")], 694, Impairment())
     assert text.startswith("table bridge lab\ndelete table bridge lab\n")
     assert 'iifname "node1" oifname "node2" udp dport 694 drop' in text
     assert 'iifname "node2" oifname "ping" drop' in text
