@@ -659,7 +659,7 @@ class LvsService(Struct, frozen=True, kw_only=True):
 
 class LvsDirector(Struct, frozen=True, kw_only=True):
     """A load balancer as `node` has it. `file`: what it works by. `serving`: its kernel balances now. `troubles`: what
-    keeps it from that, or from reading its file.
+    keeps it from that, or from reading its file. `current`: it has applied the file as it is now.
     """
 
     node: str = ""
@@ -667,6 +667,7 @@ class LvsDirector(Struct, frozen=True, kw_only=True):
     serving: bool = False
     services: list[LvsService] = []
     troubles: list[Said] = []
+    current: bool = False
 
 
 class DirectorsParams(Struct, frozen=True, kw_only=True):

@@ -21,7 +21,7 @@ from hbcore.messages import say
 
 
 def change(args: argparse.Namespace, versions: Versions, before: Texts, after: Texts) -> int:
-    """Exit code. Raises ControlError where a file changed meanwhile, or another node cannot take part."""
+    """Exit code. Raises ControlError if a file changed meanwhile, a node refuses, or the change takes no effect."""
     folder = Path(args.config).absolute()
     made = changeset.make(folder, versions, before, after, only_here=args.only_here)
     if not args.json:
@@ -30,6 +30,7 @@ def change(args: argparse.Namespace, versions: Versions, before: Texts, after: T
     if made.names and not made.refused and not args.dry_run and agreed(args):
         number = made.write(args.line, args.reason)
         made.load()
+        made.verify()
     if args.json:
         found = {node: there.found for node, there in made.found.items()}
         put_json({"files": made.differences(), "found": found, "version": number or None})

@@ -198,7 +198,8 @@ def _asking(parser: Parser) -> Parser:
 
 def _acting(parser: Parser) -> Parser:
     parser.add_argument("--dry-run", action="store_true", help=say("help-dry-run"))
-    parser.add_argument("--wait", action="store_true", help=say("help-wait"))
+    parser.add_argument("--wait", action="store_true", default=True, help=say("help-wait"))
+    parser.add_argument("--no-wait", action="store_false", dest="wait", help=say("help-no-wait"))
     parser.add_argument("--timeout", metavar="SECONDS", type=_seconds, default=60.0, help=say("help-timeout"))
     parser.add_argument("--reason", metavar="TEXT", default="", help=say("help-reason"))
     parser.add_argument("--yes", "-y", action="store_true", help=say("help-yes"))

@@ -108,6 +108,7 @@ class Manager:
             votes=hello.votes,
             peer_liveness=hello.heard_of,
             incarnation=hello.incarnation,
+            last_heartbeat_ns=hello.last_heartbeat_ns,
         )
         self._recorder = Recorder(self._engine, folder, now, self._log)
         self._network = Network(self._engine, self._pipe.send, self._sighted, self._log)

@@ -52,6 +52,8 @@ def evaluate_group(state: EngineState, group: Group, now_ns: int) -> None:
     if group.phase in INACTIVE_PHASES and not group.lifecycle.running and state.find_resource_holder(group):
         _await_resource_holder(state, group, now_ns)
         return
+    if group.stray_address:
+        _probe_stray_resources(state, group, now_ns)
     if group.phase is GroupPhase.PROBING:
         if group.lifecycle.busy or not group.lifecycle.fully_probed:
             return
@@ -193,6 +195,19 @@ def _finish_probe(state: EngineState, group: Group, now_ns: int) -> None:
     else:
         names = abbreviate_names([entry.resource.name for entry in lifecycle.running])
         group.log.add("group-found", kind="start", resources=names)
+
+
+def _probe_stray_resources(state: EngineState, group: Group, now_ns: int) -> None:
+    """Probe an exclusive group again because its address has appeared here while it runs on the peer.
+
+    Whoever added the address may have started the services too. Everything that is found is then stopped, as after a
+    boot. Two nodes only: a majority reports the conflict. A director's real servers have its addresses by design.
+    """
+    group.stray_address = False
+    if state.uses_majority or group.light or group.definition.is_director or group.phase is not GroupPhase.IDLE:
+        return
+    if not group.is_owner and not group.lifecycle.busy and state.running_node(group.name, now_ns):
+        group.lifecycle.probe_again(now_ns)
 
 
 def _await_resource_holder(state: EngineState, group: Group, now_ns: int) -> None:
@@ -352,9 +367,12 @@ def on_address_used_by_peer(state: EngineState, group: Group, now_ns: int) -> No
     """Stop a group whose address the peer's host uses outside of the cluster's control.
 
     A director only records a conflict: its real servers have the address too, and the peer may be a misconfigured one.
+    So does an exclusive group that has started, while the peer is in contact: the peer stops what it finds running
+    (`_probe_stray_resources`), which is far cheaper than moving a database.
     """
     probe = group.address_probe
-    if group.definition.is_director:
+    peer_cleans_up = not group.light and group.lifecycle.has_started and state.peer.is_in_contact(now_ns)
+    if group.definition.is_director or peer_cleans_up:
         group.record_conflict(now_ns, probe.peer_macs[0])
     elif group.phase in (GroupPhase.STARTING, GroupPhase.RUNNING, GroupPhase.RECOVERING):
         group.log.add("peer-answers", "error", "failure", peer=state.peer.name, ip=abbreviate_names(probe.ips))

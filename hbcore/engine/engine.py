@@ -18,7 +18,7 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import grace
 from hbcore.engine.membership.peer import PeerLink, PeerView
-from hbcore.engine.operator import planner
+from hbcore.engine.operator import planner, postconditions
 from hbcore.engine.operator.overrides import OverrideSet
 from hbcore.engine.policy import fencing, forced_quorum
 from hbcore.engine.policy.constraints import ConstraintIndex
@@ -100,6 +100,7 @@ class Engine:
         votes: Mapping[int, int] | None = None,
         peer_liveness: Mapping[int, tuple[int, bool]] | None = None,
         incarnation: int = 0,
+        last_heartbeat_ns: int = 0,
     ) -> None:
         """Create the engine from the stored state and from what pulse has observed so far.
 
@@ -117,6 +118,7 @@ class Engine:
             votes: The votes that pulse is sending, by the group's wire ID, encoded as by `EngineState.encode_vote`.
             peer_liveness: By node index, the time from which the peer's silence counts and whether it has left.
             incarnation: This node's incarnation, as in its heartbeats.
+            last_heartbeat_ns: When pulse last received a heartbeat; unlike `peer_heard_ns`, not moved by its stalls.
         """
         lease = compute_lease_timing(config.timing)
         links = {link.name: PeerLink(link.name, link.media.value) for link in config.links}
@@ -135,7 +137,12 @@ class Engine:
         for node_index, (silent_since_ns, left) in (peer_liveness or {}).items():
             peers[config.name_of(node_index)].resume(silent_since_ns, left=left)
         if not config.uses_majority:
-            peers[config.peer_of(node_name)].restore_addresses(stored.peer_macs, stored.peer_base_ips)
+            peer, off = peers[config.peer_of(node_name)], stored.peer_off
+            peer.restore_addresses(stored.peer_macs, stored.peer_base_ips)
+            # The confirmation holds only if pulse has been listening ever since, and has not heard the peer.
+            same_run = off is not None and resumed and (off.node, off.local_incarnation) == (peer.name, incarnation)
+            if off is not None and same_run and last_heartbeat_ns < off.at_ns:
+                peer.confirm_off(off.at_ns, by_device=off.by_device)
         stored_groups = {stored_group.name: stored_group for stored_group in stored.groups}
         groups = {}
         for definition in config.groups:
@@ -168,7 +175,7 @@ class Engine:
         )
         for name in config.pings:
             self.state.add_connectivity_check(name, now_ns)
-        self.pending_commands: dict[int, planner.PendingCommand] = {}
+        self.pending_commands: dict[int, postconditions.PendingCommand] = {}
         self.generation = 0
         self._stored = stored
         self._completed_persist_seq = 0  # last state write that finished, successfully or not
@@ -285,7 +292,7 @@ class Engine:
         self._finish_shutdown(now_ns, effects)
         self._log_peer_changes(now_ns)
         self._flush_log(effects)
-        planner.update_pending_commands(self.state, self.pending_commands, now_ns)
+        postconditions.update_pending_commands(self.state, self.pending_commands.values(), now_ns)
         self._update_generation(awake, now_ns)
         self._deadline_ns = self._compute_deadline(now_ns)
         return effects
@@ -373,7 +380,8 @@ class Engine:
                 self._completed_persist_seq = max(self._completed_persist_seq, seq)
                 if not error:
                     self.state.durable_seq = max(self.state.durable_seq, seq)
-                if error:
+                else:
+                    self.state.failed_seq = max(self.state.failed_seq, seq)
                     self.state.log.append(LogEvent("persist-failed", (("error", error),), "error", "failure"))
             case GroupsAbandoned():
                 self._last_leases = SetLeases(())  # pulse has dropped all leases, so they must be sent again
@@ -420,7 +428,7 @@ class Engine:
             out.extend(operations)
             if group.name in self.state.pending_announcements:
                 self.state.pending_announcements.discard(group.name)
-                out.extend(AnnounceAddress(group.environment.device, ip) for ip in group.address_probe.ips)
+                out.extend(AnnounceAddress(group.environment.device_of(ip), ip) for ip in group.address_probe.ips)
 
     def _schedule_probe(self, group: Group, cycle_ns: int, now_ns: int, out: list[Effect]) -> int:
         """Emit an address probe for the group if one is due.

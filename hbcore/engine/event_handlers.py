@@ -308,9 +308,10 @@ def _on_carrier_changed(state: EngineState, event: CarrierChanged, now_ns: int) 
     state.log.append(LogEvent(code, args, "info" if up else "warning", "link", device))
     state.membership.observing_since_ns = 0 if up else state.membership.observing_since_ns
     for group in state.groups.values():
+        devices = {group.environment.device_of(ip) for ip in group.address_probe.ips}
+        if up and group.phase is GroupPhase.RUNNING and device in devices:
+            state.pending_announcements.add(group.name)
         if group.environment.device == device:
-            if up and group.phase is GroupPhase.RUNNING:
-                state.pending_announcements.add(group.name)
             group.address_probe.discard_results()
             if check := state.connectivity.get(group.environment.ping_target):
                 check.reset_steady_period(now_ns)
@@ -321,6 +322,7 @@ def _on_interfaces_read(state: EngineState, event: InterfacesRead, now_ns: int) 
     for facts in event.groups:
         if group := state.groups.get(facts.group):
             group.environment = facts
+            group.stray_address = facts.has_address and group.phase is GroupPhase.IDLE and not group.is_owner
             group.carrier_lost_ns = (group.carrier_lost_ns or now_ns) if facts.no_carrier else 0
             if facts.ping_target and facts.ping_target not in state.connectivity:
                 state.add_connectivity_check(facts.ping_target, now_ns)

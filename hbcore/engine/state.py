@@ -26,7 +26,7 @@ from hbcore.engine.policy import constraints
 from hbcore.engine.policy.constraints import ConstraintIndex
 from hbcore.engine.policy.two_node_table import DecisionInputs, PeerState, VipStatus
 from hbcore.model.config import MS, SECOND, ClusterConfig, GroupDef
-from hbcore.model.effects import LogEvent, StoredState
+from hbcore.model.effects import LogEvent, StoredConfirmation, StoredState
 from hbcore.model.events import SteadyStateBegan, SteadyStateEnded
 from hbcore.model.heartbeat import Connectivity, GroupReport, GroupRunState, InterfaceInfo, NodeMode, OwnershipState
 from hbcore.model.timing import WATCHDOG_RESET_NS, LeaseTiming
@@ -148,6 +148,7 @@ class EngineState:
         version: The product version reported in heartbeats.
         persist_seq: Sequence number of the last state write requested.
         durable_seq: Sequence number of the last state write that succeeded.
+        failed_seq: Sequence number of the last state write that failed.
         alarm_flags: The summary of this node's alarms to report in heartbeats.
     """
 
@@ -170,6 +171,7 @@ class EngineState:
     version: str = ""
     persist_seq: int = 0
     durable_seq: int = 0
+    failed_seq: int = 0
     alarm_flags: int = 0
 
     @property
@@ -803,7 +805,10 @@ class EngineState:
         """Return the part of the state that is persisted across restarts."""
         macs = tuple(dict.fromkeys((*self.own_macs, *self.former_macs)))[:MAX_STORED_MACS]
         groups = tuple(group.to_stored() for group in self.groups.values())
-        return StoredState(groups, self.overrides.all(), self.peer_macs, self.peer_base_ips, macs)
+        peer_off = None
+        if not self.uses_majority and (peer := self.peer).fenced:  # a majority replicates this as an override
+            peer_off = StoredConfirmation(peer.name, self.membership.incarnation, peer.fenced_ns, peer.fenced_by_device)
+        return StoredState(groups, self.overrides.all(), self.peer_macs, self.peer_base_ips, macs, peer_off)
 
 
 def definition_differs(peer: PeerView, group: Group) -> bool:

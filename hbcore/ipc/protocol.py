@@ -66,6 +66,7 @@ class Hello(Struct, frozen=True, tag="hello"):
     released: dict[str, int]
     votes: dict[int, int] = field(default_factory=dict)  # by group, as this node's heartbeats say them now
     heard_of: dict[int, tuple[int, bool]] = field(default_factory=dict)  # PulseCore.heard_of
+    last_heartbeat_ns: int = 0  # PulseCore.last_heard_ns
 
 
 class Ready(Struct, frozen=True, tag="daemon-ready"):

@@ -36,6 +36,10 @@ class Source:
         self._read = state
         return self._take()
 
+    def is_current(self) -> bool:
+        """True if `director` reflects the file as it is now."""
+        return self._state() == self._read and not self.troubles
+
     def maintained(self) -> frozenset[str]:
         """Names of the files in `maintenancedir`: ADDRESS or ADDRESS:PORT of servers that get no new connections."""
         folder = self.director.maintenancedir if self.director else ""

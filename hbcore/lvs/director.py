@@ -55,6 +55,7 @@ class Work:
         self._turn = asyncio.Lock()
         self._last_resort = LastResort()
         self._over = False
+        self._applied: object = None  # the configuration that the kernel's table was last matched to
         self._looked = 0.0  # at the table, by the monotonic clock
         self._folder = frozenset[str]()
         self._troubled: set[str] = set()  # what was told, and is still so
@@ -64,6 +65,11 @@ class Work:
     def troubles(self) -> list[Said]:
         names = [Said(code="lvs-name", text=say("lvs-name", name=name)) for name in self._names.missing]
         return [*self.source.troubles, *names, *self.kernel.troubles]
+
+    def is_current(self) -> bool:
+        """True if the file as it is now has been read and, if this node balances, applied to the kernel."""
+        table_outdated = bool(self.kernel.troubles) and not self._ours.services.isdisjoint(self.kernel.table)
+        return self._applied is self.source.director and not table_outdated and self.source.is_current()
 
     async def run(self, *, alone: bool) -> None:
         """Until SIGTERM. `alone`: serves at once, and leaves an empty table; else `start` and `stop` say when."""
@@ -79,12 +85,14 @@ class Work:
             # a former process was serving: nothing is taken out by the new one being new
             self.serving = alone or not self._ours.services.isdisjoint(self.kernel.table)
             self._follow()
+            self._applied = None if self.serving else self.source.director
             self.ready.set()
             while not self._over:
                 await self._something_new()
                 self._locate()
                 self._follow()
                 await self._settle()
+                self._applied = self.source.director
                 self._tell()
                 self._tell_troubles()
             await self.watch.close()

@@ -17,6 +17,7 @@ def shown(work: Work) -> LvsDirector:
     serving = work.serving and any(desired_table.service_of(virtual) in work.kernel.table for virtual in work.virtuals)
     return LvsDirector(
         file=str(work.source.file), serving=serving, services=services, troubles=work.troubles,
+        current=work.is_current(),
     )  # fmt: skip
 
 

@@ -95,6 +95,15 @@ class StoredGroup(Struct, frozen=True):
     located_resources: tuple[str, ...] = ()  # see Group.located_resources; ignored after a restart of hbcored
 
 
+class StoredConfirmation(Struct, frozen=True):
+    """The confirmation that the peer in a two-node cluster is off. It is valid only until this node reboots."""
+
+    node: str
+    local_incarnation: int  # the incarnation of this node that received it
+    at_ns: int
+    by_device: bool
+
+
 class StoredState(Struct, frozen=True):
     """The engine state that survives a restart of the daemon."""
 
@@ -103,6 +112,7 @@ class StoredState(Struct, frozen=True):
     peer_macs: tuple[bytes, ...] = ()
     peer_base_ips: tuple[str, ...] = ()
     own_macs: tuple[bytes, ...] = ()  # newest first; includes interfaces that no longer exist
+    peer_off: StoredConfirmation | None = None
 
 
 class PersistState(Struct, frozen=True, tag="persist-state"):

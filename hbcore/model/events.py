@@ -49,6 +49,8 @@ class GroupEnvironment(Struct, frozen=True):
         ping_target: The ping node or gateway on that network, or "".
         problem: Message code of the reason why the group cannot start here, or "".
         no_carrier: The interfaces of the group's addresses that have no carrier.
+        address_devices: (address, interface) for each of the group's addresses that is not on `device`.
+        has_address: One of the group's addresses is configured on this host, by hbcored or anyone else.
     """
 
     group: str
@@ -57,6 +59,12 @@ class GroupEnvironment(Struct, frozen=True):
     ping_target: str = ""
     problem: str = ""
     no_carrier: tuple[str, ...] = ()
+    address_devices: tuple[tuple[str, str], ...] = ()
+    has_address: bool = False
+
+    def device_of(self, ip: str) -> str:
+        """Return the interface for one of the group's addresses."""
+        return dict(self.address_devices).get(ip, self.device)
 
 
 class InterfacesRead(Struct, frozen=True, tag="interfaces-read"):

@@ -244,6 +244,7 @@ class Pulse:
                 dict(self._core.released_epochs),
                 self._core.votes,
                 self._core.peer_silence,
+                self._core.last_heard_ns,
             )
         )
         self._resumed = True

@@ -136,7 +136,7 @@ class Round:
         self.cluster.power_on(node)
 
     def move(self, node: str) -> None:
-        self.group_command(node, "move")
+        self.group_command(node, "move", "--no-wait")
 
     def edit(self, node: str) -> None:
         present = any(resource.startswith(SECOND_VIP) for resource in self.resources(node))

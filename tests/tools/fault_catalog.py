@@ -105,9 +105,9 @@ FAULTS = [
     Fault("service", "It does not start on node1.", script(start=SYNTAX, status="exit 3"), "Syntax error"),
     Fault("service", "It is killed, again and again.", script(status="exit 3"), "httpd failed", BOTH),
     Fault("service", "Its start hangs.", script(start="sleep 60", status="exit 3"), "killed after 3 s", BOTH),
-    Fault("service", "Its stop fails.", script(stop="exit 1", status="echo running; exit 0") + "hbctl standby --yes",
-          "did not stop"),
-    Fault("service", "Its stop hangs.", script(stop="sleep 60", status="echo running") + "hbctl standby --yes",
+    Fault("service", "Its stop fails.", script(stop="exit 1", status="echo running; exit 0")
+          + "hbctl standby --no-wait", "did not stop"),
+    Fault("service", "Its stop hangs.", script(stop="sleep 60", status="echo running") + "hbctl standby --no-wait",
           "did not stop"),
     Fault("service", "Its script is gone on node2.", f"rm {HTTPD}", "script", "node2", "node2"),
     Fault("service", "Its script may not be run on node2.", f"chmod -x {HTTPD}", "script", "node2", "node2"),
@@ -175,7 +175,7 @@ FAULTS = [
           undo="pkill hbcored"),
     Fault("name", "The device of the address is misspelt.", edit(RESOURCES, "s/eth0/eht0/") + "hbctl restart", "eht0"),
     Fault("disk", "The disk of the state is full.", "mount -t tmpfs -o size=4k none /var/lib/hbcore; "
-          "cat /dev/zero >/var/lib/hbcore/x 2>/dev/null; hbctl standby node2 --yes", "No space left",
+          "cat /dev/zero >/var/lib/hbcore/x 2>/dev/null; hbctl standby node2 --no-wait", "No space left",
           undo="umount /var/lib/hbcore; hbctl online node2 --yes"),
     Fault("disk", "The disk that a group mounts is missing.", MOUNT.format("/srv"), "/dev/sdq1", by=CHECK),
     Fault("disk", "The mount point is missing.", MOUNT.format("/no/where"), "/no/where", by=("hbctl", "doctor")),

@@ -23,7 +23,16 @@ from hbcore.api.schema import Examined, Version
 from hbcore.cli.render import difference
 from hbcore.config.edit.node_edit import Change
 from hbcore.config.parsers import haresources
-from hbcore.host.storage.config_versions import NAMES, SHARED, ChangedMeanwhile, Texts, Versions, digest, new_id
+from hbcore.host.storage.config_versions import (
+    LDIRECTORD_CF,
+    NAMES,
+    SHARED,
+    ChangedMeanwhile,
+    Texts,
+    Versions,
+    digest,
+    new_id,
+)
 from hbcore.model.config import Resource
 
 
@@ -155,6 +164,19 @@ class Draft(Struct, frozen=True):
         """All nodes run by the new files then. `together`: in the same moment. Raises ControlError."""
         if self.cluster is not None:
             self.cluster.load({node: there.definition for node, there in self.found.items()}, together=together)
+
+    def verify(self) -> None:
+        """Wait until the loaded change has taken effect: load balancers have applied it, and new groups run.
+
+        Raises ControlError otherwise. The change stays in place.
+        """
+        if self.cluster is None:
+            return
+        if LDIRECTORD_CF in self.names:
+            self.cluster.await_directors(LDIRECTORD_CF)
+        for name, former in self.renamed.items():
+            if not former:
+                self.cluster.await_started(name)
 
 
 def make(

@@ -16,7 +16,7 @@ from typing import TypeVar
 
 from hbcore.admin import local_daemon
 from hbcore.api.client.public import LOAD_S, Client, ControlError, Target, connect
-from hbcore.api.schema import Action, Examined, Group, NodeChange, Status, Surveyed, Version
+from hbcore.api.schema import Action, Examined, Group, LvsDirector, NodeChange, Status, Surveyed, Version
 from hbcore.cli.operate import restart
 from hbcore.config.edit.node_edit import Change
 from hbcore.tunnel.protocol import path_to
@@ -24,6 +24,8 @@ from hbcore.tunnel.protocol import path_to
 SETTLED_S = 300.0  # a database may take minutes to stop
 REACH_S = 10.0  # for a channel that begins anew just now
 STEP_S = 0.1
+IDLE_S = 60.0  # limit for a change to take effect, unless a resource is starting
+FAILED_S = 3.0  # time for another node to take over a group whose start has failed
 AT_REST = ("stopped", "failed")  # what did not start was stopped again
 AGAIN = ("no-daemon", "no-daemon-there", "channel-unheard", "channel-unreachable", "lost", "timeout", "bad-answer")
 
@@ -98,9 +100,45 @@ class Cluster:
         `former`, which gets this name, goes on. `former` "": it is new.
         """
         action = Action(verb="group-inherit", group=group, resource=former, reason=reason)
-        refused = local_daemon.ask(lambda client: client.act(action)).plan.refused
-        if refused is not None and refused.code not in ("nothing-to-inherit", "group-is-there", "unknown-verb"):
-            raise ControlError(refused.code, refused.text)
+        outcome = local_daemon.ask(lambda client: client.act(action))
+        if (refused := outcome.plan.refused) is not None:
+            if refused.code not in ("nothing-to-inherit", "group-is-there", "unknown-verb"):
+                raise ControlError(refused.code, refused.text)
+            return
+        settled = local_daemon.ask(lambda client: client.settled(outcome.ticket, REACH_S), seconds=2 * REACH_S)
+        if not settled.ok:
+            raise ControlError(settled.said[0].code, settled.said[0].text)
+
+    def await_started(self, name: str) -> None:
+        """Wait until a newly loaded group has started on any node. Raise ControlError if it does not."""
+        begun = unfailed = time.monotonic()
+        while (group := self._group(name)) is not None and group.wanted == "started" and group.state != "started":
+            now = time.monotonic()
+            unfailed = unfailed if group.state == "failed" else now
+            if now - unfailed > FAILED_S or now - begun > (SETTLED_S if group.state == "starting" else IDLE_S):
+                raise ControlError("group-not-started", group=name, state=group.state, why=_explain(group))
+            time.sleep(STEP_S)
+
+    def await_directors(self, file: str) -> None:
+        """Wait until the load balancers that use `file` have applied it on every node. Raise ControlError otherwise.
+
+        A reload does not cover this, because load balancers poll their file.
+        """
+        end = time.monotonic() + IDLE_S
+        for node in (self.me, *self.others):
+            with contextlib.suppress(Gone):
+                while late := [one for one in self._directors(node) if Path(one.file).name == file and not one.current]:
+                    if time.monotonic() > end:
+                        why = " ".join(trouble.text for trouble in late[0].troubles)
+                        raise ControlError("director-not-loaded", node=node, why=why)
+                    time.sleep(STEP_S)
+
+    def _directors(self, node: str) -> list[LvsDirector]:
+        if node == self.me:
+            found = local_daemon.ask(Client.directors, seconds=REACH_S)
+        else:
+            found = self._ask(node, Client.directors)
+        return [one for one in found if one.node == node]
 
     def stop(self, groups: Iterable[str], reason: str) -> list[str]:
         """Returns when all of them are stopped; those that were not before. Raises ControlError where one does not."""
@@ -117,8 +155,7 @@ class Cluster:
         end = time.monotonic() + SETTLED_S
         while (group := self._group(name)) is not None and group.state not in AT_REST:
             if group.state in ("blocked", "unknown") or time.monotonic() > end:
-                why = " ".join(one.text for one in [*group.why, *(w for r in group.resources for w in r.why)])
-                raise ControlError("group-not-stopped", group=name, state=group.state, why=why)
+                raise ControlError("group-not-stopped", group=name, state=group.state, why=_explain(group))
             time.sleep(STEP_S)
 
     def start(self, groups: Iterable[str], reason: str) -> None:
@@ -241,6 +278,10 @@ class Cluster:
                 if time.monotonic() > end:
                     raise
             time.sleep(STEP_S)
+
+
+def _explain(group: Group) -> str:
+    return " ".join(one.text for one in [*group.why, *(why for resource in group.resources for why in resource.why)])
 
 
 def _ended_nodes(status: Status) -> list[str]:

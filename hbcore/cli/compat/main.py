@@ -50,7 +50,7 @@ def _takeover(words: Sequence[str]) -> int:
 
 
 def _moved(name: str, command: str, words: Sequence[str], *, serve: bool = False) -> int:
-    """As heartbeat's: 0 at once where it was accepted. Where heartbeat did nothing without a word, 1 and why."""
+    """Return 0 once the groups have moved, otherwise 1. Unlike heartbeat's commands, this waits for the result."""
     usage = say(f"{command}-usage")
     if list(words) in (["--help"], ["-h"]):
         sys.stdout.write(usage + "\n")
@@ -63,10 +63,11 @@ def _moved(name: str, command: str, words: Sequence[str], *, serve: bool = False
 
     status = _asked(name) if serve else None
     if status is not None and any(n.name == status.node and n.state == "standby" for n in status.nodes):
-        if hbctl.main(["online", "--yes"], name) != DONE:
+        if all(group.node == status.node for group in status.groups):  # the groups only have to start here
+            return DONE if hbctl.main(["online", "--yes"], name) == DONE else FAILED
+        # Do not wait for a failback: it would leave nothing to take over. The takeover verifies both commands.
+        if hbctl.main(["online", "--yes", "--no-wait"], name) != DONE:
             return FAILED
-        if all(group.node == status.node for group in status.groups):
-            return DONE  # it only has to start here
     return DONE if hbctl.main([command, *words, "--yes"], name) == DONE else FAILED
 
 

@@ -64,7 +64,21 @@ def again(runtime: Path, *, managed: bool = False) -> tuple[int, int]:
         raise ControlError("no-daemon", path=runtime / instance_lock.NAME)
     if not (new := _successor(runtime, old, until)):
         raise ControlError("restart-refused", pid=old, why=_why(asked_s))
+    if not managed:  # systemd has its own readiness protocol
+        _await_answer(runtime, until)
     return old, new
+
+
+def _await_answer(runtime: Path, until: float) -> None:
+    """Wait until the new daemon answers. Raise ControlError if hbcored exits, or the monotonic time `until` passes."""
+    while True:
+        try:
+            local_daemon.status()
+            return
+        except ControlError:
+            if time.monotonic() > until or not instance_lock.holder(runtime):
+                raise
+        time.sleep(STEP_S)
 
 
 def _why(since_s: float) -> str:

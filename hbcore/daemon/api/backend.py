@@ -27,7 +27,6 @@ from hbcore.daemon.api.status import related
 from hbcore.daemon.drivers.lvs import Directors
 from hbcore.daemon.event_log import SEEN, Journal
 from hbcore.engine.engine import Engine
-from hbcore.engine.groups.group import Group
 from hbcore.engine.operator import planner
 from hbcore.history.store import Chronicle
 from hbcore.host import clock
@@ -38,7 +37,6 @@ from hbcore.model.effects import LogEvent
 
 POLL_S = 0.05
 TOGETHER = 20  # so many waiting clients look at their ticket each POLL_S; more of them look less often
-FAILS_MS = 3000.0  # a failure of before the order may still be in the other node's heartbeats
 LINE = 1000  # characters of one line of output: fewer bytes than sanitise.MAX_TEXT
 ACKNOWLEDGE = "acknowledge"  # a verb of Action that the engine does not know: it changes nothing in the cluster
 
@@ -155,7 +153,7 @@ class Backend:
         return Outcome(accepted=True, plan=shown, ticket=self._tickets)
 
     async def settled(self, ticket: int, timeout_s: float) -> Settled:
-        """Wait until what the order asked for is so, or the time is over."""
+        """Wait until the command's postcondition is met or has failed, at most `timeout_s`."""
         self._waiting += 1
         try:
             return await self._settled(ticket, time.monotonic() + timeout_s)
@@ -167,28 +165,15 @@ class Backend:
             found = self._engine.pending_commands.get(ticket)
             if found is None:
                 return Settled(done=True, ok=False, said=[said("no-such-ticket", ticket=str(ticket))])
-            elapsed_ms = (clock.now_ns() - found.started_ns) / 1e6
-            if found.done_ns:
-                return Settled(done=True, ok=True, said=[], elapsed_ms=(found.done_ns - found.started_ns) / 1e6)
-            if elapsed_ms > FAILS_MS and (failed := self._failed(found)):
-                return Settled(done=True, ok=False, said=failed, elapsed_ms=elapsed_ms)
-            if (left_s := end - time.monotonic()) <= 0:
-                missing = [Said(code=code, text=say(code, **dict(args))) for code, args in found.unmet]
-                return Settled(done=False, ok=False, said=missing, elapsed_ms=elapsed_ms)
+            left_s = end - time.monotonic()
+            if found.finished_ns or left_s <= 0:
+                return Settled(
+                    done=bool(found.finished_ns),
+                    ok=bool(found.done_ns),
+                    said=[said(unmet.code, **dict(unmet.args)) for unmet in found.unmet],
+                    elapsed_ms=((found.finished_ns or clock.now_ns()) - found.started_ns) / 1e6,
+                )
             await asyncio.sleep(min(left_s, POLL_S * max(1.0, self._waiting / TOGETHER)))
-
-    def _failed(self, ticket: planner.PendingCommand) -> list[Said]:
-        """What did not start where the order wanted it: nobody tries that again by himself."""
-        state = self._engine.state
-
-        def failed(group: Group, node: str) -> bool:
-            theirs = state.peers[node].group_report(group.wire_id) if node != state.node_name else None
-            return group.lifecycle.failed if node == state.node_name else theirs is not None and theirs.failed
-
-        wanted = [
-            (state.groups[name], node) for name, node in ticket.expected_locations if node and name in state.groups
-        ]
-        return [said("failed-there", group=group.name, node=node) for group, node in wanted if failed(group, node)]
 
     async def files(self, method: str, params: schema.Struct) -> Any:
         return await self._config_files.ask(method, params)

@@ -130,7 +130,7 @@ def snapshot(engine: Engine, extra: Extra, now_ns: int) -> schema.Status:
         "values": _values(state),
         "power": _power(extra),
         "counters": dict(extra.counters),
-        "pending": sum(1 for t in engine.pending_commands.values() if not t.done_ns),
+        "pending": sum(1 for t in engine.pending_commands.values() if not t.finished_ns),
     }
     return msgspec.convert(fields, schema.Status)
 

@@ -82,12 +82,14 @@ def _group(
     problem = ""
     places: list[Place] = []
     first: Resolved | None = None
+    devices: dict[str, str] = {}
     ends = address_lifetime_s(compute_lease_timing(config.timing)) if group.can_be_gated else 0
     gated, director = group.is_gated, group.is_director
     for wanted in group.addresses:
         place = host.resolve(wanted)
         if isinstance(place, Resolved):
             first = first or place
+            devices[wanted.ip] = place.device
             places.append(Place(group.name, place.ifindex, place.ip, place.prefix, gated, director, ends))
         else:
             problem = problem or place.code
@@ -107,7 +109,14 @@ def _group(
     links = (host.by_index[place.ifindex] for place in places)
     no_carrier = tuple(sorted({link.name for link in links if not link.carrier}))
     return GroupEnvironment(
-        group.name, first.device, first.base, _control(config, first, here, gateway), problem, no_carrier
+        group.name,
+        first.device,
+        first.base,
+        _control(config, first, here, gateway),
+        problem,
+        no_carrier,
+        tuple((ip, device) for ip, device in devices.items() if device != first.device),
+        any(host.instances(ip, device) for ip, device in devices.items()),
     ), places
 
 

@@ -114,7 +114,7 @@ class Lookout:
                 if isinstance(report, AddressEvent):
                     if report.ip in ours and not report.added and not report.ours:
                         gone.add(report.ip)
-                    elif report.ip not in ours:
+                    elif report.ip not in ours or (report.added and self._is_stray(report.ip)):
                         self._look_soon()
                 elif isinstance(report, LinkEvent):
                     if report.device in self._devices:
@@ -128,6 +128,11 @@ class Lookout:
             if now:
                 await self.refresh()
             await self._tell_gone({ip: ours[ip] for ip in gone})
+
+    def _is_stray(self, ip: str) -> bool:
+        """True if `ip` belongs to a group that is stopped on this node."""
+        groups = self._engine.state.groups.values()
+        return any(ip in group.address_probe.ips and group.lifecycle.stopped for group in groups)
 
     def _look_soon(self) -> None:
         if self._soon is None:

@@ -274,9 +274,13 @@ class GroupLifecycle:
             entry.failures = entry.stop_failures = entry.retry_ns = 0
             entry.failure_times_ns = ()
         if self.phase is GroupPhase.BLOCKED:
-            for entry in self.resources:
-                entry.state = ResourcePhase.UNKNOWN
-            self.enter_phase(GroupPhase.PROBING, now_ns)
+            self.probe_again(now_ns)
+
+    def probe_again(self, now_ns: int) -> None:
+        """Forget the state of all resources and probe them."""
+        for entry in self.resources:
+            entry.state = ResourcePhase.UNKNOWN
+        self.enter_phase(GroupPhase.PROBING, now_ns)
 
     def advance(
         self, now_ns: int, next_op: int, *, may_start: bool, not_after_ns: int, may_probe: bool = True

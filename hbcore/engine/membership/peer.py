@@ -138,6 +138,7 @@ class PeerView(Struct):
     stall_end_ns: int = 0  # end of a local stall since the latest heartbeat; 0 if there was none
     first_stall_end_ns: int = 0  # end of the first stall in the current series
     fenced_incarnation: int = -1  # the incarnation confirmed to be powered off; -1 if none
+    fenced_ns: int = 0  # when that was confirmed
     fenced_by_device: bool = False  # that confirmation came from a fence device, not from an operator
     unreachable_since_ns: int = 0  # see `hbcore.engine.membership.grace`
     fence_attempt: FenceAttempt = field(default_factory=FenceAttempt)
@@ -298,6 +299,11 @@ class PeerView(Struct):
     def two_way_for_ns(self, now_ns: int) -> int:
         """Return how long the peer has been two-way without interruption; 0 if it is not two-way now."""
         return now_ns - self.two_way_since_ns if self.state(now_ns) is PeerState.TWO_WAY else 0
+
+    def confirm_off(self, at_ns: int, *, by_device: bool) -> None:
+        """Record that the peer's current incarnation is powered off. Its next heartbeat revokes this."""
+        self.fenced_by_device = by_device or (self.fenced and self.fenced_by_device)
+        self.fenced_incarnation, self.fenced_ns = self.incarnation, at_ns
 
     @property
     def fenced(self) -> bool:

@@ -1,4 +1,4 @@
-"""Plan operator commands, execute the plans and track their completion.
+"""Plan operator commands and execute the plans. `postconditions` tracks their completion.
 
 A plan shows the operator a command's impact before it is confirmed. Execution applies the given plan as it is and does
 not plan again. Each `_plan_*` function returns a `CommandPlan` or raises `CommandRefusedError`, and changes no state.
@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Container, Mapping
 
-from msgspec import Struct, field
 from msgspec.structs import replace
 
 from hbcore.engine.groups.blockers import (
@@ -22,11 +21,12 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.operator.overrides import MAX_STORED_OVERRIDES, PIN_DURATION_S
+from hbcore.engine.operator.postconditions import PendingCommand, is_started_on
 from hbcore.engine.operator.what_if import forecast_node_loss
 from hbcore.engine.policy import constraints, forced_quorum
 from hbcore.engine.policy.placement import FAILBACK_FAILED_EARLIER
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus
-from hbcore.engine.state import FORCED_QUORUM_OVERRIDE, REACHABLE_STATES, EngineState, definition_differs
+from hbcore.engine.state import FORCED_QUORUM_OVERRIDE, EngineState, definition_differs
 from hbcore.model.commands import Command, CommandPlan, CommandVerb, MessageArgs, PlanStep
 from hbcore.model.effects import LogEvent
 from hbcore.model.events import CommandReceived
@@ -40,22 +40,6 @@ MANUAL_TAKEOVER_IGNORED_BLOCKERS = (
     Blocker.STOPPED,
     Blocker.PEER_NOT_READY,
 )
-
-
-class PendingCommand(Struct):
-    """The progress of an executed command. The record is kept after completion for clients to query.
-
-    Attributes:
-        started_ns: When the command was executed.
-        expected_locations: The (group, node) pairs that the command should bring about; a node of "" means stopped.
-        done_ns: When all expectations were first met; 0 until then.
-        unmet: A message code and its arguments for each expectation that is not met yet.
-    """
-
-    started_ns: int
-    expected_locations: tuple[tuple[str, str], ...]
-    done_ns: int = 0
-    unmet: list[tuple[str, MessageArgs]] = field(default_factory=list)
 
 
 class CommandRefusedError(Exception):
@@ -90,7 +74,7 @@ def execute_plan(
     """
     plan, command = event.plan, event.plan.order
     now_s = state.unix_s(now_ns)
-    actor = event.actor
+    actor, stored = event.actor, state.to_stored()
     for kind, subject, value, expires_s in plan.sets:
         state.overrides.put(
             kind, subject, value, now_s=now_s, by=actor.name or str(actor.uid), reason=actor.reason, expires_s=expires_s
@@ -98,49 +82,15 @@ def execute_plan(
     if command.device:
         state.peers[command.node].fence_attempt.requested = True
     elif command.verb is CommandVerb.FENCE:
-        state.peers[command.node].fenced_incarnation = state.peers[command.node].incarnation
+        state.peers[command.node].confirm_off(now_ns, by_device=False)
     log_subject = command.group or command.node or state.node_name
     args = (("verb", command.verb), ("about", log_subject), ("scope", command.scope))
     code = "asked-power-off" if command.device else f"asked-{command.verb}"
     state.log.append(LogEvent(code, args, "info", LOG_KIND_BY_VERB.get(command.verb, "other"), log_subject, actor))
     while len(pending_commands) >= MAX_PENDING_COMMANDS:
         del pending_commands[min(pending_commands)]
-    pending_commands[event.ticket] = PendingCommand(now_ns, plan.expect)
-
-
-def update_pending_commands(state: EngineState, pending_commands: dict[int, PendingCommand], now_ns: int) -> None:
-    """Refresh the unmet expectations of each unfinished command, and mark it as done if there are none."""
-    for pending in pending_commands.values():
-        if not pending.done_ns:
-            pending.unmet = _find_unmet_expectations(state, pending, now_ns)
-            if not pending.unmet:
-                pending.done_ns = now_ns
-
-
-def _find_unmet_expectations(state: EngineState, pending: PendingCommand, now_ns: int) -> list[tuple[str, MessageArgs]]:
-    unmet: list[tuple[str, MessageArgs]] = []
-    for name, node in pending.expected_locations:
-        group = state.groups[name]
-        if not _is_settled_on(state, group, node, now_ns):
-            code = "not-there-yet" if node else "not-stopped-yet"
-            unmet.append((code, (("group", name), ("node", node), ("state", group.lifecycle.run_state.name.lower()))))
-    return unmet
-
-
-def _is_settled_on(state: EngineState, group: Group, node: str, now_ns: int) -> bool:
-    """Return whether the group is fully started on `node` or, if `node` is "", has stopped."""
-    if node == state.node_name:
-        return group.phase is GroupPhase.RUNNING
-    if group.phase is not GroupPhase.IDLE:
-        return False
-    location = node or locate_group(state, group, now_ns)
-    if location not in state.peers:
-        return not node
-    peer, report = state.peers[location], state.peers[location].group_report(group.wire_id)
-    if node:
-        return report is not None and report.ownership is OwnershipState.HOLDS and report.state is GroupRunState.STARTED
-    reachable = peer.state(now_ns) in REACHABLE_STATES  # otherwise its report may be stale
-    return report is None or not reachable or report.state in (GroupRunState.STOPPED, GroupRunState.FAILED)
+    persist_seq = state.next_persist_seq if state.to_stored() != stored else 0
+    pending_commands[event.ticket] = PendingCommand(now_ns, plan, persist_seq)
 
 
 def apply_clear_overrides(state: EngineState, now_ns: int) -> None:
@@ -387,6 +337,10 @@ def _plan_online(state: EngineState, command: Command, now_ns: int) -> CommandPl
     steps = [PlanStep("mode", node, node, "", -1, "mode-online", (("node", node),))]
     expected = []
     for group in state.groups.values():
+        stranded = locate_group(state, group, now_ns) == node and not state.running_node(group.name, now_ns)
+        if stranded and not state.find_blocker(node, group, now_ns, STANDBY_BLOCKERS):
+            steps.append(PlanStep("start", group.name, node))
+            expected.append((group.name, node))
         if state.preferred_node(group) != node or state.pinned_node(group.name) or group.definition.together:
             continue
         if step := _build_failback_step(state, group, now_ns, STANDBY_BLOCKERS):
@@ -528,7 +482,7 @@ def _plan_start_retry(state: EngineState, command: Command, group: Group, locati
     blocked = group.phase is GroupPhase.BLOCKED or any(
         report.state is GroupRunState.BLOCKED for report in reports.values()
     )
-    if location and _is_settled_on(state, group, location, now_ns):
+    if location and is_started_on(state, group, location, now_ns):
         raise CommandRefusedError("runs-already", group=group.name, node=location)
     if not blocked and not _has_failed_locally(group) and not any(report.failed for report in reports.values()):
         raise CommandRefusedError("not-stopped", group=group.name)
@@ -598,13 +552,7 @@ def _plan_clear(state: EngineState, command: Command, now_ns: int) -> CommandPla
         steps.append(PlanStep("rule", group.name, location, "", -1, "failures-there-go", (("node", location),)))
     if failback_step is not None and (steps or failback_step.kind == "move"):
         steps.append(failback_step)
-    failed_on_preferred = (
-        _has_failed_locally(group)
-        if preferred_node == state.node_name
-        else preferred_node in reports and reports[preferred_node].failed
-    )
-    # Do not wait for a start on a node where the group has failed: it may fail again.
-    expect_failback = failback_step is not None and failback_step.kind == "move" and not failed_on_preferred
+    expect_failback = failback_step is not None and failback_step.kind == "move"
     expected = ((group.name, preferred_node),) if expect_failback else ()
     failed_everywhere = group.lifecycle.failed and all(report.refuses_start for report in reports.values())
     if failed_everywhere and failback_step is None and state.is_enabled(group.name):  # clearing triggers a retry

@@ -156,7 +156,7 @@ def _confirm_fenced(state: EngineState, peer: PeerView, now_ns: int) -> None:
             "off", peer.name, str(attempt.incarnation), now_s=now_s, by=state.node_name, reason="", expires_s=0
         )
     elif silent and peer.incarnation == attempt.incarnation:
-        peer.fenced_incarnation, peer.fenced_by_device = attempt.incarnation, True
+        peer.confirm_off(now_ns, by_device=True)
         for group in state.groups.values():  # earlier replies came from a machine that is off now
             group.address_probe.clear_veto()
             group.address_probe.schedule_now()

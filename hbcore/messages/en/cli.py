@@ -6,7 +6,7 @@ SENTENCES: dict[str, str] = {
     "hbctl-epilog": """examples:
   hbctl status
   hbctl standby node1 --dry-run        what would happen
-  hbctl standby node1 --wait --reason "kernel update"
+  hbctl standby node1 --reason "kernel update"
   hbctl group move web node2
   hbctl group add 192.168.100.100/24/eth0 systemd:apache2 --note shop
   hbctl output httpd --operation start
@@ -153,8 +153,9 @@ exit codes: 0 done, 1 refused or failed, 2 usage, 3 no daemon, 4 not permitted""
     "help-check-node": "as this node (default: this host's name)",
     "help-role": "give up rights for this connection: viewer may only look",
     "help-dry-run": "show the plan, do nothing",
-    "help-wait": "wait until it is done",
-    "help-timeout": "how long --wait waits (default 60)",
+    "help-wait": "wait until the command has taken effect (the default)",
+    "help-no-wait": "return once the command is accepted, without verifying its effect",
+    "help-timeout": "how long to wait for the effect (default 60)",
     "help-reason": "kept with the event",
     "help-yes": "ask nothing",
     "usage-formerly": "{given} is a word of {of}. Here it is: {line}{remark}",
@@ -215,6 +216,8 @@ exit codes: 0 done, 1 refused or failed, 2 usage, 3 no daemon, 4 not permitted""
     "review-stops": "{group} is stopped first.",
     "group-not-stopped": "Nothing was written: {group} does not stop, it is {state}. {why}",
     "review-loaded": "Loaded on {nodes}.",
+    "group-not-started": "The configuration is loaded, but {group} has not started (state: {state}). {why}",
+    "director-not-loaded": "The configuration is written, but the load balancer on {node} has not applied it. {why}",
     "review-partly": "{done} has the change, and {node} does not: {why}",
     "review-elsewhere": "Nothing was written: {node} refused. {why}",
     "change-looks-only": "{node} accepts no changes from other nodes, since a key in authkeys is too weak (less than "
@@ -259,7 +262,7 @@ exit codes: 0 done, 1 refused or failed, 2 usage, 3 no daemon, 4 not permitted""
     "act-type-name": "Type {name} to do it:",
     "act-nothing-done": "Nothing was done.",
     "act-dry": "Nothing was done: this is what would happen.",
-    "act-begun": "It is under way; --wait waits until it is done.",
+    "act-begun": "Accepted. Its effect has not been verified: see `hbctl status`.",
     "act-settled": "done in {time}",
     "act-failed": "failed after {time}:",
     "act-waiting": "not finished after {time}; it goes on:",

@@ -5,12 +5,12 @@ SENTENCES: dict[str, str] = {
     # hb_standby, hb_takeover
     "standby-usage": """usage: hb_standby [all|local|foreign|failback]
 Give groups to the other node: all (default), local (at home here), foreign or failback (at home there). The same as
-`hbctl standby`, which also shows a plan first (--dry-run), waits (--wait) and names another node. 0: accepted; 1: not,
-and standard error says why. A node in standby stays so until `hbctl online`.""",
+`hbctl standby`, which also shows a plan first (--dry-run) and names another node. Exits with 0 once the groups have
+moved, otherwise with 1 and the reason. A node in standby stays so until `hbctl online`.""",
     "takeover-usage": """usage: hb_takeover [all|local|foreign|failback]
 Bring groups here: all (default), local or failback (at home here), foreign (at home on the other node). The same as
-`hbctl takeover`, and where this node is in standby, `hbctl online` comes before it. 0: accepted; 1: not, and standard
-error says why.""",
+`hbctl takeover`, and where this node is in standby, `hbctl online` comes before it. Exits with 0 once the groups run
+here, otherwise with 1 and the reason.""",
     "old-window": "hb_gui is called hbtui now: it runs in the terminal, and needs no password and no port",
     "old-scope": "{given} is not one of all, local, foreign, failback",
     "old-many": "too many arguments: {given}",

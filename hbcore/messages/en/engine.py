@@ -400,6 +400,21 @@ SENTENCES: dict[str, str] = {
     "not-there-yet": "{group} is not started on {node} yet (here it is {state})",
     "failed-there": "{group} did not start on {node}: `hbctl status` says why",
     "not-stopped-yet": "{group} is not stopped yet",
+    "not-started-yet": "{group} has not started on any reachable node yet",
+    "stop-failed-there": "{group} failed to stop on {node}: see `hbctl status`",
+    "stop-unconfirmed": "{node} has not received the command and may run {group}. If {node} is powered off: "
+    "`hbctl fence {node} --confirm-off`",
+    "group-in-transition": "{group} is still in state {state} on {node}",
+    "group-still-active": "{group} is still active on {node}",
+    "command-not-saved": "{node} has not saved the command to disk yet",
+    "command-save-failed": "{node} could not save the command to disk. The command is being carried out, but a "
+    "restart may revert it: check the disk with /var/lib/hbcore",
+    "command-not-received": "{node} has not confirmed the command yet",
+    "command-no-majority": "{node} has no quorum, so the command has not reached a majority of the nodes",
+    "command-superseded": "a later command or a failover has replaced the setting for {subject}",
+    "fence-pending": "{node} is not confirmed off yet",
+    "fence-device-failed": "{node} could not be fenced: {error}",
+    "fence-disproved": "{node} does not count as off: its heartbeats were received after the confirmation",
     "standby-by": "standby by {by}",
     "standby-because": "standby by {by}: {reason}",
     # -- the two processes

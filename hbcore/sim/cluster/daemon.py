@@ -108,6 +108,7 @@ class Daemon:
             votes=heart.votes,
             peer_liveness=heart.peer_silence,
             incarnation=heart.incarnation_key[0],
+            last_heartbeat_ns=heart.last_heard_ns,
         )
         self.waiting += (GuardStatus(heart.leases.guard_error), WallClockRead(UNIX + machine.now))
         self.waiting.append(WatchdogStatus("" if machine.config.watchdog else "none"))

@@ -74,7 +74,7 @@ def test_a_group_that_was_stopped_stays_so_under_another_name(c: Cluster) -> Non
     """A group is called by its first address. What runs by the old name stops first."""
     assert c.hbctl("node1", "group", "add", SECOND, "--name", "mail").code == 0
     until(lambda: _where(c, "node1", SECOND) != "")
-    assert c.hbctl("node1", "group", "stop", "mail").code == 0  # which may take its time
+    assert c.hbctl("node1", "group", "stop", "mail", "--no-wait").code == 0  # which may take its time
     done = c.hbctl("node1", "group", "edit", "mail", "--set", SECOND, THIRD)
     assert done.code == 0, done
     (found,) = (g for g in c.status("node1")["groups"] if g["name"] == THIRD)
@@ -92,7 +92,8 @@ def test_a_group_that_did_not_start_can_be_deleted(c: Cluster) -> None:
         script = c.folder(node, "config") / "resource.d/bad"
         script.write_text("#!/bin/sh\n[ $1 != start ] || exit 1\n[ $1 != status ] || exit 3\n")
         script.chmod(0o755)
-    assert c.hbctl("node1", "group", "add", SECOND, "bad").code == 0
+    added = c.hbctl("node1", "group", "add", SECOND, "bad", "--json")
+    assert (added.code, json.loads(added.out)["error"]["code"]) == (1, "group-not-started")
     until(lambda: [g["state"] for g in c.status("node1")["groups"] if g["name"] == SECOND] == ["failed"])
     _deleted(c, SECOND)
 

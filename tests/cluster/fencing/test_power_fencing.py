@@ -130,7 +130,7 @@ def test_a_database_on_a_shared_disk_loses_no_row_and_is_never_mounted_twice(rou
                 took = time.monotonic() - begun
                 c.heal()
                 c.power_on("node1")
-                c.hbctl("node2", "group", "clear", "192.168.100.100")  # else it stays after three returns
+                c.hbctl("node2", "group", "clear", "192.168.100.100", "--no-wait")  # resets failback damping
                 until(lambda: at(c) == "node1", HURRY)
                 print(f"{number} {name}: on node2 after {took:.1f} s")
                 time.sleep(1)

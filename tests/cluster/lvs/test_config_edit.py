@@ -56,7 +56,7 @@ def test_a_server_is_drained_and_comes_back_on_both_nodes(pair: Cluster) -> None
     both(pair, "up", "up")
     done = pair.hbctl("node1", "lvs", "drain", "10.9.0.1")
     assert done.code == 0 and f"real={ONE} gate 0  # drained, weight 5 before" in done.out, done
-    both(pair, "drained", "up")
+    assert states(pair) == {node: {ONE: "drained", TWO: "up"} for node in HOST.values()}, "applied before hbctl exits"
     told = [line for line in pair.hbctl("node1", "metrics").out.splitlines() if line.startswith("hbcore_real_server")]
     told = [line.partition("service=")[2] for line in told if ONE in line]
     place = f'"192.168.100.101:80",server="{ONE}"}}'

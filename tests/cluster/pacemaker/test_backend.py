@@ -240,7 +240,7 @@ def test_no_shell_reads_what_stands_in_the_configuration(c: Cluster) -> None:
     """ClusterLabs/hawk#4: with such a value in it, every change ended in a syntax error."""
     note = "crm_attribute", "--type", "crm_config", "--name", "odd"
     assert c.run("node1", *note, "--update", ODD).code == 0
-    assert c.hbctl("node1", "standby", "node3").code == c.hbctl("node1", "online", "node3").code == 0
+    assert [c.hbctl("node1", verb, "node3", "--no-wait").code for verb in ("standby", "online")] == [0, 0]
     assert c.run("node1", *note, "--query", "--quiet").out.strip() == ODD
     assert c.run("node1", "ls", "/run/odd").code
 
@@ -299,7 +299,7 @@ def test_a_machine_whose_switch_does_not_answer_is_confirmed_off_by_hand(c: Clus
     until(lambda: any("hbctl fence node2 --confirm-off" in alarm["text"] for alarm in status(c)["alarms"]), every=0.3)
     time.sleep(3)
     assert where(c) == "node2"  # as far as anyone knows
-    done = c.hbctl("node1", "fence", "node2", "--confirm-off")
+    done = c.hbctl("node1", "fence", "node2", "--confirm-off", "--no-wait")
     assert done.code == 0, done
     until(lambda: where(c) in ("node1", "node3"), START_S, 0.3)
     assert c.hbctl("node1", "group", "delete", "deaf", "--yes").code == 0

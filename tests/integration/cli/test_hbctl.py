@@ -162,7 +162,8 @@ def test_waiting_tells_what_is_missing(served: Served) -> None:
     done = served.hbctl("standby", "--wait")
     assert done.returncode == 0 and "done in 12.0 ms" in done.stdout
     served.cluster.hang = True
-    done = served.hbctl("standby", "--wait", "--timeout", "0.2")
+    assert served.hbctl("standby", "--no-wait").returncode == 0
+    done = served.hbctl("standby", "--timeout", "0.2")
     assert done.returncode == 1 and "httpd is still stopping" in done.stdout
     done = served.hbctl("standby", "--wait", "--timeout", "0.2", "--json")
     assert json.loads(done.stdout)["settled"]["done"] is False and done.returncode == 1

@@ -134,7 +134,7 @@ FIELDS: dict[type, Fields] = {
         same="node_name config lease overrides interfaces former_macs wall_offset_ns version constraint_index"
         " alarm_flags",
         hand="peers groups connectivity config_sync pulse membership",
-        reset={"pending_announcements": set, "log": list, "persist_seq": int, "durable_seq": int},
+        reset={"pending_announcements": set, "log": list, "persist_seq": int, "durable_seq": int, "failed_seq": int},
     ),
     ConfigSync: _fields(same="digest pending_digest node_list_mismatch_ns", reset={"mismatch": bool}),
     PulseStatus: _fields(
@@ -161,6 +161,7 @@ FIELDS: dict[type, Fields] = {
             "change_count": int,
             "left_ns": int,
             "fenced_incarnation": lambda: -1,
+            "fenced_ns": int,
             "fenced_by_device": bool,
             "unreachable_since_ns": int,
             "fence_attempt": FenceAttempt,
@@ -189,6 +190,7 @@ FIELDS: dict[type, Fields] = {
             "located_resources": tuple,
             "decision": str,
             "conflict": AddressConflict,
+            "stray_address": bool,
             "slow_stop_ns": int,
             "idle_until_ns": int,
             "takeover_delayed": bool,

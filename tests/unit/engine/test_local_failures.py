@@ -453,3 +453,11 @@ def test_a_foreign_holder_is_told_when_it_begins_and_again_after_ten_quiet_secon
 
     assert [seen(other, ns) for ns in (0, SECOND, CONFLICT_EXPIRY_NS - 1, CONFLICT_EXPIRY_NS)] == [1, 0, 0, 1]
     assert [seen(third, SECOND), seen(third, SECOND), seen(other, SECOND)] == [1, 0, 1]
+
+
+def test_running_exclusive_group_stays_if_the_peer_answers_for_its_address() -> None:
+    lone = owner(Weight.HEAVY)
+    lone.vip = True
+    lone.run(5000, lone.beat(epoch=4))
+    assert lone.group.phase is GroupPhase.RUNNING and not lone.ran("stop")
+    assert "vip-conflict" in lone.codes

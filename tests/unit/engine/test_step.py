@@ -13,7 +13,7 @@ from hbcore.engine.engine import NON_OWNER_PROBE_INTERVAL_NS, OWNER_PROBE_INTERV
 from hbcore.engine.groups.address_probe import AddressProbe
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.policy import two_node
-from hbcore.model.config import MS, SECOND
+from hbcore.model.config import MS, SECOND, Address, Resource
 from hbcore.model.effects import (
     AnnounceAddress,
     LogEvent,
@@ -427,3 +427,14 @@ def test_a_gateway_that_was_replaced_is_not_missed() -> None:
     for gateway in ("192.168.100.253", "192.168.100.252"):
         lone.step(InterfacesRead((), (GroupEnvironment("web", "eth0", BASE, gateway),)))
         assert set(lone.engine.state.connectivity) == {PING, gateway}
+
+
+@pytest.mark.parametrize("device", ["eth0", "eth1"])
+def test_addresses_are_announced_again_on_their_own_interfaces(device: str) -> None:
+    second = "10.0.0.100"
+    lone = owner(more=(Resource(second, "address", second, (), Address(second, 24, "eth1")),))
+    environment = replace(lone.group.environment, address_devices=((second, "eth1"),))
+    lone.step(InterfacesRead(lone.engine.state.interfaces, (environment,)))
+    effects = lone.step(CarrierChanged(device, True))
+    announced = {(effect.device, effect.ip) for effect in effects if isinstance(effect, AnnounceAddress)}
+    assert announced == {("eth0", VIP), ("eth1", second)}

@@ -35,8 +35,9 @@ from hbcore.daemon.api.config_worker import ConfigFiles
 from hbcore.daemon.api.peer_clients import OtherNodes
 from hbcore.daemon.drivers.lvs import Directors
 from hbcore.daemon.event_log import Journal
-from hbcore.engine.operator.planner import PendingCommand
+from hbcore.engine.operator.postconditions import PendingCommand
 from hbcore.history.store import Chronicle
+from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 from tests.support.api.memory_backend import Cluster, Raw, raw, status
 from tests.support.engine.single_node import Lone
@@ -216,7 +217,7 @@ async def test_a_thousand_who_wait_for_the_same_do_not_look_a_thousand_times_as_
             return super().get(key, default)
 
     engine = Lone().engine
-    engine.pending_commands = Tickets({7: PendingCommand(0, ())})
+    engine.pending_commands = Tickets({7: PendingCommand(0, CommandPlan(Command(CommandVerb.ONLINE)))})
     keys = Keyring(1, (AuthKey(1, AuthMethod.CRC),))
     journal = Journal(NAMES[0], None, lambda _: None)
     backend = Backend(

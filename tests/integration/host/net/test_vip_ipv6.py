@@ -449,6 +449,18 @@ async def gather(here: Host, address: Address, pings: tuple[str, ...] = ()) -> h
 
 
 @case
+async def facts_name_the_interface_of_each_address() -> None:
+    async with host() as here:
+        ip("link", "add", "back0", "type", "veth", "peer", "name", "back1")
+        ip("link", "set", "back0", "up")
+        ip("addr", "add", "10.7.0.1/24", "dev", "back0")
+        written = config(Address(VIP), Address("10.7.0.100"))
+        look = host_facts.gather(written, written.groups, await here.addresses.look_around(), Path("/nowhere"))
+        (group,) = look.facts.groups
+        assert (group.device_of(VIP), group.device_of("10.7.0.100")) == ("eth0", "back0")
+
+
+@case
 async def facts_of_the_host() -> None:
     async with host() as here:
         own = await link_local(here)

@@ -26,13 +26,18 @@ def test_what_is_shown_comes_true(state: str) -> None:
         order = plan.order
         assert duo.order(asked, order.verb, order.node, order.group, order.scope).expect == plan.expect
         duo.run(12)
+        engine = duo.boxes[asked].engine
+        assert engine is not None
+        (ticket,) = [t for t in engine.pending_commands.values() if t.plan.order == order][-1:]
+        assert not duo.twice()
+        if duo.boxes[0].fails and ("web", NAMES[0]) in plan.expect:  # the start fails again, and is reported
+            assert ticket.failed_ns and not ticket.done_ns, order
+            continue
         for group, node in plan.expect:
             runs, wanted = [group in one for one in at(duo)], [node == name for name in NAMES]
             if any(code == "may-start-there" for code, _ in plan.warnings):
                 runs, wanted = [runs[asked]], [False]
             assert runs == wanted, (order, group, at(duo))
-        engine = duo.boxes[asked].engine
-        assert engine is not None
-        (ticket,) = [t for t in engine.pending_commands.values() if t.expected_locations == plan.expect][-1:]
-        assert ticket.done_ns and not ticket.unmet, order
-        assert not duo.twice()
+        if not ticket.done_ns:  # a silent peer confirms nothing
+            assert "beats cut" in state or state.endswith("off"), (order, ticket.unmet)
+            assert {unmet.code for unmet in ticket.unmet} <= {"stop-unconfirmed", "not-started-yet"}, order

@@ -14,6 +14,7 @@ import pytest
 
 from hbcore.engine.operator.overrides import PIN_DURATION_S
 from hbcore.engine.operator.planner import MAX_PENDING_COMMANDS
+from hbcore.engine.operator.postconditions import Unmet
 from hbcore.model.commands import Command, CommandPlan, CommandVerb, PlanStep
 from hbcore.model.config import SECOND
 from hbcore.model.events import Actor, CommandReceived, GroupEnvironment, InterfacesRead
@@ -90,7 +91,7 @@ def test_an_order_that_cannot_be_met_says_what_is_missing_and_old_tickets_are_fo
     engine = duo.boxes[0].engine
     assert engine is not None
     (ticket,) = engine.pending_commands.values()
-    assert ticket.unmet == [("not-there-yet", (("group", "web"), ("node", B), ("state", "started")))]
+    assert ticket.unmet == [Unmet("failed-there", (("group", "web"), ("node", B)), final=True)]
     assert not ticket.done_ns
     duo.boxes[1].fails = set()
     machine = duo.world.machines[0]
@@ -101,7 +102,7 @@ def test_an_order_that_cannot_be_met_says_what_is_missing_and_old_tickets_are_fo
         assert not plan.refused and len(engine.pending_commands) <= MAX_PENDING_COMMANDS
     assert set(engine.pending_commands) >= {2 * MAX_PENDING_COMMANDS - 1} and 0 not in engine.pending_commands
     last = engine.pending_commands[2 * MAX_PENDING_COMMANDS - 1]
-    assert last.expected_locations == (("job", B),) and last.started_ns == machine.now
+    assert last.plan.expect == (("job", B),) and last.started_ns == machine.now
 
 
 @pytest.mark.parametrize(
@@ -123,7 +124,7 @@ def test_an_order_is_done_when_it_is_so(
     duo.order(asked, *order)
     duo.run(0.003)
     (ticket,) = engine.pending_commands.values()
-    assert [code for code, _ in ticket.unmet] == [missing]
+    assert missing in [unmet.code for unmet in ticket.unmet]
     so_ns = 0
     while not ticket.done_ns and duo.now < ticket.started_ns + 5 * SECOND:
         if so_ns == 0 and {n for n, groups in enumerate(at(duo)) if group in groups} == there:
@@ -161,11 +162,11 @@ def test_nobody_waits_for_the_word_of_a_node_that_died_before_it_stopped() -> No
     duo = two_groups()
     duo.order(1, "group-stop", "", "web")
     duo.power_off(0)
-    duo.run(2)
+    duo.run(12)  # until a probe has found the address free
     engine = duo.boxes[1].engine
     assert engine is not None
     (ticket,) = engine.pending_commands.values()
-    assert ticket.expected_locations == (("web", ""),) and ticket.done_ns and not ticket.unmet
+    assert ticket.plan.expect == (("web", ""),) and ticket.done_ns and not ticket.unmet
 
 
 def test_what_is_forgotten_or_lifted_does_not_hide_what_is_in_the_way_behind_it() -> None:

@@ -1,0 +1,257 @@
+"""Verify that an executed operator command has taken effect.
+
+Every command that changes state has an entry in `POSTCONDITIONS`. It succeeds once all of its checks pass at the same
+time, and fails as soon as one of them can no longer pass. Until then it is pending: neither a timeout nor a silent node
+counts as success. docs/reference/hbctl.md lists the postconditions for operators.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+
+from msgspec import Struct, field
+
+from hbcore.engine.groups.group import Group
+from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.membership.peer import PeerView
+from hbcore.engine.policy import forced_quorum
+from hbcore.engine.policy.two_node_table import PeerState, VipStatus
+from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
+from hbcore.model.commands import CommandPlan, CommandVerb, MessageArgs
+from hbcore.model.heartbeat import GroupRunState
+
+STOPPED_STATES = (GroupRunState.STOPPED, GroupRunState.FAILED)
+
+
+class Unmet(Struct, frozen=True):
+    """A condition that does not hold, as a message. `final`: waiting will not help, so the command has failed."""
+
+    code: str
+    args: MessageArgs
+    final: bool = False
+
+
+class PendingCommand(Struct):
+    """The progress of an executed command. The record is kept after completion for clients to query.
+
+    Attributes:
+        started_ns: When the command was executed.
+        plan: The plan that was executed.
+        persist_seq: The state write that contains the command; 0 if it changed nothing that is stored.
+        node_off: The target of a fence command was confirmed off. It may have rebooted since.
+        done_ns: When the postcondition was met; 0 until then.
+        failed_ns: When the postcondition turned out to be unreachable; 0 otherwise.
+        unmet: The conditions that do not hold.
+    """
+
+    started_ns: int
+    plan: CommandPlan
+    persist_seq: int = 0
+    node_off: bool = False
+    done_ns: int = 0
+    failed_ns: int = 0
+    unmet: list[Unmet] = field(default_factory=list)
+
+    @property
+    def finished_ns(self) -> int:
+        """When the command succeeded or failed; 0 while it is pending."""
+        return self.done_ns or self.failed_ns
+
+
+Check = Callable[[EngineState, PendingCommand, int], Iterator[Unmet]]
+
+
+def update_pending_commands(state: EngineState, commands: Iterable[PendingCommand], now_ns: int) -> None:
+    """Evaluate the postcondition of each unfinished command. Call this at the end of every step."""
+    for pending in commands:
+        if pending.finished_ns:
+            continue
+        checks = (*COMMON_CHECKS, *POSTCONDITIONS[pending.plan.order.verb])
+        pending.unmet = list(dict.fromkeys(unmet for check in checks for unmet in check(state, pending, now_ns)))
+        if not pending.unmet:
+            pending.done_ns = now_ns
+        elif any(unmet.final for unmet in pending.unmet):
+            pending.failed_ns = now_ns
+
+
+def _unmet(code: str, *, final: bool = False, **args: str) -> Unmet:
+    return Unmet(code, tuple(args.items()), final)
+
+
+# -- Checks of every command -------------------------------------------------------------------------------------------
+
+
+def _check_saved(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
+    """The command is on this node's disk."""
+    if state.durable_seq < pending.persist_seq:
+        failed = state.failed_seq >= pending.persist_seq
+        yield _unmet("command-save-failed" if failed else "command-not-saved", final=failed, node=state.node_name)
+
+
+def _check_replicated(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
+    """The command's overrides are in force, and every live node has them. Those nodes have quorum."""
+    plan = pending.plan
+    if not plan.sets:
+        return
+    for kind, subject, value, _ in plan.sets:
+        # The engine itself replaces the other kinds once they have served their purpose.
+        if kind in ("mode", "run", "pin") and state.overrides.value(kind, subject) != value:
+            yield _unmet("command-superseded", final=True, subject=subject)
+    for name in sorted(state.live_peers(now_ns)):
+        if not _has_overrides(state, state.peers[name]):
+            yield _unmet("command-not-received", node=name)
+    # Nodes are confirmed off without quorum in order to force it.
+    if plan.order.verb is not CommandVerb.FENCE and not forced_quorum.has_quorum(state, now_ns):
+        yield _unmet("command-no-majority", node=state.node_name)
+
+
+def _has_overrides(state: EngineState, peer: PeerView) -> bool:
+    return peer.report.overrides_digest == state.overrides.digest()
+
+
+# -- Checks of groups --------------------------------------------------------------------------------------------------
+
+
+def _check_planned_locations(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
+    """Each group that the plan starts or moves has started on the planned node."""
+    for name, node in pending.plan.expect:
+        group = state.groups[name]
+        if not is_started_on(state, group, node, now_ns):
+            states = _current_states(state, group, now_ns)
+            yield from _find_failed_stops(state, group, states)
+            if states.get(node) is GroupRunState.FAILED:
+                yield _unmet("failed-there", final=True, group=name, node=node)
+            else:
+                yield _unmet("not-there-yet", group=name, node=node, state=group.lifecycle.run_state.name.lower())
+
+
+def _check_group_runs(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
+    """The group has started. Any node will do, because the operator has not named one."""
+    group = state.groups[pending.plan.order.group]
+    if any(is_started_on(state, group, node, now_ns) for node in group.definition.prefer):
+        return
+    states = _current_states(state, group, now_ns)
+    yield from _find_failed_stops(state, group, states)
+    candidates = [
+        node
+        for node in group.definition.prefer
+        if (node == state.node_name or node in state.live_peers(now_ns)) and not state.is_standby(node)
+    ]
+    if candidates and all(states.get(node) is GroupRunState.FAILED for node in candidates):
+        yield from (_unmet("failed-there", final=True, group=group.name, node=node) for node in candidates)
+    else:
+        yield _unmet("not-started-yet", group=group.name)
+
+
+def _check_group_stopped(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
+    """The group is known to be stopped on every node."""
+    group = state.groups[pending.plan.order.group]
+    states = _current_states(state, group, now_ns)
+    yield from _find_failed_stops(state, group, states)
+    if any(run_state not in STOPPED_STATES for run_state in states.values()):
+        yield _unmet("not-stopped-yet", group=group.name)
+    for name, peer in state.peers.items():
+        if peer.state(now_ns) not in REACHABLE_STATES and _may_run_on_absent_node(state, group, peer, now_ns):
+            yield _unmet("stop-unconfirmed", group=group.name, node=name)
+
+
+def _check_group_recovered(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
+    """The probe and the stop that follow the clearing of a failed stop have ended, and have not failed again."""
+    group = state.groups[pending.plan.order.group]
+    states = _current_states(state, group, now_ns)
+    yield from _find_failed_stops(state, group, states)
+    at_rest = (*STOPPED_STATES, GroupRunState.STARTED) if state.is_enabled(group.name) else STOPPED_STATES
+    for node, run_state in states.items():
+        if run_state not in at_rest:
+            yield _unmet("group-in-transition", group=group.name, node=node, state=run_state.name.lower())
+
+
+def is_started_on(state: EngineState, group: Group, node: str, now_ns: int) -> bool:
+    """True if the group is fully started on `node`, and is not active here otherwise. A stale report does not count."""
+    if node == state.node_name:
+        return group.phase is GroupPhase.RUNNING
+    return group.phase is GroupPhase.IDLE and state.running_node(group.name, now_ns) == node
+
+
+def _may_run_on_absent_node(state: EngineState, group: Group, peer: PeerView, now_ns: int) -> bool:
+    if state.uses_majority:  # a non-exclusive group ends with its lease, which needs the votes of this majority
+        return peer.name in state.nodes_not_stopped(group, now_ns)
+    if peer.left or peer.fenced:
+        return False
+    probe = group.address_probe
+    if probe.peer_host_answered:  # the peer is up but misses the command, so it takes over what stops here
+        return True
+    return not group.is_owner and not (group.light and probe.address_status(now_ns) is VipStatus.FREE)
+
+
+def _current_states(state: EngineState, group: Group, now_ns: int) -> dict[str, GroupRunState]:
+    """Return the group's state on this node and on each live peer.
+
+    A report that may predate the command counts as unknown, so that a failure from before is not attributed to it.
+    """
+    live_peers = state.live_peers(now_ns)
+    return {state.node_name: group.lifecycle.run_state} | {
+        name: report.state if _has_overrides(state, state.peers[name]) else GroupRunState.UNKNOWN
+        for name, report in state.peer_reports(group).items()
+        if name in live_peers
+    }
+
+
+def _find_failed_stops(state: EngineState, group: Group, states: dict[str, GroupRunState]) -> Iterator[Unmet]:
+    """A failed stop is final, unless the node may yet be fenced for it."""
+    for node, run_state in states.items():
+        if run_state is GroupRunState.BLOCKED:
+            may_be_fenced = node in state.config.fenceable_nodes and not group.light and state.is_enabled(group.name)
+            yield _unmet("stop-failed-there", final=not may_be_fenced, group=group.name, node=node)
+
+
+# -- Checks of nodes ---------------------------------------------------------------------------------------------------
+
+
+def _check_node_evacuated(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
+    """A node in standby runs no group, whether or not the plan has foreseen its move."""
+    command = pending.plan.order
+    node = command.node or state.node_name
+    for group in state.groups.values() if command.scope == "all" else ():
+        run_state = _current_states(state, group, now_ns).get(node)
+        if run_state in ACTIVE_STATES:
+            yield _unmet("group-still-active", group=group.name, node=node)
+
+
+def _check_node_off(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
+    """The node counts as off: it is silent, and its fence device or the operator has confirmed that it is off."""
+    if pending.node_off:
+        return
+    command = pending.plan.order
+    peer = state.peers[command.node]
+    attempt = peer.fence_attempt
+    if command.device and (attempt.requested or attempt.started_ns or attempt.confirmed_off_ns):
+        yield _unmet("fence-pending", node=peer.name)
+    elif command.device and attempt.error:
+        yield _unmet("fence-device-failed", final=True, node=peer.name, error=attempt.error)
+    elif peer.state(now_ns) in (PeerState.LOST, PeerState.LEFT) and (peer.fenced or state.is_confirmed_off(peer)):
+        pending.node_off = True
+    else:
+        yield _unmet("fence-disproved", final=True, node=peer.name)
+
+
+def _check_quorum(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
+    """This node has quorum, forced or real."""
+    if not forced_quorum.has_quorum(state, now_ns):
+        yield _unmet("command-no-majority", final=True, node=state.node_name)
+
+
+COMMON_CHECKS: tuple[Check, ...] = (_check_saved, _check_replicated)
+POSTCONDITIONS: dict[CommandVerb, tuple[Check, ...]] = {
+    CommandVerb.STANDBY: (_check_planned_locations, _check_node_evacuated),
+    CommandVerb.ONLINE: (_check_planned_locations,),
+    CommandVerb.TAKEOVER: (_check_planned_locations,),
+    CommandVerb.MOVE: (_check_planned_locations,),
+    CommandVerb.START: (_check_group_runs,),
+    CommandVerb.STOP: (_check_group_stopped,),
+    CommandVerb.CLEAR: (_check_planned_locations, _check_group_recovered),
+    CommandVerb.CLEANUP: (_check_planned_locations, _check_group_recovered),
+    CommandVerb.INHERIT: (),  # its overrides are its whole effect
+    CommandVerb.FENCE: (_check_node_off, _check_planned_locations),
+    CommandVerb.FORCE_QUORUM: (_check_quorum, _check_planned_locations),
+}

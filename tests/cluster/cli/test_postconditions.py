@@ -1,0 +1,77 @@
+"""With two real daemons, hbctl exits with 0 only once a command has taken effect."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+
+import pytest
+
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.membership import HA_CF, KEY, files, together
+from tests.support.cluster.queries import GROUP, codes, group, has_address, newest, until, write
+
+pytestmark = pytest.mark.system
+
+NODES = ("node1", "node2")
+SERVICE = """#!/bin/sh
+case $1 in
+start) [ ! -e /run/broken ] && touch /run/db ;;
+stop) rm -f /run/db ;;
+status) [ -e /run/db ] && echo running || { echo stopped; exit 3; } ;;
+esac
+"""
+
+
+@pytest.fixture
+def c() -> Iterator[Cluster]:
+    with Cluster(nodes=NODES) as cluster:
+        files(cluster, NODES, HA_CF + "deadtime 2\n")
+        for node in NODES:
+            folder = cluster.folder(node, "config")
+            write(folder / "authkeys", KEY)
+            write(folder / "haresources", f"node1 {GROUP}/24/eth0 db\n")
+            write(folder / "resource.d/db", SERVICE, 0o755)
+            write(folder / "resource.d/bad", "#!/bin/sh\ncase $1 in start) exit 1;; status) exit 3;; esac\n", 0o755)
+        cluster.start()
+        together(cluster, *NODES)
+        until(lambda: (group(cluster, "node2")["node"], group(cluster, "node2")["state"]) == ("node1", "started"))
+        assert group(cluster, "node1")["weight"] == "heavy"
+        yield cluster
+
+
+def runs_database(c: Cluster, node: str) -> bool:
+    return c.run(node, "test", "-e", "/run/db").code == 0
+
+
+def test_move_succeeds_only_if_the_group_starts_on_the_target(c: Cluster) -> None:
+    assert c.hbctl("node1", "group", "move", GROUP, "node2").code == 0
+    assert runs_database(c, "node2") and not runs_database(c, "node1")
+    c.run("node1", "touch", "/run/broken")
+    moved = c.hbctl("node2", "group", "move", GROUP, "node1", "--json")
+    assert moved.code == 1
+    assert "failed-there" in [one["code"] for one in json.loads(moved.out)["settled"]["said"]]
+
+
+def test_group_add_fails_if_the_group_does_not_start(c: Cluster) -> None:
+    added = c.hbctl("node1", "group", "add", "192.168.100.101", "bad", "--json")
+    assert added.code == 1, added
+    assert json.loads(added.out)["error"]["code"] == "group-not-started"
+
+
+def test_confirmation_that_the_peer_is_off_survives_a_hot_restart(c: Cluster) -> None:
+    c.power_off("node1")
+    until(lambda: c.hbctl("node2", "fence", "node1", "--confirm-off").code == 0)
+    assert runs_database(c, "node2")
+    assert c.hbctl("node2", "restart").code == 0
+    until(lambda: "declared-off" in [one["code"] for one in c.status("node2")["nodes"][0]["why"]], 15)
+    assert c.hbctl("node2", "group", "add", "192.168.100.101").code == 0
+    assert c.run("node2", "ip", "-o", "addr", "show", "to", "192.168.100.101").out
+
+
+def test_stray_address_and_service_are_stopped_on_the_standby(c: Cluster) -> None:
+    after = newest(c, "node1")
+    assert c.run("node2", "sh", "-c", f"touch /run/db; ip addr add {GROUP}/24 dev eth0").code == 0
+    until(lambda: not has_address(c, "node2") and not runs_database(c, "node2"))
+    assert runs_database(c, "node1") and has_address(c, "node1")
+    assert "group-stopped" not in codes(c, "node1", after)

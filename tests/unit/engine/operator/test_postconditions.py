@@ -1,0 +1,173 @@
+"""A command succeeds only once it has taken effect."""
+
+from __future__ import annotations
+
+import argparse
+
+import pytest
+from msgspec.structs import replace
+
+from hbcore.cli import parser
+from hbcore.engine.operator.postconditions import POSTCONDITIONS, PendingCommand
+from hbcore.model.commands import PREVIEW_ONLY, Command, CommandVerb
+from hbcore.model.config import FenceDevice
+from hbcore.model.events import Actor, CommandReceived, FenceFinished, Tick
+from hbcore.sim.cluster.machine import Machine
+from tests.support.engine.majority import Play, database
+from tests.support.engine.plan_states import A, B, at, in_state, two_groups
+from tests.support.engine.single_node import owner
+from tests.support.paths import ROOT
+
+# hbctl commands that do not change the cluster's state. Any other command must be in the table of postconditions.
+READ_ONLY = {
+    "status", "events", "watch", "report", "replay", "output", "explain", "doctor", "facts", "health", "metrics",
+    "agents", "whatif", "check", "drill", "firewall", "alert test", "lvs status", "config history", "config show",
+    "config diff",
+}  # fmt: skip
+LOCAL_FILES_ONLY = {"init", "install-compat", "install-service", "install-monitoring", "lvs real-server"}
+TRANSPORTS = {"stdio", "receive"}
+PACEMAKER_ONLY = {"maintenance on", "maintenance off", *(f"group {verb}" for verb in parser.PACEMAKERS)}
+
+
+def execute(machine: Machine, verb: str, node: str = "", group: str = "") -> PendingCommand:
+    assert machine.engine is not None
+    plan = machine.engine.plan(machine.now, Command(CommandVerb(verb), node, group))
+    assert not plan.refused
+    ticket = machine.now
+    machine.tell(CommandReceived(ticket, plan, Actor(0, name="root")))
+    return machine.engine.pending_commands[ticket]
+
+
+def result(command: PendingCommand) -> tuple[str, set[str]]:
+    outcome = "done" if command.done_ns else "failed" if command.failed_ns else "pending"
+    return outcome, {unmet.code for unmet in command.unmet if unmet.final or outcome == "pending"}
+
+
+def command_names(command_parser: argparse.ArgumentParser, prefix: str = "") -> set[str]:
+    for action in command_parser._actions:
+        if isinstance(action, argparse._SubParsersAction):
+            return {name for word, sub in action.choices.items() for name in command_names(sub, f"{prefix} {word}")}
+        if action.dest == "act" and action.required and action.choices:
+            return {f"{prefix} {word}".strip() for word in action.choices}
+    return {prefix.strip()}
+
+
+def test_every_engine_command_has_a_postcondition() -> None:
+    assert set(POSTCONDITIONS) == set(CommandVerb) - set(PREVIEW_ONLY)
+
+
+def test_every_state_changing_hbctl_command_has_a_documented_postcondition() -> None:
+    section = (ROOT / "docs/reference/hbctl.md").read_text().partition("\n## Postconditions\n")[2].partition("\n## ")[0]
+    first_column = " ".join(line.split("|")[1] for line in section.splitlines() if line.startswith("|"))
+    changing = command_names(parser.build()) - READ_ONLY - LOCAL_FILES_ONLY - TRANSPORTS - PACEMAKER_ONLY
+    assert "group move" in changing
+    assert {name for name in changing if f"`{name}`" not in first_column} == set()
+
+
+def test_command_is_pending_until_the_peer_has_received_it() -> None:
+    duo = two_groups(home=A)
+    duo.cut((0, 1))
+    command = execute(duo.world.machines[0], "standby", B)
+    duo.run(2)
+    assert result(command) == ("pending", {"command-not-received"})
+    duo.heal()
+    duo.run(2)
+    assert result(command) == ("done", set())
+
+
+def test_command_fails_if_it_cannot_be_saved() -> None:
+    duo = two_groups(home=A)
+    duo.world.machines[0].disk_full = True
+    command = execute(duo.world.machines[0], "standby", B)
+    duo.run(1)
+    assert result(command) == ("failed", {"command-save-failed"})
+
+
+def test_command_fails_if_a_later_one_reverts_it() -> None:
+    duo = two_groups()
+    command = execute(duo.world.machines[0], "group-stop", group="job")
+    duo.run(0.001)
+    execute(duo.world.machines[0], "group-start", group="job")
+    duo.run(2)
+    assert result(command) == ("failed", {"command-superseded"})
+
+
+@pytest.mark.parametrize(("group", "runs_on"), [("web", 0), ("job", 1)])
+def test_stop_is_pending_while_the_group_runs_on_an_unreachable_node(group: str, runs_on: int) -> None:
+    duo = in_state("beats cut")
+    command = execute(duo.world.machines[1 - runs_on], "group-stop", group=group)
+    duo.run(3)
+    assert group in at(duo)[runs_on]
+    assert result(command) == ("pending", {"stop-unconfirmed"})
+    duo.heal()
+    duo.run(3)
+    assert group not in at(duo)[runs_on]
+    assert result(command) == ("done", set())
+
+
+def test_stop_is_pending_if_the_unreachable_peer_takes_the_group_over() -> None:
+    duo = in_state("beats cut")
+    command = execute(duo.world.machines[0], "group-stop", group="web")
+    duo.run(6)
+    assert "web" in at(duo)[1]
+    assert result(command) == ("pending", {"stop-unconfirmed"})
+
+
+def test_stop_without_quorum_is_pending() -> None:
+    play = Play(database())
+    play.part(3)
+    play.run(2)
+    command = execute(play.node(3), "group-stop", group=play.world.config.groups[0].name)
+    play.run(1)
+    assert result(command) == ("pending", {"command-no-majority", "stop-unconfirmed"})
+    play.world.network.heal()
+    play.run(3)
+    assert result(command) == ("done", set())
+
+
+def test_clear_fails_if_the_stop_fails_again() -> None:
+    duo = two_groups()
+    duo.boxes[1].fails = {"stop cron"}
+    duo.run(0.1)
+    for verb in ("group-stop", "group-clear"):
+        command = execute(duo.world.machines[0], verb, group="job")
+        duo.run(14)
+        assert "job" in at(duo)[1]
+        assert result(command) == ("failed", {"stop-failed-there"}), verb
+
+
+@pytest.mark.parametrize(("failing", "expected"), [((0,), ("done", set())), ((0, 1), ("failed", {"failed-there"}))])
+def test_start_succeeds_on_any_node(failing: tuple[int, ...], expected: tuple[str, set[str]]) -> None:
+    duo = in_state("web stopped")
+    for number in failing:
+        duo.boxes[number].fails = {"start httpd"}
+    command = execute(duo.world.machines[0], "group-start", group="web")
+    duo.run(3)
+    assert result(command) == expected
+
+
+def test_clear_fails_if_the_planned_failback_fails() -> None:
+    duo = in_state("web fails on node1")
+    command = execute(duo.world.machines[1], "group-clear", group="web")
+    duo.run(8)
+    assert "web" in at(duo)[1]
+    assert result(command) == ("failed", {"failed-there"})
+
+
+@pytest.mark.parametrize(
+    ("error", "expected"), [("", ("done", set())), ("no route to host", ("failed", {"fence-device-failed"}))]
+)
+def test_fence_of_an_idle_node_waits_for_the_device(error: str, expected: tuple[str, set[str]]) -> None:
+    lone = owner()
+    state = lone.engine.state
+    state.config = replace(state.config, fencing=(FenceDevice(B, "fence_lab"),))
+    plan = lone.engine.plan(lone.now, Command(CommandVerb.FENCE, B, device=True))
+    lone.engine.step(lone.now, CommandReceived(1, plan, Actor(0)))
+    command = lone.engine.pending_commands[1]
+    assert result(command) == ("pending", {"fence-pending"})
+    lone.engine.step(lone.now, FenceFinished(B, state.peer.incarnation, error))
+    for _ in range(20):
+        lone.now += state.lease.keepalive_ns
+        state.pulse.mark_drained(lone.now)
+        lone.engine.step(lone.now, Tick())
+    assert result(command) == expected
