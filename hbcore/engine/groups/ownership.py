@@ -78,8 +78,8 @@ class Ownership(Struct):
         self.released, self.hold_off_until_ns = True, until_ns
 
     def record_release_taken(self) -> None:
-        """Record that the peer has taken the group that this node released."""
-        self.released = False
+        """Record that the peer has taken the group that this node released, which ends the hold-off."""
+        self.released, self.hold_off_until_ns = False, 0
 
     def record_pass_on(self, now_ns: int) -> None:
         self.passed_on_ns = now_ns

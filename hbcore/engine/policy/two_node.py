@@ -257,8 +257,8 @@ def _claimable_for_ns(state: EngineState, inputs: DecisionInputs, now_ns: int) -
 def _advance_claim(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> None:
     """Begin or complete a takeover.
 
-    The claim is announced for two heartbeats while address probes continue. If a probe sent during the claim still
-    finds the address free, this node takes ownership with a higher epoch.
+    The claim is announced in heartbeats while address probes continue. If a probe sent during the claim still finds
+    the address free, this node takes ownership with a higher epoch.
     """
     if group.phase is not GroupPhase.CLAIMING:
         group.claim.begin(now_ns)
@@ -269,7 +269,7 @@ def _advance_claim(state: EngineState, group: Group, inputs: DecisionInputs, now
         inputs.vip is VipStatus.NONE or inputs.fenced or group.address_probe.round_start_ns >= group.claim.started_ns
     )
     network_verified = inputs.fenced or state.network_verified_ns(group, now_ns) >= group.claim.started_ns
-    if now_ns - group.claim.started_ns < state.lease.claim_ns or not probed or not network_verified:
+    if now_ns - group.claim.started_ns < _claim_duration_ns(state, inputs) or not probed or not network_verified:
         return  # a silent address is known to be free only if this node's network has worked since the claim began
     if state.pinned_node(group.name) == state.peer.name:
         state.overrides.put("pin", group.name, "", now_s=state.unix_s(now_ns), by=state.node_name)
@@ -283,6 +283,19 @@ def _advance_claim(state: EngineState, group: Group, inputs: DecisionInputs, now
     group.record_takeover(state.peer.name)
     if group.address_probe.foreign_macs:
         group.record_conflict(now_ns, group.address_probe.foreign_macs[0])
+
+
+def _claim_duration_ns(state: EngineState, inputs: DecisionInputs) -> int:
+    """Return how long a claim must be announced before it completes (safety.md 4).
+
+    The full duration lets a live peer object or give way. One heartbeat interval is enough for a non-exclusive group
+    whose owner's host has not answered for a deadtime: an owner that cannot send loses its lease. Without a ping
+    target it would keep the lease, and only the claim would stop it (row O5).
+    """
+    owner_is_silent = inputs.peer_holds and inputs.peer_host_alive is False and inputs.vip is VipStatus.FREE
+    if inputs.light and owner_is_silent and inputs.connectivity is Connectivity.OK:
+        return state.lease.keepalive_ns
+    return state.lease.claim_ns
 
 
 def explain_not_running(state: EngineState, group: Group, now_ns: int) -> str:

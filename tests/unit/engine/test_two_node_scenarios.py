@@ -20,13 +20,33 @@ def row(duo: Duo, number: int) -> str:
 
 
 def test_who_dies_just_after_a_planned_move_is_followed_as_soon_as_any_other() -> None:
-    """It had not called the giver lost, so nothing has to be left to it for longer than a release is good."""
+    """The hold-off after a release ends as soon as the peer has taken the group."""
     duo = up()
     assert not duo.order(0, "group-move", NAMES[1], "web").refused
     duo.until(lambda: duo.where() == (1,), 5)
     duo.run(0.05)
     duo.power_off(1)
-    assert duo.until(lambda: duo.where() == (0,), 5) < 1.3
+    assert duo.until(lambda: duo.where() == (0,), 5) < 0.65
+
+
+@pytest.mark.parametrize("delay_s", [0.01, 0.05, 0.09, 3.01, 3.05, 3.09])
+def test_power_loss_is_survived_as_fast_right_after_start_as_later(delay_s: float) -> None:
+    """The takeover needs the deadtime and one heartbeat interval, counted from the last heartbeat."""
+    duo = Duo()
+    duo.boot(0)
+    duo.boot(1)
+    duo.until(lambda: duo.where() == (0,), 5)
+    duo.run(delay_s)
+    duo.power_off(0)
+    assert duo.until(lambda: duo.where() == (1,), 5) < 0.65
+
+
+def test_claim_lasts_two_heartbeats_without_a_ping_node() -> None:
+    """Such an owner keeps its lease even if it cannot send, so it must get the time to hear the claim."""
+    duo = up(Duo(config(pings=())))
+    duo.power_off(0)
+    duo.until(lambda: group(duo, 1).phase is GroupPhase.CLAIMING, 5)
+    assert duo.until(lambda: duo.where() == (1,), 5) >= 0.2
 
 
 @pytest.mark.rule("token")

@@ -368,13 +368,16 @@ def test_a_claim_takes_back_the_pin_to_who_is_gone() -> None:
     assert lone.group.is_owner and rule is not None and (rule.value, rule.by) == ("", "node2")
 
 
-def test_intent_is_said_for_two_beats() -> None:
-    lone = standby().claims()
+@pytest.mark.parametrize(("weight", "duration_ms"), [(Weight.LIGHT, 100), (Weight.HEAVY, 200)])
+def test_claim_on_a_silent_host_is_announced_before_the_takeover(weight: Weight, duration_ms: int) -> None:
+    lone = standby(weight)
+    while lone.group.phase is not GroupPhase.CLAIMING:
+        lone.run(20)
     begun = lone.now
     assert lone.said().ownership is OwnershipState.CLAIMS
     while not lone.group.is_owner:
         lone.run(20)
-    assert lone.now - begun >= 200 * MS
+    assert duration_ms * MS <= lone.now - begun < (duration_ms + 100) * MS
 
 
 @pytest.mark.rule("S5")
