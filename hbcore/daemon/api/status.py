@@ -31,9 +31,10 @@ from hbcore.engine.groups.group import CONFLICT_EXPIRY_NS, Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.groups.resource_state import ResourcePhase, ResourceState
+from hbcore.engine.membership import quorum
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.operator.planner import locate_group
-from hbcore.engine.policy import delayed_takeover, majority
+from hbcore.engine.policy import delayed_takeover
 from hbcore.engine.policy.placement import FAILBACK_FAILED_EARLIER, choose_placement
 from hbcore.engine.policy.protection_gaps import find_protection_gaps, protection_level
 from hbcore.engine.policy.two_node_table import PeerState
@@ -92,7 +93,7 @@ def snapshot(engine: Engine, extra: Extra, now_ns: int) -> schema.Status:
     shields = {g.name: _protection(state, g, extra, now_ns) for g in state.groups.values()}
     worst = min((shield.level for shield in shields.values()), key=LEVELS.index, default="none")
     seen = {hole.code: hole for shield in shields.values() for hole in shield.holes}
-    votes = majority.count_reachable_voters(state, now_ns)
+    votes = quorum.count_voters(state, now_ns)
     alarms = _alarms(state, extra, now_ns)
     peer_alarms = _reported_alarms(state, alarms, extra, now_ns)
     unrelated = {name: unrelated_links(state, peer, extra.own) for name, peer in state.peers.items()}
@@ -313,12 +314,8 @@ def _failover_blocker(state: EngineState, group: Group, owner: str, now_ns: int)
     if all(state.find_blocker(node, group, now_ns, CONSTRAINT_BLOCKERS) for node in standbys):
         return said("failover-no-standby", group=name, nodes=abbreviate_names(standbys) or "-")
     if state.uses_majority:
-        voters = {state.node_name} | {
-            node
-            for node, report in state.peer_reports(group).items()
-            if report.state is not GroupRunState.UNKNOWN and state.peers[node].state(now_ns) is PeerState.TWO_WAY
-        }
-        if (votes := len(voters - {owner})) < state.majority:
+        survivors = (node for node in quorum.two_way_nodes(state, now_ns) if node != owner)
+        if (votes := quorum.count_electors(state, group, survivors)) < state.majority:
             return said("failover-no-votes", group=name, node=owner, votes=str(votes), needed=str(state.majority))
     return None
 
@@ -530,7 +527,7 @@ def _alarms(state: EngineState, extra: Extra, now_ns: int) -> list[Alarm]:
 
     for peer in state.peers.values():
         _peer_alarms(state, peer, extra, now_ns, alarm)
-    if state.uses_majority and (votes := majority.count_reachable_voters(state, now_ns)) < state.majority:
+    if state.uses_majority and (votes := quorum.count_voters(state, now_ns)) < state.majority:
         alarm("alarm-no-majority", state.node_name, "critical", votes=str(votes), expected=str(len(state.config.nodes)))
     if forced_node := state.find_forced_node(now_ns):
         alarm("alarm-forced-quorum", forced_node, "warning", node=forced_node)
@@ -608,7 +605,7 @@ def _peer_alarms(state: EngineState, peer: PeerView, extra: Extra, now_ns: int, 
         code = "alarm-fence-on" if peer.fence_attempt.status_only else "alarm-fence-failed"
         alarm(code, peer.name, "critical", node=peer.name, error=peer.fence_attempt.error)
     if contact is PeerState.LOST and state.uses_majority and peer.heard_ns:
-        more = max(0, majority.count_reachable_voters(state, now_ns) - state.majority)
+        more = max(0, quorum.count_voters(state, now_ns) - state.majority)
         alarm("alarm-lost-of-many", peer.name, "critical", peer.heard_ns, node=peer.name, more=str(more))
     elif contact is PeerState.LOST and not state.membership.refused:
         alarm("alarm-lost" if peer.heard_ns else "alarm-not-met", peer.name, "critical", peer.heard_ns, node=peer.name)

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from hbcore.engine.membership import quorum
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.model.config import SECOND
 
@@ -24,8 +25,8 @@ PING_LOSS_TOLERANCE_NS = SECOND
 
 def update_timers(state: EngineState, now_ns: int) -> None:
     """Start or reset the timers that `unreachable_for_ns` reads. Call this in every step."""
-    in_contact = [peer for peer in state.peers.values() if peer.is_in_contact(now_ns)]
-    quorate = not state.uses_majority or 1 + len(in_contact) >= state.majority
+    in_contact = quorum.contact_peers(state, now_ns)
+    quorate = quorum.is_quorate(state, in_contact)
     membership = state.membership
     membership.observing_since_ns = (membership.observing_since_ns or now_ns) if quorate else 0
     for check in () if state.uses_majority else state.connectivity.values():
@@ -52,7 +53,7 @@ def unreachable_for_ns(state: EngineState, peer: PeerView, group: Group, now_ns:
 
 def has_expired(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
     """True if the peer has been unreachable for the grace period. This alone never permits a start."""
-    return unreachable_for_ns(state, peer, group, now_ns) >= peer.grace_ns
+    return peer.unreachable_since_ns > 0 and unreachable_for_ns(state, peer, group, now_ns) >= peer.grace_ns
 
 
 def _is_connected(state: EngineState, check: ConnectivityCheck, now_ns: int, *, has_contact: bool) -> bool:

@@ -20,6 +20,7 @@ from hbcore.engine.groups.blockers import (
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
+from hbcore.engine.membership import quorum
 from hbcore.engine.operator.overrides import MAX_STORED_OVERRIDES, PIN_DURATION_S
 from hbcore.engine.operator.postconditions import PendingCommand, is_started_on
 from hbcore.engine.operator.what_if import forecast_node_loss
@@ -61,7 +62,7 @@ def plan_command(state: EngineState, command: Command, now_ns: int) -> CommandPl
 
 
 def _require_quorum(state: EngineState, now_ns: int) -> None:
-    if not forced_quorum.has_quorum(state, now_ns):
+    if not quorum.is_quorate(state, quorum.cooperating_peers(state, now_ns)):
         raise CommandRefusedError("command-no-quorum", node=state.node_name)
 
 

@@ -9,12 +9,11 @@ from collections.abc import Callable, Iterator
 
 from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
+from hbcore.engine.membership import quorum
 from hbcore.engine.policy import constraints
-from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
 from hbcore.model.commands import Command, CommandPlan, MessageArgs, PlanStep
 from hbcore.model.config import MANUAL_TAKEOVER
-from hbcore.model.heartbeat import GroupRunState
 from hbcore.model.timing import WATCHDOG_RESET_NS, unfenced_takeover_ns
 
 # Maps (group, node) to the code of the blocker that prevents the group from running there; "" if there is none.
@@ -39,10 +38,7 @@ def forecast_node_loss(
         A plan with the steps of the affected groups and one warning about the remaining redundancy.
     """
     lost_nodes = dict.fromkeys((command.node or state.node_name, *command.also))
-    reachable = [
-        state.node_name,
-        *(peer.name for peer in state.peers.values() if peer.state(now_ns) is PeerState.TWO_WAY),
-    ]
+    reachable = quorum.two_way_nodes(state, now_ns)
     survivors = [node for node in reachable if node not in lost_nodes]
     can_decide = len(survivors) >= state.majority if state.uses_majority else bool(survivors)
     if state.quorum_forced and state.node_name in lost_nodes:
@@ -64,23 +60,11 @@ def forecast_node_loss(
             locations[name],
             predicted[name],
             survivors,
-            can_decide and _can_elect(state, group, survivors),
+            can_decide
+            and (not state.uses_majority or quorum.count_electors(state, group, survivors) >= state.majority),
         )
     ]
     return CommandPlan(command, tuple(steps), (_build_redundancy_warning(state, survivors, can_decide),), level=0)
-
-
-def _can_elect(state: EngineState, group: Group, survivors: list[str]) -> bool:
-    """Return whether enough survivors can vote for the group. A node votes only after a conclusive probe."""
-    if not state.uses_majority:
-        return True
-    run_states = {node: report.state for node, report in state.peer_reports(group).items()} | {
-        state.node_name: group.lifecycle.run_state
-    }
-    return (
-        sum(run_states.get(node, GroupRunState.UNKNOWN) is not GroupRunState.UNKNOWN for node in survivors)
-        >= state.majority
-    )
 
 
 def _build_redundancy_warning(state: EngineState, survivors: list[str], can_decide: bool) -> tuple[str, MessageArgs]:

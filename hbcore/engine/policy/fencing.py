@@ -17,7 +17,7 @@ from enum import StrEnum
 from hbcore.engine.groups.blockers import NOT_STOPPED_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
-from hbcore.engine.membership import grace
+from hbcore.engine.membership import grace, quorum
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy.two_node_table import PeerState, has_stable_connectivity
 from hbcore.engine.state import ACTIVE_STATES, FENCING_OVERRIDE, EngineState
@@ -169,7 +169,7 @@ def _find_due_cause(state: EngineState, peer: PeerView, now_ns: int) -> FenceCau
     """Return why this node must fence the peer now, or None if there is no cause or it is another node's turn."""
     attempt = peer.fence_attempt
     causes = _find_causes(state, peer, now_ns)
-    fencer = state.peers.get(state.overrides.value(FENCING_OVERRIDE, peer.name))
+    fencer = state.peers.get(state.overrides.value(FENCING_OVERRIDE, peer.name)) if causes else None
     if not causes or attempt.confirmed_off_ns or (fencer is not None and fencer.is_in_contact(now_ns)):
         attempt.due_since_ns = 0
         return None
@@ -208,8 +208,8 @@ def _is_blocked_on(peer: PeerView, group: Group, now_ns: int) -> bool:
 
 def _is_expendable(state: EngineState, peer: PeerView, now_ns: int) -> bool:
     """True if the cluster keeps its quorum without the peer, and other nodes can run every group that it holds."""
-    others = [name for name, other in state.peers.items() if other is not peer and other.is_in_contact(now_ns)]
-    if state.uses_majority and 1 + len(others) < state.majority:
+    others = [other.name for other in quorum.contact_peers(state, now_ns) if other is not peer]
+    if not quorum.is_quorate(state, others):
         return False
     # Two nodes with a failed stop each must not fence each other.
     if peer.name < state.node_name and any(group.phase is GroupPhase.BLOCKED for group in state.groups.values()):

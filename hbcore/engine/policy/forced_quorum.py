@@ -8,6 +8,7 @@ reboot. While it applies, `EngineState.majority` is 1 and leases need no votes. 
 from __future__ import annotations
 
 from hbcore.engine.groups.group import Group
+from hbcore.engine.membership import quorum
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import FORCED_QUORUM_OVERRIDE, EngineState
@@ -19,15 +20,6 @@ CONFIRMATION_MAX_AGE_S = 300  # an older confirmation that a node is off must be
 VOTE_WAIT_NS = 10 * SECOND  # how long a returning node may take to probe and vote, in addition to a deadtime
 
 
-def has_quorum(state: EngineState, now_ns: int) -> bool:
-    """True if this node has real or forced quorum, or the cluster does not vote.
-
-    A peer that is one-way only because a daemon has just restarted still counts.
-    """
-    voters = [name for name in state.live_peers(now_ns) if not state.peers[name].does_not_hear_us(now_ns)]
-    return not state.uses_majority or 1 + len(voters) >= state.majority
-
-
 # -- Beginning ---------------------------------------------------------------------------------------------------------
 
 
@@ -37,7 +29,7 @@ def find_refusal(state: EngineState, now_ns: int) -> tuple[str, dict[str, str]] 
         return "force-two-nodes", {}
     if forced_node := state.find_forced_node(now_ns):
         return "force-already", {"node": forced_node}
-    if _has_real_majority(state, _two_way_peers(state, now_ns)):
+    if quorum.is_real_majority(state, quorum.two_way_peers(state, now_ns)):
         return "force-has-quorum", {}
     if state.is_witness:
         return "force-witness", {"node": state.node_name}
@@ -64,7 +56,7 @@ def nodes_to_probe(state: EngineState, group: Group, now_ns: int) -> list[PeerVi
 
     Such a group would start as soon as quorum is forced, without any confirmation that those nodes are off.
     """
-    if not state.uses_majority or not group.light or group.ballot.vote or has_quorum(state, now_ns):
+    if not group.light or group.ballot.vote or quorum.is_quorate(state, quorum.cooperating_peers(state, now_ns)):
         return []
     return [peer for peer in state.peers.values() if peer.state(now_ns) is PeerState.LOST]
 
@@ -96,7 +88,7 @@ def elect_self(state: EngineState, group: Group, now_ns: int) -> None:
         return
     if group.is_owner or (
         (group.light or not state.unfenced_nodes(now_ns))
-        and not _has_real_majority(state, _two_way_peers(state, now_ns))
+        and not quorum.is_real_majority(state, quorum.two_way_peers(state, now_ns))
     ):
         ballot.record_majority(now_ns)
 
@@ -106,8 +98,8 @@ def elect_self(state: EngineState, group: Group, now_ns: int) -> None:
 
 def update(state: EngineState, now_ns: int) -> None:
     """Note whether this node has a real majority, and end forced quorum when it is due. Call this in every step."""
-    peers = _two_way_peers(state, now_ns) if state.uses_majority else []
-    if not state.membership.quorum_seen_ns or _has_real_majority(state, peers):
+    peers = quorum.two_way_peers(state, now_ns) if state.uses_majority else []
+    if not state.membership.quorum_seen_ns or quorum.is_real_majority(state, peers):
         state.membership.quorum_seen_ns = now_ns
     if not state.overrides.value(FORCED_QUORUM_OVERRIDE, state.node_name):
         return
@@ -127,7 +119,7 @@ def _is_superseded(state: EngineState, peers: list[PeerView], now_ns: int) -> bo
     """
     if any(peer.name < state.node_name and state.is_forced_peer(peer) for peer in peers):
         return True
-    return _has_real_majority(state, [peer for peer in peers if _has_decided(state, peer, now_ns)])
+    return quorum.is_real_majority(state, [peer for peer in peers if _has_decided(state, peer, now_ns)])
 
 
 def _has_decided(state: EngineState, peer: PeerView, now_ns: int) -> bool:
@@ -139,11 +131,3 @@ def _has_decided(state: EngineState, peer: PeerView, now_ns: int) -> bool:
     return all(report is not None and report.vote == own_vote for report in reports) or any(
         report is not None and report.ownership is OwnershipState.HOLDS for report in reports
     )
-
-
-def _two_way_peers(state: EngineState, now_ns: int) -> list[PeerView]:
-    return [peer for peer in state.peers.values() if peer.state(now_ns) is PeerState.TWO_WAY]
-
-
-def _has_real_majority(state: EngineState, peers: list[PeerView]) -> bool:
-    return 2 * (1 + len(peers)) > len(state.config.nodes)

@@ -13,7 +13,7 @@ from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import ACTIVE_PHASES, GroupPhase, OwnershipLoss
 from hbcore.engine.groups.vote import NOBODY
-from hbcore.engine.membership import grace
+from hbcore.engine.membership import grace, quorum
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy.delayed_takeover import find_lost_owner, is_reservation_unknown
 from hbcore.engine.policy.forced_quorum import elect_self
@@ -105,7 +105,7 @@ def _update_located_resources(state: EngineState, group: Group, now_ns: int) -> 
     if group.light:
         return
     live_peers = state.live_peers(now_ns)
-    if 1 + len(live_peers) < state.majority:
+    if not quorum.is_quorate(state, live_peers):
         if not group.is_owner:
             group.located_resources = ()
     elif not group.is_located(group.configured):
@@ -384,11 +384,6 @@ def _is_ownership_verified(state: EngineState, group: Group, now_ns: int) -> boo
 # -- Status ------------------------------------------------------------------------------------------------------------
 
 
-def count_reachable_voters(state: EngineState, now_ns: int) -> int:
-    """Return the number of voters in two-way contact with this node, including itself."""
-    return 1 + sum(peer.state(now_ns) is PeerState.TWO_WAY for peer in state.peers.values())
-
-
 def explain_not_running(state: EngineState, group: Group, now_ns: int) -> str:
     """Return the message code of the reason why this node does not run the group, or "" if none applies."""
     vote = group.ballot.vote
@@ -401,7 +396,7 @@ def explain_not_running(state: EngineState, group: Group, now_ns: int) -> str:
         return "waits-for-proof"
     if group.ballot.unlisted_node:
         return Blocker.UNLISTED
-    if count_reachable_voters(state, now_ns) < state.majority:
+    if quorum.count_voters(state, now_ns) < state.majority:
         return "no-majority"
     if now_ns < state.membership.abstain_until_ns:
         return "votes-soon"

@@ -10,6 +10,7 @@ from msgspec import Struct
 
 from hbcore.engine.groups.blockers import START_ONLY_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
+from hbcore.engine.membership import quorum
 from hbcore.engine.state import EngineState
 
 # A start failed on the target a while ago. Trying again there would interrupt a working service.
@@ -83,7 +84,7 @@ def _find_move_delay(state: EngineState, group: Group, node: str, now_ns: int) -
         stable_ns = max(stable_ns, 0 if group.light else state.lease.grace_ns)
         stable_ns <<= group.failback.count_recent(state.unix_s(now_ns))
     since_ns = peer.group_history(group.wire_id).eligible_since_ns
-    if not state.membership.observing_since_ns and state.uses_majority:
+    if not quorum.is_quorate(state, quorum.contact_peers(state, now_ns)):
         return "failback-waits"  # without quorum, nobody could start the group again
     if not since_ns or now_ns - since_ns < stable_ns or peer.two_way_for_ns(now_ns) < stable_ns:
         return "failback-waits"
