@@ -58,7 +58,7 @@ soak: ## what takes hours, and docs/internals/measurements.md made of it (stops 
 	@scripts/setup test-system
 	@$(if $(ARGS),,$(PYTEST) -m "hypothesis or soak" --hypothesis-profile=random --soak)
 	@$(BIN)/python -m tests.tools.soak $(ARGS)
-	@$(if $(ARGS),,$(BIN)/python -m tests.tools.soak.majority)
+	@$(if $(ARGS),,$(BIN)/python -m tests.tools.soak.simulator)
 
 chaos: ## random faults against real daemons, judged by a shared write ledger (root; 2 h over two clusters; resumes; ARGS="--minutes 10")
 	@scripts/setup test

@@ -14,6 +14,8 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from hbcore.engine.engine import Engine
+from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.model.config import SECOND, Address, ClusterConfig, GroupDef, Resource
 from hbcore.model.heartbeat import GroupRunState
 from hbcore.sim import majority_scenario
@@ -23,8 +25,9 @@ from hbcore.sim.cluster.world import World
 from hbcore.sim.invariants.majority import Majority
 from hbcore.sim.majority_scenario import DEVICE, Played, cluster, controlled, fenceable, heal, tell
 from hbcore.sim.rng import Stream
+from hbcore.sim.run import boot
 
-TOPOLOGIES = ((2, 0), (2, 0), (3, 1), (3, 1), (3, 0), (3, 0), (5, 0))  # nodes, witnesses
+TOPOLOGIES = {(2, 0): 5.0, (3, 1): 3.5, (3, 0): 3.5, (5, 0): 1.0}  # (nodes, witnesses): weight
 DATABASE, PROXY = ("first", "mysqld"), ("first", "proxy")  # keys in `Kernel.services`
 # Each layout maps group names to services. An edit switches between them, which splits, merges or renames groups.
 LAYOUTS: tuple[dict[str, tuple[str, ...]], ...] = (
@@ -51,7 +54,7 @@ class Scenario:
 
     def __init__(self, seed: int) -> None:
         s = Stream(seed, "lifecycle")
-        nodes, witnesses = s.pick(list(TOPOLOGIES))
+        nodes, witnesses = s.weighted(list(TOPOLOGIES.items()))
         self._base = replace(fenceable(controlled(cluster(nodes, witnesses=witnesses))), auto_failback=s.chance(0.5))
         self.wanted = self.configure(LAYOUTS[0])
         all_groups = self.configure(dict.fromkeys(GROUPS, ()))
@@ -139,6 +142,50 @@ def _rollback(scenario: Scenario, s: Stream) -> None:
     scenario.world.later(s.ns(1_000, 8_000), restore)
 
 
+def _restore_memory(scenario: Scenario, s: Stream) -> None:
+    """A virtual machine is later reverted to a snapshot with memory that is taken now.
+
+    Reviving a database that has been stopped since would start it outside the cluster's control (protection gap H5).
+    """
+    machine = s.pick(scenario.world.machines)
+    snapshot = machine.take_snapshot()
+    if snapshot is None:
+        return
+    owned = _owned_groups(snapshot.engine)
+
+    def restore() -> None:
+        if not owned or (machine.engine is not None and _owned_groups(machine.engine) == owned):
+            scenario.world.judge.count("restored with memory")
+            machine.restore_snapshot(snapshot)
+
+    scenario.world.later(s.ns(200, 10_000), restore)
+
+
+def _owned_groups(engine: Engine) -> list[tuple[str, int, GroupPhase]]:
+    groups = engine.state.groups.values()
+    return [(g.name, g.ownership.epoch, g.phase) for g in groups if g.is_owner or g.phase is not GroupPhase.IDLE]
+
+
+def _force_quorum(scenario: Scenario, s: Stream) -> None:
+    """One server loses all others, which are off or still running. Its operator forces quorum and fences them."""
+    world, survivor = scenario.world, s.pick(scenario.servers)
+    if s.chance(0.5):
+        world.network.cards[survivor.number, DEVICE] = "silent"
+    else:
+        for other in survivor.others:
+            other.power_off()
+            world.later(s.ns(2_000, 20_000), partial(boot, world, other.number))
+
+    def force() -> None:
+        if survivor.order("force-quorum"):
+            return
+        world.judge.count("quorum forced")
+        for other in survivor.others:
+            world.later(s.ns(100, 2_000), partial(survivor.order, "fence", other.name, device=True))
+
+    world.later(s.ns(600, 4_000), force)
+
+
 def _failing_stop(scenario: Scenario, s: Stream) -> None:
     machine = s.pick(scenario.servers)
     machine.agents |= {(group, "mysqld"): Agent(fails=frozenset({"stop"})) for group in GROUPS}
@@ -146,6 +193,7 @@ def _failing_stop(scenario: Scenario, s: Stream) -> None:
 
 FAULTS: dict[Callable[[Scenario, Stream], None], float] = {
     _common: 6.0, _edit: 3.0, _command: 3.0, _autostart: 1.5, _rollback: 1.0, _failing_stop: 1.0,
+    _restore_memory: 1.5, _force_quorum: 1.0,
 }  # fmt: skip
 
 

@@ -4,9 +4,11 @@
   heard one-way, lost or has left, and holds the peer's latest report.
 - `connectivity`: one `ConnectivityCheck` per ping node or gateway, built from ping replies. It determines whether this
   node's own network works.
+- `quorum` counts votes, and `grace` measures how long a peer has been unreachable.
 
-Both are updated from the events that pulse sends and are read by `hbcore.engine.policy`, which makes the decisions. In
-steady state pulse does not forward every heartbeat and ping reply; the `assume_*` methods then advance the timestamps.
+The views and checks are updated from the events that pulse sends and are read by `hbcore.engine.policy`, which
+makes the decisions. In steady state pulse does not forward every heartbeat and ping reply; the `assume_*` methods then
+advance the timestamps.
 
 Timestamps ending in `_ns` are nanoseconds on the engine's clock, and 0 means "never" or "not set". References to
 safety.md mean docs/internals/safety.md.

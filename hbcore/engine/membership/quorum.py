@@ -59,3 +59,8 @@ def count_electors(state: EngineState, group: Group, nodes: Iterable[str]) -> in
     run_states = {node: report.state for node, report in state.peer_reports(group).items()}
     run_states[state.node_name] = group.lifecycle.run_state
     return sum(run_states.get(node, GroupRunState.UNKNOWN) is not GroupRunState.UNKNOWN for node in nodes)
+
+
+def can_elect(state: EngineState, group: Group, nodes: Iterable[str]) -> bool:
+    """True if `nodes` alone could choose an owner for the group, or the cluster does not vote."""
+    return not state.uses_majority or count_electors(state, group, nodes) >= state.majority

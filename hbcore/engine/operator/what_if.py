@@ -60,8 +60,7 @@ def forecast_node_loss(
             locations[name],
             predicted[name],
             survivors,
-            can_decide
-            and (not state.uses_majority or quorum.count_electors(state, group, survivors) >= state.majority),
+            can_decide and quorum.can_elect(state, group, survivors),
         )
     ]
     return CommandPlan(command, tuple(steps), (_build_redundancy_warning(state, survivors, can_decide),), level=0)

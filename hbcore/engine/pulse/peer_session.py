@@ -1,8 +1,9 @@
 """Order one peer's heartbeats, reject replays and detect restarts (docs/internals/safety.md, section 3).
 
 A heartbeat that does not echo this node's nonce, or that was seen before, is never a sign of life. At most it affects
-which nonce this node echoes, or is recorded as coming from a duplicate. Once an incarnation has been replaced, it is
-not accepted again.
+which nonce this node echoes, or is recorded as coming from a duplicate. A replaced incarnation or an old sequence
+number is accepted only if its echo proves that it is not a recording, as after a virtual machine was restored with its
+memory.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from enum import StrEnum
 from msgspec import Struct, field
 
 from hbcore.model.config import Timing
-from hbcore.model.heartbeat import Echo, Heartbeat, IncarnationKey, NodeMode, NodeReport
+from hbcore.model.heartbeat import Echo, Heartbeat, HeartbeatHeader, IncarnationKey, NodeMode, NodeReport
 
 MAX_INCARNATIONS = 64  # incarnations remembered per node
 MAX_CANDIDATES = 16
@@ -54,6 +55,7 @@ class SavedPeerSession(Struct, frozen=True):
     left: bool
     votes: dict[int, int]
     votes_echo_ns: int
+    min_echo_ns: int = 0
 
 
 class PeerSession(Struct):
@@ -72,6 +74,7 @@ class PeerSession(Struct):
         votes: The votes in that report, by group wire ID.
         votes_echo_ns: The send time of the local heartbeat that the latest accepted one echoes. The votes are at least
             that recent.
+        min_echo_ns: After the peer was rolled back, heartbeats with an older echo belong to the history that it lost.
     """
 
     timing: Timing
@@ -85,6 +88,7 @@ class PeerSession(Struct):
     report: NodeReport | None = None
     votes: dict[int, int] = field(default_factory=dict)
     votes_echo_ns: int = 0
+    min_echo_ns: int = 0
 
     def receive_heartbeat(self, link: str, at_ns: int, heartbeat: Heartbeat, echo_ns: int) -> HeartbeatClass:
         """Process a heartbeat that echoes this node's nonce, and return ACCEPTED, REPEAT or REPLAYED.
@@ -92,14 +96,23 @@ class PeerSession(Struct):
         `echo_ns` is the send time of the echoed heartbeat, or 0 if it is too old to be remembered.
         """
         header, key = heartbeat.header, heartbeat.header.incarnation_key
+        if echo_ns < self.min_echo_ns and key in self.incarnations:
+            return HeartbeatClass.REPLAYED
+        if rolled_back := self._proves_rollback(header, echo_ns):
+            del self.incarnations[key]
+            self.current = None
         incarnation = self.incarnations.get(key)
         if incarnation is None:
             if not self._can_accept_incarnation(key, at_ns):
                 return HeartbeatClass.REPLAYED
             incarnation = self.incarnations[key] = PeerIncarnation(header.nonce)
+            self.min_echo_ns = echo_ns if rolled_back else 0
             while len(self.incarnations) > MAX_INCARNATIONS:
                 self.incarnations.popitem(last=False)
         elif key != self.current:
+            # If it was restored from a snapshot, it accepts this node's heartbeats only once they echo its nonce.
+            if at_ns - self.last_heard_ns >= self.timing.deadtime_ns:
+                self._add_candidate(header, at_ns)
             return HeartbeatClass.REPLAYED
         if header.seq <= incarnation.seq_by_link.get(link, 0) or header.seq + self._replay_window() < incarnation.seq:
             return HeartbeatClass.REPLAYED
@@ -129,12 +142,13 @@ class PeerSession(Struct):
             self.left,
             self.votes,
             self.votes_echo_ns,
+            self.min_echo_ns,
         )
 
     def restore_state(self, saved: SavedPeerSession) -> None:
         self.incarnations, self.current = OrderedDict(saved.incarnations), saved.current
         self.last_heard_ns, self.echo_ns, self.left = saved.last_heard_ns, saved.echo_ns, saved.left
-        self.votes, self.votes_echo_ns = saved.votes, saved.votes_echo_ns
+        self.votes, self.votes_echo_ns, self.min_echo_ns = saved.votes, saved.votes_echo_ns, saved.min_echo_ns
 
     def receive_unproven(self, heartbeat: Heartbeat, at_ns: int) -> None:
         """Process a heartbeat that does not echo this node's nonce.
@@ -146,10 +160,7 @@ class PeerSession(Struct):
         if header.incarnation_key in self.incarnations:
             return
         if self._can_accept_incarnation(header.incarnation_key, at_ns):
-            self.candidates.pop(header.incarnation_key, None)
-            self.candidates[header.incarnation_key] = PeerIncarnation(header.nonce, header.seq, at_ns)
-            while len(self.candidates) > MAX_CANDIDATES:
-                self.candidates.popitem(last=False)
+            self._add_candidate(header, at_ns)
         else:
             self.last_duplicate = at_ns, heartbeat.report.macs
 
@@ -189,6 +200,23 @@ class PeerSession(Struct):
             if incarnation
             else []
         )
+
+    def _add_candidate(self, header: HeartbeatHeader, at_ns: int) -> None:
+        self.candidates.pop(header.incarnation_key, None)
+        self.candidates[header.incarnation_key] = PeerIncarnation(header.nonce, header.seq, at_ns)
+        while len(self.candidates) > MAX_CANDIDATES:
+            self.candidates.popitem(last=False)
+
+    def _proves_rollback(self, header: HeartbeatHeader, echo_ns: int) -> bool:
+        """Return True if the heartbeat looks like a replay, but was sent after the peer had been silent for a deadtime.
+
+        No recording can echo a heartbeat that this node sent so late. The deadtime keeps a clone from displacing a
+        machine that is still running.
+        """
+        if echo_ns < self.last_heard_ns + self.timing.deadtime_ns:
+            return False
+        known = self.incarnations.get(header.incarnation_key)
+        return known is not None and (header.incarnation_key != self.current or header.seq <= known.seq)
 
     def _replay_window(self) -> int:
         """Return by how many heartbeats a slow link may lag: as many as are sent in two deadtimes."""

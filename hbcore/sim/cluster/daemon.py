@@ -16,7 +16,7 @@ from msgspec import Struct
 
 from hbcore.engine.effect_dispatch import dispatch_effects
 from hbcore.engine.engine import Engine
-from hbcore.model.commands import Command, CommandVerb
+from hbcore.model.commands import Command
 from hbcore.model.config import MS, NEVER, SECOND, GroupDef
 from hbcore.model.effects import (
     Effect,
@@ -128,8 +128,8 @@ class Daemon:
     def timer(self) -> None:
         self.tell(Tick())
 
-    def order(self, verb: str, node: str, group: str, scope: str) -> str:
-        plan = self.engine.plan(self.machine.now, Command(CommandVerb(verb), node, group, scope))
+    def order(self, command: Command) -> str:
+        plan = self.engine.plan(self.machine.now, command)
         if not plan.refused:
             self._ticket += 1
             self.tell(CommandReceived(self._ticket, plan, Actor(0, name="root")))

@@ -8,9 +8,11 @@ right.
 from __future__ import annotations
 
 from collections.abc import Callable
+from copy import deepcopy
 from functools import partial
 from typing import TYPE_CHECKING
 
+from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.engine.engine import Engine
@@ -18,6 +20,7 @@ from hbcore.engine.policy.reconfiguration import check_membership_change
 from hbcore.engine.pulse.core import PulseCore
 from hbcore.engine.pulse.daemon_liveness import RestartThrottle
 from hbcore.engine.pulse.renumbering import renumber_state
+from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MS, SECOND, ClusterConfig
 from hbcore.model.events import AddressRemoved, Event, ShutdownRequested, Tick
 from hbcore.model.timing import DAEMON_GRACE_NS, WATCHDOG_NS, compute_lease_timing
@@ -34,6 +37,16 @@ EXEC_NS = 150 * MS  # a daemon that turns into the next pulse
 BOOT_NS = 3 * SECOND  # after the watchdog struck
 HANDOVER_NS = 20 * MS  # from a pulse to the one that goes on in its place
 RETRY_NS = 20 * MS  # how late a stopped process takes up what was due meanwhile
+
+
+class Snapshot(Struct, frozen=True):
+    """A virtual machine's snapshot, including its memory. `taken_ns` is on the machine's clock."""
+
+    taken_ns: int
+    config: ClusterConfig
+    kernel: Kernel
+    heart: PulseCore
+    engine: Engine
 
 
 class Machine:
@@ -299,6 +312,34 @@ class Machine:
             self.world.judge.answers(self, group.name)
         self._go_on()
 
+    def take_snapshot(self) -> Snapshot | None:
+        """Copy the machine's disk and memory. Returns None while its daemon waits for a result, which is not copied."""
+        pulse, engine = self.pulse, self.engine
+        if pulse is None or engine is None or not self.awake or self.hung or self.still or self.leaving:
+            return None
+        state = engine.state
+        if (
+            self.disk_free_ns > self.world.now
+            or any(group.lifecycle.busy for group in state.groups.values())
+            or any(peer.fence_attempt.started_ns for peer in state.peers.values())
+        ):
+            return None
+        return Snapshot(self.now, self.config, *deepcopy((self.kernel, pulse.heart, engine)))
+
+    def restore_snapshot(self, snapshot: Snapshot) -> None:
+        """Revert to a snapshot and continue from it. The monotonic clock returns to that moment too."""
+        self.power_off()
+        self.kernel, heart, engine = deepcopy((snapshot.kernel, snapshot.heart, snapshot.engine))
+        self.config, self.powered, self.frozen, self.leaving, self.left = snapshot.config, True, False, False, None
+        self._offset_ns -= self.now - snapshot.taken_ns
+        self._births, self._died_ns, self._generation = RestartThrottle(), 0, heart.incarnation_key[1]
+        self.pulse = Pulse(self, nonce=heart.nonce, generation=self._generation)
+        self.pulse.heart = heart
+        self.daemon = Daemon(self, self.pulse, resumed=True)
+        self.daemon.engine = engine
+        self.pause()
+        self.resume()
+
     def hang(self) -> None:
         """SIGSTOP for the daemon alone."""
         self.hung = True
@@ -338,11 +379,11 @@ class Machine:
         if self.daemon is not None:
             self.daemon.waiting.append(event)
 
-    def order(self, verb: str, node: str = "", group: str = "", scope: str = "all") -> str:
+    def order(self, verb: str, node: str = "", group: str = "", scope: str = "all", *, device: bool = False) -> str:
         """An operator's order; "" where it was taken, else why it was refused."""
         if self.daemon is None or not self.awake or self.hung:
             return "no-daemon"
-        return self.daemon.order(verb, node, group, scope)
+        return self.daemon.order(Command(CommandVerb(verb), node, group, scope, device=device))
 
     def pump(self) -> None:
         """Carry messages until nothing waits, as two processes would that are never late."""

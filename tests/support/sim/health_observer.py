@@ -49,12 +49,12 @@ class HealthObserver:
 
     def _sample(self) -> None:
         world = self._world
-        faulty = {group.name for group in world.config.groups if not self._runs_once(group)}
-        self.counts["faulty"] += len(faulty)
         wrong = []
         for machine in world.machines:
             if (status := status_of(machine)) is None:
                 continue
+            faulty = {group.name for group in machine.config.groups if not self._runs_once(group)}
+            self.counts["faulty"] += len(faulty)
             state = health(status).state
             self.counts[state] += 1
             if state == "ok":
@@ -64,13 +64,23 @@ class HealthObserver:
         for (node, group), since_ns in self._wrong_since.items():
             if 0 < world.now - since_ns - self._detection_ns <= INTERVAL_NS:
                 at_s = (since_ns - world.begun) / SECOND
-                self.violations.append(f"{node} says OK since {at_s:.1f} s, but {group} runs on {world.owners(group)}")
+                self.violations.append(f"{node} says OK since {at_s:.1f} s, but {group} does not run exactly once")
         world.later(INTERVAL_NS, self._sample)
 
     def _runs_once(self, group: GroupDef) -> bool:
-        owners = self._world.owners(group.name)
-        services = {(group.name, resource.name) for resource in group.resources if not resource.address}
-        return len(owners) == 1 and services <= self._world.machines[owners[0]].kernel.services
+        world = self._world
+        services = {world.shared_services.get(r.name, (group.name, r.name)) for r in group.resources if not r.address}
+        owners = [
+            machine
+            for machine in world.machines
+            if machine.powered
+            and not machine.paused
+            and (
+                any(machine.kernel.answers(group.name, address.ip, machine.now) for address in group.addresses)
+                or (not group.can_be_gated and services & machine.kernel.services)
+            )
+        ]
+        return len(owners) == 1 and services <= owners[0].kernel.services
 
     @staticmethod
     def _report_alarms(machine: Machine) -> None:

@@ -1,0 +1,72 @@
+"""A virtual machine that is reverted to a snapshot with its memory rejoins the cluster without a restart."""
+
+from __future__ import annotations
+
+import pytest
+
+from hbcore.api.analysis.health import health
+from hbcore.sim.cluster.machine import Snapshot
+from hbcore.sim.majority_scenario import controlled, fenceable
+from tests.support.engine.majority import Play, database, run_exclusively, running
+from tests.support.sim.health_observer import status_of
+
+PAST_ALL_DELAYS_S = 17  # the grace period, the fence delay and the fence device
+
+pytestmark = pytest.mark.system
+
+
+@pytest.fixture(params=[(2, 0), (3, 1), (3, 0)], ids=["two nodes", "two and a witness", "three nodes"])
+def play(request: pytest.FixtureRequest) -> Play:
+    nodes, witnesses = request.param
+    play = Play(fenceable(controlled(database(nodes, witnesses=witnesses))))
+    assert running(play) == ["node1"]
+    return play
+
+
+def take_snapshot(play: Play, node: int) -> Snapshot:
+    snapshot = play.node(node).take_snapshot()
+    assert snapshot is not None
+    return snapshot
+
+
+def assert_recovers(play: Play, owner: str) -> None:
+    """The database stays on `owner`, nobody is fenced, and every node is healthy long before the old sequence ends."""
+    starts = play.judge.counts["starts"]
+    run_exclusively(play, 4)
+    assert {health(status).state for machine in play.world.machines if (status := status_of(machine))} == {"ok"}
+    run_exclusively(play, PAST_ALL_DELAYS_S)
+    assert (running(play), play.judge.counts["starts"], play.judge.counts["switched off"]) == ([owner], starts, 0)
+
+
+@pytest.mark.parametrize("node", [1, 2], ids=["owner", "standby"])
+def test_restored_node_is_heard_again(play: Play, node: int) -> None:
+    snapshot = take_snapshot(play, node)
+    play.world.run(15)
+    play.node(node).restore_snapshot(snapshot)
+    assert_recovers(play, "node1")
+
+
+def test_node_restored_to_an_earlier_boot_is_heard_again(play: Play) -> None:
+    snapshot = take_snapshot(play, 2)
+    play.node(2).power_off()
+    play.node(2).boot()
+    play.world.run(5)
+    play.node(2).restore_snapshot(snapshot)
+    assert_recovers(play, "node1")
+
+
+@pytest.mark.parametrize("rebooted", [False, True], ids=["same boot", "earlier boot"])
+def test_restored_former_owner_stops_its_database(play: Play, rebooted: bool) -> None:
+    """The snapshot contains a running database, so the overlap cannot be prevented (protection gap H5)."""
+    snapshot = take_snapshot(play, 1)
+    assert play.node(1).order("group-move", "node2", "mysqld0") == ""
+    play.world.run(5)
+    if rebooted:
+        play.node(1).power_off()
+        play.node(1).boot()
+    play.world.run(10)
+    play.node(1).restore_snapshot(snapshot)
+    assert running(play) == ["node1", "node2"]
+    play.world.run(2)
+    assert running(play) == ["node2"]
+    assert_recovers(play, "node2")
