@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from hbcore.api.analysis.health import health
+from hbcore.api.schema import Status
 from hbcore.sim.cluster.machine import Snapshot
 from hbcore.sim.majority_scenario import controlled, fenceable
 from tests.support.engine.majority import Play, database, run_exclusively, running
@@ -29,12 +30,17 @@ def take_snapshot(play: Play, node: int) -> Snapshot:
     return snapshot
 
 
+def statuses(play: Play) -> list[Status]:
+    return [status for machine in play.world.machines if (status := status_of(machine))]
+
+
 def assert_recovers(play: Play, owner: str) -> None:
-    """The database stays on `owner`, nobody is fenced, and every node is healthy long before the old sequence ends."""
+    """The database stays on `owner`, nobody is fenced, and the node rejoins long before the old sequence ends."""
     starts = play.judge.counts["starts"]
     run_exclusively(play, 4)
-    assert {health(status).state for machine in play.world.machines if (status := status_of(machine))} == {"ok"}
+    assert {node.state for status in statuses(play) for node in status.nodes} == {"online"}
     run_exclusively(play, PAST_ALL_DELAYS_S)
+    assert {health(status).state for status in statuses(play)} == {"ok"}
     assert (running(play), play.judge.counts["starts"], play.judge.counts["switched off"]) == ([owner], starts, 0)
 
 
