@@ -13,8 +13,8 @@ from msgspec import Struct, field
 
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.membership import quorum
 from hbcore.engine.membership.peer import PeerView
-from hbcore.engine.policy import forced_quorum
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
 from hbcore.model.commands import CommandPlan, CommandVerb, MessageArgs
@@ -101,7 +101,9 @@ def _check_replicated(state: EngineState, pending: PendingCommand, now_ns: int) 
         if not _has_overrides(state, state.peers[name]):
             yield _unmet("command-not-received", node=name)
     # Nodes are confirmed off without quorum in order to force it.
-    if plan.order.verb is not CommandVerb.FENCE and not forced_quorum.has_quorum(state, now_ns):
+    if plan.order.verb is not CommandVerb.FENCE and not quorum.is_quorate(
+        state, quorum.cooperating_peers(state, now_ns)
+    ):
         yield _unmet("command-no-majority", node=state.node_name)
 
 
@@ -237,7 +239,7 @@ def _check_node_off(state: EngineState, pending: PendingCommand, now_ns: int) ->
 
 def _check_quorum(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
     """This node has quorum, forced or real."""
-    if not forced_quorum.has_quorum(state, now_ns):
+    if not quorum.is_quorate(state, quorum.cooperating_peers(state, now_ns)):
         yield _unmet("command-no-majority", final=True, node=state.node_name)
 
 
