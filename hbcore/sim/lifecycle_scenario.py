@@ -14,7 +14,6 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from hbcore.engine.engine import Engine
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.model.config import SECOND, Address, ClusterConfig, GroupDef, Resource
 from hbcore.model.heartbeat import GroupRunState
@@ -145,24 +144,36 @@ def _rollback(scenario: Scenario, s: Stream) -> None:
 def _restore_memory(scenario: Scenario, s: Stream) -> None:
     """A virtual machine is later reverted to a snapshot with memory that is taken now.
 
-    Reviving a database that has been stopped since would start it outside the cluster's control (protection gap H5).
+    Two cases are left out, because no protocol survives them (docs/guide/quorum.md): reviving a database that has been
+    stopped since, and erasing the machine's vote for a new owner that it cannot hear.
     """
     machine = s.pick(scenario.world.machines)
     snapshot = machine.take_snapshot()
     if snapshot is None:
         return
-    owned = _owned_groups(snapshot.engine)
+    world = scenario.world
+    owned = {other: _owned_groups(other) for other in world.machines}
+
+    def is_heard(other: Machine) -> bool:
+        return other.awake and other.pulse is not None and world.network.heard(other.number, machine.number)
 
     def restore() -> None:
-        if not owned or (machine.engine is not None and _owned_groups(machine.engine) == owned):
-            scenario.world.judge.count("restored with memory")
+        changed = [other for other in world.machines if _owned_groups(other) != owned[other]]
+        if owned[machine] and machine in changed:
+            return
+        if all(is_heard(other) for other in changed if other is not machine and _may_own(other)):
+            world.judge.count("restored with memory")
             machine.restore_snapshot(snapshot)
 
-    scenario.world.later(s.ns(200, 10_000), restore)
+    world.later(s.ns(200, 10_000), restore)
 
 
-def _owned_groups(engine: Engine) -> list[tuple[str, int, GroupPhase]]:
-    groups = engine.state.groups.values()
+def _may_own(machine: Machine) -> bool:
+    return bool(_owned_groups(machine)) or DATABASE in machine.kernel.services
+
+
+def _owned_groups(machine: Machine) -> list[tuple[str, int, GroupPhase]]:
+    groups = machine.engine.state.groups.values() if machine.engine is not None else ()
     return [(g.name, g.ownership.epoch, g.phase) for g in groups if g.is_owner or g.phase is not GroupPhase.IDLE]
 
 
@@ -176,12 +187,15 @@ def _force_quorum(scenario: Scenario, s: Stream) -> None:
             other.power_off()
             world.later(s.ns(2_000, 20_000), partial(boot, world, other.number))
 
+    def fence(node: str) -> None:
+        survivor.order("fence", node, device=True)
+
     def force() -> None:
         if survivor.order("force-quorum"):
             return
         world.judge.count("quorum forced")
         for other in survivor.others:
-            world.later(s.ns(100, 2_000), partial(survivor.order, "fence", other.name, device=True))
+            world.later(s.ns(100, 2_000), partial(fence, other.name))
 
     world.later(s.ns(600, 4_000), force)
 

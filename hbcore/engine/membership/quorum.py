@@ -1,10 +1,10 @@
 """Count votes and decide whether this node has quorum.
 
-How long a silent peer still counts depends on the decision, so the caller chooses the peers:
+How long a silent peer still counts depends on the decision:
 
 - `two_way_peers`: for one lease time. For the status, and for beginning and ending forced quorum.
 - `contact_peers`: for a deadtime, which tolerates packet loss. For the grace period and for automatic moves.
-- `cooperating_peers`: also while its daemon restarts. For commands and configuration changes.
+- `can_accept_commands`: also while its daemon restarts. For commands and configuration changes.
 
 None of these permits a start. That takes an election (`hbcore.engine.pulse.elections`).
 """
@@ -31,13 +31,15 @@ def contact_peers(state: EngineState, now_ns: int) -> list[PeerView]:
     return [peer for peer in state.peers.values() if peer.is_in_contact(now_ns)]
 
 
-def cooperating_peers(state: EngineState, now_ns: int) -> list[PeerView]:
-    return [peer for name in state.live_peers(now_ns) if not (peer := state.peers[name]).does_not_hear_us(now_ns)]
-
-
 def is_quorate(state: EngineState, peers: Collection[object]) -> bool:
     """True if this node and `peers` have real or forced quorum, or the cluster does not vote."""
     return not state.uses_majority or 1 + len(peers) >= state.majority
+
+
+def can_accept_commands(state: EngineState, now_ns: int) -> bool:
+    """True if this node is quorate, counting peers that are one-way only because a daemon has just restarted."""
+    live_peers = (state.peers[name] for name in state.live_peers(now_ns))
+    return is_quorate(state, [peer for peer in live_peers if not peer.does_not_hear_us(now_ns)])
 
 
 def is_real_majority(state: EngineState, peers: Collection[object]) -> bool:

@@ -62,7 +62,7 @@ def plan_command(state: EngineState, command: Command, now_ns: int) -> CommandPl
 
 
 def _require_quorum(state: EngineState, now_ns: int) -> None:
-    if not quorum.is_quorate(state, quorum.cooperating_peers(state, now_ns)):
+    if not quorum.can_accept_commands(state, now_ns):
         raise CommandRefusedError("command-no-quorum", node=state.node_name)
 
 

@@ -101,9 +101,7 @@ def _check_replicated(state: EngineState, pending: PendingCommand, now_ns: int) 
         if not _has_overrides(state, state.peers[name]):
             yield _unmet("command-not-received", node=name)
     # Nodes are confirmed off without quorum in order to force it.
-    if plan.order.verb is not CommandVerb.FENCE and not quorum.is_quorate(
-        state, quorum.cooperating_peers(state, now_ns)
-    ):
+    if plan.order.verb is not CommandVerb.FENCE and not quorum.can_accept_commands(state, now_ns):
         yield _unmet("command-no-majority", node=state.node_name)
 
 
@@ -239,7 +237,7 @@ def _check_node_off(state: EngineState, pending: PendingCommand, now_ns: int) ->
 
 def _check_quorum(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
     """This node has quorum, forced or real."""
-    if not quorum.is_quorate(state, quorum.cooperating_peers(state, now_ns)):
+    if not quorum.can_accept_commands(state, now_ns):
         yield _unmet("command-no-majority", final=True, node=state.node_name)
 
 

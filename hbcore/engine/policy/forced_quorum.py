@@ -56,7 +56,7 @@ def nodes_to_probe(state: EngineState, group: Group, now_ns: int) -> list[PeerVi
 
     Such a group would start as soon as quorum is forced, without any confirmation that those nodes are off.
     """
-    if not group.light or group.ballot.vote or quorum.is_quorate(state, quorum.cooperating_peers(state, now_ns)):
+    if not group.light or group.ballot.vote or quorum.can_accept_commands(state, now_ns):
         return []
     return [peer for peer in state.peers.values() if peer.state(now_ns) is PeerState.LOST]
 
