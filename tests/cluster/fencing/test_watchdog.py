@@ -1,6 +1,4 @@
-"""A machine on which hbcored is frozen is restarted by its watchdog, and its database starts elsewhere: the kernel's
-own softdog, in User Mode Linux, with profile vm.
-"""
+"""The kernel's own softdog in User Mode Linux: it resets a machine whose hbcored is frozen, and nothing else."""
 
 from __future__ import annotations
 
@@ -11,25 +9,32 @@ from pathlib import Path
 import pytest
 
 from tests.support.cluster.harness import TUTORIAL
-from tests.support.cluster.queries import until
+from tests.support.cluster.ledger import SERVICE
+from tests.support.cluster.queries import until, write
 from tests.support.cluster.uml import FREEZE, HA_CF, HBCORED, NET, OWN, SOFTDOG, Machines
 
 VIP = f"{NET}.100"
 NAMES = ("one", "two", "three")
 START = f"{SOFTDOG}{OWN}\nsetsid {HBCORED} >>/run/host/hbcored.err 2>&1 &\n"
+TAKEOVER_S = 30  # deadtime, grace period and the wait for the watchdog
+
+pytestmark = [pytest.mark.slow, pytest.mark.needs("linux.uml", "cc")]
 
 
-@pytest.mark.slow
-@pytest.mark.needs("linux.uml", "cc")
-def test_a_frozen_owner_restarts_itself_and_the_others_take_its_database(tmp_path: Path) -> None:
+def configure(place: Path, resources: str, yaml: str) -> None:
     for name in NAMES:
-        config = tmp_path / name / "ha.d"
-        config.mkdir(parents=True)
+        config = place / name / "ha.d"
+        (config / "resource.d").mkdir(parents=True)
+        write(config / "resource.d/db", SERVICE, 0o755)
         (config / "ha.cf").write_text(HA_CF + "node three\nwatchdog /dev/watchdog1\n")  # the first one is UML's own
-        (config / "haresources").write_text(f"one {VIP}/24/vec0\n")
-        (config / "hbcore.yaml").write_text(f"schema: 1\nprofile: vm\ngroups: {{{VIP}: {{weight: heavy}}}}\n")
+        (config / "haresources").write_text(f"one {resources}\n")
+        (config / "hbcore.yaml").write_text(f"schema: 1\n{yaml}")
         shutil.copy(TUTORIAL / "authkeys", config)
         (config / "authkeys").chmod(0o600)
+
+
+def test_a_frozen_owner_restarts_itself_and_the_others_take_its_database(tmp_path: Path) -> None:
+    configure(tmp_path, f"{VIP}/24/vec0", f"profile: vm\ngroups: {{{VIP}: {{weight: heavy}}}}\n")
     with Machines(NAMES, tmp_path, VIP) as machines:
         begun = time.monotonic()
         for name in NAMES:
@@ -45,3 +50,51 @@ def test_a_frozen_owner_restarts_itself_and_the_others_take_its_database(tmp_pat
         assert took > 10, "not before its watchdog struck"
         judged = machines.owners(begun)
         assert not judged["two_owners"], judged["conflicts"]
+
+
+@pytest.mark.exclusive  # three guests at default timing
+@pytest.mark.timeout(600)
+def test_short_faults_cause_no_reset_and_no_database_restart(tmp_path: Path) -> None:
+    configure(tmp_path, f"{VIP}/24/vec0 db", f"witness: [three]\ngroups: {{{VIP}: {{failback: manual}}}}\n")
+    with Machines(NAMES, tmp_path, VIP) as machines:
+
+        def starts() -> list[int]:
+            """Count each guest's database instances. Fails if a guest has been reset."""
+            return [int(machines.run(name, "sort -u /var/log/db.ledger | wc -l")) for name in NAMES]
+
+        for name in NAMES:
+            machines.run(name, f"mkdir -p /var/log; touch /var/log/db.ledger; ln -s /proc/self/fd /dev/fd\n{START}")
+        until(lambda: sum(starts()), 120)
+        until(lambda: all(machines.codes(name).count("peer-two-way") >= 2 for name in NAMES), 60)
+        time.sleep(5)
+        before, begun, wire = starts(), time.monotonic(), machines.wire
+        owner = NAMES[before.index(1)]
+        for name in NAMES:
+            assert machines.run(name, "ls -l /proc/[0-9]*/fd 2>/dev/null | grep -c /dev/watchdog1") == "1\n"
+
+        machines.pause(owner, 3)
+        for setting, value, seconds in (
+            ("loss", 1.0, 3),
+            ("loss", 0.2, 20),
+            ("gateway_up", False, 20),
+            ("ping_interval_s", 1 / 3, 20),
+        ):
+            time.sleep(3)
+            normal = getattr(wire, setting)
+            setattr(wire, setting, value)
+            time.sleep(seconds)
+            setattr(wire, setting, normal)
+        time.sleep(TAKEOVER_S)
+        assert starts() == before
+        machines.served(owner, 10)
+
+        # A switch reboot that outlasts the watchdog: the owner may stop the database, but must not be reset.
+        machines.unplug(*NAMES)
+        time.sleep(20)
+        machines.unplug(owner)
+        time.sleep(3)
+        machines.unplug()
+        time.sleep(TAKEOVER_S)
+        (running,) = (name for name in NAMES if machines.run(name, "/run/ha.d/resource.d/db status") == "running\n")
+        machines.served(running, 10)
+        assert not machines.owners(begun)["two_owners"]

@@ -11,6 +11,7 @@ from __future__ import annotations
 import fcntl
 import itertools
 import os
+import random
 import re
 import selectors
 import shlex
@@ -122,6 +123,10 @@ class Wire(threading.Thread):
         self._address = address
         self._ports = list(ports)
         self.cut: frozenset[socket.socket] = frozenset()  # nothing comes from these, nor gets to them
+        self.loss = 0.0  # the share of the guests' frames that is dropped
+        self.gateway_up = True
+        self.ping_interval_s = 0.0  # the gateway answers one echo request in this time
+        self._answered_at = 0.0
         self._question = 0
         self._over = threading.Event()
 
@@ -151,7 +156,7 @@ class Wire(threading.Thread):
             frame = port.recv(65536)
         except OSError:
             frame = b""
-        if frame and port not in self.cut:
+        if frame and port not in self.cut and random.random() >= self.loss:
             self._send(frame, [other for other in self._ports if other is not port])
             self._hear(frame, port)
         return bool(frame)
@@ -164,11 +169,17 @@ class Wire(threading.Thread):
     def _hear(self, frame: bytes, port: socket.socket) -> None:
         spoken = arp_frames.read(frame)
         if spoken is not None and spoken.op == arp_frames.REQUEST and spoken.target == PING:
-            self._send(arp_frames.build(arp_frames.REPLY, PING_MAC, PING, spoken.sender, spoken.source), [port])
+            if self.gateway_up:
+                self._send(arp_frames.build(arp_frames.REPLY, PING_MAC, PING, spoken.sender, spoken.source), [port])
         elif spoken is not None and spoken.sender == self._address:
             asked = self._question if frame[:6] == OBSERVER_MAC else 0
             self.sightings.append(Sighting(time.monotonic(), spoken.source.hex(":"), asked))
         elif frame[12:14] == IPV4 and (frame[23], frame[30:35]) == (socket.IPPROTO_ICMP, ECHO_PING):
+            self._answer_ping(frame, port)
+
+    def _answer_ping(self, frame: bytes, port: socket.socket) -> None:
+        if self.gateway_up and time.monotonic() >= self._answered_at + self.ping_interval_s:
+            self._answered_at = time.monotonic()
             self._send(pong(frame), [port])
 
 
@@ -298,6 +309,12 @@ class Machines:
         (self.folder(name) / "up").unlink()
         self._start(self._names.index(name), name)
         self._await(name, "up", BOOT_S)
+
+    def pause(self, name: str, seconds: float) -> None:
+        """Stop the whole guest for this long. Its clock keeps running."""
+        os.killpg(self._guests[name].pid, signal.SIGSTOP)
+        time.sleep(seconds)
+        os.killpg(self._guests[name].pid, signal.SIGCONT)
 
     def unplug(self, *names: str) -> None:
         """These machines, and no others, are cut off from the wire."""

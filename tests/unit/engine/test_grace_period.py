@@ -12,7 +12,7 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.model.commands import Command, CommandVerb
-from hbcore.model.config import MS, SECOND, ClusterConfig, FenceDevice, ResourcePolicy
+from hbcore.model.config import MS, SECOND, ClusterConfig, FenceDevice, OnFail, ResourcePolicy
 from hbcore.model.events import Actor, CommandReceived
 from hbcore.sim.cluster.daemon import OFF_NS, Agent
 from hbcore.sim.cluster.world import Noise
@@ -415,6 +415,24 @@ def test_failed_nodes_are_retried_with_backoff(config: ClusterConfig) -> None:
     assert play.judge.counts["start-failed"] == 2 * len(config.nodes)  # at once, and after 10 s
     play.node(2).agents.clear()
     seconds_until(play, lambda: running(play) == ["node2"], 15)
+
+
+@both_policies
+@pytest.mark.system
+def test_node_whose_monitor_failed_once_is_used_again_as_the_last_resort(config: ClusterConfig) -> None:
+    (group,) = config.groups
+    policy = ResourcePolicy(monitor_ns=SECOND, on_fail=OnFail.MOVE)
+    resources = tuple(replace(resource, policy=policy) for resource in group.resources)
+    play = settled(replace(config, groups=(replace(group, resources=resources),)))
+    for number, machine in enumerate(play.world.machines, 1):
+        seconds_until(play, lambda: running(play))
+        run_exclusively(play, 2)  # a status is trusted only after it has reported "running"
+        assert running(play) == [f"node{number}"]
+        machine.services_die()
+    machine.agents[DB] = Agent(fails=frozenset({"start"}))  # the last node does not recover
+    seconds_until(play, lambda: running(play))
+    run_exclusively(play, PAST_EVERY_DELAY_S)
+    assert running(play) == ["node1"]
 
 
 @both_policies

@@ -1,0 +1,173 @@
+"""The group lifecycle with real daemons at default timing, on every topology and on nodes that differ from each other.
+
+The verdict comes from the ledger that the database writes. Each test ends by watching past the longest takeover delay.
+"""
+
+from __future__ import annotations
+
+import time
+
+import pytest
+
+from tests.support.cluster.database import (
+    LONGEST_TAKEOVER_S,
+    MANUAL_FAILBACK,
+    PAIR,
+    THREE,
+    TOPOLOGIES,
+    WITNESS,
+    DatabaseCluster,
+    Topology,
+)
+from tests.support.cluster.harness import VIP
+from tests.support.cluster.queries import alarms, until
+
+pytestmark = pytest.mark.slow
+
+FIVE = Topology("five nodes", ("node1", "node2", "node3", "node4", "node5"))
+every_topology = pytest.mark.parametrize("topology", TOPOLOGIES, ids=lambda topology: topology.name)
+with_majority = pytest.mark.parametrize("topology", [WITNESS, THREE], ids=lambda topology: topology.name)
+
+
+def start(c: DatabaseCluster) -> None:
+    c.start()
+    c.wait_serving("node1")
+    c.wait_healthy()
+
+
+def hbctl(c: DatabaseCluster, node: str, *arguments: str) -> None:
+    done = c.hbctl(node, *arguments, "--yes")
+    assert done.code == 0, done
+
+
+def assert_outcome(c: DatabaseCluster, starts: list[str], fences: int) -> None:
+    """Assert where the database has started, one instance at a time, and that the last of these nodes keeps serving."""
+    c.wait_serving(starts[-1])
+    time.sleep(LONGEST_TAKEOVER_S)
+    assert (c.starts(), c.fence_count()) == (starts, fences)
+    c.wait_serving(starts[-1])
+
+
+@every_topology
+def test_database_found_at_boot_stops_before_it_moves_on_slow_disks(topology: Topology) -> None:
+    with DatabaseCluster(topology) as c:
+        for node in c.nodes:
+            c.configure(node, "fsync-ms", 150)
+        c.configure("node2", "db-stop-seconds", 4)
+        c.start_at_next_boot("node2", "db")
+        c.start()
+        assert_outcome(c, ["node2", "node1"], fences=0)
+
+
+@every_topology
+def test_fenced_owner_that_boots_with_a_service_running_does_not_start_the_database(topology: Topology) -> None:
+    """The heartbeats stay cut, so it boots with nothing but its stored state."""
+    with DatabaseCluster(topology, yaml=MANUAL_FAILBACK) as c:
+        start(c)
+        c.start_at_next_boot("node1", "proxy")
+        for node in c.nodes[1:]:
+            c.cut_beats("node1", node)
+            c.cut_beats(node, "node1")
+        assert_outcome(c, ["node1", "node2"], fences=1)
+
+
+@every_topology
+def test_failed_stop_is_fenced_although_the_other_disks_are_full(topology: Topology) -> None:
+    with DatabaseCluster(topology, yaml=MANUAL_FAILBACK) as c:
+        start(c)
+        for node in c.nodes[1:]:
+            c.fill_disk(node)
+        c.configure("node1", "db-stop-fails")
+        c.hbctl("node2", "standby", "node1", "--yes")  # may report the failed stop
+        assert_outcome(c, ["node1", "node2"], fences=1)
+
+
+@every_topology
+def test_changing_the_first_address_never_runs_the_database_twice(topology: Topology) -> None:
+    """The address names the group, so the new group contains a database that the old one has started."""
+    with DatabaseCluster(topology) as c:
+        for node in c.servers:
+            c.configure(node, "db-stop-seconds", 2)
+        start(c)
+        for old, new in ((VIP, "192.168.100.102"), ("192.168.100.102", VIP)):
+            hbctl(c, "node2", "group", "edit", old, "--set", f"{old}/24", f"{new}/24")
+            until(lambda: c.writer() == "node1", 90)
+        assert_outcome(c, ["node1"] * 3, fences=0)
+
+
+@every_topology
+def test_database_dropped_from_a_group_runs_only_in_its_new_group(topology: Topology) -> None:
+    with DatabaseCluster(topology) as c:
+        start(c)
+        hbctl(c, "node1", "group", "edit", VIP, "--drop", "db")
+        hbctl(c, "node1", "group", "move", VIP, "node2", "--wait")
+        hbctl(c, "node1", "group", "add", "192.168.100.101/24", "db", "--home", "node2")
+        hbctl(c, "node1", "group", "clear", VIP)  # the first group returns to node1, without the database
+        c.wait_served(by="node1", page=False)
+        until(lambda: c.writer() == "node2")
+        time.sleep(LONGEST_TAKEOVER_S)
+        assert (c.starts(), c.writer()) == (["node1", "node2"], "node2")
+
+
+def test_unplugged_owner_of_an_unfenced_pair_stops_before_its_peer_starts() -> None:
+    with DatabaseCluster(PAIR, fencing=False, yaml=MANUAL_FAILBACK) as c:
+        c.configure("node1", "db-stop-seconds", 5)
+        start(c)
+        c.cut_link("node1")
+        c.wait_serving("node2")
+        c.heal()
+        assert_outcome(c, ["node1", "node2"], fences=0)
+
+
+@with_majority
+def test_former_owner_that_hangs_in_its_boot_is_fenced_after_a_power_failure(topology: Topology) -> None:
+    """Its kernel answers ARP, and the other nodes have stored their votes for it."""
+    with DatabaseCluster(topology) as c:
+        start(c)
+        for node in c.nodes:
+            c.power_off(node)
+        c.configure("node1", "boot-seconds", 3600)
+        c.start()
+        assert_outcome(c, ["node1", "node2"], fences=1)
+
+
+def test_rolled_back_voters_fence_the_owner_that_they_do_not_know() -> None:
+    """The witness misses a move, and node1 is restored from a snapshot, while node2 runs on behind a partition."""
+    with DatabaseCluster(WITNESS, yaml=MANUAL_FAILBACK) as c:
+        start(c)
+        c.save_state("node1")
+        c.power_off("node3")
+        hbctl(c, "node1", "group", "move", VIP, "node2")
+        c.wait_serving("node2")
+        c.power_off("node1")
+        c.cut_link("node2", silent=True)
+        c.roll_back_at_next_boot("node1")
+        c.start()
+        until(lambda: c.starts()[2:], 90)
+        assert_outcome(c, ["node1", "node2", "node1"], fences=1)
+
+
+@every_topology
+def test_owner_that_serves_clients_cannot_be_confirmed_off(topology: Topology) -> None:
+    with DatabaseCluster(topology, fencing=False) as c:
+        start(c)
+        for node in c.nodes[1:]:
+            c.cut_beats("node1", node)
+            c.cut_beats(node, "node1")
+        until(lambda: any(code.startswith("alarm-lost") for code in alarms(c, "node2")))
+        assert c.hbctl("node2", "fence", "node1", "--confirm-off", "--yes").code == 1
+        assert_outcome(c, ["node1"], fences=0)
+
+
+def test_five_nodes_survive_two_failures_and_the_removal_of_a_node() -> None:
+    with DatabaseCluster(FIVE, yaml=MANUAL_FAILBACK) as c:
+        start(c)
+        c.power_off("node5")
+        c.freeze("node1")
+        c.wait_serving("node2")
+        until(lambda: c.status("node2")["quorum"]["votes"] == 4, 90)  # the fence device has restarted node1
+        hbctl(c, "node2", "fence", "node5", "--confirm-off")
+        hbctl(c, "node2", "node", "remove", "node5")
+        c.wait_healthy()
+        c.freeze("node2")
+        assert_outcome(c, ["node1", "node2", "node1"], fences=2)
