@@ -72,6 +72,8 @@ def in_yaml(text: str, change: Change, *, witness: bool = False) -> str:
         text = _names(
             text, ("groups", tag.group, "prefer"), [one.word for one in tag.prefer], _changed(tag.prefer, change)
         )
+    if change.drop and not change.add:  # a replacement has its own device, which only the operator knows
+        text = yaml_edit.drop(text, ("fencing", change.drop))
     return text
 
 

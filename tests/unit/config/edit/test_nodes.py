@@ -57,3 +57,10 @@ def test_both_have_to_agree_for_a_while() -> None:
     assert with_majority("", wanted=True) == "schema: 1\nquorum: majority\n"
     assert with_majority("schema: 1\nquorum: majority\n", wanted=False) == "schema: 1\n"
     assert with_majority("", wanted=False) == ""
+
+
+def test_removed_node_loses_its_fence_device() -> None:
+    kept = "schema: 1\nfencing:\n  node1: {agent: fence_lab}\n"
+    both = kept + "  node2:\n    agent: fence_lab\n"
+    assert in_yaml(both, Change(drop="node2")) == kept
+    assert in_yaml(both, Change("node3", "node2")) == both
