@@ -64,8 +64,8 @@ chaos: ## random faults against real daemons, judged by a shared write ledger (r
 	@scripts/setup test
 	@$(BIN)/python -m tests.tools.chaos $(ARGS)
 
-bench: ## what a member costs at rest, and how fast many addresses move (root; 20 min; ARGS="--keep now", --only WORD)
-	@scripts/setup test
+bench: ## failover times beside keepalived, idle cost, many addresses (root; 30 min; ARGS="--only target --keep now": 8 min)
+	@scripts/setup bench
 	@$(BIN)/python -m tests.tools.bench $(ARGS)
 
 kernel61: ## the guard's tests on Debian 12's own kernel in an emulated machine, and build/measurements/kernel61.txt of it

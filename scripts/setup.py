@@ -1,4 +1,4 @@
-"""Sets up what one make target needs: `setup.py venv|demo|test|test-system|test-all`. Standard library only.
+"""Sets up what one make target needs: `setup.py venv|demo|test|bench|test-system|test-all`. Standard library only.
 
 Owns `.venv`, its stamps, and the packages of `packages.apt`.
 Invariant: a set-up that is complete is left alone (milliseconds); one that failed leaves no stamp, and never a
@@ -26,7 +26,7 @@ from typing import IO, NoReturn
 
 ROOT = Path(__file__).resolve().parent.parent
 VENV = ROOT / ".venv"
-LEVELS = ("venv", "demo", "test", "test-system", "test-all")  # each needs what the ones before it need
+LEVELS = ("venv", "demo", "test", "bench", "test-system", "test-all")  # each includes the ones before it
 LOCKS = dict.fromkeys(LEVELS[:2], "requirements.lock") | dict.fromkeys(LEVELS[2:], "requirements-dev.lock")
 SEARCH = os.pathsep.join([os.environ.get("PATH", os.defpath), "/usr/local/sbin", "/usr/sbin", "/sbin"])
 POLICY = Path("/usr/sbin/policy-rc.d")
@@ -36,6 +36,7 @@ PROGRESS_S = 5.0  # a step that takes longer shows that it goes on
 STOPS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 LEAKS = ("PYTHONHOME", "PYTHONPATH", "VIRTUAL_ENV", "PIP_USER", "PIP_TARGET", "PIP_PREFIX")  # of someone else's Python
 UNITS = {
+    "keepalived": ("keepalived",),
     "lighttpd": ("lighttpd",),
     "openssh-server": ("ssh",),
     "apache2": ("apache2", "apache-htcacheclean"),

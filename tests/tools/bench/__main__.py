@@ -1,9 +1,9 @@
-"""`make bench`: what a member of a cluster costs at rest, and how fast many addresses move.
+"""`make bench`: the performance targets, the idle cost of a node, and how fast many addresses move.
 
     python -m tests.tools.bench [--only WORD] [--seconds N] [--runs N] [--keep NAME] [--json]
 
 Owns the list of what is measured. Invariant: what cannot be measured is a result too, with its reason, and the next one
-is measured all the same. Must not know the engine.
+is measured all the same. Must not know the engine. The exit status is 1 if a target is missed or not measured.
 """
 
 from __future__ import annotations
@@ -19,7 +19,8 @@ from functools import partial
 
 from msgspec.structs import asdict
 
-from tests.tools.bench import address_failover, idle, result_store
+from tests.support.cluster.harness import Refused
+from tests.tools.bench import address_failover, idle, result_store, targets
 from tests.tools.bench.pair import NotMeasured, Shape, progress
 
 RESTING = (Shape(1, 1), Shape(10, 10), Shape(50, 50), Shape(1, 500), Shape(8, 500), Shape(50, 500))
@@ -40,12 +41,13 @@ def plan(seconds: float, runs: int) -> dict[str, tuple[str, Measure]]:
         return {"seconds": seconds, **{role: asdict(one) for role, one in idle.measure(shape, seconds).items()}}
 
     resting: dict[str, tuple[str, Measure]] = {f"at rest: {s}": ("idle", partial(rest, s)) for s in RESTING}
-    return resting | {f"move, {p}: {s}": ("move", partial(address_failover.measure, p, s, runs)) for p, s in MOVING}
+    moving = {f"move, {p}: {s}": ("move", partial(address_failover.measure, p, s, runs)) for p, s in MOVING}
+    return {name: ("target", measure) for name, measure in targets.plan(seconds, runs).items()} | resting | moving
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.tools.bench", description=__doc__)
-    parser.add_argument("--only", default="", metavar="WORD", help="what has this in its name, e.g. rest or keepalived")
+    parser.add_argument("--only", default="", metavar="WORD", help="part of a name, e.g. target, rest or move")
     parser.add_argument("--seconds", type=float, default=20, help="how long members at rest are looked at")
     parser.add_argument("--runs", type=int, default=3, help="how often the power is lost")
     parser.add_argument("--keep", metavar="NAME", help=f"append to {result_store.LINES.name} as NAME (before, now)")
@@ -62,7 +64,7 @@ def main() -> int:
         try:
             with redirect_stdout(sys.stderr):  # where a lab that ends early prints its logs
                 found: result_store.Line = {"figures": measure()}
-        except (NotMeasured, AssertionError, OSError, TimeoutError) as error:
+        except (NotMeasured, Refused, AssertionError, OSError, TimeoutError) as error:
             found = {"error": str(error)[:300] or type(error).__name__}
             progress(f"  {found['error']}")
         line = {**result_store.about(options.keep or "now"), "kind": kind, "what": what, **found}
@@ -76,7 +78,7 @@ def main() -> int:
             print(
                 result_store.table(kind, (result_store.row(line) for line in lines if line["kind"] == kind)), end="\n\n"
             )
-    return 0
+    return int(any(result_store.misses_target(line) for line in lines))
 
 
 if __name__ == "__main__":

@@ -10,7 +10,7 @@ import statistics
 import time
 from typing import Any
 
-from tests.tools.bench.pair import Asker, NotMeasured, Pair, Shape, busy, missing, progress, running
+from tests.tools.bench.pair import Asker, NotMeasured, Pair, Shape, busy, progress, require, running
 
 HOGS = 2
 DECIDED = ("claiming", "taken-over", "peer-two-way")  # two that boot together start once they hear each other
@@ -52,8 +52,8 @@ def once(program: str, shape: Shape) -> Figures:
 
 def measure(program: str, shape: Shape, runs: int) -> Figures:
     """The medians of so many runs, and these. Raises NotMeasured where already the first one comes to nothing."""
-    if missing(program) and program == "keepalived":
-        raise NotMeasured("keepalived is not installed: apt-get install keepalived")
+    if program == "keepalived":
+        require(program)
     done: list[Figures] = []
     failed: list[str] = []
     for number in range(1, runs + 1):

@@ -218,8 +218,12 @@ def eyes(lab: int) -> list[int]:
 
 @contextmanager
 def busy(count: int) -> Iterator[None]:
-    """So many loops that would take a processor each."""
-    hogs = [subprocess.Popen([sys.executable, "-c", "while True: pass"]) for _ in range(count)]
+    """Run `count` busy loops, which also end if this process is killed.
+
+    Each gets its own session, because autogroup scheduling divides the CPU among sessions (sched(7)).
+    """
+    loop = f"import os\nwhile os.getppid() == {os.getpid()}: pass"
+    hogs = [subprocess.Popen([sys.executable, "-ISc", loop], start_new_session=True) for _ in range(count)]
     try:
         yield
     finally:
@@ -228,8 +232,10 @@ def busy(count: int) -> Iterator[None]:
             hog.wait()
 
 
-def missing(program: str) -> bool:
-    return shutil.which(program, path=f"{os.environ.get('PATH', os.defpath)}:/usr/sbin:/sbin") is None
+def require(program: str) -> None:
+    """Raise NotMeasured if the program is not installed."""
+    if shutil.which(program, path=f"{os.environ.get('PATH', os.defpath)}:/usr/sbin:/sbin") is None:
+        raise NotMeasured(f"{program} is not installed: run scripts/setup bench")
 
 
 def progress(text: str) -> None:

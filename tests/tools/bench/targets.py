@@ -1,0 +1,217 @@
+"""Measure the project's performance targets: `make bench ARGS="--only target"`.
+
+Every run builds a new cluster with default timing. Outages are measured by the lab's client, and database starts by the
+ledger that the test database writes. Each measurement returns the cells of one table row.
+"""
+
+from __future__ import annotations
+
+import os
+import statistics
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from functools import cache, partial
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from hbcore.model.config import SECOND
+from hbcore.model.timing import STANDARD
+from tests.support.cluster import majority
+from tests.support.cluster.database import HA_CF, INSTALL_AGENT
+from tests.support.cluster.harness import TUTORIAL, VIP, Cluster
+from tests.support.cluster.ledger import Ledger, find_overlaps
+from tests.support.cluster.queries import HBCORED, HOST, events, until, write
+from tests.tools.bench import idle
+from tests.tools.bench.pair import KEEPALIVED, Asker, NotMeasured, Shape, busy, progress, require, running
+from tests.tools.bench.result_store import Line
+
+PREFIX = "target: "
+VIP_RUNS = 5
+SETTLE_S = 3.0  # from the first answer to the steady state
+MAX_RATIO = 0.2
+FENCED_MARGIN_S, UNFENCED_LIMIT_S = 1.0, 20.0
+IDLE_CPU_PERCENT, IDLE_MEMORY_MB, IDLE_TOLERANCE = 2.0, 60.0, 1.1
+BUSY_LOOPS_PER_CORE, OVERLOAD_LIMIT_S = 10, 55.0
+ADVERT_INTERVAL_S = 1.0  # keepalived's default
+# The standby has the default priority, which determines its timeout (RFC 5798, section 6.1).
+KEEPALIVED_CONF = f"""vrrp_instance VIP {{
+  interface eth0
+  virtual_router_id 1
+  @{HOST["node1"]} priority 150
+  virtual_ipaddress {{
+    {VIP}/24
+  }}
+}}
+"""
+
+
+def _summarize(seconds: Sequence[float]) -> str:
+    return f"{statistics.median(seconds):.2f} s, {max(seconds):.2f} s"
+
+
+def _phases(runs: int, interval_s: float) -> list[float]:
+    """Return delays that spread the power losses evenly over a heartbeat interval, on which the outage depends."""
+    return [interval_s * (run + 0.5) / runs for run in range(runs)]
+
+
+# -- Virtual IP failover -----------------------------------------------------------------------------------------------
+
+
+def _measure_outage(cluster: Cluster, delay_s: float) -> float:
+    """Power off node1 `delay_s` after it began to serve the address. Return the client's outage in seconds."""
+    cluster.start()
+    cluster.wait_served(by="node1", steady=0.01, page=False)
+    time.sleep(delay_s)
+    off = cluster.power_off("node1")["at"]
+    cluster.wait_served(by="node2", steady=0.2, page=False)
+    seconds = cluster.outage_ms(since=off) / 1000
+    progress(f"  {seconds:.3f} s")
+    return seconds
+
+
+@cache
+def _keepalived_outages() -> list[float]:
+    require("keepalived")
+    outages = []
+    with TemporaryDirectory(prefix="hbtui-bench-") as folder:
+        Path(folder, "keepalived.conf").write_text(KEEPALIVED_CONF)
+        for phase_s in _phases(VIP_RUNS, ADVERT_INTERVAL_S):
+            with Cluster(command=KEEPALIVED, config=Path(folder)) as cluster:
+                outages.append(_measure_outage(cluster, ADVERT_INTERVAL_S + phase_s))
+    return outages
+
+
+def keepalived_failover() -> Line:
+    return {"result": _summarize(_keepalived_outages()), "runs": VIP_RUNS, "target": "reference"}
+
+
+def vip_failover(node_count: int, delay_s: float) -> Line:
+    reference, outages = _keepalived_outages(), []
+    for phase_s in _phases(VIP_RUNS, STANDARD.keepalive_ns / SECOND):
+        with Cluster(nodes=majority.NODES if node_count == 3 else ()) as cluster:
+            if node_count == 3:
+                majority.files(cluster)
+            outages.append(_measure_outage(cluster, delay_s + phase_s))
+    ratios = [summary(outages) / summary(reference) for summary in (statistics.median, max)]
+    return {
+        "result": f"{_summarize(outages)}; {ratios[0]:.3f}, {ratios[1]:.3f} times keepalived",
+        "runs": VIP_RUNS,
+        "target": f"under {MAX_RATIO} times keepalived",
+        "met": max(ratios) < MAX_RATIO,
+    }
+
+
+# -- Database failover -------------------------------------------------------------------------------------------------
+
+
+@contextmanager
+def _fenced_cluster(node_count: int) -> Iterator[Cluster]:
+    nodes = majority.NODES[:node_count]
+    devices = "".join(f"  {node}: {{agent: fence_lab}}\n" for node in nodes)
+    with Cluster(nodes=nodes, command=("sh", "-c", f'{INSTALL_AGENT}; exec "$@"', "boot", *HBCORED)) as cluster:
+        for node in nodes:
+            config = cluster.folder(node, "config")
+            write(config / "ha.cf", HA_CF.format(interface="eth0", nodes=" ".join(nodes)))
+            write(config / "haresources", f"node1 {VIP}/24/eth0 db\n")
+            write(config / "hbcore.yaml", f"schema: 1\nfencing:\n{devices}")
+        yield cluster
+
+
+def _measure_database_start(cluster: Cluster) -> float:
+    """Power off the database's node. Return the seconds until another instance begins to write."""
+    ledger = Ledger(cluster, list(cluster.ready["nodes"]))
+    cluster.start()
+    first = until(ledger.records)[0]
+    time.sleep(SETTLE_S)
+    off = cluster.power_off("node1")["at"] + time.time() - time.monotonic()
+    second = until(lambda: next((record for record in ledger.records() if record != first), None), timeout=60)
+    if find_overlaps(ledger.records()):
+        raise NotMeasured("two instances wrote at the same time")
+    seconds = float(second.partition("/")[2].replace(",", ".")) - float(off)
+    progress(f"  {seconds:.3f} s")
+    return seconds
+
+
+def _fence_seconds(cluster: Cluster) -> float:
+    """Return how long the fence device took, from the request to its confirmation."""
+    for node in list(cluster.ready["nodes"])[1:]:
+        times = {event["code"]: event["at"] for event in events(cluster, node)}
+        if {"fencing", "fenced"} <= times.keys():
+            return float(times["fenced"] - times["fencing"])
+    raise NotMeasured("no node logged a fence")
+
+
+def fenced_failover(node_count: int, runs: int) -> Line:
+    starts, fences = [], []
+    for _ in range(runs):
+        with _fenced_cluster(node_count) as cluster:
+            starts.append(_measure_database_start(cluster))
+            fences.append(_fence_seconds(cluster))
+    grace_s = STANDARD.grace_ns / SECOND
+    margins = [start - grace_s - fence for start, fence in zip(starts, fences, strict=True)]
+    return {
+        "result": f"{_summarize(starts)}; fence time {_summarize(fences)}; remainder {_summarize(margins)}",
+        "runs": runs,
+        "target": f"grace ({grace_s:g} s) + fence time + {FENCED_MARGIN_S:g} s",
+        "met": max(margins) <= FENCED_MARGIN_S,
+    }
+
+
+def unfenced_failover(runs: int) -> Line:
+    starts = []
+    for _ in range(runs):
+        with Cluster(config=TUTORIAL) as cluster:
+            for node in HOST:
+                write(cluster.folder(node, "config") / "haresources", f"{HOST['node1']} {VIP}/24/eth0 db\n")
+            starts.append(_measure_database_start(cluster))
+    met = max(starts) <= UNFENCED_LIMIT_S
+    return {"result": _summarize(starts), "runs": runs, "target": f"{UNFENCED_LIMIT_S:g} s", "met": met}
+
+
+# -- Idle cost and overload --------------------------------------------------------------------------------------------
+
+
+def idle_cost(seconds: float) -> Line:
+    members = idle.measure(Shape(1, 1), seconds)
+    return {
+        "result": "; ".join(f"{role} {member.cpu} %, {member.memory} MB" for role, member in members.items()),
+        "runs": 1,
+        "target": f"{IDLE_CPU_PERCENT:g} % of a core and {IDLE_MEMORY_MB:g} MB, within {IDLE_TOLERANCE - 1:.0%}",
+        "met": all(
+            member.cpu <= IDLE_CPU_PERCENT * IDLE_TOLERANCE and member.memory <= IDLE_MEMORY_MB * IDLE_TOLERANCE
+            for member in members.values()
+        ),
+    }
+
+
+def overloaded_start() -> Line:
+    shape, loops = Shape(50, 500), BUSY_LOOPS_PER_CORE * len(os.sched_getaffinity(0))
+    with running("hbcored", shape) as pair:
+        begun = pair.cluster.start()["at"]
+        with Asker(pair, "node1") as asker, busy(loops):
+            asker.wait(OVERLOAD_LIMIT_S)
+        seconds = max(asker.seen.answered.values()) - begun
+        errors = sum(pair.errors().values())
+    return {
+        "result": f"all answer {seconds:.1f} s after boot, beside {loops} busy loops; {errors} errors",
+        "runs": 1,
+        "target": "all start",
+        "met": True,
+    }
+
+
+def plan(idle_seconds: float, database_runs: int) -> dict[str, Callable[[], Line]]:
+    """Return the measurements by name. The overload comes last, so that it disturbs no other."""
+    measurements: dict[str, Callable[[], Line]] = {"virtual IP failover, keepalived": keepalived_failover}
+    for node_count in (2, 3):
+        for moment, delay_s in (("steady state", SETTLE_S), ("right after start", 0.0)):
+            name = f"virtual IP failover, {node_count} nodes, {moment}"
+            measurements[name] = partial(vip_failover, node_count, delay_s)
+    for node_count in (2, 3):
+        name = f"database failover, {node_count} nodes, fenced"
+        measurements[name] = partial(fenced_failover, node_count, database_runs)
+    measurements["database failover, the tutorial's unfenced pair"] = partial(unfenced_failover, database_runs)
+    measurements["idle node"] = partial(idle_cost, idle_seconds)
+    measurements["overloaded start, 50 groups of 10 addresses"] = overloaded_start
+    return {PREFIX + name: measure for name, measure in measurements.items()}
