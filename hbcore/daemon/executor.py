@@ -1,11 +1,12 @@
 """What the engine wants done, done on this host: operations, probes, the disk, announcements, the log.
 
 Owns what is under way. Invariant: each piece of work ends with one step of the engine, also where many addresses are
-one piece. Must not know what is decided, nor when.
+one piece; only late starts are reported separately. Must not know what is decided, nor when.
 """
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
 from typing import Any, Protocol
 
@@ -19,6 +20,7 @@ from hbcore.daemon.state_writer import Disk
 from hbcore.host.neighbor.probe import ProbeResult
 from hbcore.host.neighbor.service import ArpBook
 from hbcore.host.net.vip import Addresses
+from hbcore.host.process import realtime
 from hbcore.model.effects import (
     LogEvent,
     PersistState,
@@ -32,6 +34,7 @@ from hbcore.model.events import Event, OperationFinished, OperationOutcome, Prob
 
 SAYS_YES = (OperationOutcome.RUNNING, OperationOutcome.RUNNING_UNVERIFIED)
 NEIGHBOURS = 3  # asked beside the rest where any of them is proof enough
+LATE_START_PRIORITY = 1  # the lowest real-time priority, so pulse still comes first
 
 
 class Step(Protocol):
@@ -69,6 +72,9 @@ class Hands:
         self._runner, self._addresses, self._gates, self._shares = runner, addresses, gates, shares
         self._arp, self._disk = arp, disk
         self._step, self._spawn, self._own = step, spawn, own
+        self._address_starts = 0  # batches in progress
+        self._late_results: deque[list[OperationFinished]] = deque()  # not reported yet; one entry per group
+        self._boosted = False  # late starts are being repeated with real-time scheduling
 
     def log_event(self, event: LogEvent) -> None:
         self._note(event)
@@ -77,6 +83,7 @@ class Hands:
         self._spawn(self._run_script(run))
 
     def run_addresses(self, runs: Sequence[RunOperation]) -> None:
+        self._address_starts += runs[0].operation == "start"
         self._spawn(self._run_addresses(runs))
 
     def probe(self, probes: Sequence[SendProbe]) -> None:
@@ -98,7 +105,33 @@ class Hands:
         self.acting += runs[0].operation != "status"
         dones = await self._runner.run_addresses(runs, valid_s)
         self.acting -= runs[0].operation != "status"
-        self._step(*await self._held_up(runs, dones))
+        if runs[0].operation == "start":
+            self._report_address_starts(runs, dones)
+        else:
+            self._step(*await self._held_up(runs, dones))
+
+    def _report_address_starts(self, runs: Sequence[RunOperation], results: Sequence[OperationFinished]) -> None:
+        """Report a batch of starts to the engine, but those that missed their deadline only one group at a time.
+
+        The engine repeats a late start as soon as it learns of it. On an overloaded host, the whole batch would miss
+        each new deadline too, and no address would ever start. Until all late starts have succeeded, the daemon also
+        uses real-time scheduling if it may: its routine work for many groups can use up a small share of the CPU.
+        """
+        self._address_starts -= 1
+        late: dict[str, list[OperationFinished]] = {}
+        for run, result in zip(runs, results, strict=True):
+            if result.outcome is OperationOutcome.LATE:
+                late.setdefault(run.group, []).append(result)
+        self._late_results.extend(late.values())
+        if late and not self._boosted:
+            self._boosted = not realtime.schedule(LATE_START_PRIORITY)
+        if others := [result for result in results if result.outcome is not OperationOutcome.LATE]:
+            self._step(*others)
+        while self._late_results and not self._address_starts:
+            self._step(*self._late_results.popleft())
+        if self._boosted and not self._address_starts:
+            self._boosted = False
+            realtime.unschedule()
 
     async def _held_up(
         self, runs: Sequence[RunOperation], dones: Sequence[OperationFinished]

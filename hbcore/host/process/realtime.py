@@ -6,6 +6,7 @@ Owns SCHED_RR, mlockall and oom_score_adj. Invariant: nothing here fails a start
 
 from __future__ import annotations
 
+import contextlib
 import gc
 import os
 import resource
@@ -35,6 +36,12 @@ def schedule(priority: int = PRIORITY) -> str:
     except OSError:
         return "realtime-refused"  # also to root: a child cgroup without a real-time budget
     return ""
+
+
+def unschedule() -> None:
+    """Undo `schedule`. SCHED_RESET_ON_FORK stays set, because an ordinary user may not clear it (sched(7))."""
+    with contextlib.suppress(OSError):
+        os.sched_setscheduler(0, os.SCHED_OTHER | os.SCHED_RESET_ON_FORK, os.sched_param(0))
 
 
 def refused() -> str:

@@ -10,7 +10,8 @@ import statistics
 import time
 from typing import Any
 
-from tests.tools.bench.pair import Asker, NotMeasured, Pair, Shape, busy, progress, require, running
+from tests.support.processes.load import busy
+from tests.tools.bench.pair import Asker, NotMeasured, Pair, Shape, progress, require, running
 
 HOGS = 2
 DECIDED = ("claiming", "taken-over", "peer-two-way")  # two that boot together start once they hear each other

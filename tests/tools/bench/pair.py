@@ -216,22 +216,6 @@ def eyes(lab: int) -> list[int]:
     return [found[eye] for eye in EYES]
 
 
-@contextmanager
-def busy(count: int) -> Iterator[None]:
-    """Run `count` busy loops, which also end if this process is killed.
-
-    Each gets its own session, because autogroup scheduling divides the CPU among sessions (sched(7)).
-    """
-    loop = f"import os\nwhile os.getppid() == {os.getpid()}: pass"
-    hogs = [subprocess.Popen([sys.executable, "-ISc", loop], start_new_session=True) for _ in range(count)]
-    try:
-        yield
-    finally:
-        for hog in hogs:
-            hog.kill()
-            hog.wait()
-
-
 def require(program: str) -> None:
     """Raise NotMeasured if the program is not installed."""
     if shutil.which(program, path=f"{os.environ.get('PATH', os.defpath)}:/usr/sbin:/sbin") is None:

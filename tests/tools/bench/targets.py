@@ -22,8 +22,9 @@ from tests.support.cluster.database import HA_CF, INSTALL_AGENT
 from tests.support.cluster.harness import TUTORIAL, VIP, Cluster
 from tests.support.cluster.ledger import Ledger, find_overlaps
 from tests.support.cluster.queries import HBCORED, HOST, events, until, write
+from tests.support.processes.load import busy
 from tests.tools.bench import idle
-from tests.tools.bench.pair import KEEPALIVED, Asker, NotMeasured, Shape, busy, progress, require, running
+from tests.tools.bench.pair import KEEPALIVED, Asker, NotMeasured, Shape, progress, require, running
 from tests.tools.bench.result_store import Line
 
 PREFIX = "target: "
