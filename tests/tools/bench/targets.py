@@ -19,7 +19,7 @@ from hbcore.model.config import SECOND
 from hbcore.model.timing import STANDARD
 from tests.support.cluster import majority
 from tests.support.cluster.database import HA_CF, INSTALL_AGENT
-from tests.support.cluster.harness import TUTORIAL, VIP, Cluster
+from tests.support.cluster.harness import VIP, Cluster
 from tests.support.cluster.ledger import Ledger, find_overlaps
 from tests.support.cluster.queries import HBCORED, HOST, events, until, write
 from tests.support.processes.load import busy
@@ -162,7 +162,7 @@ def fenced_failover(node_count: int, runs: int) -> Line:
 def unfenced_failover(runs: int) -> Line:
     starts = []
     for _ in range(runs):
-        with Cluster(config=TUTORIAL) as cluster:
+        with Cluster() as cluster:
             for node in HOST:
                 write(cluster.folder(node, "config") / "haresources", f"{HOST['node1']} {VIP}/24/eth0 db\n")
             starts.append(_measure_database_start(cluster))
