@@ -97,6 +97,10 @@ class PeerSession(Struct):
         """
         header, key = heartbeat.header, heartbeat.header.incarnation_key
         if echo_ns < self.min_echo_ns and key in self.incarnations:
+            # A live peer's echo is stale too after a long outage, or if this node was restored as well. It may then be
+            # waiting for a fresh echo itself, so that neither node would ever accept the other.
+            if at_ns - self.last_heard_ns >= self.timing.deadtime_ns:
+                self._add_candidate(header, at_ns)
             return HeartbeatClass.REPLAYED
         if rolled_back := self._proves_rollback(header, echo_ns):
             del self.incarnations[key]

@@ -76,3 +76,13 @@ def test_restored_former_owner_stops_its_database(play: Play, rebooted: bool) ->
     play.world.run(2)
     assert running(play) == ["node2"]
     assert_recovers(play, "node2")
+
+
+def test_node_is_heard_again_if_its_peer_was_restored_before(play: Play) -> None:
+    for node, age_s in ((2, 3), (1, 15)):
+        snapshot = take_snapshot(play, node)
+        play.world.run(age_s)
+        play.node(node).restore_snapshot(snapshot)
+        if node == 2:
+            play.world.run(4)
+    assert_recovers(play, "node1")
