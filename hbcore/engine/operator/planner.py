@@ -338,6 +338,8 @@ def _plan_online(state: EngineState, command: Command, now_ns: int) -> CommandPl
     steps = [PlanStep("mode", node, node, "", -1, "mode-online", (("node", node),))]
     expected = []
     for group in state.groups.values():
+        if not state.is_enabled(group.name):
+            continue
         stranded = locate_group(state, group, now_ns) == node and not state.running_node(group.name, now_ns)
         if stranded and not state.find_blocker(node, group, now_ns, STANDBY_BLOCKERS):
             steps.append(PlanStep("start", group.name, node))

@@ -231,6 +231,8 @@ def _check_node_off(state: EngineState, pending: PendingCommand, now_ns: int) ->
         yield _unmet("fence-device-failed", final=True, node=peer.name, error=attempt.error)
     elif peer.state(now_ns) in (PeerState.LOST, PeerState.LEFT) and (peer.fenced or state.is_confirmed_off(peer)):
         pending.node_off = True
+    elif command.device and 0 < attempt.incarnation < peer.incarnation:  # it has rebooted within the deadtime
+        pending.node_off = True
     else:
         yield _unmet("fence-disproved", final=True, node=peer.name)
 

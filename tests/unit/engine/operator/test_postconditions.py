@@ -10,9 +10,10 @@ from msgspec.structs import replace
 from hbcore.cli import parser
 from hbcore.engine.operator.postconditions import POSTCONDITIONS, PendingCommand
 from hbcore.model.commands import PREVIEW_ONLY, Command, CommandVerb
-from hbcore.model.config import FenceDevice
+from hbcore.model.config import SECOND, FenceDevice
 from hbcore.model.events import Actor, CommandReceived, FenceFinished, Tick
 from hbcore.sim.cluster.machine import Machine
+from hbcore.sim.majority_scenario import fenceable
 from tests.support.engine.majority import Play, database
 from tests.support.engine.plan_states import A, B, at, in_state, two_groups
 from tests.support.engine.single_node import owner
@@ -171,3 +172,23 @@ def test_fence_of_an_idle_node_waits_for_the_device(error: str, expected: tuple[
         state.pulse.mark_drained(lone.now)
         lone.engine.step(lone.now, Tick())
     assert result(command) == expected
+
+
+def test_fence_succeeds_if_the_node_reboots_within_the_deadtime() -> None:
+    config = fenceable(database(2))
+    play = Play(replace(config, timing=replace(config.timing, deadtime_ns=10 * SECOND, initdead_ns=20 * SECOND)))
+    machine = play.node(1)
+    assert machine.engine is not None
+    assert machine.order("fence", "node2", device=True) == ""
+    play.world.run(6)
+    (command,) = machine.engine.pending_commands.values()
+    assert result(command) == ("done", set())
+
+
+def test_online_does_not_wait_for_a_stopped_group() -> None:
+    duo = in_state("node1 in standby")
+    assert not duo.order(1, "group-stop", "", "web").refused
+    duo.run(1)
+    command = execute(duo.world.machines[1], "online", A)
+    duo.run(3)
+    assert result(command) == ("done", set())
