@@ -141,7 +141,7 @@ class Engine:
             peer.restore_addresses(stored.peer_macs, stored.peer_base_ips)
             # The confirmation holds only if pulse has been listening ever since, and has not heard the peer.
             same_run = off is not None and resumed and (off.node, off.local_incarnation) == (peer.name, incarnation)
-            if off is not None and same_run and last_heartbeat_ns < off.at_ns:
+            if off is not None and same_run and max(pulse_started_ns, last_heartbeat_ns) < off.at_ns:
                 peer.confirm_off(off.at_ns, by_device=off.by_device)
         stored_groups = {stored_group.name: stored_group for stored_group in stored.groups}
         groups = {}

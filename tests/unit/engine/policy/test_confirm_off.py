@@ -54,3 +54,15 @@ def test_stored_confirmation_is_void_if_the_peer_was_heard_since() -> None:
     duo.new_daemon(1)
     duo.run(1)
     assert not is_confirmed(duo)
+
+
+def test_stored_confirmation_is_void_after_a_crash_of_pulse() -> None:
+    """The new pulse does not know whether its predecessor heard the peer."""
+    duo = confirmed_off()
+    duo.boxes[1].machine.disk_full = True
+    duo.boot(0)
+    duo.run(1)
+    duo.power_off(0)
+    duo.boxes[1].machine.kill_pulse()
+    duo.run(2)
+    assert not is_confirmed(duo)
