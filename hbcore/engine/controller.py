@@ -198,16 +198,19 @@ def _finish_probe(state: EngineState, group: Group, now_ns: int) -> None:
 
 
 def _probe_stray_resources(state: EngineState, group: Group, now_ns: int) -> None:
-    """Probe an exclusive group again because its address has appeared here while it runs on the peer.
+    """Probe an exclusive group again because its address has appeared here while it was stopped.
 
     Whoever added the address may have started the services too. Everything that is found is then stopped, as after a
-    boot. Two nodes only: a majority reports the conflict. A director's real servers have its addresses by design.
+    boot. The probe waits until the peer is heard and holds the group: resources found earlier could be adopted instead.
+    Two nodes only: a majority reports the conflict. A director's real servers have its addresses by design.
     """
-    group.stray_address = False
-    if state.uses_majority or group.light or group.definition.is_director or group.phase is not GroupPhase.IDLE:
-        return
-    if not group.is_owner and not group.lifecycle.busy and state.running_node(group.name, now_ns):
-        group.lifecycle.probe_again(now_ns)
+    if state.uses_majority or group.light or group.definition.is_director or not group.lifecycle.stopped:
+        group.stray_address = False
+    elif group.phase is GroupPhase.IDLE and not group.is_owner:
+        inputs = state.decision_inputs(group, now_ns)
+        if inputs.peer_heard and inputs.peer_holds:
+            group.stray_address = False
+            group.lifecycle.probe_again(now_ns)
 
 
 def _await_resource_holder(state: EngineState, group: Group, now_ns: int) -> None:

@@ -322,7 +322,7 @@ def _on_interfaces_read(state: EngineState, event: InterfacesRead, now_ns: int) 
     for facts in event.groups:
         if group := state.groups.get(facts.group):
             group.environment = facts
-            group.stray_address = facts.has_address and group.phase is GroupPhase.IDLE and not group.is_owner
+            group.stray_address = facts.has_address and group.lifecycle.stopped
             group.carrier_lost_ns = (group.carrier_lost_ns or now_ns) if facts.no_carrier else 0
             if facts.ping_target and facts.ping_target not in state.connectivity:
                 state.add_connectivity_check(facts.ping_target, now_ns)

@@ -59,7 +59,7 @@ class Group:
     takeover_delayed: bool = False
     isolated_since_ns: int = 0  # since when this node has reached no other host; 0 if it reaches one
     carrier_lost_ns: int = 0  # since when one of the group's interfaces has had no carrier; 0 if all have one
-    stray_address: bool = False  # one of its addresses was seen on this host while another node owned the group
+    stray_address: bool = False  # one of its addresses was seen on this host while the group was stopped here
     slow_stop_ns: int = 0  # duration of the last stop if it exceeded the stop allowance, otherwise 0
     idle_until_ns: int = 0  # until then only new input can change a decision (hbcore/engine/idle_groups.py)
     # Majority mode: names of the resources whose location is known for every server (policy/majority.py).

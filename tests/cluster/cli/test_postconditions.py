@@ -75,3 +75,11 @@ def test_stray_address_and_service_are_stopped_on_the_standby(c: Cluster) -> Non
     until(lambda: not has_address(c, "node2") and not runs_database(c, "node2"))
     assert runs_database(c, "node1") and has_address(c, "node1")
     assert "group-stopped" not in codes(c, "node1", after)
+
+
+def test_stray_copy_of_a_stopped_group_does_not_become_a_second_writer(c: Cluster) -> None:
+    assert c.hbctl("node1", "group", "stop", GROUP).code == 0
+    assert c.run("node2", "sh", "-c", f"touch /run/db; ip addr add {GROUP}/24 dev eth0").code == 0
+    until(lambda: not has_address(c, "node2") and not runs_database(c, "node2"))
+    assert c.hbctl("node1", "group", "start", GROUP).code == 0
+    assert runs_database(c, "node1") and not runs_database(c, "node2")
