@@ -225,13 +225,13 @@ def _check_node_off(state: EngineState, pending: PendingCommand, now_ns: int) ->
     command = pending.plan.order
     peer = state.peers[command.node]
     attempt = peer.fence_attempt
+    is_silent = peer.state(now_ns) in (PeerState.LOST, PeerState.LEFT)
+    has_rebooted = command.device and 0 < attempt.incarnation < peer.incarnation  # possibly within the deadtime
     if command.device and (attempt.requested or attempt.started_ns or attempt.confirmed_off_ns):
         yield _unmet("fence-pending", node=peer.name)
     elif command.device and attempt.error:
         yield _unmet("fence-device-failed", final=True, node=peer.name, error=attempt.error)
-    elif peer.state(now_ns) in (PeerState.LOST, PeerState.LEFT) and (peer.fenced or state.is_confirmed_off(peer)):
-        pending.node_off = True
-    elif command.device and 0 < attempt.incarnation < peer.incarnation:  # it has rebooted within the deadtime
+    elif has_rebooted or (is_silent and (peer.fenced or state.is_confirmed_off(peer))):
         pending.node_off = True
     else:
         yield _unmet("fence-disproved", final=True, node=peer.name)
