@@ -1,6 +1,7 @@
-"""`python -m hbcore.daemon`: says that it lives before it imports anything, then runs.
+"""Entry point of the daemon process: `python -m hbcore.daemon`.
 
-Owns the order of the first 50 ms: pulse vouches 5 s for a dead daemon, and the imports take a part of it.
+Pulse gives up the node's groups after 5 s without a life sign. On an overloaded host the imports alone can take longer,
+so life signs are sent before and during them.
 """
 
 from __future__ import annotations
@@ -8,9 +9,27 @@ from __future__ import annotations
 import signal
 import socket
 import sys
+import time
 from typing import NoReturn
 
 NOT_MINE = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)  # pulse's: they often reach a whole process group
+LIFE_SIGN_INTERVAL_S = 0.5
+
+
+class ImportProgress:
+    """A finder for `sys.meta_path` that finds nothing, but sends life signs for as long as imports make progress."""
+
+    def __init__(self, sock: socket.socket) -> None:
+        self._sock = sock
+        self._send_life_sign()
+
+    def find_spec(self, *_: object) -> None:
+        if time.monotonic() >= self._next_s:
+            self._send_life_sign()
+
+    def _send_life_sign(self) -> None:
+        self._sock.send(b"\x00alive")  # hbcore.ipc.protocol.LIFE_SIGN
+        self._next_s = time.monotonic() + LIFE_SIGN_INTERVAL_S
 
 
 def main() -> NoReturn:
@@ -19,7 +38,8 @@ def main() -> NoReturn:
     fd = int(sys.argv[sys.argv.index("--fd") + 1])
     sock = socket.socket(fileno=fd)
     sock.set_inheritable(False)
-    sock.send(b"\x00alive")  # hbcore.ipc.protocol.LIFE_SIGN
+    progress = ImportProgress(sock)
+    sys.meta_path.insert(0, progress)
     _import_asyncio()
     from hbcore import be_called
     from hbcore.host.process import realtime
@@ -29,6 +49,7 @@ def main() -> NoReturn:
     realtime.ordinary()  # pulse's place is not for us, still less for the services we start
     from hbcore.daemon.startup import run
 
+    sys.meta_path.remove(progress)
     run(sock, sys.argv[1:])
 
 

@@ -76,6 +76,22 @@ def test_a_killed_daemon_is_replaced_and_nobody_outside_notices(c: Cluster) -> N
 
 
 @pytest.mark.slow
+def test_replacement_daemon_that_is_starved_of_cpu_keeps_the_groups(c: Cluster) -> None:
+    served, daemon, after = web(c), c.pids("node1", "daemon"), newest(c, "node2")
+    with judged(c):
+        killed = c.kill("node1", "daemon")["at"]
+        until(lambda: [p for p in c.pids("node1", "daemon") if p not in daemon], every=0.005)
+        while time.monotonic() < killed + 8:  # longer than pulse waits for a life sign
+            c.kill("node1", "daemon", "STOP")
+            time.sleep(1)
+            c.kill("node1", "daemon", "CONT")
+            time.sleep(0.01)
+        until(lambda: group(c, "node1")["state"] == "started")
+        assert_nothing_lost(c.report(killed))
+    assert web(c) == served and not MOVES & set(codes(c, "node2", after))
+
+
+@pytest.mark.slow
 def test_both_daemons_killed_at_once(c: Cluster) -> None:
     served = web(c)
     with judged(c):
