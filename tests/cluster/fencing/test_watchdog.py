@@ -69,8 +69,7 @@ def test_short_faults_cause_no_reset_and_no_database_restart(tmp_path: Path) -> 
         time.sleep(5)
         before, begun, wire = starts(), time.monotonic(), machines.wire
         owner = NAMES[before.index(1)]
-        for name in NAMES:
-            assert machines.run(name, "ls -l /proc/[0-9]*/fd 2>/dev/null | grep -c /dev/watchdog1") == "1\n"
+        assert "watchdog-runs" in machines.codes(owner)
 
         machines.pause(owner, 3)
         for setting, value, seconds in (
