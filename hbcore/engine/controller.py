@@ -200,15 +200,15 @@ def _finish_probe(state: EngineState, group: Group, now_ns: int) -> None:
 def _probe_stray_resources(state: EngineState, group: Group, now_ns: int) -> None:
     """Probe an exclusive group again because its address has appeared here while it was stopped.
 
-    Whoever added the address may have started the services too. Everything that is found is then stopped, as after a
-    boot. The probe waits until the peer is heard and holds the group: resources found earlier could be adopted instead.
-    Two nodes only: a majority reports the conflict. A director's real servers have its addresses by design.
+    Whoever added the address may have started the services too. What is found is then handled as after a boot. With two
+    nodes, the probe waits until the peer is heard and holds the group, because a node without votes could otherwise
+    adopt the resources. A director's real servers have its addresses by design.
     """
-    if state.uses_majority or group.light or group.definition.is_director or not group.lifecycle.stopped:
+    if group.light or group.definition.is_director or not group.lifecycle.stopped:
         group.stray_address = False
     elif group.phase is GroupPhase.IDLE and not group.is_owner:
-        inputs = state.decision_inputs(group, now_ns)
-        if inputs.peer_heard and inputs.peer_holds:
+        inputs = None if state.uses_majority else state.decision_inputs(group, now_ns)
+        if inputs is None or (inputs.peer_heard and inputs.peer_holds):
             group.stray_address = False
             group.lifecycle.probe_again(now_ns)
 

@@ -660,7 +660,7 @@ class Engine:
                 continue
             deadlines.append(now_ns + lease.keepalive_ns)
             if group.phase is GroupPhase.CLAIMING:
-                deadlines.append(group.claim.started_ns + lease.claim_ns)
+                deadlines += (group.claim.started_ns + lease.keepalive_ns, group.claim.started_ns + lease.claim_ns)
             deadlines += (group.lifecycle.next_due_ns(), group.address_probe.next_round_ns)
         return max(min(at_ns for at_ns in deadlines if at_ns > now_ns), now_ns + 1_000_000)
 

@@ -167,7 +167,14 @@ class Daemon:
         machine = self.machine
         device, pings = machine.world.network.service, machine.config.pings
         groups = tuple(
-            GroupEnvironment(g.name, device, machine.base, pings[0] if pings else "", "", self._without_carrier(g))
+            GroupEnvironment(
+                g.name,
+                device,
+                machine.base,
+                pings[0] if pings else "",
+                no_carrier=self._without_carrier(g),
+                has_address=any(address.ip in machine.kernel.addresses for address in g.addresses),
+            )
             for g in self._looked
         )
         return InterfacesRead((InterfaceInfo(machine.mac, machine.base),), groups)

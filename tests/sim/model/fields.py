@@ -102,6 +102,7 @@ FIELDS: dict[type, Fields] = {
             "report": lambda: None,
             "votes": dict,
             "votes_echo_ns": int,
+            "min_echo_ns": int,
         },
     ),
     LeaseTable: _fields(

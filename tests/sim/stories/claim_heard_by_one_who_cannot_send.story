@@ -21,7 +21,7 @@ ends 40
    20.690  node2  light0: this node takes it over, since node1 is lost
    20.693  *      node2 serves light0
    20.714  node2  light0 is started
-   22.199  node1  heartbeats from node2 arrive here, but node2 does not receive ours: check the firewall there (`hbctl firewall` prints the rules that it needs) and the network
+   22.206  node1  heartbeats from node2 arrive here, but node2 does not receive ours: check the firewall there (`hbctl firewall` prints the rules that it needs) and the network
    25.000  *      over: node1's eth0 sends nothing any more
    25.121  node2  node1 and this node hear each other
    25.287  node1  node2 and this node hear each other

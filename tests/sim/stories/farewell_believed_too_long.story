@@ -18,9 +18,9 @@ ends 70
    10.400  node2  light0: this node is about to take it over
    10.413  node1  light0: the other node does not hear this one and takes the group over, so it is stopped here
    10.434  node1  light0 is stopped (the other node takes over)
-   10.600  node2  light0: this node takes it over, since node1 is lost
-   10.603  *      node2 serves light0
-   10.624  node2  light0 is started
+   10.500  node2  light0: this node takes it over, since node1 is lost
+   10.503  *      node2 serves light0
+   10.524  node2  light0 is started
    12.126  node1  heartbeats from node2 arrive here, but node2 does not receive ours: check the firewall there (`hbctl firewall` prints the rules that it needs) and the network
    22.000  *      hbcored on node2 is told to stop
    22.000  node2  hbcored was told to stop: this node stops its groups, and the other node starts those that it can run

@@ -14,10 +14,10 @@ ends 25
    10.400  node2  node1 is lost: no heartbeat came from it within deadtime
    10.400  node2  light0: this node is about to take it over
    10.401  node1  node2 is lost: no heartbeat came from it within deadtime
-   10.600  node2  light0: this node takes it over, since node1 is lost
-   10.603  *      two owners of light0 (H2)
-   10.603  *      node2 serves light0
-   10.624  node2  light0 is started
+   10.500  node2  light0: this node takes it over, since node1 is lost
+   10.503  *      two owners of light0 (H2)
+   10.503  *      node2 serves light0
+   10.524  node2  light0 is started
    15.000  *      over: heartbeats are cut on every link
    15.000  *      over: the nodes do not reach each other on eth0, though both reach all else there
    15.000  node2  heartbeats from node1 arrive here, but node1 does not receive ours: check the firewall there (`hbctl firewall` prints the rules that it needs) and the network
@@ -31,4 +31,4 @@ ends 25
    16.123  *      node2 serves light0 no more
    16.128  *      node1 serves light0
    16.149  node1  light0 is started
-two owners of light0 for 4397 ms: H2
+two owners of light0 for 4497 ms: H2

@@ -13,10 +13,10 @@ ends 22
    10.400  node2  node1 is lost: no heartbeat came from it within deadtime
    10.400  node2  light0: this node is about to take it over
    10.401  node1  node2 is lost: no heartbeat came from it within deadtime
-   10.600  node2  light0: this node takes it over, since node1 is lost
-   10.603  *      two owners of light0 (H2)
-   10.603  *      node2 serves light0
-   10.624  node2  light0 is started
+   10.500  node2  light0: this node takes it over, since node1 is lost
+   10.503  *      two owners of light0 (H2)
+   10.503  *      node2 serves light0
+   10.524  node2  light0 is started
    16.570  *      over: the nodes do not reach each other on eth0, though both reach all else there
    16.594  node1  heartbeats from node2 arrive here, but node2 does not receive ours: check the firewall there (`hbctl firewall` prints the rules that it needs) and the network
    16.594  node1  light0: it ran on both nodes. node2 keeps it, and it is stopped here
@@ -29,4 +29,4 @@ ends 22
    17.724  *      node2 serves light0 no more
    17.728  *      node1 serves light0
    17.749  node1  light0 is started
-two owners of light0 for 5991 ms: H2
+two owners of light0 for 6091 ms: H2

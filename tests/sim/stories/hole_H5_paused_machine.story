@@ -12,9 +12,9 @@ ends 20
    10.000  *      node1 serves light0 no more
    10.400  node2  node1 is lost: no heartbeat came from it within deadtime
    10.400  node2  light0: this node is about to take it over
-   10.600  node2  light0: this node takes it over, since node1 is lost
-   10.603  *      node2 serves light0
-   10.624  node2  light0 is started
+   10.500  node2  light0: this node takes it over, since node1 is lost
+   10.503  *      node2 serves light0
+   10.524  node2  light0 is started
    15.000  *      over: the hypervisor pauses node1
    15.000  *      two owners of light0 (H5)
    15.000  *      node1 serves light0

@@ -31,9 +31,9 @@ ends 60
    20.720  node1  light0: this node is about to take it over
    20.741  node2  node1 is lost: no heartbeat came from it within deadtime
    20.746  node2  light0 is stopped (the network did not answer in time)
-   20.920  node1  light0: this node takes it over, since node2 is lost
-   20.923  *      node1 serves light0
-   20.944  node1  light0 is started
+   20.911  node1  light0: this node takes it over, since node2 is lost
+   20.914  *      node1 serves light0
+   20.935  node1  light0 is started
    21.000  *      over: node2's eth0 loses every frame, and nobody is told
    21.364  node1  heartbeats from node2 arrive here, but node2 does not receive ours: check the firewall there (`hbctl firewall` prints the rules that it needs) and the network
    21.372  node2  heartbeats from node1 arrive here, but node1 does not receive ours: check the firewall there (`hbctl firewall` prints the rules that it needs) and the network

@@ -1,11 +1,10 @@
-"""With two nodes, a hand-started copy of an exclusive group is stopped whatever the owner was doing at the time."""
+"""A hand-started copy of an exclusive group is stopped whatever the owner was doing at the time."""
 
 from __future__ import annotations
 
-from msgspec.structs import replace
+import pytest
 
 from hbcore.model.config import SECOND
-from hbcore.model.events import InterfacesRead
 from hbcore.sim.cluster.daemon import Agent
 from hbcore.sim.cluster.machine import Machine
 from tests.support.engine.majority import DB, Play, database, run_exclusively, running
@@ -14,22 +13,25 @@ GROUP = "mysqld0"
 
 
 def start_by_hand(machine: Machine) -> None:
-    assert machine.engine is not None
-    state = machine.engine.state
-    machine.kernel.addresses.update(state.addresses)
+    assert machine.daemon is not None
+    machine.kernel.addresses.update(machine.world.ips[GROUP])
     machine.kernel.services.add(DB)
-    machine.tell(InterfacesRead(state.interfaces, (replace(state.groups[GROUP].environment, has_address=True),)))
+    machine.daemon.inspect_host()
 
 
-def stopped_group() -> Play:
-    play = Play(database(2))
+@pytest.fixture(params=[(2, 0), (3, 1), (3, 0)], ids=["two nodes", "two and a witness", "three nodes"])
+def play(request: pytest.FixtureRequest) -> Play:
+    nodes, witnesses = request.param
+    return Play(database(nodes, witnesses=witnesses))
+
+
+def stop_group(play: Play) -> None:
     assert play.node(1).order("group-stop", group=GROUP) == ""
     play.run(1)
-    return play
 
 
-def test_copy_of_a_stopped_group_is_stopped_before_the_group_starts() -> None:
-    play = stopped_group()
+def test_copy_of_a_stopped_group_is_stopped_before_the_group_starts(play: Play) -> None:
+    stop_group(play)
     start_by_hand(play.node(2))
     play.world.run(1)
     assert play.node(1).order("group-start", group=GROUP) == ""
@@ -37,8 +39,8 @@ def test_copy_of_a_stopped_group_is_stopped_before_the_group_starts() -> None:
     assert running(play) == ["node1"]
 
 
-def test_copy_is_stopped_while_the_owner_is_starting() -> None:
-    play = stopped_group()
+def test_copy_is_stopped_while_the_owner_is_starting(play: Play) -> None:
+    stop_group(play)
     play.node(1).agents[DB] = Agent(start_ns=2 * SECOND)
     assert play.node(1).order("group-start", group=GROUP) == ""
     play.run(0.2)
@@ -47,8 +49,7 @@ def test_copy_is_stopped_while_the_owner_is_starting() -> None:
     assert running(play) == ["node1"]
 
 
-def test_copy_is_stopped_once_the_owner_is_heard_again() -> None:
-    play = Play(database(2))
+def test_copy_is_stopped_once_the_owner_is_heard_again(play: Play) -> None:
     play.part(1)
     play.run(2)
     start_by_hand(play.node(2))
