@@ -311,10 +311,10 @@ class Machines:
         self._await(name, "up", BOOT_S)
 
     def pause(self, name: str, seconds: float) -> None:
-        """Stop the whole guest for this long. Its clock keeps running."""
-        os.killpg(self._guests[name].pid, signal.SIGSTOP)
+        """Stop the guest's kernel for this long; its clock keeps running. Its traced processes must get no signal."""
+        self._guests[name].send_signal(signal.SIGSTOP)
         time.sleep(seconds)
-        os.killpg(self._guests[name].pid, signal.SIGCONT)
+        self._guests[name].send_signal(signal.SIGCONT)
 
     def unplug(self, *names: str) -> None:
         """These machines, and no others, are cut off from the wire."""
