@@ -27,7 +27,7 @@ def play(request: pytest.FixtureRequest) -> Play:
 
 def stop_group(play: Play) -> None:
     assert play.node(1).order("group-stop", group=GROUP) == ""
-    play.run(1)
+    play.run(2)  # past the hold-off, so that node1 starts the group again
 
 
 def test_copy_of_a_stopped_group_is_stopped_before_the_group_starts(play: Play) -> None:
