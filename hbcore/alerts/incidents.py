@@ -26,7 +26,7 @@ FOLLOWS = (
     TAKEN, "why-vip-answers", "why-machine-answers", "why-control-lost", "why-one-way", "why-takeover-waits",
     "why-takeover-later",
 )  # fmt: skip
-# Alarms about a node that are an incident of their own, apart from the loss of that node.
+# Alarms about a node that form a separate incident from the loss of that node, with the incident's topic.
 SEPARATE = {"alarm-fence-failed": "power", "alarm-fence-on": "power", "alarm-disk": "disk"}
 ALIVE = ("why-vip-answers", "why-machine-answers")  # the other node is not heard, and lives
 QUIET = ("alarm-config", "alarm-both", "why-config-differs")  # somebody is at work on the files
@@ -39,7 +39,7 @@ STARTS_SOON = (
 
 # Seconds. An alarm has to last so long before it is told:
 AT_ONCE_S = {TAKEN: 1.0, "alarm-lost": 1.0, "alarm-lost-of-many": 1.0, "alarm-not-met": 60.0}
-# These outlast an ordinary move, a failover with fencing, and the start of a slow service.
+# These delays are longer than an ordinary move, a failover with fencing, and a slow service's start, respectively.
 UNAVAILABLE_S = {GROUP_DOWN: 20.0, GROUP_OWNER_LOST: 60.0, GROUP_PENDING: 300.0}
 PATIENCE_S = {"critical": 5.0, "warning": 60.0}
 TURN_S = 20.0  # so long the next node waits for the one before it to tell

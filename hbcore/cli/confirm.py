@@ -21,7 +21,10 @@ from hbcore.messages import say
 
 
 def change(args: argparse.Namespace, versions: Versions, before: Texts, after: Texts) -> int:
-    """Exit code. Raises ControlError if a file changed meanwhile, a node refuses, or the change takes no effect."""
+    """Show a configuration change, ask for confirmation, apply it and return the exit code.
+
+    Raises ControlError if a file has changed meanwhile, a node refuses the change, or it does not take effect.
+    """
     folder = Path(args.config).absolute()
     made = changeset.make(folder, versions, before, after, only_here=args.only_here)
     if not args.json:

@@ -111,11 +111,11 @@ class Hands:
             self._step(*await self._held_up(runs, dones))
 
     def _report_address_starts(self, runs: Sequence[RunOperation], results: Sequence[OperationFinished]) -> None:
-        """Report a batch of starts to the engine, but those that missed their deadline only one group at a time.
+        """Report a batch of starts to the engine. Those that missed their deadline are reported one group at a time.
 
         The engine repeats a late start as soon as it learns of it. On an overloaded host, the whole batch would miss
         each new deadline too, and no address would ever start. Until all late starts have succeeded, the daemon also
-        uses real-time scheduling if it may: its routine work for many groups can use up a small share of the CPU.
+        uses real-time scheduling if permitted, because routine work for many groups can exhaust its share of the CPU.
         """
         self._address_starts -= 1
         late: dict[str, list[OperationFinished]] = {}

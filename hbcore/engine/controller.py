@@ -99,7 +99,7 @@ def can_start_resources(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if a resource of the group may start on this node now. Checked before every single start.
 
     The policy must have verified this node's ownership in the latest evaluation, and no other node or group may be
-    using the resources of an exclusive group. Nothing starts on a node that may lose its power at any moment.
+    using the resources of an exclusive group. Nothing starts on a node that is being fenced.
     """
     return (
         group.is_owner
@@ -370,7 +370,7 @@ def on_address_used_by_peer(state: EngineState, group: Group, now_ns: int) -> No
     """Stop a group whose address the peer's host uses outside of the cluster's control.
 
     A director only records a conflict: its real servers have the address too, and the peer may be a misconfigured one.
-    So does an exclusive group that has started, while the peer is in contact: the peer stops what it finds running
+    The same applies to a started exclusive group while the peer is in contact: the peer stops what it finds running
     (`_probe_stray_resources`), which is far cheaper than moving a database.
     """
     probe = group.address_probe

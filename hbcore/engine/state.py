@@ -35,11 +35,11 @@ NODE_LIST_MISMATCH_TTL_NS = 5 * SECOND  # how long a mismatch counts after it wa
 STEADY_STATE_TTL_NS = 1500 * MS  # how long SteadyStateBegan is valid; pulse repeats it every second
 NEIGHBOUR_FRESH_NS = 400 * MS  # four probe rounds
 MAX_STORED_MACS = 16  # how many of this node's MAC addresses are remembered across restarts
-FENCING_OVERRIDE = "fencing"
+FENCING_OVERRIDE = "fencing"  # its subject is the node being fenced, and its value the fencer
 
 REACHABLE_STATES = (PeerState.TWO_WAY, PeerState.ONE_WAY)
 ACTIVE_STATES = (GroupRunState.STARTING, GroupRunState.STARTED, GroupRunState.STOPPING, GroupRunState.BLOCKED)
-FORCED_QUORUM_OVERRIDE = "forced"
+FORCED_QUORUM_OVERRIDE = "forced"  # its subject is a node, and its value the incarnation on which quorum is forced
 ABSENT_PEER_BLOCKERS = {PeerState.LEFT: Blocker.PEER_LEFT, PeerState.LOST: Blocker.PEER_LOST}
 
 

@@ -84,7 +84,7 @@ class StoredGroup(Struct, frozen=True):
     name: str
     epoch: int = 0
     assigned: bool = False  # ownership is assigned to this node
-    failed: bool = False  # a start failed on this node and has not been cleared
+    failed: bool = False  # see GroupLifecycle.failed
     failbacks: tuple[int, ...] = ()  # Unix times, in seconds, of failbacks after an unplanned loss
     manual_failback: bool = False  # failback was too frequent and now requires the operator
     last_shared: GroupDef | None = None  # the last definition that both nodes agreed on
@@ -96,7 +96,10 @@ class StoredGroup(Struct, frozen=True):
 
 
 class StoredConfirmation(Struct, frozen=True):
-    """The confirmation that the peer in a two-node cluster is off. It is valid only until this node reboots."""
+    """The confirmation that the peer in a two-node cluster is off.
+
+    It survives a reload, but not a stop of hbcored or a crash of pulse, during which the peer may have returned.
+    """
 
     node: str
     local_incarnation: int  # the incarnation of this node that received it

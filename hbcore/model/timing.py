@@ -44,7 +44,7 @@ class LeaseTiming(Struct, frozen=True):
 
     @property
     def claim_ns(self) -> int:
-        """How long a node announces its claim before it takes over: two heartbeats, unless the peer is silent."""
+        """How long a node normally announces its claim before it takes over: two heartbeats (safety.md 4)."""
         return 2 * self.keepalive_ns
 
     @property

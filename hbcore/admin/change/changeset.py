@@ -183,8 +183,10 @@ def make(
     folder: Path, versions: Versions, before: Texts, after: Texts, *, only_here: bool = False,
     nodes: Change | None = None, needs_quorum: bool = True,
 ) -> Draft:  # fmt: skip
-    """Asks every node that is up. Raises ControlError where one of them cannot take part, has other files, or still
-    runs for another group what a group is to have, and if there is no quorum (`Cluster.require_quorum`).
+    """Draft a change and validate it on every node that is up.
+
+    Raises ControlError if a node cannot take part or has a different configuration, if a resource still runs under
+    another group, or if there is no quorum (`Cluster.require_quorum`).
 
     Every replicated edit passes through this function. `needs_quorum` is False only to finish or roll back a change of
     the node list whose first step had quorum.

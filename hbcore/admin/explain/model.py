@@ -73,7 +73,7 @@ class View(Struct, frozen=True):
 
     @property
     def unfenced_takeover(self) -> str:
-        """The same for an exclusive group on two nodes without fencing."""
+        """The takeover delay of an exclusive group on two nodes without fencing."""
         return show(unfenced_takeover_ns(self.lease, self.lease.grace_ns, self.config.timing.stop_allowance_ns))
 
     @property

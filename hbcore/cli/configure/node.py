@@ -159,7 +159,10 @@ def _agreeing(texts: Texts) -> Texts:
 
 
 def _refuse(cluster: Cluster, wanted: Change) -> None:
-    """Raises ControlError if a node that goes may be running, or one that stays is down without forced quorum."""
+    """Raise ControlError if the node to remove may be running, or if a remaining node is down.
+
+    Under forced quorum, remaining nodes may be down if they have left cleanly, or are fenced or confirmed off.
+    """
     if wanted.drop == cluster.me:
         raise ControlError("node-drop-me", node=wanted.drop)
     if wanted.drop in cluster.others:

@@ -69,8 +69,8 @@ class Extra(Struct):
     peer_alarms: dict[tuple[str, str], float] = field(default_factory=dict)  # the same, for the peers' summaries
     disk_error: str = ""
     disk_flag: AlarmFlag = AlarmFlag(0)  # the kind of `disk_error`
-    disk_probed: bool = True  # False while the check has no current result, as is `fencing_probed`
-    fencing_probed: bool = True
+    disk_probed: bool = True  # False until the first write to the state disk has finished
+    fencing_probed: bool = True  # False while a fence device has no current monitor result
     directors: Mapping[str, LvsDirector | None] = field(default_factory=dict)  # Directors.latest
     renamed: str = ""  # what the machine is called now, where that is not the node's name any more
     shares: tuple[Mount, ...] = ()  # of other machines, mounted here, that do not answer

@@ -24,7 +24,7 @@ from hbcore.model.effects import FenceNode
 from hbcore.model.events import Event, FenceFinished
 from hbcore.redact import masked
 
-FIRST_S, EVERY_S = 3.0, 600.0  # when the devices are asked whether they answer
+FIRST_S, EVERY_S = 3.0, 600.0  # delay before the first check of the devices, and the interval between checks
 RECHECK_S = 60.0  # replaces EVERY_S while a device fails
 OFF = 2  # exit code of `status`
 TRIES = 2

@@ -73,7 +73,7 @@ class Directors:
         return {str(file): current.get(file) for file in self._doors}
 
     async def _tend(self, place: int, file: Path) -> None:
-        """Poll a director's status. Replace a process that hangs, before its node has to balance."""
+        """Poll a director's status. Replace a hung process, so that it is working when a failover needs it."""
         while True:
             await asyncio.sleep(TEND_S if file in self._polled else FIRST_POLL_S)
             try:

@@ -37,8 +37,9 @@ def unrelated_links(state: EngineState, peer: PeerView, own: Collection[str]) ->
 
 
 def silent(peer: PeerView, own: Collection[str], now_ns: int) -> list[str]:
-    """Links by which no heartbeat of that node arrives, while it is heard by others. `own`: those that do not lead
-    to it (`unrelated_links`).
+    """Return the links on which the peer is silent while it is heard on other links.
+
+    The links in `own` are ignored, because they do not lead to the peer (see `unrelated_links`).
     """
     if peer.state(now_ns) not in HEARD or now_ns - peer.two_way_since_ns < FIRST_NS:
         return []

@@ -29,7 +29,7 @@ from hbcore.model.heartbeat import GroupRunState
 STOP_RETRY_NS = SECOND
 NOTIFY_TIMEOUT_NS = 5 * SECOND  # the longest that a notifier may delay the resources after it
 STOP_RETRIES = 10  # as in Linux-HA heartbeat: ten retries, each one second after the previous attempt ended
-FAILURE_BACKOFF_NS = 10 * SECOND  # a node is not used for this long after a failure
+FAILURE_BACKOFF_NS = 10 * SECOND  # a group avoids a node for this long after its first failure there
 MAX_BACKOFF_DOUBLINGS = 5
 
 
@@ -261,7 +261,7 @@ class GroupLifecycle:
         return max(entry.resource.policy.forget_ns for entry in services)
 
     def block_if_stop_fails_since(self, since_ns: int, now_ns: int) -> None:
-        """Enter BLOCKED if the attempts to stop a resource have been failing since `since_ns` or longer."""
+        """Enter BLOCKED if the attempts to stop a resource have been failing since `since_ns` or earlier."""
         for entry in self.resources:
             if entry.stop_failures and entry.stop_failing_since_ns <= since_ns:
                 self._block(entry, now_ns)

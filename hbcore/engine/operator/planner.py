@@ -475,7 +475,7 @@ def _plan_manual_takeover(state: EngineState, command: Command, group: Group, no
 
 
 def _has_failed_locally(group: Group) -> bool:
-    """Return whether this node has an uncleared start failure, from this incarnation or an earlier one."""
+    """Return whether the group has a failure on this node that has neither expired nor been cleared."""
     return group.lifecycle.failed or group.lifecycle.failed_earlier
 
 

@@ -7,13 +7,14 @@ Ownership is decided in one of two modes, which both implement `interface.Owners
 
 * `two_node` follows the decision table in `two_node_table`. `ownership_transfer` moves ownership between the nodes.
 * `majority` decides by vote. It applies to three or more nodes, and to two nodes with `quorum: majority`.
+  `forced_quorum` lets the last survivor run groups on its own vote.
 
 The other modules serve both modes:
 
 * `placement` tells an owner where its group should run.
 * `constraints` evaluates `together`, `after` and `apart`.
 * `delayed_takeover` reserves a group for its lost owner.
-* `fencing` decides when to power off a lost node.
+* `fencing` decides when to fence a node that is unreachable or has failed to stop a group.
 * `reconfiguration` decides when a new node list may be loaded.
 * `protection_gaps` lists the faults that a group is not protected against.
 

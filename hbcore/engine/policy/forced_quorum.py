@@ -123,7 +123,7 @@ def _is_superseded(state: EngineState, peers: list[PeerView], now_ns: int) -> bo
 
 
 def _has_decided(state: EngineState, peer: PeerView, now_ns: int) -> bool:
-    """True if the peer votes for this node on all groups that it owns, contests one of them, or has had time to."""
+    """True if the peer votes for this node on all of this node's groups, holds one of them, or has had time to vote."""
     if peer.two_way_for_ns(now_ns) >= state.lease.deadtime_ns + VOTE_WAIT_NS:
         return True
     reports = [peer.group_report(group.wire_id) for group in state.groups.values() if group.is_owner]

@@ -13,7 +13,7 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.membership import quorum
 from hbcore.engine.state import EngineState
 
-# A start failed on the target a while ago. Trying again there would interrupt a working service.
+# The group has a failure on the target that has not expired. A retry there would interrupt a working service.
 FAILBACK_FAILED_EARLIER = "failback-doubted"
 # Reasons for moves that are neither requested nor urgent. These moves are rate-limited.
 AUTOMATIC_MOVES = ("failback", Blocker.APART)

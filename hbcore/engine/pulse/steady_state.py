@@ -15,7 +15,7 @@ from hbcore.engine.pulse.ping_schedule import PingSchedule
 from hbcore.model.config import NEVER, SECOND, Timing
 from hbcore.model.events import SteadyStateBegan, SteadyStateEnded
 
-SAMPLE_INTERVAL = 10  # heartbeats
+SAMPLE_INTERVAL = 10  # while a peer is missing, one in this many routine heartbeats reaches the daemon
 SETTLE_INTERVALS = 5  # heartbeat intervals without a change before the steady state begins
 CONFIRM_INTERVAL_NS = SECOND  # how often the announcement is repeated, to show that pulse is still listening
 MAX_LINK_LAG = 2  # heartbeats by which a link may trail the fastest one and still count as active

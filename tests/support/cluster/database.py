@@ -1,7 +1,7 @@
 """A lab cluster that runs the ledger's database at default timing, on nodes that differ from each other.
 
-Every node has its own interface name, boot time and disk speed, and a witness has no services installed. The one group
-consists of an address, `db` and `proxy`; its home is node1.
+Every node has its own interface name, boot time and disk speed, and a witness has no services installed. The only group
+consists of an address, `db` and `proxy`; its preferred node is node1.
 """
 
 from __future__ import annotations
@@ -81,7 +81,7 @@ class DatabaseCluster(Cluster):
     # -- Faults --------------------------------------------------------------------------------------------------------
 
     def configure(self, node: str, setting: str, value: object = "") -> None:
-        """Set `boot-seconds`, `fsync-ms`, `next-boot` (a script that runs once) or a switch of the database."""
+        """Set `boot-seconds`, `fsync-ms`, `next-boot` (a script that runs once) or a `db-*` file (see ledger.py)."""
         write(self.folder(node, "log") / setting, str(value))
 
     def start_at_next_boot(self, node: str, service: str) -> None:

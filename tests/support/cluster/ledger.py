@@ -1,7 +1,7 @@
 """A test database that appends to one file shared by all lab nodes, so that two writers can be seen from outside.
 
-Each node has switches for it in its log folder: `db-stop-seconds` (it keeps writing for that long while it stops) and
-`db-stop-fails`.
+Two files in a node's log folder control it: with `db-stop-seconds` it keeps writing for that long during a stop, and
+with `db-stop-fails` the stop fails.
 """
 
 from __future__ import annotations

@@ -125,7 +125,7 @@ class Wire(threading.Thread):
         self.cut: frozenset[socket.socket] = frozenset()  # nothing comes from these, nor gets to them
         self.loss = 0.0  # the share of the guests' frames that is dropped
         self.gateway_up = True
-        self.ping_interval_s = 0.0  # the gateway answers one echo request in this time
+        self.ping_interval_s = 0.0  # the gateway answers at most one echo request per interval
         self._answered_at = 0.0
         self._question = 0
         self._over = threading.Event()
