@@ -150,7 +150,7 @@ def _build_lease(state: EngineState, group: Group) -> HeldLease | None:
             group.gated,
             opened_ns,
             # A watchdog that this pulse has not fed yet may have been armed by its predecessor.
-            needs_majority=group.light or state.pulse.watchdog_error in ("", "not yet"),
+            needs_majority=group.light or state.pulse.watchdog_usable,
             grace_ns=grace_ns,
         )
     check = state.connectivity.get(group.environment.ping_target)

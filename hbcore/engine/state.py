@@ -119,6 +119,11 @@ class PulseStatus(Struct):
         return self.drained_ns > 0 and now_ns - self.drained_ns > lease_ns
 
     @property
+    def watchdog_usable(self) -> bool:
+        """True if the watchdog is running, or is configured and has not been opened yet."""
+        return self.watchdog_error in ("", "not yet")
+
+    @property
     def steady_until_ns(self) -> int:
         """When the steady state expires unless pulse confirms it; 0 outside steady state."""
         return 0 if self.steady_state is None else self.steady_state.at_ns + STEADY_STATE_TTL_NS

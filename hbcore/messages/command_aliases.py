@@ -40,7 +40,7 @@ FORMERLY: dict[str, Now] = {
     "fall": Now(
         KEEPALIVED,
         "hbctl group edit GROUP --care SERVICE:on_fail=move",
-        "one failure excludes the node until `hbctl group clear`",
+        "one failure moves the group; the node is retried later",
     ),
     "state": Now(KEEPALIVED, "hbctl group edit GROUP --home NODE", "there is no MASTER to write"),
     "router_id": Now(KEEPALIVED, "ha.cf: node NAME"),

@@ -118,6 +118,8 @@ class Cluster:
             if now - unfailed > FAILED_S or now - begun > (SETTLED_S if group.state == "starting" else IDLE_S):
                 raise ControlError("group-not-started", group=name, state=group.state, why=_explain(group))
             time.sleep(STEP_S)
+        if group is None:
+            raise ControlError("group-not-started", group=name, state="unknown", why="")
 
     def await_directors(self, file: str) -> None:
         """Wait until the load balancers that use `file` have applied it on every node. Raise ControlError otherwise.

@@ -104,7 +104,7 @@ def snapshot(engine: Engine, extra: Extra, now_ns: int) -> schema.Status:
         "coordinator": None,
         "generation": engine.generation,
         "quorum": {
-            "quorate": not state.uses_majority or votes >= state.majority,
+            "quorate": quorum.is_quorate(state, quorum.two_way_peers(state, now_ns)),
             "forced": state.quorum_forced,
             "votes": votes,
             "expected": len(state.config.nodes),
@@ -538,14 +538,14 @@ def _alarms(state: EngineState, extra: Extra, now_ns: int) -> list[Alarm]:
         alarm("alarm-config", others, "warning", node=others, where=_differing(state))
     for code, node, macs in namesakes(state, extra):
         alarm(code, node, "critical", node=node, macs=macs)
-    if state.config.watchdog and (trouble := state.pulse.watchdog_error) not in ("", "not yet"):
+    if state.config.watchdog and not state.pulse.watchdog_usable:
         alarm(
             "alarm-watchdog",
             state.node_name,
             "warning",
             device=state.config.watchdog,
             node=state.node_name,
-            error=trouble,
+            error=state.pulse.watchdog_error,
         )
     if state.config.majority and len(state.config.nodes) == 2:
         alarm("alarm-both", state.node_name, "warning", nodes=" and ".join(state.config.nodes))

@@ -36,21 +36,22 @@ def unrelated_links(state: EngineState, peer: PeerView, own: Collection[str]) ->
     }
 
 
-def silent(peer: PeerView, own: Collection[str], now_ns: int) -> list[str]:
+def silent(peer: PeerView, unrelated: Collection[str], now_ns: int) -> list[str]:
     """Return the links on which the peer is silent while it is heard on other links.
 
-    The links in `own` are ignored, because they do not lead to the peer (see `unrelated_links`).
+    The `unrelated` links do not lead to the peer, and are ignored (see `unrelated_links`).
     """
     if peer.state(now_ns) not in HEARD or now_ns - peer.two_way_since_ns < FIRST_NS:
         return []
-    states = {p.name: p.state(now_ns, peer.timing, peer.lease) for p in peer.links.values() if p.name not in own}
+    links = (link for link in peer.links.values() if link.name not in unrelated)
+    states = {link.name: link.state(now_ns, peer.timing, peer.lease) for link in links}
     down = [name for name, state in states.items() if state == "down"]
     return down if len(down) < len(states) else []
 
 
-def left(peer: PeerView, own: Collection[str], without: Collection[str]) -> str:
+def left(peer: PeerView, unrelated: Collection[str], without: Collection[str]) -> str:
     """The links by which it is still heard, for people."""
-    return ", ".join(name for name in peer.links if name not in own and name not in without)
+    return ", ".join(name for name in peer.links if name not in unrelated and name not in without)
 
 
 class Ways:
@@ -61,11 +62,11 @@ class Ways:
         self._silent: list[str] = []
         self._late = False
 
-    def look(self, own: Collection[str], now_ns: int) -> Iterator[LogEvent]:
+    def look(self, unrelated: Collection[str], now_ns: int) -> Iterator[LogEvent]:
         """Called about once a second; a note for each change since the last look."""
         peer = self._peer
-        now, heard = silent(peer, own, now_ns), peer.state(now_ns) in HEARD
-        rest = left(peer, own, now)
+        now, heard = silent(peer, unrelated, now_ns), peer.state(now_ns) in HEARD
+        rest = left(peer, unrelated, now)
         for name in now:
             if name not in self._silent:
                 args = (("node", peer.name), ("link", name), ("left", rest))

@@ -46,7 +46,7 @@ def find_refusal(state: EngineState, now_ns: int) -> tuple[str, dict[str, str]] 
         if answered and _is_unserved(state, group, now_ns):
             return "force-node-answers", {"group": group.name}
         # A majority may be waiting for this node's watchdog. Renewing the lease would prevent the reset.
-        if not group.light and not group.lifecycle.stopped and state.pulse.watchdog_error in ("", "not yet"):
+        if not group.light and not group.lifecycle.stopped and state.pulse.watchdog_usable:
             return "force-watchdog", {"group": group.name}
     return None
 

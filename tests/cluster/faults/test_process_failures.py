@@ -80,7 +80,8 @@ def test_replacement_daemon_that_is_starved_of_cpu_keeps_the_groups(c: Cluster) 
     served, daemon, after = web(c), c.pids("node1", "daemon"), newest(c, "node2")
     with judged(c):
         killed = c.kill("node1", "daemon")["at"]
-        until(lambda: [p for p in c.pids("node1", "daemon") if p not in daemon], every=0.005)
+        (new,) = until(lambda: [p for p in c.pids("node1", "daemon") if p not in daemon], every=0.005)
+        until(lambda: "_asyncio" in Path(f"/proc/{new}/maps").read_text(), every=0.001)  # the imports have begun
         while time.monotonic() < killed + 8:  # longer than pulse waits for a life sign
             c.kill("node1", "daemon", "STOP")
             time.sleep(1)
