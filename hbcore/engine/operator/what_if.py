@@ -38,8 +38,7 @@ def forecast_node_loss(
         A plan with the steps of the affected groups and one warning about the remaining redundancy.
     """
     lost_nodes = dict.fromkeys((command.node or state.node_name, *command.also))
-    reachable = quorum.two_way_nodes(state, now_ns)
-    survivors = [node for node in reachable if node not in lost_nodes]
+    survivors = [node for node in quorum.two_way_nodes(state, now_ns) if node not in lost_nodes]
     can_decide = len(survivors) >= state.majority if state.uses_majority else bool(survivors)
     if state.quorum_forced and state.node_name in lost_nodes:
         can_decide = False

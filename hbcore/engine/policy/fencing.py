@@ -169,7 +169,7 @@ def _find_due_cause(state: EngineState, peer: PeerView, now_ns: int) -> FenceCau
     """Return why this node must fence the peer now, or None if there is no cause or it is another node's turn."""
     attempt = peer.fence_attempt
     causes = _find_causes(state, peer, now_ns)
-    fencer = state.peers.get(state.overrides.value(FENCING_OVERRIDE, peer.name)) if causes else None
+    fencer = state.peers.get(state.overrides.value(FENCING_OVERRIDE, peer.name))
     if not causes or attempt.confirmed_off_ns or (fencer is not None and fencer.is_in_contact(now_ns)):
         attempt.due_since_ns = 0
         return None

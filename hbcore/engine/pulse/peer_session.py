@@ -99,9 +99,7 @@ class PeerSession(Struct):
         if echo_ns < self.min_echo_ns and key in self.incarnations:
             # A live peer's echo is stale too after a long outage, or if this node was restored as well. It may then be
             # waiting for a fresh echo itself, so that neither node would ever accept the other.
-            if at_ns - self.last_heard_ns >= self.timing.deadtime_ns:
-                self._add_candidate(header, at_ns)
-            return HeartbeatClass.REPLAYED
+            return self._reject_stale(header, at_ns)
         if rolled_back := self._proves_rollback(header, echo_ns):
             del self.incarnations[key]
             self.current = None
@@ -115,9 +113,7 @@ class PeerSession(Struct):
                 self.incarnations.popitem(last=False)
         elif key != self.current:
             # If it was restored from a snapshot, it accepts this node's heartbeats only once they echo its nonce.
-            if at_ns - self.last_heard_ns >= self.timing.deadtime_ns:
-                self._add_candidate(header, at_ns)
-            return HeartbeatClass.REPLAYED
+            return self._reject_stale(header, at_ns)
         if header.seq <= incarnation.seq_by_link.get(link, 0) or header.seq + self._replay_window() < incarnation.seq:
             return HeartbeatClass.REPLAYED
         self.current = key
@@ -204,6 +200,12 @@ class PeerSession(Struct):
             if incarnation
             else []
         )
+
+    def _reject_stale(self, header: HeartbeatHeader, at_ns: int) -> HeartbeatClass:
+        """Classify a heartbeat as a replay. If the peer is silent, echo its nonce so that a live sender can rejoin."""
+        if at_ns - self.last_heard_ns >= self.timing.deadtime_ns:
+            self._add_candidate(header, at_ns)
+        return HeartbeatClass.REPLAYED
 
     def _add_candidate(self, header: HeartbeatHeader, at_ns: int) -> None:
         self.candidates.pop(header.incarnation_key, None)
