@@ -15,7 +15,7 @@ from hbcore.engine.engine import Engine
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.groups.resource_state import ResourcePhase
-from hbcore.engine.policy.reconfiguration import check_membership_change
+from hbcore.engine.policy.reconfiguration import check_membership_change, find_lost_exclusion
 from hbcore.ipc.protocol import Retire
 from hbcore.model.config import SECOND, GroupDef, Resource
 from hbcore.model.effects import LogEvent
@@ -41,10 +41,10 @@ class HandOver:
         wanted, refused = self.wanted, None
         if wanted is None:
             return None
-        self._engine.state.extend_steady_state(
-            now_ns
-        )  # else nodes of which pulse tells nothing, since all goes on, look late
-        if wanted.voters != self._engine.state.config.voters:
+        self._engine.state.extend_steady_state(now_ns)  # otherwise peers look late, as pulse forwards no heartbeats
+        if group := find_lost_exclusion(self._engine.state, wanted.groups, now_ns):
+            refused = _refused("successor-exclusive", group)
+        elif wanted.voters != self._engine.state.config.voters:
             refused = self._unsafe(wanted, now_ns)
             if refused is None and (awaited := self._awaited(wanted, now_ns)):
                 if now_ns <= self._until_ns:

@@ -428,7 +428,8 @@ class Pulse:
                     self._gates.shut(groups)
                 case RemoveAddresses(groups):
                     self._gates.take_off(groups)
-                    print(say("pulse-abandons", groups=", ".join(groups) or "-"), file=sys.stderr)
+                    if groups:
+                        print(say("pulse-abandons", groups=", ".join(groups)), file=sys.stderr)
 
     def _renewed(self, renews: tuple[LeaseRenewal, ...]) -> RenewalResults:
         """Gates that the daemon lifted meanwhile are not lost, and the rest of their group did not lapse."""

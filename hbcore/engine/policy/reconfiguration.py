@@ -1,16 +1,36 @@
-"""Decide when the node list may change while the cluster is running (docs/decisions/0022).
+"""Decide whether a running node may load a new configuration (docs/decisions/0022 and 0030).
 
-Each node checks its pending configuration for itself. Two lists that are in use at the same time differ by at most one
-added, removed or replaced node, so their majorities share a live node. `hbcore.engine.pulse.renumbering` carries
+Each node checks its pending configuration for itself. Two node lists that are in use at the same time differ by at most
+one added, removed or replaced node, so their majorities share a live node. `hbcore.engine.pulse.renumbering` carries
 pulse's state over to the new list.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
-from hbcore.model.config import Voters
+from hbcore.model.config import GroupDef, Voters, Weight
+
+
+def find_lost_exclusion(state: EngineState, definitions: Iterable[GroupDef], now_ns: int) -> str:
+    """Return an active exclusive group from which `definitions` move a resource to a non-exclusive group, or "".
+
+    A non-exclusive group does not wait until its resources have stopped elsewhere, so it would start a second instance.
+    """
+    for definition in definitions:
+        if definition.weight is not Weight.LIGHT:
+            continue
+        previous = state.groups.get(definition.name)
+        gained = definition.resource_keys - (previous.configured.resource_keys if previous else frozenset())
+        for group in state.groups.values():
+            if group is previous or group.light or gained.isdisjoint(group.definition.resource_keys):
+                continue
+            if not group.lifecycle.stopped or state.active_nodes(group, now_ns):
+                return group.name
+    return ""
 
 
 def check_membership_change(state: EngineState, new: Voters, digest: int, now_ns: int) -> tuple[str, str]:

@@ -481,6 +481,8 @@ SENTENCES: dict[str, str] = {
     "on by the old files. Try again in a few seconds",
     "successor-late": "{name} did not load the new files within 60 s, so hbcored goes on by the old ones: `hbctl "
     "events` says why",
+    "successor-exclusive": "the new configuration was not loaded: it moves a resource from the running heavy group "
+    "{name} to a light group, which would start it twice. Run `hbctl group stop {name}`, then `hbctl restart`",
     "successor-later": "the change of {group} takes effect at its next start or move",
     "successor-orphans": "the new files were not loaded: they no longer have {resources} in group {group}, but it "
     "still runs here. Put it back into the files, or run `hbctl group stop {group}`; then `hbctl restart`",

@@ -20,7 +20,7 @@ from tests.support.cluster.database import (
     Topology,
 )
 from tests.support.cluster.harness import VIP
-from tests.support.cluster.queries import alarms, until
+from tests.support.cluster.queries import alarms, codes, until, write
 
 pytestmark = pytest.mark.slow
 
@@ -107,6 +107,26 @@ def test_database_dropped_from_a_group_runs_only_in_its_new_group(topology: Topo
         until(lambda: c.writer() == "node2")
         time.sleep(LONGEST_TAKEOVER_S)
         assert (c.starts(), c.writer()) == (["node1", "node2"], "node2")
+
+
+@every_topology
+def test_database_moved_by_hand_to_a_non_exclusive_group_is_refused_until_it_stops(topology: Topology) -> None:
+    with DatabaseCluster(topology) as c:
+        start(c)
+        for node in c.nodes:
+            config = c.folder(node, "config")
+            write(config / "haresources", f"node1 {VIP}/24 proxy\nnode2 192.168.100.101/24 db\n")
+            with (config / "hbcore.yaml").open("a") as file:
+                file.write("groups:\n  192.168.100.101: {weight: light}\n")
+        for node in c.nodes:
+            assert c.hbctl(node, "restart").code == 1
+            assert "successor-exclusive" in codes(c, node)
+        assert (c.starts(), c.writer()) == (["node1"], "node1")
+        hbctl(c, "node1", "group", "stop", VIP)
+        for node in c.nodes:
+            assert c.hbctl(node, "restart").code == 0
+        until(lambda: c.writer() == "node2")
+        assert c.starts() == ["node1", "node2"]
 
 
 def test_unplugged_owner_of_an_unfenced_pair_stops_before_its_peer_starts() -> None:

@@ -13,7 +13,7 @@ from hbcore.daemon.state_writer import Disk
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.resource_state import ResourcePhase
 from hbcore.ipc.protocol import Retire
-from hbcore.model.config import SECOND
+from hbcore.model.config import SECOND, GroupDef, Weight
 from hbcore.model.effects import LogEvent, StoredState
 from hbcore.model.heartbeat import NodeReport
 from tests.support.engine.two_nodes import NAMES, config
@@ -63,6 +63,29 @@ async def test_a_later_one_is_not_forgotten_for_an_earlier_one(old: Old) -> None
 async def test_what_runs_and_is_gone_from_its_files_keeps_this_one(old: Old) -> None:
     assert await old.hand_over.agreed(NONE, lambda: 0) is False
     assert [note.code for note in old.notes] == ["successor-orphans"]
+
+
+@pytest.mark.parametrize(
+    ("source", "target", "phase", "code"),
+    [
+        (Weight.HEAVY, Weight.LIGHT, ResourcePhase.STARTED, "successor-exclusive"),
+        (Weight.HEAVY, Weight.LIGHT, ResourcePhase.STOPPED, None),
+        (Weight.HEAVY, Weight.HEAVY, ResourcePhase.STARTED, None),
+        (Weight.LIGHT, Weight.LIGHT, ResourcePhase.STARTED, None),
+    ],
+)
+async def test_running_resource_may_not_move_from_an_exclusive_to_a_non_exclusive_group(
+    old: Old, source: Weight, target: Weight, phase: ResourcePhase, code: str | None
+) -> None:
+    (web,) = config(source).groups
+    group = old.engine.state.groups["web"]
+    group.use_definition(web)
+    for member in group.lifecycle.resources:
+        member.state = phase
+    split = (replace(web, resources=web.resources[:1]), GroupDef("other", NAMES, web.resources[1:], target))
+    old.hand_over.wanted = replace(ALL, groups=split)
+    due = old.hand_over.due(0)
+    assert due is not None and (due[1] and due[1].code) == code
 
 
 async def test_one_with_another_list_waits_for_the_other_node_and_not_for_ever(old: Old) -> None:

@@ -9,6 +9,7 @@ commit. docs/internals/measurements/simulator.md is replaced when all runs are d
 from __future__ import annotations
 
 import argparse
+import gc
 import json
 import os
 from collections import Counter
@@ -27,6 +28,7 @@ from tests.tools.digest import RAW_RESULTS, commit
 RESULTS = RAW_RESULTS / "simulator.jsonl"
 PAGE = ROOT / "docs/internals/measurements/simulator.md"
 RUNS, BATCH = 10_000, 100
+GC_THRESHOLD = 200_000  # at the default, garbage collection takes a quarter of the time
 Play = Callable[[int, Callable[[World], None]], majority_scenario.Played | run.Result]
 SCENARIOS: dict[str, tuple[int, Play]] = {  # runs per batch, and the function that plays one seed
     "lifecycle": (80, lifecycle_scenario.play),
@@ -113,7 +115,7 @@ def main() -> int:
         RESULTS.unlink(missing_ok=True)
     RESULTS.parent.mkdir(parents=True, exist_ok=True)
     outcomes, revision = load(), commit()
-    with ProcessPoolExecutor(options.processes) as pool:
+    with ProcessPoolExecutor(options.processes, initializer=gc.set_threshold, initargs=(GC_THRESHOLD,)) as pool:
         while len(outcomes) < options.runs:
             number = len(outcomes) // BATCH
             futures = [
