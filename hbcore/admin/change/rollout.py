@@ -143,14 +143,21 @@ class Cluster:
         return [one for one in found if one.node == node]
 
     def stop(self, groups: Iterable[str], reason: str) -> list[str]:
-        """Returns when all of them are stopped; those that were not before. Raises ControlError where one does not."""
-        running = []
-        for name in groups:
-            group = self._group(name)
-            if group is not None and group.wanted == "started":
-                running.append(name)
-                self._act("group-stop", name, reason)
-            self._await_stopped(name)
+        """Stop the groups, and return those that the operator had not stopped before.
+
+        Raises ControlError if one does not stop. The groups are then enabled again, since the change is abandoned.
+        """
+        running: list[str] = []
+        try:
+            for name in groups:
+                group = self._group(name)
+                if group is not None and group.wanted == "started":
+                    self._act("group-stop", name, reason)
+                    running.append(name)
+                self._await_stopped(name)
+        except (ControlError, KeyboardInterrupt):
+            self.start(running, reason)
+            raise
         return running
 
     def _await_stopped(self, name: str) -> None:
@@ -161,9 +168,15 @@ class Cluster:
             time.sleep(STEP_S)
 
     def start(self, groups: Iterable[str], reason: str) -> None:
-        """Those that `stop` stopped, for a change that was refused."""
+        """Enable the groups that `stop` stopped for an abandoned change. Raises ControlError if some stay stopped."""
+        left = []
         for name in groups:
-            self._act("group-start", name, reason)
+            try:
+                self._act("group-start", name, reason)
+            except ControlError:  # for example, quorum was lost meanwhile
+                left.append(name)
+        if left:
+            raise ControlError("groups-left-stopped", groups=", ".join(left))
 
     def _group(self, name: str) -> Group | None:
         """None for one that the daemon does not know: its files were not loaded yet."""

@@ -215,6 +215,8 @@ exit codes: 0 done, 1 refused or failed, 2 usage, 3 no daemon, 4 not permitted""
     "again. Run `hbctl group stop {group}` and `hbctl group start {group}`, then try again.",
     "review-stops": "{group} is stopped first.",
     "group-not-stopped": "Nothing was written: {group} does not stop, it is {state}. {why}",
+    "groups-left-stopped": "The change was abandoned, but these groups were stopped for it and could not be started "
+    "again: {groups}. Check `hbctl status`, then run `hbctl group start` for each.",
     "review-loaded": "Loaded on {nodes}.",
     "group-not-started": "The configuration is loaded, but {group} has not started (state: {state}). {why}",
     "director-not-loaded": "The configuration is written, but the load balancer on {node} has not applied it. {why}",
