@@ -60,6 +60,7 @@ def evaluate_group(state: EngineState, group: Group, now_ns: int) -> None:
         _finish_probe(state, group, now_ns)
     policy.observe(state, group, now_ns)
     group.lifecycle.expire_failure(now_ns)
+    _unpin_if_failed(state, group, now_ns)
     _escalate_failed_stop(state, group, now_ns)
     _finish_stop(state, group, now_ns)
     if state.membership.leaving:
@@ -257,6 +258,13 @@ def _hand_over(state: EngineState, group: Group, node: str, reason: str, now_ns:
         group.ownership.record_pass_on(now_ns)
         _release(state, group, now_ns)
         group.log.add("right-passed", kind="move", to=node, why=reason)
+
+
+def _unpin_if_failed(state: EngineState, group: Group, now_ns: int) -> None:
+    """Remove a pin to this node once the group has failed here. Each retry would stop it where it works."""
+    if group.lifecycle.failed and group.phase is GroupPhase.IDLE and state.pinned_node(group.name) == state.node_name:
+        state.overrides.put("pin", group.name, "", now_s=state.unix_s(now_ns), by=state.node_name)
+        group.log.add("pin-removed", "warning", "move")
 
 
 def _stop_if_unwanted(state: EngineState, group: Group, now_ns: int) -> None:

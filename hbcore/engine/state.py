@@ -288,12 +288,20 @@ class EngineState:
         )
 
     def silent_holders(self, group: Group, now_ns: int) -> list[PeerView]:
-        """Return the lost nodes that last held an exclusive group which has no live owner. Majority mode only."""
+        """Return the lost nodes that may be running an exclusive group which has no live owner. Majority mode only.
+
+        These are the nodes that last reported it as active. If there is none, as after a boot, they are the node that
+        has this node's vote and the servers that have not been accounted for.
+        """
         if group.light or group.holds_lease:
             return []
         reports = self.peer_reports(group).items()
         holders = [self.peers[name] for name, report in reports if report.state in ACTIVE_STATES]
-        return holders if all(peer.state(now_ns) is PeerState.LOST for peer in holders) else []
+        if holders:
+            return holders if all(peer.state(now_ns) is PeerState.LOST for peer in holders) else []
+        lost = [peer for peer in self.peers.values() if peer.state(now_ns) is PeerState.LOST]
+        suspects = {group.ballot.vote, *self.unprobed_nodes(group, now_ns)} if lost else set()
+        return [peer for peer in lost if peer.name in suspects]
 
     def active_nodes(self, group: Group, now_ns: int) -> list[str]:
         """Return the other nodes whose last report shows resources of the group as active, and that are not down."""
@@ -453,14 +461,15 @@ class EngineState:
 
     @property
     def cluster_macs(self) -> tuple[bytes, ...]:
-        """The MAC addresses whose replies count as coming from another cluster node; empty if no peer's is known.
+        """The MAC addresses whose replies count as coming from another cluster node; empty if a server's is unknown.
 
         This includes former addresses of this node: if one of them replies, it belongs to the machine from which this
         one was cloned (docs/decisions/0014).
         """
         current = self.own_macs
         former = tuple(mac for mac in self.former_macs if mac not in current)
-        return (*self.peer_macs, *former) if self.peer_macs else ()
+        known = all(peer.macs for name, peer in self.peers.items() if name not in self.config.witnesses)
+        return (*self.peer_macs, *former) if known and self.peer_macs else ()
 
     def mode(self) -> NodeMode:
         """Return the mode that this node reports in its heartbeats."""

@@ -37,6 +37,7 @@ LOST_REDUNDANCY = frozenset(
         "alarm-disk",
         "alarm-disk-lock",
         "alarm-last-life",
+        "split-apart",
         "why-start-failed-here",
     }
 )

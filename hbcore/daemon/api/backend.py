@@ -23,7 +23,7 @@ from hbcore.api.schema import Action, Actor, Event, Outcome, Said, Settled, Stat
 from hbcore.daemon.api.agent_info import described
 from hbcore.daemon.api.config_worker import ConfigFiles
 from hbcore.daemon.api.peer_clients import OtherNodes
-from hbcore.daemon.api.status import related
+from hbcore.daemon.api.status import group_message_args
 from hbcore.daemon.drivers.lvs import Directors
 from hbcore.daemon.event_log import SEEN, Journal
 from hbcore.engine.engine import Engine
@@ -212,17 +212,20 @@ class Backend:
             refused=None, level=1,
         )  # fmt: skip
 
-    def _related(self, name: str) -> dict[str, str]:
-        """What sentences about a group's relations name."""
-        group = self._engine.state.groups.get(name)
-        return related(group.definition) if group is not None else {}
+    def _message_args(self, name: str, peer: str) -> dict[str, str]:
+        """Return the arguments of the message about a plan's step for the named group and its target `peer`."""
+        state = self._engine.state
+        group = state.groups.get(name)
+        if group is None:
+            return {"group": name, "peer": peer}
+        return group_message_args(state, group, {}, clock.now_ns(), peer)
 
     def _shown(self, action: Action, plan: CommandPlan) -> schema.Plan:
         if plan.refused:
             args = dict(plan.refused_args)
             if "why" in args:
                 peer = args.get("other", args.get("node", ""))
-                args["why"] = say(f"why-{args['why']}", peer=peer, **self._related(args.get("group", "")), **args)
+                args["why"] = say(f"why-{args['why']}", **self._message_args(args.get("group", ""), peer) | args)
             return self._refused(action, said(plan.refused, **args))
         effects = []
         for line in plan.lines:
@@ -230,8 +233,7 @@ class Backend:
             text = None
             if line.code:
                 known = f"why-{line.code}" if line.kind == "blocked" else line.code
-                related = self._related(line.subject) if line.kind == "blocked" else {}
-                text = said(known, peer=args.get("node", ""), group=line.subject, **related, **args)
+                text = said(known, **self._message_args(line.subject, args.get("node", "")) | args)
             fields = {
                 "kind": line.kind, "subject": line.subject, "node": line.node or None, "to": line.to or None,
                 "outage_ms": line.outage_ns / 1e6 if line.outage_ns >= 0 else None, "said": text,

@@ -35,14 +35,14 @@ from hbcore.engine.membership import quorum
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.operator.planner import locate_group
 from hbcore.engine.policy import delayed_takeover
-from hbcore.engine.policy.placement import FAILBACK_FAILED_EARLIER, choose_placement
+from hbcore.engine.policy.placement import choose_placement
 from hbcore.engine.policy.protection_gaps import find_protection_gaps, protection_level
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
 from hbcore.host.storage.atomic_file import Kept
 from hbcore.messages import say
 from hbcore.messages.time_format import clock
-from hbcore.model.config import MANUAL_TAKEOVER, MS, RELATIONS, SECOND, FenceDevice, GroupDef
+from hbcore.model.config import MANUAL_TAKEOVER, MS, RELATIONS, SECOND, FenceDevice
 from hbcore.model.heartbeat import AlarmFlag, Connectivity, GroupRunState, NodeMode
 
 CONTROL = {
@@ -270,7 +270,7 @@ def _protection(state: EngineState, group: Group, extra: Extra, now_ns: int) -> 
 
 def _group(state: EngineState, group: Group, shield: Protection, extra: Extra, now_ns: int) -> dict[str, object]:
     definition = group.definition
-    at = locate_group(state, group, now_ns)
+    at = locate_group(state, group, now_ns) or _find_possible_holder(state, group, now_ns)
     run_state = _state(state, group, at, now_ns)
     since = _since(group.lifecycle.since_ns, now_ns)
     if at in state.peers:
@@ -293,6 +293,13 @@ def _group(state: EngineState, group: Group, shield: Protection, extra: Extra, n
         "takeover": "manual" if _needs_operator(state, group, at) else "auto",
         "failover_blocker": _failover_blocker(state, group, at, now_ns) if run_state == "started" else None,
     }
+
+
+def _find_possible_holder(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return a lost server that may run an exclusive group although it has not reported that; "" if there is none."""
+    holders = state.silent_holders(group, now_ns) if state.uses_majority else []
+    names = [peer.name for peer in holders if not state.is_down(peer, group, now_ns)]
+    return next((node for node in (group.ballot.vote, *state.rank_nodes(group)) if node in names), "")
 
 
 def _needs_operator(state: EngineState, group: Group, owner: str) -> bool:
@@ -365,21 +372,21 @@ def _resource(
     }
 
 
-def related(group: GroupDef) -> dict[str, str]:
-    """By relation, the groups that it names, for a sentence."""
-    return {kind: abbreviate_names(getattr(group, kind)) or "-" for kind in RELATIONS}
-
-
 def _args(state: EngineState, group: Group, extra: Extra, now_ns: int) -> dict[str, str]:
-    """What the sentences about a group may name."""
+    return group_message_args(state, group, extra.failures, now_ns)
+
+
+def group_message_args(
+    state: EngineState, group: Group, failures: Mapping[tuple[str, str], str], now_ns: int, peer: str = ""
+) -> dict[str, str]:
+    """Return every argument that a "why-*" message about the group may use.
+
+    `failures` has the latest failure by node and group. `peer` defaults to the holder, or the best-ranked other node.
+    """
     at = locate_group(state, group, now_ns)
-    peer = (
-        at
-        if at in state.peers
-        else next((node for node in state.rank_nodes(group) if node in state.peers), state.node_name)
-    )
+    peer = peer or next((node for node in (at, *state.rank_nodes(group)) if node in state.peers), state.node_name)
     here, there = (
-        extra.failures.get((node, group.name), say("failed-somehow", node=node)) for node in (state.node_name, peer)
+        failures.get((node, group.name), say("failed-somehow", node=node)) for node in (state.node_name, peer)
     )
     return {
         "at": at or "-",
@@ -393,7 +400,7 @@ def _args(state: EngineState, group: Group, extra: Extra, now_ns: int) -> dict[s
         or "-",
         "unprobed": abbreviate_names(state.unprobed_nodes(group, now_ns)) or "-",
         "home": state.preferred_node(group),
-        **related(group.definition),
+        **{kind: abbreviate_names(getattr(group.definition, kind)) or "-" for kind in RELATIONS},
         "later": clock(delayed_takeover.reservation_end_s(state, group)),
         "control": group.environment.ping_target or "-",
         "ip": abbreviate_names(group.address_probe.ips) or "-",
@@ -527,8 +534,9 @@ def _alarms(state: EngineState, extra: Extra, now_ns: int) -> list[Alarm]:
 
     for peer in state.peers.values():
         _peer_alarms(state, peer, extra, now_ns, alarm)
-    if state.uses_majority and (votes := quorum.count_voters(state, now_ns)) < state.majority:
-        alarm("alarm-no-majority", state.node_name, "critical", votes=str(votes), expected=str(len(state.config.nodes)))
+    if not quorum.is_quorate(state, quorum.two_way_peers(state, now_ns)):
+        votes, expected = str(quorum.count_voters(state, now_ns)), str(len(state.config.nodes))
+        alarm("alarm-no-majority", state.node_name, "critical", votes=votes, expected=expected)
     if forced_node := state.find_forced_node(now_ns):
         alarm("alarm-forced-quorum", forced_node, "warning", node=forced_node)
     if state.config_sync.mismatch:
@@ -605,8 +613,8 @@ def _peer_alarms(state: EngineState, peer: PeerView, extra: Extra, now_ns: int, 
         code = "alarm-fence-on" if peer.fence_attempt.status_only else "alarm-fence-failed"
         alarm(code, peer.name, "critical", node=peer.name, error=peer.fence_attempt.error)
     if contact is PeerState.LOST and state.uses_majority and peer.heard_ns:
-        more = max(0, quorum.count_voters(state, now_ns) - state.majority)
-        alarm("alarm-lost-of-many", peer.name, "critical", peer.heard_ns, node=peer.name, more=str(more))
+        counts = {"votes": str(quorum.count_voters(state, now_ns)), "needed": str(state.majority)}
+        alarm("alarm-lost-of-many", peer.name, "critical", peer.heard_ns, node=peer.name, **counts)
     elif contact is PeerState.LOST and not state.membership.refused:
         alarm("alarm-lost" if peer.heard_ns else "alarm-not-met", peer.name, "critical", peer.heard_ns, node=peer.name)
     elif contact is PeerState.ONE_WAY and peer.does_not_hear_us(now_ns):
@@ -658,14 +666,9 @@ def _group_alarms(state: EngineState, group: Group, extra: Extra, now_ns: int, a
         alarm("alarm-duplicate", name, "critical", group=name, nodes=", ".join(nodes))
     if group.failback.manual:
         alarm("why-failback-damped", name, "warning", 0, group=name, home=state.preferred_node(group))
-    home = state.preferred_node(group)
-    if (
-        group.is_owner
-        and home != state.node_name
-        and state.has_failed_earlier(home, group)
-        and choose_placement(state, group, now_ns).code == FAILBACK_FAILED_EARLIER
-    ):
-        alarm(f"why-{FAILBACK_FAILED_EARLIER}", name, "warning", 0, group=name, home=home)
+    live = (state.node_name, *state.live_peers(now_ns))
+    if failed := [node for node in group.definition.prefer if node in live and state.has_failed_earlier(node, group)]:
+        alarm("alarm-failed-earlier", name, "warning", group=name, nodes=abbreviate_names(failed))
     if group.conflict.at_ns and now_ns - group.conflict.at_ns < CONFLICT_EXPIRY_NS:
         code, args = group.conflict_message
         alarm(code, name, "critical", group.conflict.at_ns, group=name, mac=group.conflict.mac, **args)

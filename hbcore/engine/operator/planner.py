@@ -187,7 +187,10 @@ def _build_move_step(
         code = "target-standby"
     if code:
         return PlanStep("blocked", group.name, source, target, -1, code, (("node", target),))
-    return PlanStep("move", group.name, source, target, estimate_outage_ns(group))
+    step = PlanStep("move", group.name, source, target, estimate_outage_ns(group))
+    if Blocker.PEER_FAILED not in ignore and state.has_failed_earlier(target, group):
+        return replace(step, code="move-may-fail", args=(("node", target),))
+    return step
 
 
 def _build_failback_step(state: EngineState, group: Group, now_ns: int, ignore: Container[str]) -> PlanStep | None:
@@ -583,7 +586,8 @@ def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPla
     for group in state.groups.values():
         if state.uses_majority and state.peers[command.node] not in state.silent_holders(group, now_ns):
             continue
-        if state.peer_macs and group.address_probe.address_status(now_ns) is VipStatus.PEER:
+        # Two nodes store each other's MAC address, and cannot attribute a reply only if they have never met.
+        if (state.uses_majority or state.peer_macs) and group.address_probe.address_status(now_ns) is VipStatus.PEER:
             raise CommandRefusedError(
                 "fence-answers", node=command.node, group=group.name, ip=abbreviate_names(group.address_probe.ips)
             )

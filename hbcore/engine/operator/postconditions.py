@@ -95,7 +95,11 @@ def _check_replicated(state: EngineState, pending: PendingCommand, now_ns: int) 
         return
     for kind, subject, value, _ in plan.sets:
         # The engine itself replaces the other kinds once they have served their purpose.
-        if kind in ("mode", "run", "pin") and state.overrides.value(kind, subject) != value:
+        if kind not in ("mode", "run", "pin") or state.overrides.value(kind, subject) == value:
+            continue
+        # A node removes a pin when the group fails there, which `_check_planned_locations` reports.
+        current = state.overrides.get(kind, subject)
+        if not (kind == "pin" and current is not None and current.by == value):
             yield _unmet("command-superseded", final=True, subject=subject)
     for name in sorted(state.live_peers(now_ns)):
         if not _has_overrides(state, state.peers[name]):

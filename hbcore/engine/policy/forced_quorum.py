@@ -52,11 +52,8 @@ def find_refusal(state: EngineState, now_ns: int) -> tuple[str, dict[str, str]] 
 
 
 def nodes_to_probe(state: EngineState, group: Group, now_ns: int) -> list[PeerView]:
-    """Return the lost nodes to probe on a non-exclusive group's network, so that `find_refusal` knows if one answers.
-
-    Such a group would start as soon as quorum is forced, without any confirmation that those nodes are off.
-    """
-    if not group.light or group.ballot.vote or quorum.can_accept_commands(state, now_ns):
+    """Return the lost nodes to probe on a group's network, so that `find_refusal` knows if one answers."""
+    if group.ballot.vote or quorum.can_accept_commands(state, now_ns):
         return []
     return [peer for peer in state.peers.values() if peer.state(now_ns) is PeerState.LOST]
 

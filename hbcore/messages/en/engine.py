@@ -80,6 +80,7 @@ SENTENCES: dict[str, str] = {
     "stop-slow": "{group} took {seconds} s to stop on {node}, longer than the stop allowance. After a loss of contact "
     "it could run on both nodes. Configure fencing, or raise `stop_allowance` under `timing` in hbcore.yaml",
     "failure-expired": "{group}: the failure on this node has expired, so the group may fail back to it",
+    "pin-removed": "{group}: the pin to this node was removed, because the group failed here",
     "status-unknown": "{group}: it is not known whether {resource} runs: {detail}",
     "address-gone": "{group}: somebody removed {ip}; it is put on again",
     "vip-conflict": "{group}: IP address conflict: another machine (MAC {mac}) also uses {ip}, so clients may reach "
@@ -228,10 +229,11 @@ SENTENCES: dict[str, str] = {
     "why-witness-here": "{node} is a witness: it votes, and runs nothing",
     "why-no-quorum": "no majority of the nodes was reached any more",
     "cause-no-quorum": "no majority of the nodes was reached any more",
-    "alarm-lost-of-many": "{node} is lost: no heartbeat arrives from it. Check its power and the network. {more} more "
-    "nodes may be lost before no group runs",
-    "alarm-no-majority": "this node reaches only {votes} of {expected} votes, counting its own. Without a majority "
-    "no group runs here. If the other nodes are down and cannot be restored, run `hbctl cluster force-quorum`",
+    "alarm-lost-of-many": "{node} is lost: no heartbeat arrives from it. Check its power and the network. Votes: "
+    "{votes}, needed: {needed}",
+    "alarm-no-majority": "this node reaches only {votes} of {expected} votes, counting its own. Without a majority no "
+    "group starts here, but a running heavy group may keep running. If the other nodes are down and cannot be "
+    "restored, run `hbctl cluster force-quorum` on a surviving server",
     # -- forced quorum
     "alarm-forced-quorum": "quorum is forced on {node}, so there is no failover and no protection against split brain. "
     "Restore the absent nodes, or replace them with `hbctl node replace`",
@@ -307,6 +309,8 @@ SENTENCES: dict[str, str] = {
     "`hbctl status` on {node}",
     "alarm-no-spare": "{peer} cannot take over {group} now: {failed_there}. Correct that, then: `hbctl group clear "
     "{group}`",
+    "alarm-failed-earlier": "{group} failed on {nodes} recently, so a failover there may not succeed. `hbctl events` "
+    "shows the cause. Fix it, then run `hbctl group clear {group}`",
     "alarm-unmanaged": "hbcored on {node} died. Its services still run there, but nobody looks after them: start "
     "hbcored there",
     "alarm-config": "the files of {node} differ from this node's ({where}). Until they are the same, a takeover uses "
@@ -347,6 +351,7 @@ SENTENCES: dict[str, str] = {
     "unlisted-goes": "{node} does not run it any more, as you say",
     "with-others": "since another group moves",
     "by-failback": "by failback, once its home has been well for two deadtimes",
+    "move-may-fail": "it failed on {node} recently, and may fail there again",
     "declared-off": "{node} counts as off",
     "no-backup-left": "after this only {node} can run anything: its loss stops the service",
     "service-down": "{group} is down until it is started again",
@@ -428,8 +433,9 @@ SENTENCES: dict[str, str] = {
     "off: `hbctl fence {node} --confirm-off`",
     "alarm-fence-on": "{node} has not been heard since this node started, and its device does not say that it is off "
     "({error}), so what it may still run waits. Start hbcored there, or `hbctl fence {node}`",
-    "alarm-fence-failed": "{node} could not be switched off, so what it may still run waits: {error}. Look whether it "
-    "is off; if it is: `hbctl fence {node} --confirm-off`",
+    "alarm-fence-failed": "fencing {node} failed, so its groups are not started elsewhere: {error}. It is retried "
+    "every minute; to retry now: `hbctl fence {node}`. If you have verified that it is off: `hbctl fence {node} "
+    "--confirm-off`",
     "watchdog-none": "the watchdog of this machine does not run ({error}), so it does not restart the machine when "
     "hbcored freezes",
     "watchdog-runs": "the watchdog of this machine runs",

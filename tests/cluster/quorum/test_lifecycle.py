@@ -129,6 +129,17 @@ def test_database_moved_by_hand_to_a_non_exclusive_group_is_refused_until_it_sto
         assert c.starts() == ["node1", "node2"]
 
 
+@every_topology
+def test_abandoned_rename_does_not_leave_the_database_stopped(topology: Topology) -> None:
+    """A rename stops the group first. That stop fails, so the owner is fenced and the group must fail over."""
+    with DatabaseCluster(topology, yaml=MANUAL_FAILBACK) as c:
+        start(c)
+        c.configure("node1", "db-stop-fails")
+        done = c.hbctl("node2", "group", "edit", VIP, "--set", f"{VIP}/24", "192.168.100.102/24", "--yes")
+        assert done.code == 1, done
+        assert_outcome(c, ["node1", "node2"], fences=1)
+
+
 def test_unplugged_owner_of_an_unfenced_pair_stops_before_its_peer_starts() -> None:
     with DatabaseCluster(PAIR, fencing=False, yaml=MANUAL_FAILBACK) as c:
         c.configure("node1", "db-stop-seconds", 5)
@@ -175,6 +186,19 @@ def test_owner_that_serves_clients_cannot_be_confirmed_off(topology: Topology) -
             c.cut_beats("node1", node)
             c.cut_beats(node, "node1")
         until(lambda: any(code.startswith("alarm-lost") for code in alarms(c, "node2")))
+        assert c.hbctl("node2", "fence", "node1", "--confirm-off", "--yes").code == 1
+        assert_outcome(c, ["node1"], fences=0)
+
+
+def test_rebooted_nodes_cannot_confirm_off_an_owner_that_serves_clients() -> None:
+    with DatabaseCluster(WITNESS, fencing=False) as c:
+        start(c)
+        for node in c.nodes[1:]:
+            c.power_off(node)
+            c.cut_beats("node1", node)
+            c.cut_beats(node, "node1")
+        c.start()
+        time.sleep(LONGEST_TAKEOVER_S)
         assert c.hbctl("node2", "fence", "node1", "--confirm-off", "--yes").code == 1
         assert_outcome(c, ["node1"], fences=0)
 

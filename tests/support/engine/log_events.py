@@ -58,6 +58,7 @@ claim-dropped       warning  other    group row
 taken-over          warning  move     group peer
 takeover-waits      error    failure  group peer
 moving              info     move     group to why
+pin-removed         warning  move     group
 right-passed        info     move     group to why
 lapse-reopened      warning  start    group
 found-shut          warning  failure  group

@@ -11,6 +11,7 @@ from collections.abc import Callable
 import pytest
 from msgspec.structs import replace
 
+from hbcore.api.analysis.health import health
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MS, SECOND, ClusterConfig, FenceDevice, OnFail, ResourcePolicy
 from hbcore.model.events import Actor, CommandReceived
@@ -19,6 +20,7 @@ from hbcore.sim.cluster.world import Noise
 from hbcore.sim.majority_scenario import DEVICE, cluster, controlled, fenceable, watched
 from hbcore.sim.network_faults import report_carrier
 from tests.support.engine.majority import DB, Play, database, run_exclusively, running
+from tests.support.sim.health_observer import status_of
 
 GROUP = "mysqld0"
 GRACE_S, PAST_EVERY_DELAY_S = 5, 20
@@ -62,6 +64,10 @@ def seconds_until(play: Play, condition: Callable[[], object], limit_s: float = 
         assert play.world.now - begun < limit_s * SECOND, play.judge.why()
         run_exclusively(play, 0.05)
     return (play.world.now - begun) / SECOND
+
+
+def health_states(play: Play) -> set[str]:
+    return {health(status).state for machine in play.world.machines if (status := status_of(machine))}
 
 
 def unplug(play: Play, *numbers: int) -> None:
@@ -401,7 +407,57 @@ def test_node_that_answers_cannot_be_confirmed_off(config: ClusterConfig) -> Non
     seconds_until(play, lambda: running(play) == ["node2"], 2)
 
 
+@on({"two and a witness": WITNESS, "three nodes": THREE})
+def test_rebooted_nodes_cannot_confirm_off_an_owner_that_answers(config: ClusterConfig) -> None:
+    play = settled(config)
+    play.part(1)
+    for number in (2, 3):
+        play.node(number).power_off()
+        play.node(number).boot()
+    run_exclusively(play, 14)
+    assert play.node(2).order("fence", "node1") == "fence-answers"
+    status = status_of(play.node(2))
+    assert status is not None
+    assert (status.groups[0].state, status.groups[0].node, health(status).state) == ("unknown", "node1", "critical")
+    play.node(1).power_off()
+    run_exclusively(play, 3)
+    assert play.node(2).order("fence", "node1") == ""
+    seconds_until(play, lambda: running(play) == ["node2"], 2)
+
+
+@on({"two and a witness": WITNESS, "three nodes": THREE})
+def test_rebooted_node_cannot_force_quorum_while_the_owner_answers(config: ClusterConfig) -> None:
+    play = settled(config)
+    play.part(2)
+    play.node(2).power_off()
+    play.node(2).boot()
+    run_exclusively(play, 14)
+    assert play.node(2).order("force-quorum") == "force-node-answers"
+    assert play.node(2).order("fence", "node1") == "fence-answers"
+
+
 # -- Failure expiry and failback ---------------------------------------------------------------------------------------
+
+
+@both_policies
+def test_failed_move_is_not_repeated(config: ClusterConfig) -> None:
+    play = settled(config)
+    play.node(2).agents[DB] = Agent(fails=frozenset({"start"}))
+    assert play.node(1).order("group-move", "node2", GROUP) == ""
+    run_exclusively(play, 35)  # past two backoff periods
+    assert (len(running(play)), play.judge.counts["start-failed"], play.judge.counts["moving"]) == (1, 1, 1)
+
+
+@both_policies
+def test_health_warns_until_a_start_failure_expires(config: ClusterConfig) -> None:
+    play = settled(config)
+    play.node(2).agents[DB] = Agent(fails=frozenset({"start"}))
+    assert play.node(1).order("group-move", "node2", GROUP) == ""
+    run_exclusively(play, 15)  # past the backoff
+    assert health_states(play) == {"warning"}
+    assert play.node(1).order("group-clear", "", GROUP) == ""
+    run_exclusively(play, 2)
+    assert health_states(play) == {"ok"}
 
 
 @both_policies
