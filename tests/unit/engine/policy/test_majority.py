@@ -385,7 +385,9 @@ def test_inconclusive_probe_blocks_an_exclusive_group(agent: Agent) -> None:
     run_exclusively(play, 14)
     play.part(2)
     run_exclusively(play, 2)
+    assert play.node(3).order("fence", "node2") == "fence-answers"
     play.node(2).power_off()
+    run_exclusively(play, 1)
     assert play.node(3).order("fence", "node2") == ""
     run_exclusively(play, 2)
     assert running(play) == ["node1"]
