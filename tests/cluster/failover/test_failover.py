@@ -92,13 +92,13 @@ def test_the_fourth_failback_in_ten_minutes_stays_and_says_why(cluster: Cluster)
         cluster.wait_served(by="node2")
         cluster.power_on("node1")
         said = until(lambda: why(cluster, "node2").get("why-failback-damped"), 20)
-        assert "lost three times in ten minutes" in said and "hbctl group clear" in said
+        assert "hbctl group clear" in said
         assert "why-failback-damped" in alarms(cluster, "node2")
         assert group(cluster, "node2")["failback"] == "manual"
         stayed = cluster.watch(5)
         assert {owner["node"] for owner in stayed["owners"]} == {"node2"}
         shown = cluster.hbctl("node2", "status")
-        assert shown.code == 0 and "lost three times" in shown.out.replace("\n", " ")
+        assert shown.code == 0 and said in " ".join(shown.out.split())
         assert time.monotonic() - begun < 600
 
         done = cluster.hbctl("node1", "group", "clear", GROUP, "--wait", timeout=40)

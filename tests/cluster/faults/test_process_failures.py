@@ -244,7 +244,8 @@ def test_a_whole_node_frozen_then_thawed_gives_way(c: Cluster) -> None:
     assert_one_owner(c.report(frozen))
     time.sleep(1)
     thawed = c.thaw("node1")["at"]
-    c.wait_served(by="node1", timeout=30)
+    until(lambda: group(c, "node1")["state"] == "started" and group(c, "node1")["node"] == HOST["node2"])
+    at_home(c)  # earlier tests on this cluster may have used up the automatic failbacks
     report = c.report(thawed)
     assert [owner["node"] for owner in report["owners"]][-2:] == ["node2", "node1"], report
     both = [conflict["t"] - thawed for conflict in report["conflicts"]]
