@@ -213,6 +213,18 @@ def make(
     return draft
 
 
+def stop_leftovers(folder: Path) -> None:
+    """Stop what runs on this node of groups that the configuration in `folder` no longer has.
+
+    A node that missed a rename or deletion may boot with a service of the old group running. That keeps it from loading
+    the change, which in turn keeps the new group from starting. A group that is started is left to the operator.
+    Raises ControlError if a group does not stop.
+    """
+    if (cluster := Cluster.around(folder)) is not None:
+        gone = set(cluster.groups) - set(_groups(Versions(folder).present()))
+        cluster.stop([name for name in sorted(gone) if cluster.is_partly_running_here(name)], "")
+
+
 def who() -> str:
     """The user who called sudo, else the user of this process."""
     with_sudo = os.environ.get("SUDO_USER", "")

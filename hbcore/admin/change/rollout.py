@@ -160,6 +160,16 @@ class Cluster:
             raise
         return running
 
+    def is_partly_running_here(self, name: str) -> bool:
+        """True if the group is not started, but some of its resources run on this node. Waits briefly for its probe."""
+        end = time.monotonic() + REACH_S
+        while (group := self._group(name)) is not None and group.state != "started":
+            states = {resource.state for resource in group.resources if resource.node == self.me}
+            if "unknown" not in states or time.monotonic() > end:
+                return "started" in states
+            time.sleep(STEP_S)
+        return False
+
     def _await_stopped(self, name: str) -> None:
         end = time.monotonic() + SETTLED_S
         while (group := self._group(name)) is not None and group.state not in AT_REST:

@@ -54,7 +54,11 @@ def main() -> int:
     folder, runtime = Path(os.environ["HBCORE_CONFIG"]), Path(os.environ["HBCORE_RUNTIME"])
     method, said = sys.argv[1], sys.stdin.buffer.read()
     if method == "catch-up":
-        put(asyncio.run(catch_up(folder, runtime, msgspec.json.decode(said, type=str))))
+        result = asyncio.run(catch_up(folder, runtime, msgspec.json.decode(said, type=str)))
+        if result.taken or result.definition:
+            with contextlib.suppress(ControlError):  # the daemon then refuses to load, and logs what still runs
+                changeset.stop_leftovers(folder)
+        put(result)
         return 0
     params = decode(said, METHODS[method].params)
     if isinstance(params, ApplyParams):

@@ -140,6 +140,21 @@ def test_abandoned_rename_does_not_leave_the_database_stopped(topology: Topology
         assert_outcome(c, ["node1", "node2"], fences=1)
 
 
+@every_topology
+def test_node_that_missed_a_rename_stops_its_leftovers_and_catches_up(topology: Topology) -> None:
+    with DatabaseCluster(topology, yaml=MANUAL_FAILBACK) as c:
+        start(c)
+        assert c.hbctl("node2", "stop", "--yes").code == 0
+        c.power_off("node2")
+        hbctl(c, "node1", "group", "edit", VIP, "--set", f"{VIP}/24", "192.168.100.102/24")
+        c.start_at_next_boot("node2", "proxy")
+        c.power_on("node2")
+        c.wait_healthy()
+        assert c.run("node2", "/etc/ha.d/resource.d/proxy", "status").code == 3
+        time.sleep(LONGEST_TAKEOVER_S)
+        assert (c.starts(), c.writer(), c.fence_count()) == (["node1", "node1"], "node1", 0)
+
+
 def test_unplugged_owner_of_an_unfenced_pair_stops_before_its_peer_starts() -> None:
     with DatabaseCluster(PAIR, fencing=False, yaml=MANUAL_FAILBACK) as c:
         c.configure("node1", "db-stop-seconds", 5)
