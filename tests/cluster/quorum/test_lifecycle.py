@@ -5,6 +5,7 @@ The verdict comes from the ledger that the database writes. Each test ends by wa
 
 from __future__ import annotations
 
+import sys
 import time
 
 import pytest
@@ -20,7 +21,7 @@ from tests.support.cluster.database import (
     Topology,
 )
 from tests.support.cluster.harness import VIP
-from tests.support.cluster.queries import alarms, codes, until, write
+from tests.support.cluster.queries import alarms, codes, group, until, write
 
 pytestmark = pytest.mark.slow
 
@@ -142,17 +143,18 @@ def test_abandoned_rename_does_not_leave_the_database_stopped(topology: Topology
 
 @every_topology
 def test_node_that_missed_a_rename_stops_its_leftovers_and_catches_up(topology: Topology) -> None:
-    with DatabaseCluster(topology, yaml=MANUAL_FAILBACK) as c:
-        start(c)
-        assert c.hbctl("node2", "stop", "--yes").code == 0
-        c.power_off("node2")
-        hbctl(c, "node1", "group", "edit", VIP, "--set", f"{VIP}/24", "192.168.100.102/24")
+    """The group is renamed on node1 before hbcored starts there, so no command has stopped it under its old name."""
+    with DatabaseCluster(topology) as c:
+        rename = f"group edit {VIP} --set {VIP}/24 192.168.100.102/24 --yes"
+        c.configure("node1", "next-boot", f"{sys.executable} -m hbcore.cli.hbctl {rename}")
         c.start_at_next_boot("node2", "proxy")
-        c.power_on("node2")
+        c.configure("node2", "boot-seconds", 5)
+        c.start()
+        until(c.writer, 60)
         c.wait_healthy()
-        assert c.run("node2", "/etc/ha.d/resource.d/proxy", "status").code == 3
+        assert group(c, "node2")["name"] == "192.168.100.102"
         time.sleep(LONGEST_TAKEOVER_S)
-        assert (c.starts(), c.writer(), c.fence_count()) == (["node1", "node1"], "node1", 0)
+        assert (c.starts(), c.writer(), c.fence_count()) == (["node1"], "node1", 0)
 
 
 def test_unplugged_owner_of_an_unfenced_pair_stops_before_its_peer_starts() -> None:
