@@ -2,31 +2,30 @@
 
     python -m tests.tools.soak.simulator [--runs N] [--fresh] [--processes N]
 
-Each batch of 100 runs is appended to build/measurements/simulator.jsonl, so an interrupted run resumes, even on a newer
-commit. docs/internals/measurements/simulator.md is replaced when all runs are done; it names the commits.
+The totals and their page in docs/internals/measurements are updated after each batch of 100 runs. An interrupted run
+therefore resumes, even on another machine or a newer commit. Use --fresh after a change of the engine.
 """
 
 from __future__ import annotations
 
 import argparse
 import gc
-import json
 import os
 from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import ProcessPoolExecutor
 
-from msgspec import Struct, convert, to_builtins
+from msgspec import Struct, field, json
 
 from hbcore.model.config import SECOND
 from hbcore.sim import lifecycle_scenario, majority_scenario, membership_scenario, run, scenario
 from hbcore.sim.cluster.world import World
 from tests.support.paths import ROOT
 from tests.support.sim.health_observer import HealthObserver
-from tests.tools.digest import RAW_RESULTS, commit
+from tests.tools.digest import commit
 
-RESULTS = RAW_RESULTS / "simulator.jsonl"
 PAGE = ROOT / "docs/internals/measurements/simulator.md"
+TOTALS = PAGE.with_suffix(".json")
 RUNS, BATCH = 10_000, 100
 GC_THRESHOLD = 200_000  # at the default, garbage collection takes a quarter of the time
 Play = Callable[[int, Callable[[World], None]], majority_scenario.Played | run.Result]
@@ -79,30 +78,48 @@ def play(name: str, seed: int, revision: str) -> Outcome:
     return Outcome(name, seed, revision, len(worlds[0].machines), result.length_ns / SECOND, violations, gaps, counts)
 
 
-def load() -> list[Outcome]:
-    lines = RESULTS.read_text().splitlines() if RESULTS.exists() else []
-    return [outcome for line in lines for outcome in convert(json.loads(line), list[Outcome])]
+class Totals(Struct):
+    """The sum of all runs so far. `sizes` (node counts) and `gaps` are counted per scenario."""
+
+    runs: int = 0
+    seconds: float = 0
+    commits: list[str] = field(default_factory=list)
+    violations: list[str] = field(default_factory=list)
+    sizes: dict[str, dict[str, int]] = field(default_factory=dict)
+    gaps: dict[str, dict[str, int]] = field(default_factory=dict)
+    counts: dict[str, int] = field(default_factory=dict)
+
+    def add(self, outcome: Outcome) -> None:
+        self.runs += 1
+        self.seconds += outcome.seconds
+        self.commits = list(dict.fromkeys((*self.commits, outcome.commit)))
+        if outcome.violations:
+            self.violations.append(f"{outcome.scenario} {outcome.seed}: {'; '.join(outcome.violations)}")
+        for table, keys in ((self.sizes, [str(outcome.nodes)]), (self.gaps, outcome.gaps)):
+            table[outcome.scenario] = dict(Counter(table.get(outcome.scenario)) + Counter(keys))
+        self.counts = dict(Counter(self.counts) + Counter(outcome.counts))
+
+    def save(self) -> None:
+        TOTALS.write_bytes(json.format(json.encode(self, order="deterministic")) + b"\n")
+        PAGE.write_text("\n".join(render_page(self)) + "\n")
 
 
-def describe_violations(outcomes: list[Outcome]) -> list[str]:
-    return [f"{one.scenario} {one.seed}: {'; '.join(one.violations)}" for one in outcomes if one.violations]
+def _format_counts(counts: dict[str, int]) -> str:
+    return ", ".join(f"{key}: {count:,}" for key, count in sorted(counts.items())) or "none"
 
 
-def render_page(outcomes: list[Outcome]) -> Iterator[str]:
-    hours, violations = sum(one.seconds for one in outcomes) / 3600, describe_violations(outcomes)
+def render_page(totals: Totals) -> Iterator[str]:
+    progress = f"{totals.runs:,}" if totals.runs >= RUNS else f"Incomplete: {totals.runs:,} of {RUNS:,}"
     yield HEADER
-    yield f"{len(outcomes):,} runs and {hours:.0f} simulated hours, with {len(violations)} violations."
-    yield f"Commits: {', '.join(dict.fromkeys(one.commit for one in outcomes))}.\n"
-    yield from (f"- {violation}" for violation in violations)
+    yield f"{progress} runs and {totals.seconds / 3600:.0f} simulated hours, with {len(totals.violations)} violations."
+    yield f"Commits: {', '.join(totals.commits)}.\n"
+    yield from (f"- {violation}" for violation in totals.violations)
     yield "| scenario | runs | by number of nodes | overlaps inside a protection gap |\n|---|---|---|---|"
     for name in SCENARIOS:
-        runs = [one for one in outcomes if one.scenario == name]
-        sizes = ", ".join(f"{size}: {n:,}" for size, n in sorted(Counter(one.nodes for one in runs).items()))
-        gaps = ", ".join(f"{gap}: {n:,}" for gap, n in sorted(Counter(g for one in runs for g in one.gaps).items()))
-        yield f"| {name} | {len(runs):,} | {sizes} | {gaps or 'none'} |"
+        sizes, gaps = totals.sizes[name], totals.gaps[name]
+        yield f"| {name} | {sum(sizes.values()):,} | {_format_counts(sizes)} | {_format_counts(gaps)} |"
     yield "\n| fault or event | count |\n|---|---|"
-    counts = sum((Counter(one.counts) for one in outcomes), Counter[str]())
-    yield from (f"| {name} | {count:,} |" for name, count in sorted(counts.items()))
+    yield from (f"| {name} | {count:,} |" for name, count in sorted(totals.counts.items()))
 
 
 def main() -> int:
@@ -111,26 +128,20 @@ def main() -> int:
     parser.add_argument("--fresh", action="store_true", help="discard earlier results")
     parser.add_argument("--processes", type=int, default=len(os.sched_getaffinity(0)))
     options = parser.parse_args()
-    if options.fresh:
-        RESULTS.unlink(missing_ok=True)
-    RESULTS.parent.mkdir(parents=True, exist_ok=True)
-    outcomes, revision = load(), commit()
+    totals, revision = Totals() if options.fresh else json.decode(TOTALS.read_bytes(), type=Totals), commit()
     with ProcessPoolExecutor(options.processes, initializer=gc.set_threshold, initargs=(GC_THRESHOLD,)) as pool:
-        while len(outcomes) < options.runs:
-            number = len(outcomes) // BATCH
+        while totals.runs < options.runs:
+            number = totals.runs // BATCH
             futures = [
                 pool.submit(play, name, seed, revision)
                 for name, (count, _) in reversed(SCENARIOS.items())  # the longest runs first
                 for seed in range(number * count, (number + 1) * count)
             ]
-            batch = [future.result() for future in futures]
-            with RESULTS.open("a") as file:
-                file.write(json.dumps(to_builtins(batch)) + "\n")
-            outcomes += batch
-            print(f"{len(outcomes)} of {options.runs} runs", *describe_violations(batch), sep="\n  ", flush=True)
-    if len(outcomes) >= RUNS:
-        PAGE.write_text("\n".join(render_page(outcomes)) + "\n")
-    return 1 if describe_violations(outcomes) else 0
+            for future in futures:
+                totals.add(future.result())
+            totals.save()
+            print(f"{totals.runs} of {options.runs} runs", *totals.violations, sep="\n  ", flush=True)
+    return 1 if totals.violations else 0
 
 
 if __name__ == "__main__":
