@@ -245,9 +245,15 @@ def _settle(scenario: Scenario) -> bool:
     """Repair everything, and do what the status asks of an operator. Return whether the cluster then serves.
 
     An edit takes effect when its group has stopped, and a failed stop must be cleared. Nothing else may need a command.
+    The time limit does not run while the result of a fence is open: if the fencer has restarted, its target starts
+    nothing for the device's timeout (safety.md 12, rule 6).
     """
-    world = scenario.world
-    for second in range(SETTLE_S):
+    world, waited_s = scenario.world, 0
+    fence_timeout_s = max(device.timeout_ns for device in scenario.wanted.fencing) // SECOND
+    for second in range(SETTLE_S + fence_timeout_s):
+        if waited_s >= SETTLE_S:
+            break
+        waited_s += not any(m.engine and m.engine.state.is_being_fenced(m.name) for m in world.machines)
         heal(world)
         world.run(1)
         if scenario.is_serving():

@@ -12,3 +12,8 @@ from hbcore.sim import lifecycle_scenario
 def test_database_never_runs_twice_and_the_cluster_converges(runs: int) -> None:
     broken = {seed: played.broken[0] for seed in range(runs) if (played := lifecycle_scenario.play(seed)).broken}
     assert broken == {}
+
+
+@pytest.mark.system
+def test_cluster_converges_after_the_fencer_has_lost_its_result() -> None:
+    assert lifecycle_scenario.play(536).broken == []
