@@ -6,18 +6,16 @@ that is not known to be stopped counts as running. Pulse's side is `hbcore.pulse
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection
 
 from msgspec.structs import replace
 
 from hbcore.daemon.state_writer import Disk
 from hbcore.engine.engine import Engine
-from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.log_buffer import abbreviate_names
-from hbcore.engine.groups.resource_state import ResourcePhase
-from hbcore.engine.policy.reconfiguration import check_membership_change, find_lost_exclusion
+from hbcore.engine.policy.reconfiguration import check_membership_change, find_lost_exclusion, orphaned
 from hbcore.ipc.protocol import Retire
-from hbcore.model.config import SECOND, GroupDef, Resource
+from hbcore.model.config import SECOND
 from hbcore.model.effects import LogEvent
 
 TOGETHER_NS = 60 * SECOND  # so long one that has another list of nodes waits for the other nodes
@@ -126,25 +124,3 @@ class HandOver:
 
 def _refused(code: str, what: str) -> LogEvent:
     return LogEvent(code, (("name", what),), "error", "failure")
-
-
-def orphaned(groups: Iterable[Group], named: Iterable[GroupDef]) -> list[tuple[str, tuple[str, ...]]]:
-    """(group, names of its resources) of all that may run by `groups` and is not in `named`, the groups of the new
-    files. How a resource is looked after, and where its address stands, may be another there.
-    """
-    known = {group.name: {_what(r) for r in group.resources} for group in named}
-    found = []
-    for group in groups:
-        there = known.get(group.name, set())
-        left = [one.resource for one in group.lifecycle.resources if one.state is not ResourcePhase.STOPPED]
-        lost = [resource for resource in left if _what(resource) not in there]
-        if lost:
-            found.append((group.name, tuple(resource.name for resource in lost)))
-    return found
-
-
-def _what(resource: Resource) -> tuple[str, ...]:
-    """What makes it the same service."""
-    if resource.address is not None:
-        return ("address", resource.address.ip)
-    return (resource.agent, resource.kind, *resource.args)

@@ -124,11 +124,16 @@ def find_exclusion_blocker(state: EngineState, group: Group, now_ns: int) -> str
         return Blocker.ACTIVE_ELSEWHERE
     if group.phase in UNSTARTED_PHASES and any(node in live_peers for node in state.unprobed_nodes(group, now_ns)):
         return Blocker.UNPROBED
+    if any(state.may_run_in_another_group(state.peers[node], group) for node in live_peers):
+        return Blocker.RESOURCE_MOVED
     return ""
 
 
 def _start(state: EngineState, group: Group, now_ns: int) -> None:
     """Begin to start an idle or found group, if that is allowed now."""
+    if group.phase is GroupPhase.FOUND and not group.lifecycle.fully_running and not group.is_current:
+        group.lifecycle.begin_stop(now_ns, AfterStop.KEEP, "definition-changed")  # it then starts as configured
+        return
     # Adopting a group that runs completely starts nothing, so it need not wait for the other nodes.
     allowed = group.ownership.verified if group.lifecycle.fully_running else can_start_resources(state, group, now_ns)
     if not allowed or not state.is_eligible(group, now_ns):

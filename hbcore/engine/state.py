@@ -359,6 +359,23 @@ class EngineState:
                 return other
         return None
 
+    def may_run_in_another_group(self, peer: PeerView, group: Group) -> bool:
+        """True if an edit may have moved a resource of `group`, as it would start here, to a group active on the peer.
+
+        This is the remote counterpart of `find_resource_holder`. The peer can have started such a group while this node
+        was off. The resources of a group are unknown unless both nodes have the same definition of it.
+        """
+        if group.is_current and not definition_differs(peer, group):
+            return False
+        dropped = group.definition.resource_keys - group.configured.resource_keys
+        known = {(other.wire_id, other.digest): other.configured for other in self.groups.values()}
+        for report in peer.report.groups:
+            if report.group != group.wire_id and report.state in ACTIVE_STATES:
+                definition = known.get((report.group, report.digest))
+                if definition is None or not dropped.isdisjoint(definition.resource_keys):
+                    return True
+        return False
+
     def nodes_not_stopped(self, group: Group, now_ns: int) -> list[str]:
         """Return the other nodes on which an exclusive group is not known to be stopped; none for other groups."""
         return [] if group.light else [*self.active_nodes(group, now_ns), *self.unprobed_nodes(group, now_ns)]

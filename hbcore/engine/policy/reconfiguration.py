@@ -9,10 +9,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from hbcore.engine.groups.group import Group
+from hbcore.engine.groups.resource_state import ResourcePhase
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
-from hbcore.model.config import GroupDef, Voters, Weight
+from hbcore.model.config import GroupDef, Resource, Voters, Weight
 
 
 def find_lost_exclusion(state: EngineState, definitions: Iterable[GroupDef], now_ns: int) -> str:
@@ -31,6 +33,24 @@ def find_lost_exclusion(state: EngineState, definitions: Iterable[GroupDef], now
             if not group.lifecycle.stopped or state.active_nodes(group, now_ns):
                 return group.name
     return ""
+
+
+def orphaned(groups: Iterable[Group], definitions: Iterable[GroupDef]) -> list[tuple[str, tuple[str, ...]]]:
+    """Return each group's name with its resources that may be running, but that its new definition no longer has."""
+    known = {definition.name: set(map(_identify, definition.resources)) for definition in definitions}
+    result = []
+    for group in groups:
+        active = (entry.resource for entry in group.lifecycle.resources if entry.state is not ResourcePhase.STOPPED)
+        if lost := tuple(resource.name for resource in active if _identify(resource) not in known.get(group.name, ())):
+            result.append((group.name, lost))
+    return result
+
+
+def _identify(resource: Resource) -> tuple[str, ...]:
+    """Return what makes a resource the same service. Its policy, and an address's prefix and interface, may change."""
+    if resource.address is not None:
+        return ("address", resource.address.ip)
+    return (resource.agent, resource.kind, *resource.args)
 
 
 def check_membership_change(state: EngineState, new: Voters, digest: int, now_ns: int) -> tuple[str, str]:

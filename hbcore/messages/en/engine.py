@@ -121,6 +121,8 @@ SENTENCES: dict[str, str] = {
     "cause-unlisted": "a node that is not in the list any more may still run it",
     "cause-unprobed": "its state on another node is unknown",
     "cause-active-elsewhere": "it has not stopped on another node",
+    "cause-definition-changed": "its configuration has changed",
+    "cause-resource-moved": "one of its resources may run in another group",
     "cause-disk-locked": "this node may not write to the shared disk",
     "cause-waits-for-group": "it waits for another group",
     "cause-follows-group": "it runs where another group runs",
@@ -188,6 +190,9 @@ SENTENCES: dict[str, str] = {
     "why-takeover-later": "its owner is lost. It is taken over at {later}, or now with `hbctl group start {group}`",
     "why-takeover-in-time": "it is taken over later, as `takeover` in hbcore.yaml says, or now with `hbctl group start "
     "{group}`",
+    "why-definition-changed": "it was only partly running, and restarts with its new configuration",
+    "why-resource-moved": "its configuration has changed, and one of its resources may run in another group on {peer}. "
+    "Load the same configuration on all nodes, then stop and start the group",
     "why-later": "its resources have changed in the files: that takes effect at its next start or move",
     "why-peer-not-two-way": "{peer} and this node do not hear each other",
     "why-peer-lost": "{peer} is lost",

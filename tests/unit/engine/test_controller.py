@@ -133,6 +133,32 @@ def test_resource_moved_out_of_a_running_group_waits_for_that_group_to_stop(node
     assert running(play) == ["node2"]
 
 
+@pytest.mark.parametrize("reloads", [True, False], ids=["reloads", "keeps the old configuration"])
+def test_node_that_missed_a_split_does_not_complete_the_old_group(reloads: bool) -> None:
+    """node1 boots with the proxy running, and wins the contest for the group that used to contain the database."""
+    config = fenceable(database(2))
+    split = replace(config, groups=(without_database(config), other_group(config)))
+    play = Play(config)
+    play.node(1).power_off()
+    play.part(1)
+    play.run(8)
+    command(play, 2, "group-stop")
+    reload(play, split, 2)
+    command(play, 2, "group-start")
+    assert running(play) == ["node2"]
+    stored = play.node(1).kernel.stored
+    play.node(1).kernel.stored = replace(stored, groups=(replace(stored.groups[0], epoch=9),))
+    play.node(1).power_off()
+    play.node(1).boot()
+    play.node(1).kernel.services.add(PROXY)
+    run_exclusively(play, 1)
+    if reloads:
+        reload(play, split, 1)
+    play.world.network.beats_cut.clear()
+    run_exclusively(play, PAST_INITDEAD_S)
+    assert (running(play), running(play, PROXY)) == (["node2"], ["node1"])
+
+
 @every_topology
 def test_renamed_group_does_not_start_while_the_owner_has_the_old_configuration(nodes: int, witnesses: int) -> None:
     config = fenceable(database(nodes, witnesses=witnesses))

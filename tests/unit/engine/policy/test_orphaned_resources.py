@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.daemon.hot_restart import orphaned
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.resource_state import ResourcePhase
+from hbcore.engine.policy.reconfiguration import orphaned
 from hbcore.model.config import SECOND, Address, GroupDef, Resource, ResourcePolicy
 from tests.support.engine.two_nodes import NAMES
 
