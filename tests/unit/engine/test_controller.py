@@ -154,6 +154,9 @@ def test_node_that_missed_a_split_does_not_complete_the_old_group(reloads: bool)
     run_exclusively(play, 1)
     if reloads:
         reload(play, split, 1)
+    else:  # otherwise node2 falls back to the last shared definition, and reports an unknown state
+        assert (engine := play.node(2).engine) is not None
+        engine.state.groups[GROUP].last_shared = None
     play.world.network.beats_cut.clear()
     run_exclusively(play, PAST_INITDEAD_S)
     assert (running(play), running(play, PROXY)) == (["node2"], ["node1"])
