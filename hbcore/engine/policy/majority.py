@@ -18,6 +18,7 @@ from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy.delayed_takeover import find_lost_owner, is_reservation_unknown
 from hbcore.engine.policy.forced_quorum import elect_self
 from hbcore.engine.policy.interface import Keep, Lose, Verdict, Wait, Yield
+from hbcore.engine.policy.placement import choose_placement
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import REACHABLE_STATES, EngineState
 from hbcore.model.config import SECOND
@@ -294,13 +295,25 @@ def _choose_vote(state: EngineState, group: Group, now_ns: int) -> None:
         or group.phase not in (GroupPhase.IDLE, GroupPhase.FOUND)
     ):
         return
-    outranked = any(not state.find_blocker(node, group, now_ns) for node in state.nodes_ahead(group, now_ns))
-    if outranked and now_ns - ballot.unclaimed_since_ns < PREFERENCE_DELAY_HEARTBEATS * state.lease.keepalive_ns:
+    if now_ns - ballot.unclaimed_since_ns < _claim_delay_ns(state, group, now_ns):
         return
     _cast_vote(state, group, state.node_name, now_ns)
     group.decision = "claims"
     if group.phase is GroupPhase.IDLE:
         group.lifecycle.enter_phase(GroupPhase.CLAIMING, now_ns)
+
+
+def _claim_delay_ns(state: EngineState, group: Group, now_ns: int) -> int:
+    """Return the head start that this node gives to eligible nodes that rank higher.
+
+    The claim of an exclusive group appears only once it is on disk. A node that would only pass the group on waits for
+    that, or it would win every election against a target with a slower disk.
+    """
+    if all(state.find_blocker(node, group, now_ns) for node in state.nodes_ahead(group, now_ns)):
+        return 0
+    if not group.light and choose_placement(state, group, now_ns).node != state.node_name:
+        return DURABLE_CLAIM_TIMEOUT_NS
+    return PREFERENCE_DELAY_HEARTBEATS * state.lease.keepalive_ns
 
 
 def _cast_vote(state: EngineState, group: Group, node: str, now_ns: int) -> None:

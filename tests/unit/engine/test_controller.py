@@ -75,6 +75,16 @@ def test_planned_move_is_not_a_takeover(nodes: int, witnesses: int) -> None:
     assert (running(play), play.judge.counts["taken-over"]) == (["node2"], 0)
 
 
+@with_majority
+def test_move_to_a_node_with_a_slower_disk_completes(nodes: int, witnesses: int) -> None:
+    """The other nodes could claim and pass on the group several times before the target's vote is on its disk."""
+    play = Play(database(nodes, witnesses=witnesses))
+    play.node(2).disk_ns = 2 * SECOND
+    command(play, 1, "group-move", "node2")
+    run_exclusively(play, 12)
+    assert (running(play), play.judge.counts["right-passed"]) == (["node2"], 0)
+
+
 @every_topology
 def test_shutdown_stops_the_database_before_it_starts_elsewhere(nodes: int, witnesses: int) -> None:
     play = Play(database(nodes, witnesses=witnesses))
@@ -155,7 +165,8 @@ def test_node_that_missed_a_split_does_not_complete_the_old_group(reloads: bool)
     if reloads:
         reload(play, split, 1)
     else:  # otherwise node2 falls back to the last shared definition, and reports an unknown state
-        assert (engine := play.node(2).engine) is not None
+        engine = play.node(2).engine
+        assert engine is not None
         engine.state.groups[GROUP].last_shared = None
     play.world.network.beats_cut.clear()
     run_exclusively(play, PAST_INITDEAD_S)
