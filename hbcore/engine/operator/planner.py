@@ -34,6 +34,7 @@ from hbcore.model.events import CommandReceived
 from hbcore.model.heartbeat import MAX_NAME, GroupRunState, OwnershipState, is_valid_name
 
 MAX_PENDING_COMMANDS = 64
+MOVE_MAY_FAIL = "move-may-fail"  # the group has an unexpired failure on the target
 QUORUM_VERBS = (CommandVerb.TAKEOVER, CommandVerb.MOVE, CommandVerb.START)  # these cannot succeed without quorum
 # Starting a group during a delayed takeover lifts these blockers.
 MANUAL_TAKEOVER_IGNORED_BLOCKERS = (
@@ -189,7 +190,7 @@ def _build_move_step(
         return PlanStep("blocked", group.name, source, target, -1, code, (("node", target),))
     step = PlanStep("move", group.name, source, target, estimate_outage_ns(group))
     if Blocker.PEER_FAILED not in ignore and state.has_failed_earlier(target, group):
-        return replace(step, code="move-may-fail", args=(("node", target),))
+        return replace(step, code=MOVE_MAY_FAIL, args=(("node", target),))
     return step
 
 
@@ -199,7 +200,7 @@ def _build_failback_step(state: EngineState, group: Group, now_ns: int, ignore: 
     if location in ("", preferred_node) or not state.config.has_auto_failback(group.definition):
         return None
     step = _build_move_step(state, group, location, preferred_node, now_ns, ignore)
-    if step.kind == "move" and Blocker.PEER_FAILED not in ignore and state.has_failed_earlier(preferred_node, group):
+    if step.code == MOVE_MAY_FAIL:
         return replace(
             step, kind="blocked", outage_ns=-1, code=FAILBACK_FAILED_EARLIER, args=(("home", preferred_node),)
         )

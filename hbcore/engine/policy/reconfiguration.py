@@ -47,7 +47,7 @@ def orphaned(groups: Iterable[Group], definitions: Iterable[GroupDef]) -> list[t
 
 
 def _identify(resource: Resource) -> tuple[str, ...]:
-    """Return what makes a resource the same service. Its policy, and an address's prefix and interface, may change."""
+    """Return the identity of a resource, which excludes its policy and an address's prefix and interface."""
     if resource.address is not None:
         return ("address", resource.address.ip)
     return (resource.agent, resource.kind, *resource.args)
