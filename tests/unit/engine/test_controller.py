@@ -143,11 +143,20 @@ def test_resource_moved_out_of_a_running_group_waits_for_that_group_to_stop(node
     assert running(play) == ["node2"]
 
 
-@pytest.mark.parametrize("reloads", [True, False], ids=["reloads", "keeps the old configuration"])
-def test_node_that_missed_a_split_does_not_complete_the_old_group(reloads: bool) -> None:
-    """node1 boots with the proxy running, and wins the contest for the group that used to contain the database."""
+@pytest.mark.parametrize(
+    ("reloads", "keeps_proxy"),
+    [(True, True), (True, False), (False, True)],
+    ids=["reloads", "reloads and keeps the old definition", "keeps the old configuration"],
+)
+def test_node_that_missed_a_split_does_not_complete_the_old_group(reloads: bool, keeps_proxy: bool) -> None:
+    """node1 boots with the proxy running, and wins the contest for the group that used to contain the database.
+
+    A reload keeps the old definition only if the edit drops a running resource, in this case the proxy.
+    """
     config = fenceable(database(2))
-    split = replace(config, groups=(without_database(config), other_group(config)))
+    remainder = without_database(config)
+    remainder = remainder if keeps_proxy else replace(remainder, resources=remainder.resources[:1])
+    split = replace(config, groups=(remainder, other_group(config)))
     play = Play(config)
     play.node(1).power_off()
     play.part(1)
@@ -170,7 +179,7 @@ def test_node_that_missed_a_split_does_not_complete_the_old_group(reloads: bool)
         engine.state.groups[GROUP].last_shared = None
     play.world.network.beats_cut.clear()
     run_exclusively(play, PAST_INITDEAD_S)
-    assert (running(play), running(play, PROXY)) == (["node2"], ["node1"])
+    assert (running(play), running(play, PROXY)) == (["node2"], ["node1"] if keeps_proxy else [])
 
 
 @every_topology
