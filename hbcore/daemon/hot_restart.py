@@ -40,7 +40,7 @@ class HandOver:
         if wanted is None:
             return None
         self._engine.state.extend_steady_state(now_ns)  # otherwise peers look late, as pulse forwards no heartbeats
-        if group := find_lost_exclusion(self._engine.state, wanted.groups, now_ns):
+        if group := find_lost_exclusion(self._engine.state, wanted.groups, wanted.digest, now_ns):
             refused = _refused("successor-exclusive", group)
         elif wanted.voters != self._engine.state.config.voters:
             refused = self._unsafe(wanted, now_ns)

@@ -112,18 +112,17 @@ def can_start_resources(state: EngineState, group: Group, now_ns: int) -> bool:
 
 
 def find_exclusion_blocker(state: EngineState, group: Group, now_ns: int) -> str:
-    """Return the code of the reason why an exclusive group's resources may be in use on a live peer, or "".
+    """Return the code of the reason why the group's resources may be in exclusive use on a live peer, or "".
 
     Silent peers are the policy's concern: it does not grant ownership before it has accounted for them. A peer that
     starts probing later, because its daemon restarted, does not interrupt a start that is under way.
     """
-    if group.light:
-        return ""
     live_peers = state.live_peers(now_ns)
-    if any(node in live_peers for node in state.active_nodes(group, now_ns)):
-        return Blocker.ACTIVE_ELSEWHERE
-    if group.phase in UNSTARTED_PHASES and any(node in live_peers for node in state.unprobed_nodes(group, now_ns)):
-        return Blocker.UNPROBED
+    if not group.light:
+        if any(node in live_peers for node in state.active_nodes(group, now_ns)):
+            return Blocker.ACTIVE_ELSEWHERE
+        if group.phase in UNSTARTED_PHASES and any(node in live_peers for node in state.unprobed_nodes(group, now_ns)):
+            return Blocker.UNPROBED
     if any(state.may_run_in_another_group(state.peers[node], group) for node in live_peers):
         return Blocker.RESOURCE_MOVED
     return ""

@@ -381,8 +381,9 @@ class Engine:
                 if not error:
                     self.state.durable_seq = max(self.state.durable_seq, seq)
                 else:
+                    if self.state.failed_seq <= self.state.durable_seq:  # retries fail silently
+                        self.state.log.append(LogEvent("persist-failed", (("error", error),), "error", "failure"))
                     self.state.failed_seq = max(self.state.failed_seq, seq)
-                    self.state.log.append(LogEvent("persist-failed", (("error", error),), "error", "failure"))
             case GroupsAbandoned():
                 self._last_leases = SetLeases(())  # pulse has dropped all leases, so they must be sent again
                 out.extend(event_handlers.apply_event(self.state, event, now_ns))
@@ -400,11 +401,13 @@ class Engine:
         awaited_seqs = [max(ownership.start_after_seq, ownership.release_after_seq) for ownership in ownerships] + [
             group.ballot.after_seq for group in state.groups.values()
         ]
-        # A vote counts only once it is on disk, so a failed write is repeated with each report.
-        vote_unsaved = any(
-            group.ballot.vote and group.ballot.after_seq > state.durable_seq for group in state.groups.values()
+        # Votes and claims for exclusive groups need a working disk, so a failed write is repeated with each report.
+        retry = (
+            state.failed_seq == state.persist_seq > state.durable_seq
+            and state.uses_majority
+            and not all(group.light for group in state.groups.values())
+            and now_ns >= self._next_report_ns()
         )
-        retry = vote_unsaved and self._completed_persist_seq == state.persist_seq and now_ns >= self._next_report_ns()
         if retry or stored != self._stored or max(awaited_seqs, default=0) > state.persist_seq:
             self._stored = stored
             state.persist_seq += 1

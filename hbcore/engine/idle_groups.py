@@ -37,6 +37,7 @@ def shared_inputs(state: EngineState, now_ns: int) -> object:
         state.membership.leaving,
         state.membership.refused,
         state.pulse.guard_error,
+        state.disk_unusable,
         state.config_sync.mismatch,
         checks,
     )

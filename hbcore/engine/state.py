@@ -28,7 +28,15 @@ from hbcore.engine.policy.two_node_table import DecisionInputs, PeerState, VipSt
 from hbcore.model.config import MS, SECOND, ClusterConfig, GroupDef
 from hbcore.model.effects import LogEvent, StoredConfirmation, StoredState
 from hbcore.model.events import SteadyStateBegan, SteadyStateEnded
-from hbcore.model.heartbeat import Connectivity, GroupReport, GroupRunState, InterfaceInfo, NodeMode, OwnershipState
+from hbcore.model.heartbeat import (
+    AlarmFlag,
+    Connectivity,
+    GroupReport,
+    GroupRunState,
+    InterfaceInfo,
+    NodeMode,
+    OwnershipState,
+)
 from hbcore.model.timing import WATCHDOG_RESET_NS, LeaseTiming
 
 NODE_LIST_MISMATCH_TTL_NS = 5 * SECOND  # how long a mismatch counts after it was last seen
@@ -363,7 +371,8 @@ class EngineState:
         """True if an edit may have moved a resource of `group`, as it would start here, to a group active on the peer.
 
         This is the remote counterpart of `find_resource_holder`. The peer can have started such a group while this node
-        was off. The resources of a group are unknown unless both nodes have the same definition of it.
+        was off. The resources of a group are unknown unless both nodes have the same definition of it. An unknown group
+        is no reason to doubt resources that have been running here all along: the peer would have waited for them.
         """
         if group.is_current and not definition_differs(peer, group):
             return False
@@ -372,7 +381,7 @@ class EngineState:
         for report in peer.report.groups:
             if report.group != group.wire_id and report.state in ACTIVE_STATES:
                 definition = known.get((report.group, report.digest))
-                if definition is None or not dropped.isdisjoint(definition.resource_keys):
+                if dropped & definition.resource_keys if definition else not group.lifecycle.has_started:
                     return True
         return False
 
@@ -422,6 +431,11 @@ class EngineState:
     def peer_history(self, group: Group) -> PeerGroupHistory:
         """Return what the peer has reported about the group over time. Two-node mode only."""
         return self.peer.group_history(group.wire_id)
+
+    @property
+    def disk_unusable(self) -> bool:
+        """True if the last state write failed or a write hangs. This node then cannot announce a durable vote."""
+        return self.failed_seq > self.durable_seq or bool(self.alarm_flags & AlarmFlag.DISK_HANGS)
 
     @property
     def next_persist_seq(self) -> int:
@@ -635,6 +649,8 @@ class EngineState:
                 yield Blocker.ACTIVE_ELSEWHERE
             if self._is_confirmation_disproved(group, now_ns):
                 yield Blocker.STILL_ANSWERS
+            if self.disk_unusable and not (vote == self.node_name and group.ballot.after_seq <= self.durable_seq):
+                yield Blocker.STATE_DISK
 
     def _is_confirmation_disproved(self, group: Group, now_ns: int) -> bool:
         """True if an operator has confirmed the group's lost holder off, but its address answers (decision 0018)."""

@@ -97,7 +97,7 @@ class NodeMode(IntEnum):
 
 
 class AlarmFlag(IntFlag):
-    """The kinds of alarm that a node has. Peers use them for health only; no decision depends on them."""
+    """The kinds of alarm that a node has. Peers use them for health only, never for a decision."""
 
     UNVERIFIED = 1 << 0  # a periodic check has no current result
     CONTACT = 1 << 1  # a node or a heartbeat link is lost

@@ -26,6 +26,7 @@ MOST = 4  # processes at a time
 WATCH_S = 5.0
 CHANGE_S = 15.0  # so long hbctl may take to bring a change to all nodes, and to load it
 WRITING = ("apply", "take", "catch-up")
+STOPS_GROUPS = ("apply", "catch-up")  # these may wait for a slow stop
 APPLY_S = 350.0  # below hbcore.api.client.connection.APPLY_S
 PATIENCE_S = 25.0  # below hbcore.api.client.connection.FILES_S
 
@@ -109,6 +110,6 @@ class ConfigFiles:
         """Half a change is worse than one that nobody waits for. After "apply" the process goes on: it loads the files,
         and ends this daemon.
         """
-        seconds = APPLY_S if method == "apply" else PATIENCE_S
+        seconds = APPLY_S if method in STOPS_GROUPS else PATIENCE_S
         argv = modest("hbcore.admin.change.worker", method)
         return await told(argv, said, seconds, self._environment, goes_on=method in WRITING)

@@ -423,7 +423,10 @@ def _why(state: EngineState, group: Group, at: str, extra: Extra, now_ns: int) -
     later = [said("why-later", group=group.name)] if written.resources != group.definition.resources else []
     if group.is_owner:
         code = choose_placement(state, group, now_ns).code
-        if group.phase in (GroupPhase.IDLE, GroupPhase.FOUND, GroupPhase.STARTING) and state.is_enabled(group.name):
+        waits = (
+            group.phase in (GroupPhase.IDLE, GroupPhase.FOUND, GroupPhase.STARTING) or group.lifecycle.needs_recovery
+        )
+        if waits and state.is_enabled(group.name):
             code = controller.find_exclusion_blocker(state, group, now_ns) or code
         out = [*later, *([said(f"why-{code}", **args)] if code else [])]
         if group.decision == "O7":

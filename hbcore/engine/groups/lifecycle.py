@@ -172,7 +172,7 @@ class GroupLifecycle:
     @property
     def run_state(self) -> GroupRunState:
         """The group's state as reported in heartbeats and by the control API."""
-        if self.phase is GroupPhase.FOUND and len(self.running) < len(self.resources):
+        if self.needs_recovery or (self.phase is GroupPhase.FOUND and len(self.running) < len(self.resources)):
             return GroupRunState.STARTING
         return GroupRunState.FAILED if self.phase is GroupPhase.IDLE and self.failed else RUN_STATE_BY_PHASE[self.phase]
 

@@ -10,6 +10,7 @@ from collections.abc import Callable, Container, Mapping
 
 from msgspec.structs import replace
 
+from hbcore.engine.groups.address_probe import ROUND_TIMEOUT_NS
 from hbcore.engine.groups.blockers import (
     CONSTRAINT_BLOCKERS,
     FAILURE_BLOCKERS,
@@ -600,6 +601,8 @@ def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPla
         ):
             base_ips = abbreviate_names(group.address_probe.peer_base_ips)
             raise CommandRefusedError("fence-answers", node=command.node, group=group.name, ip=base_ips)
+        if state.uses_majority and _is_first_probe_pending(state, group, command.node, now_ns):
+            raise CommandRefusedError("fence-probing", node=command.node)
     steps = [PlanStep("mode", command.node, command.node, "", -1, "declared-off", (("node", command.node),))]
     warnings: list[tuple[str, MessageArgs]] = [("fence-word", (("node", command.node),))]
     if state.uses_majority:  # the vote decides where the groups start
@@ -622,6 +625,16 @@ def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPla
     ]
     warnings += [("fence-machine", (("node", command.node), ("group", group.name))) for group in waiting_groups]
     return CommandPlan(command, tuple(steps), tuple(warnings), level=4, expect=tuple(expected))
+
+
+def _is_first_probe_pending(state: EngineState, group: Group, node: str, now_ns: int) -> bool:
+    """True if the node was lost so recently that no probe can have shown whether it still answers.
+
+    The wait is bounded, because a probe may be impossible to send.
+    """
+    lost_ns = state.peers[node].lost_at_ns()
+    is_probed = state.is_enabled(group.name) and bool(group.environment.device)
+    return is_probed and group.address_probe.round_start_ns < lost_ns and now_ns - lost_ns < ROUND_TIMEOUT_NS
 
 
 def _plan_power_off(state: EngineState, command: Command, now_ns: int) -> CommandPlan:

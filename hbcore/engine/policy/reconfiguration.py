@@ -15,24 +15,42 @@ from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
 from hbcore.model.config import GroupDef, Resource, Voters, Weight
+from hbcore.model.heartbeat import GroupRunState
 
 
-def find_lost_exclusion(state: EngineState, definitions: Iterable[GroupDef], now_ns: int) -> str:
-    """Return an active exclusive group from which `definitions` move a resource to a non-exclusive group, or "".
+def find_lost_exclusion(state: EngineState, definitions: Iterable[GroupDef], digest: int, now_ns: int) -> str:
+    """Return an exclusive group that may be running a resource which `definitions` put into a non-exclusive group.
 
     A non-exclusive group does not wait until its resources have stopped elsewhere, so it would start a second instance.
+    Peers that already report `digest`, the digest of the new configuration, have made this check for themselves.
+
+    Returns:
+        The name of the group, or "" if the definitions may be loaded.
     """
+    outdated = {name for name, peer in state.peers.items() if peer.report.config_digest != digest}
     for definition in definitions:
         if definition.weight is not Weight.LIGHT:
             continue
         previous = state.groups.get(definition.name)
-        gained = definition.resource_keys - (previous.configured.resource_keys if previous else frozenset())
+        gained = definition.resource_keys
+        if previous is not None and previous.configured.weight is Weight.LIGHT:
+            gained -= previous.configured.resource_keys
+        elif previous is not None and outdated & _nodes_in_unknown_state(state, previous, now_ns):
+            return previous.name  # it may be waiting there for a resource that still runs under an old definition
         for group in state.groups.values():
             if group is previous or group.light or gained.isdisjoint(group.definition.resource_keys):
                 continue
-            if not group.lifecycle.stopped or state.active_nodes(group, now_ns):
+            if not group.lifecycle.stopped or outdated.intersection(state.active_nodes(group, now_ns)):
                 return group.name
     return ""
+
+
+def _nodes_in_unknown_state(state: EngineState, group: Group, now_ns: int) -> set[str]:
+    return {
+        name
+        for name, report in state.peer_reports(group).items()
+        if report.state is GroupRunState.UNKNOWN and not state.is_down(state.peers[name], group, now_ns)
+    }
 
 
 def orphaned(groups: Iterable[Group], definitions: Iterable[GroupDef]) -> list[tuple[str, tuple[str, ...]]]:

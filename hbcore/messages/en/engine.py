@@ -193,6 +193,7 @@ SENTENCES: dict[str, str] = {
     "why-definition-changed": "it was only partly running, and restarts with its new configuration",
     "why-resource-moved": "its configuration has changed, and one of its resources may run in another group on {peer}. "
     "Load the same configuration on all nodes, then stop and start the group",
+    "why-state-disk": "{node} cannot write its state to disk, so it cannot claim the group. Check that disk",
     "why-later": "its resources have changed in the files: that takes effect at its next start or move",
     "why-peer-not-two-way": "{peer} and this node do not hear each other",
     "why-peer-lost": "{peer} is lost",
@@ -383,6 +384,7 @@ SENTENCES: dict[str, str] = {
     "nothing-to-clear": "{group} has no rule, failure or damping to clear",
     "fence-self": "{node} is this node",
     "fence-heard": "{node} is not off: its heartbeats arrive ({heard})",
+    "fence-probing": "{node} was lost a moment ago and is still being probed. Try again in a second",
     "fence-answers": "{node} answers for {ip} at this moment: it is not off",
     "fence-machine": "the machine of {node} answered a moment ago and may still run {group}: this node takes {group} "
     "over only once it does not answer",

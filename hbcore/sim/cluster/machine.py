@@ -16,7 +16,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.engine.engine import Engine
-from hbcore.engine.policy.reconfiguration import check_membership_change, orphaned
+from hbcore.engine.policy.reconfiguration import check_membership_change, find_lost_exclusion, orphaned
 from hbcore.engine.pulse.core import PulseCore
 from hbcore.engine.pulse.daemon_liveness import RestartThrottle
 from hbcore.engine.pulse.renumbering import renumber_state
@@ -170,6 +170,8 @@ class Machine:
             return "no-daemon"
         if any(group.lifecycle.busy for group in engine.state.groups.values()):
             return "busy"
+        if find_lost_exclusion(engine.state, config.groups, config.digest(), self.now):
+            return "successor-exclusive"
         if code := check_membership_change(engine.state, config.voters, config.digest(), self.now)[0]:
             return code
         self._keep_running_definitions(engine, config)

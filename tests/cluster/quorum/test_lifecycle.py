@@ -25,6 +25,7 @@ from tests.support.cluster.queries import alarms, codes, group, until, write
 
 pytestmark = pytest.mark.slow
 
+SECOND_VIP = "192.168.100.101"
 FIVE = Topology("five nodes", ("node1", "node2", "node3", "node4", "node5"))
 every_topology = pytest.mark.parametrize("topology", TOPOLOGIES, ids=lambda topology: topology.name)
 with_majority = pytest.mark.parametrize("topology", [WITNESS, THREE], ids=lambda topology: topology.name)
@@ -232,3 +233,55 @@ def test_five_nodes_survive_two_failures_and_the_removal_of_a_node() -> None:
         c.wait_healthy()
         c.freeze("node2")
         assert_outcome(c, ["node1", "node2", "node1"], fences=2)
+
+
+def test_waiting_group_made_non_exclusive_does_not_take_the_running_database() -> None:
+    """The edit that a reload refuses is made in two steps. The group whose weight changes has never run."""
+    with DatabaseCluster(PAIR) as c:
+        start(c)
+        for node in c.nodes:
+            write(c.folder(node, "config") / "haresources", f"node1 {VIP}/24 proxy\nnode2 {SECOND_VIP}/24 db\n")
+        for node in c.nodes:
+            assert c.hbctl(node, "restart").code == 0
+        time.sleep(3)
+        assert c.starts() == ["node1"]
+        for node in c.nodes:
+            with (c.folder(node, "config") / "hbcore.yaml").open("a") as file:
+                file.write(f"groups:\n  {SECOND_VIP}: {{weight: light}}\n")
+        for node in c.nodes:
+            c.hbctl(node, "restart")
+        time.sleep(10)
+        assert c.starts() == ["node1"], c.read_logs("ha-log")
+
+
+def test_node_that_missed_a_move_to_a_non_exclusive_group_catches_up() -> None:
+    """node1 runs both groups by the new configuration, and nothing runs on node2."""
+    with DatabaseCluster(PAIR, yaml=MANUAL_FAILBACK) as c:
+        start(c)
+        c.power_off("node2")
+        until(lambda: c.hbctl("node1", "fence", "node2", "--confirm-off", "--yes").code == 0, 30, every=2)
+        hbctl(c, "node1", "group", "stop", VIP, "--wait")
+        hbctl(c, "node1", "group", "edit", VIP, "--drop", "proxy")
+        hbctl(c, "node1", "group", "start", VIP, "--wait")
+        hbctl(c, "node1", "group", "add", f"{SECOND_VIP}/24", "proxy", "--home", "node1", "--weight", "light")
+        c.wait_serving("node1")
+        c.start()
+        time.sleep(LONGEST_TAKEOVER_S)
+        assert "files-caught" in codes(c, "node2")
+        restart = c.hbctl("node2", "restart")
+        assert "successor-exclusive" not in codes(c, "node2"), (restart, c.hbctl("node1", "health"))
+        c.wait_healthy(20)
+
+
+def test_node_that_missed_a_rename_catches_up_although_its_database_stops_slowly() -> None:
+    """The stop takes longer than the daemon waits for the catch-up worker."""
+    with DatabaseCluster(PAIR) as c:
+        rename = f"group edit {VIP} --set {VIP}/24 192.168.100.102/24 --yes"
+        c.configure("node1", "next-boot", f"{sys.executable} -m hbcore.cli.hbctl {rename}")
+        c.start_at_next_boot("node2", "db")
+        c.configure("node2", "db-stop-seconds", 28)
+        c.configure("node2", "boot-seconds", 5)
+        c.start()
+        until(lambda: "group-stopped" in c.read_logs("ha-log", ["node2"]), 70)
+        c.wait_serving("node1")
+        assert group(c, "node2")["name"] == "192.168.100.102"

@@ -8,7 +8,9 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.model.config import SECOND, ClusterConfig, GroupDef, ResourcePolicy
+from hbcore.model.config import SECOND, ClusterConfig, GroupDef, Resource, ResourcePolicy, Weight
+from hbcore.model.events import AlarmsChanged
+from hbcore.model.heartbeat import AlarmFlag
 from hbcore.model.timing import PROFILES
 from hbcore.sim.cluster.daemon import Agent
 from hbcore.sim.majority_scenario import DEVICE, cluster, controlled, fenceable
@@ -343,3 +345,147 @@ def test_stray_address_on_a_witness_is_reported_as_a_conflict() -> None:
     play.node(3).kernel.addresses.add(config.groups[0].addresses[0].ip)
     run_exclusively(play, 3)
     assert (play.judge.counts["vip-conflict"], running(play)) == (1, ["node1"])
+
+
+def monitored(group: GroupDef, seconds: int) -> GroupDef:
+    policy = ResourcePolicy(monitor_ns=seconds * SECOND)
+    return replace(group, resources=tuple(replace(resource, policy=policy) for resource in group.resources))
+
+
+def extended(group: GroupDef) -> GroupDef:
+    return replace(group, resources=(*group.resources, Resource(f"{group.name}-log", "script", f"{group.name}-log")))
+
+
+@every_topology
+def test_failed_database_is_restarted_while_a_peer_has_edited_two_groups(nodes: int, witnesses: int) -> None:
+    """The edit only adds a resource to each group. node2 has loaded it, and runs the other group."""
+    config = fenceable(database(nodes, witnesses=witnesses))
+    web = cluster(nodes, groups=2, witnesses=witnesses).groups[1]
+    config = replace(config, groups=(monitored(config.groups[0], 1), web))
+    play = Play(config)
+    run_exclusively(play, 2)
+    assert (running(play), play.owners(web.name)) == (["node1"], ["node2"])
+    reload(play, replace(config, groups=tuple(map(extended, config.groups))), 2)
+    play.node(1).kernel.services.discard(DB)
+    run_exclusively(play, 5)
+    assert len(running(play)) == 1
+
+
+@with_majority
+def test_move_to_a_node_whose_disk_rejects_writes_does_not_leave_the_group_stopped(nodes: int, witnesses: int) -> None:
+    play = Play(database(nodes, witnesses=witnesses))
+    play.node(2).disk_full = True
+    play.node(1).order("group-move", "node2", GROUP)
+    run_exclusively(play, 10)
+    assert len(running(play)) == 1
+
+
+@pytest.mark.parametrize("nodes", [3, 5])
+def test_group_starts_although_the_disk_of_the_preferred_node_rejects_writes(nodes: int) -> None:
+    config = fenceable(database(nodes))
+    play = Play(replace(config, groups=(replace(config.groups[0], failback=True),)))
+    run_exclusively(play, 2)
+    command(play, 2, "group-stop")
+    play.node(1).disk_full = True
+    command(play, 2, "group-start")
+    run_exclusively(play, 10)
+    assert len(running(play)) == 1
+
+
+def test_failover_passes_over_a_standby_whose_disk_rejects_writes() -> None:
+    config = fenceable(database(5))
+    play = Play(replace(config, groups=(replace(config.groups[0], failback=True),)))
+    run_exclusively(play, 3)
+    play.node(2).disk_full = True
+    play.node(1).power_off()
+    play.part(1)
+    run_exclusively(play, 20)
+    assert len(running(play)) == 1
+
+
+@with_majority
+def test_outdated_non_exclusive_group_does_not_start_a_second_database(nodes: int, witnesses: int) -> None:
+    """While node1 is off, the database is taken out of a non-exclusive group and given an exclusive one."""
+    config = fenceable(database(nodes, witnesses=witnesses))
+    old = replace(config.groups[0], weight=Weight.LIGHT)
+    config = replace(config, groups=(old,))
+    exclusive = replace(old, name="other", weight=Weight.HEAVY, resources=old.resources[1:2])
+    split = replace(config, groups=(replace(old, resources=old.resources[::2]), exclusive))
+    play = Play(config)
+    play.world.shared_services = {"mysqld": DB}
+    play.node(1).leave()
+    run_exclusively(play, 3)
+    play.node(1).power_off()
+    command(play, 2, "group-stop")
+    reload(play, split, *range(2, nodes + 1))
+    run_exclusively(play, 2)
+    command(play, 2, "group-start")
+    assert running(play) == ["node2"]
+    play.node(1).boot()
+    run_exclusively(play, 3)
+    command(play, 2, "group-stop")
+    command(play, 1, "group-start")
+    run_exclusively(play, PAST_INITDEAD_S)
+    assert running(play) == ["node2"]
+
+
+@with_majority
+def test_waiting_group_made_non_exclusive_does_not_start_a_second_database(nodes: int, witnesses: int) -> None:
+    """The edit that a reload refuses is made in two steps. The group whose weight changes has never run."""
+    config = fenceable(database(nodes, witnesses=witnesses))
+    config = replace(config, groups=(monitored(config.groups[0], 1),))
+    remainder, other = without_database(config), other_group(config)
+    play = Play(config)
+    run_exclusively(play, 2)
+    reload(play, replace(config, groups=(remainder, other)))
+    run_exclusively(play, 2)
+    light = replace(config, groups=(remainder, replace(other, weight=Weight.LIGHT)))
+    for machine in reversed(play.world.machines):
+        while (code := machine.succeed(light)) == "busy":
+            run_exclusively(play, 0.05)
+        assert code == "successor-exclusive"
+        run_exclusively(play, 3)
+    run_exclusively(play, 8)
+    assert running(play) == ["node1"]
+
+
+@with_majority
+def test_confirmation_is_refused_from_the_moment_that_initdead_expires(nodes: int, witnesses: int) -> None:
+    play = Play(database(nodes, witnesses=witnesses))
+    play.part(1)
+    for number in (2, 3):
+        play.node(number).power_off()
+        play.node(number).boot()
+    refusals = set()
+    for _ in range(PAST_INITDEAD_S * 100):
+        run_exclusively(play, 0.01)
+        refusals.add(play.node(2).order("fence", "node1"))
+    assert refusals - {"no-daemon"} == {"fence-heard", "fence-probing", "fence-answers"}
+    assert running(play) == ["node1"]
+
+
+@with_majority
+def test_only_eligible_node_starts_the_group_once_its_disk_recovers(nodes: int, witnesses: int) -> None:
+    play = Play(database(nodes, witnesses=witnesses))
+    command(play, 2, "group-stop")
+    for number in range(2, nodes - witnesses + 1):
+        play.node(number).order("standby", f"node{number}")
+    play.node(1).disk_full = True
+    command(play, 2, "group-start")
+    assert running(play) == []
+    play.node(1).disk_full = False
+    run_exclusively(play, 3)
+    assert running(play) == ["node1"]
+
+
+def test_group_starts_although_the_disk_of_the_preferred_node_hangs() -> None:
+    config = database(3)
+    play = Play(replace(config, groups=(replace(config.groups[0], failback=True),)))
+    command(play, 2, "group-stop")
+    play.node(1).disk_ns = 3600 * SECOND
+    command(play, 2, "group-start")
+    daemon = play.node(1).daemon
+    assert daemon is not None
+    daemon.tell(AlarmsChanged(AlarmFlag.DISK_HANGS))
+    run_exclusively(play, 3)
+    assert running(play) == ["node2"]
