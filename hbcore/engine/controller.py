@@ -26,7 +26,7 @@ from hbcore.engine.groups.lifecycle import (
     OwnershipLoss,
 )
 from hbcore.engine.groups.log_buffer import abbreviate_names
-from hbcore.engine.policy import delayed_takeover, majority, two_node
+from hbcore.engine.policy import delayed_takeover, majority, reconfiguration, two_node
 from hbcore.engine.policy.interface import HandOver, Keep, Lose, OwnershipPolicy, Wait, Yield
 from hbcore.engine.policy.placement import AUTOMATIC_MOVES, choose_placement
 from hbcore.engine.state import EngineState
@@ -235,6 +235,8 @@ def _switch_definition(state: EngineState, group: Group, now_ns: int) -> None:
     Added resources are probed first.
     """
     definition = (group.last_shared if state.has_definition_mismatch(group) else None) or group.configured
+    if reconfiguration.would_lose_exclusion(state, group, definition):
+        definition = group.configured
     if definition == group.definition:
         return
     group.use_definition(definition)

@@ -103,6 +103,7 @@ def urgent_fields(report: NodeReport) -> object:
 
 
 def _build_group_report(state: EngineState, group: Group, now_ns: int) -> GroupReport:
+    cannot_claim = state.uses_majority and not group.light and not group.is_owner and state.disk_unusable
     return GroupReport(
         group=group.wire_id,
         ownership=group.ownership_state,
@@ -110,9 +111,10 @@ def _build_group_report(state: EngineState, group: Group, now_ns: int) -> GroupR
         digest=group.digest,
         failed=group.lifecycle.failed or (group.lifecycle.failed_earlier and group.phase is GroupPhase.IDLE),
         state=group.lifecycle.run_state,
-        # A node without carrier may run the group as a last resort, but is never the target of a move.
+        # A node without carrier or a usable disk may try as a last resort, but is never the target of a move.
         ready=group.phase in READY_PHASES
         and not group.carrier_lost_ns
+        and not cannot_claim
         and not state.find_local_blocker(group, now_ns, ignore=CONSTRAINT_BLOCKERS),
         connectivity=state.group_connectivity(group, now_ns),
         vote=state.encode_vote(group.ballot.vote if group.ballot.after_seq <= state.durable_seq else ""),

@@ -371,17 +371,18 @@ class EngineState:
         """True if an edit may have moved a resource of `group`, as it would start here, to a group active on the peer.
 
         This is the remote counterpart of `find_resource_holder`. The peer can have started such a group while this node
-        was off. The resources of a group are unknown unless both nodes have the same definition of it. An unknown group
-        is no reason to doubt resources that have been running here all along: the peer would have waited for them.
+        was off. The resources of a group are unknown unless both nodes have the same definition of it. Resources that
+        have been running here all along are not in doubt, because the peer would have waited for them.
         """
-        if group.is_current and not definition_differs(peer, group):
+        if group.lifecycle.has_started or (group.is_current and not definition_differs(peer, group)):
             return False
         dropped = group.definition.resource_keys - group.configured.resource_keys
         known = {(other.wire_id, other.digest): other.configured for other in self.groups.values()}
+        harmless = {other.wire_id for other in self.groups.values() if other is group or (group.light and other.light)}
         for report in peer.report.groups:
-            if report.group != group.wire_id and report.state in ACTIVE_STATES:
+            if report.group not in harmless and report.state in ACTIVE_STATES:
                 definition = known.get((report.group, report.digest))
-                if dropped & definition.resource_keys if definition else not group.lifecycle.has_started:
+                if definition is None or not dropped.isdisjoint(definition.resource_keys):
                     return True
         return False
 
@@ -649,8 +650,6 @@ class EngineState:
                 yield Blocker.ACTIVE_ELSEWHERE
             if self._is_confirmation_disproved(group, now_ns):
                 yield Blocker.STILL_ANSWERS
-            if self.disk_unusable and not (vote == self.node_name and group.ballot.after_seq <= self.durable_seq):
-                yield Blocker.STATE_DISK
 
     def _is_confirmation_disproved(self, group: Group, now_ns: int) -> bool:
         """True if an operator has confirmed the group's lost holder off, but its address answers (decision 0018)."""

@@ -31,7 +31,6 @@ class Blocker(StrEnum):
     RESOURCE_MOVED = "resource-moved"  # an edit may have moved a resource to a group that is active on a peer
     FENCING = "being-fenced"  # a fence command for the node may have been sent, and its result is not known yet
     STILL_ANSWERS = "still-answers"  # a node that an operator confirmed off answers for the group's address
-    STATE_DISK = "state-disk"  # this node cannot write the vote with which it would claim an exclusive group
     HOST_NOT_INSPECTED = "host-unseen"  # this host has not been inspected for the active definition yet
     CONFIG_DIFFERS = "config-differs"
     UNFENCED = "unfenced"  # quorum is forced, and an absent node is neither fenced nor confirmed off
@@ -60,7 +59,6 @@ START_ONLY_BLOCKERS = frozenset(
         Blocker.UNLISTED,
         Blocker.FENCING,
         Blocker.STILL_ANSWERS,
-        Blocker.STATE_DISK,
         *NOT_STOPPED_BLOCKERS,
         DISK_LOCKED,
         SCRIPT_MISSING,

@@ -45,6 +45,20 @@ def find_lost_exclusion(state: EngineState, definitions: Iterable[GroupDef], dig
     return ""
 
 
+def would_lose_exclusion(state: EngineState, group: Group, definition: GroupDef) -> bool:
+    """True if an earlier exclusive `definition` has a resource that this node's configuration has made non-exclusive.
+
+    The group must not return to that definition: `find_lost_exclusion` on the peer relies on this node's digest.
+    """
+    if definition is group.configured or definition.weight is Weight.LIGHT:
+        return False
+    dropped = definition.resource_keys - group.configured.resource_keys
+    return any(
+        other.configured.weight is Weight.LIGHT and not dropped.isdisjoint(other.configured.resource_keys)
+        for other in state.groups.values()
+    )
+
+
 def _nodes_in_unknown_state(state: EngineState, group: Group, now_ns: int) -> set[str]:
     return {
         name

@@ -193,7 +193,6 @@ SENTENCES: dict[str, str] = {
     "why-definition-changed": "it was only partly running, and restarts with its new configuration",
     "why-resource-moved": "its configuration has changed, and one of its resources may run in another group on {peer}. "
     "Load the same configuration on all nodes, then stop and start the group",
-    "why-state-disk": "{node} cannot write its state to disk, so it cannot claim the group. Check that disk",
     "why-later": "its resources have changed in the files: that takes effect at its next start or move",
     "why-peer-not-two-way": "{peer} and this node do not hear each other",
     "why-peer-lost": "{peer} is lost",

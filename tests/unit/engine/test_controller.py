@@ -22,6 +22,7 @@ THREE = pytest.param(3, 0, id="three nodes")
 every_topology = pytest.mark.parametrize(("nodes", "witnesses"), [PAIR, WITNESS, THREE])
 with_majority = pytest.mark.parametrize(("nodes", "witnesses"), [WITNESS, THREE])
 GROUP = "mysqld0"
+WEB = ("httpd0", "httpd")
 PAST_INITDEAD_S = 14
 UNFENCED_TAKEOVER_S = 17.5
 
@@ -489,3 +490,69 @@ def test_group_starts_although_the_disk_of_the_preferred_node_hangs() -> None:
     daemon.tell(AlarmsChanged(AlarmFlag.DISK_HANGS))
     run_exclusively(play, 3)
     assert running(play) == ["node2"]
+
+
+def test_updated_node_does_not_return_to_a_definition_that_has_a_non_exclusive_resource() -> None:
+    """node2 loads the edit while node1 runs the group, so node1 must not run the database in it."""
+    config = fenceable(database(2))
+    split = replace(config, groups=(without_database(config), replace(other_group(config), weight=Weight.LIGHT)))
+    play = Play(config)
+    command(play, 1, "group-stop")
+    reload(play, split, 1)
+    command(play, 1, "group-start")
+    reload(play, split, 2)
+    run_exclusively(play, 5)
+    assert (running(play, PROXY), running(play)) == (["node1"], ["node2"])
+
+
+def test_non_exclusive_group_fails_over_while_one_node_has_not_reloaded() -> None:
+    """No group is exclusive, and the edit only adds a resource to each group."""
+    config = cluster(3, groups=3)
+    play = Play(config)
+    reload(play, replace(config, groups=tuple(map(extended, config.groups))), 1, 2)
+    play.world.run(2)
+    assert running(play, WEB) == ["node1"]
+    play.node(1).power_off()
+    play.world.run(5)
+    assert len(running(play, WEB)) == 1
+
+
+@every_topology
+@pytest.mark.parametrize("weight", Weight)
+def test_service_is_restarted_after_a_move_between_running_groups(nodes: int, witnesses: int, weight: Weight) -> None:
+    """All nodes have loaded the edit. The failed service is not the one that moved."""
+    config = cluster(nodes, groups=2, witnesses=witnesses)
+    first, second = (replace(monitored(group, 1), weight=weight) for group in config.groups)
+    cache = Resource("cache", "script", "cache")
+    play = Play(replace(config, groups=(replace(first, resources=(*first.resources, cache)), second)))
+    reload(play, replace(config, groups=(first, replace(second, resources=(*second.resources, cache)))))
+    play.world.run(3)
+    assert running(play, WEB) == ["node1"]
+    play.node(1).kernel.services.discard(WEB)
+    play.world.run(5)
+    assert len(running(play, WEB)) == 1
+
+
+@with_majority
+def test_only_eligible_node_starts_the_group_on_a_very_slow_disk(nodes: int, witnesses: int) -> None:
+    """Each write takes 12 s. The alarm is raised as by the daemon: while the oldest pending write is 10 s old."""
+    play = Play(database(nodes, witnesses=witnesses))
+    command(play, 2, "group-stop")
+    for number in range(2, nodes - witnesses + 1):
+        play.node(number).order("standby", f"node{number}")
+    play.world.run(2)
+    machine = play.node(1)
+    machine.disk_ns = 12 * SECOND
+    assert play.node(2).order("group-start", "", GROUP) == ""
+    assert machine.engine is not None and machine.daemon is not None
+    state, requested, hangs = machine.engine.state, dict[int, int](), False
+    for tick in range(1500):
+        play.world.run(0.1)
+        requested.setdefault(state.persist_seq, tick)
+        overdue = any(seq > state.durable_seq and tick - at > 100 for seq, at in requested.items())
+        if overdue != hangs:
+            hangs = overdue
+            machine.daemon.tell(AlarmsChanged(AlarmFlag.DISK_HANGS if hangs else AlarmFlag(0)))
+        if running(play):
+            break
+    assert running(play) == ["node1"]
