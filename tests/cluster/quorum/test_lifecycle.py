@@ -283,5 +283,5 @@ def test_node_that_missed_a_rename_catches_up_although_its_database_stops_slowly
         c.configure("node2", "boot-seconds", 5)
         c.start()
         until(lambda: "group-stopped" in c.read_logs("ha-log", ["node2"]), 70)
-        c.wait_serving("node1")
+        until(lambda: c.writer() == "node1", 60)
         assert group(c, "node2")["name"] == "192.168.100.102"

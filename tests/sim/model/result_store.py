@@ -5,12 +5,13 @@ Owns build/measurements/model.jsonl. Invariant: no reader sees half of it. Must 
 
 from __future__ import annotations
 
-import dataclasses
 import fcntl
 import json
 from datetime import date
 from pathlib import Path
 from typing import Any
+
+import msgspec
 
 from tests.sim.model.runs import Run, excused
 from tests.sim.model.search import Result
@@ -30,7 +31,7 @@ def has(name: str, digest: str) -> bool:
 
 def add(run: Run, result: Result, digest: str, commit: str) -> None:
     line = {"run": run.name, "code": digest, "commit": commit, "date": date.today().isoformat()}
-    line |= dataclasses.asdict(result)
+    line |= msgspec.to_builtins(result)
     BOOK.parent.mkdir(parents=True, exist_ok=True)
     with Path(__file__).open() as room:
         fcntl.flock(room, fcntl.LOCK_EX)  # two processes may be done at once
