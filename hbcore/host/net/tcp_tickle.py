@@ -15,6 +15,7 @@ import struct
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing, suppress
 
+from hbcore.host.netlink import codec
 from hbcore.host.netlink.rtnetlink import open_socket, packed
 from hbcore.model.tcp_flows import Flow, is_remote_unicast
 
@@ -22,12 +23,8 @@ MOST = 8192  # sockets looked at, of each family: some 20 ms of work; who has mo
 ANSWER_S = 1.0
 
 _SOCK_DIAG, _BY_FAMILY, _BYTECODE = 4, 20, 1  # NETLINK_SOCK_DIAG, SOCK_DIAG_BY_FAMILY, INET_DIAG_REQ_BYTECODE
-_REQUEST, _DUMP, _ERROR, _DONE = 0x1, 0x300, 2, 3
-_HEADER = struct.Struct("=IHHII")  # nlmsghdr: length, type, flags, sequence, port
 _ASKED = struct.Struct("=BBBxI48x")  # inet_diag_req_v2: family, protocol, extensions, states, id
 _SOCKET = struct.Struct("=BBBB2s2s16s16s12x20x")  # inet_diag_msg: family, state, .., ports and addresses of both ends
-_CODE = struct.Struct("=i")
-_ATTRIBUTE = struct.Struct("=HH")
 _OPERATION = struct.Struct("=BBH")  # inet_diag_bc_op: code, what to add where it is so, and where it is not
 _CONDITION = struct.Struct("=BBxxi")  # inet_diag_hostcond: family, prefix length, port (-1: any); the address follows
 _JUMP, _SOURCE = 1, 7  # INET_DIAG_BC_JMP, INET_DIAG_BC_S_COND
@@ -90,28 +87,23 @@ def _dump(family: int, program: bytes) -> Iterator[tuple[bytes, Flow]]:
     """At most MOST of them: what comes after is not read. A socket for each: one whose list was not read to its end
     takes no other question (EBUSY).
     """
-    body = _ASKED.pack(family, socket.IPPROTO_TCP, 0, _STATES) + _ATTRIBUTE.pack(4 + len(program), _BYTECODE) + program
+    body = _ASKED.pack(family, socket.IPPROTO_TCP, 0, _STATES) + codec.pack_attribute(_BYTECODE, program)
     with closing(open_socket(ANSWER_S, _SOCK_DIAG)) as sock:
-        sock.send(_HEADER.pack(_HEADER.size + len(body), _BY_FAMILY, _REQUEST | _DUMP, 0, 0) + body)
+        sock.send(codec.pack_message(_BY_FAMILY, codec.NLM_F_REQUEST | codec.NLM_F_DUMP, 0, body))
         read = 0
         while read < MOST:
-            packet = sock.recv(1 << 16)
-            at = 0
-            while at + _HEADER.size <= len(packet):
-                length, kind, *_ = _HEADER.unpack_from(packet, at)
-                if kind in (_DONE, _ERROR):
-                    (code,) = _CODE.unpack_from(packet, at + _HEADER.size)
-                    if code:
-                        raise OSError(-code, os.strerror(-code))
+            for kind, _, _, _, payload in codec.iter_messages(sock.recv(1 << 16)):
+                if kind in (codec.NLMSG_DONE, codec.NLMSG_ERROR):
+                    if code := codec.unpack_errno(payload):
+                        raise OSError(code, os.strerror(code))
                     return
                 if kind == _BY_FAMILY:
                     read += 1
-                    yield _read(packet, at + _HEADER.size)
-                at += max(length + 3 & ~3, _HEADER.size)
+                    yield _read(payload)
 
 
-def _read(packet: bytes, at: int) -> tuple[bytes, Flow]:
-    family, _, _, _, port, client_port, address, client = _SOCKET.unpack_from(packet, at)
+def _read(payload: bytes) -> tuple[bytes, Flow]:
+    family, _, _, _, port, client_port, address, client = _SOCKET.unpack_from(payload)
     if family == socket.AF_INET:
         address, client = address[:4], client[:4]
     elif address.startswith(_MAPPED):

@@ -21,7 +21,7 @@ from msgspec import Struct
 from hbcore.host import clock
 from hbcore.host.net import bpf
 from hbcore.host.net.vip_placement import HostAddress, Link, Resolved, is_ipv6
-from hbcore.host.netlink import dump, rtnetlink
+from hbcore.host.netlink import codec, dump, rtnetlink
 from hbcore.host.netlink.dump import Dumps, Neighbour
 
 T = TypeVar("T")
@@ -186,7 +186,9 @@ class Netlink:
                     self._taken_off.clear()
                     yield [Overrun(clock.now_ns())]
                     while True:
-                        said = [m for datagram in await _heard(heard) for m in dump.messages(datagram)]
+                        said = [
+                            m for datagram in await _heard(heard) for m in codec.iter_messages(memoryview(datagram))
+                        ]
                         reports = [self._report(kind, port, body, known) for kind, _, _, port, body in said]
                         if found := [report for report in reports if report is not None]:
                             yield found

@@ -13,26 +13,22 @@ import itertools
 import os
 import socket
 import struct
-from collections.abc import Iterator
 
 from msgspec import Struct
 
 from hbcore.host.net.vip_placement import HostAddress, Link
+from hbcore.host.netlink import codec
 from hbcore.host.process import threads
 
 NEW_LINK, GONE_LINK, _GET_LINK, NEW_ADDRESS, GONE_ADDRESS, _GET_ADDRESS = 16, 17, 18, 20, 21, 22
 _NEW_NEIGHBOUR, _GET_NEIGHBOUR = 28, 30
-_ERROR, _DONE = 2, 3
-_REQUEST_DUMP, _INTERRUPTED = 0x1 | 0x300, 0x10
-_HEADER = struct.Struct("=IHHII")  # nlmsghdr: length, type, flags, sequence, port
 _LINK = struct.Struct("=BxHiII")  # ifinfomsg: family, type, index, flags, change
 _ADDRESS = struct.Struct("=BBBBI")  # ifaddrmsg: family, prefix length, flags, scope, interface
 _NEIGHBOUR = struct.Struct("=BxxxiHBB")  # ndmsg: family, interface, state, flags, type
-_ATTRIBUTE = struct.Struct("=HH")
 _LINK_MAC, _LINK_NAME, _LINK_MASTER, _LINK_INFO, _LINK_MASK = 1, 3, 10, 18, 29
 _PORT_KIND = 4  # in _LINK_INFO
 TAKING = ("bridge", "bond", "team")  # what arrives at a port of these goes to them; a port of a VRF keeps it
-_WITHOUT_STATISTICS = struct.pack("=HHI", 8, _LINK_MASK, 1 << 3)
+_WITHOUT_STATISTICS = codec.pack_attribute(_LINK_MASK, struct.pack("=I", 1 << 3))
 _IP, _LOCAL, _LABEL, _FLAGS = 1, 2, 3, 8
 _NEIGHBOUR_IP, _NEIGHBOUR_MAC = 1, 2
 _UP, _LOOPBACK, _LOWER_UP = 0x1, 0x8, 0x10000
@@ -40,8 +36,6 @@ _SECONDARY, _DADFAILED, _TENTATIVE, _PERMANENT = 0x01, 0x08, 0x40, 0x80
 _TRIES = 5
 _ANSWER_S = 2.0  # it comes at once, where the kernel has not lost it
 MOST = 1 << 17  # bytes of one answer; the kernel sends 32 KiB at most
-
-Message = tuple[int, int, int, int, memoryview]  # type, flags, sequence, port of who asked, body
 
 
 class Neighbour(Struct, frozen=True):
@@ -111,38 +105,25 @@ class Dumps:
             self._sock.bind((0, 0))
             self._sock.connect((0, 0))  # nobody but the kernel can answer then
         number = next(self._numbers)
-        self._sock.sendall(_HEADER.pack(_HEADER.size + len(body), kind, _REQUEST_DUMP, number, 0) + body)
+        self._sock.sendall(codec.pack_message(kind, codec.NLM_F_REQUEST | codec.NLM_F_DUMP, number, body))
         whole = True
         found: list[memoryview] = []
         while True:
-            for message, flags, sequence, _, said in messages(self._sock.recv(MOST)):
+            for message, flags, sequence, _, said in codec.iter_messages(memoryview(self._sock.recv(MOST))):
                 if sequence != number:
                     continue
-                whole = whole and not flags & _INTERRUPTED
-                if message == _ERROR:
-                    code = -struct.unpack_from("=i", said)[0]
+                whole = whole and not flags & codec.NLM_F_DUMP_INTR
+                if message == codec.NLMSG_ERROR:
+                    code = codec.unpack_errno(said)
                     raise OSError(code, os.strerror(code))
-                if message == _DONE:
+                if message == codec.NLMSG_DONE:
                     return found, whole
                 if message == wanted:
                     found.append(said)
 
 
-def messages(data: bytes) -> Iterator[Message]:
-    view, at = memoryview(data), 0
-    while at + _HEADER.size <= len(data):
-        length, kind, flags, sequence, port = _HEADER.unpack_from(data, at)
-        yield kind, flags, sequence, port, view[at + _HEADER.size : at + length]
-        at += (max(length, _HEADER.size) + 3) & ~3
-
-
 def _attributes(body: memoryview, at: int) -> dict[int, memoryview]:
-    found = {}
-    while at + _ATTRIBUTE.size <= len(body):
-        length, kind = _ATTRIBUTE.unpack_from(body, at)
-        found[kind & 0x3FFF] = body[at + _ATTRIBUTE.size : at + length]
-        at += (max(length, _ATTRIBUTE.size) + 3) & ~3
-    return found
+    return {kind: value for kind, _, value in codec.iter_attributes(body, at)}
 
 
 def link(body: memoryview) -> Link:

@@ -14,6 +14,8 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec import Struct
 
+from hbcore.host.netlink import codec
+
 INET, ARP = 1, 3  # NFPROTO_*
 IPV4, IPV6 = b"\x02", b"\x0a"  # the same, as `meta nfproto` gives it
 NETWORK, TRANSPORT = 1, 2  # payload bases
@@ -22,23 +24,16 @@ EQUAL, LEAST, MOST = 0, 5, 3  # comparisons: ==, >=, <=
 TYPES = {1: 2, 2: 10, 4: 7, 16: 8}  # key length: nft's names for it: nf_proto, ether_type, ipv4_addr, ipv6_addr
 _INTEGER = 4  # nft's TYPE_INTEGER, the type of a raw payload expression
 
-ERROR, DONE = 2, 3  # kinds of answers
-INTERRUPTED = 0x10  # flag of a dump that a commit fell into
 
 _SUBSYSTEM, _BEGIN, _END, _GENERATION = 10, 16, 17, 1
 _NEWTABLE, _DELTABLE, _NEWCHAIN, _NEWRULE, _GETRULE, _DELRULE, _NEWSET = 0, 2, 3, 6, 7, 8, 9
 _NEWSETELEM, _GETSETELEM, _DELSETELEM, _GETGEN = 12, 13, 14, 16
-_REQUEST, _ACK, _DUMP, _EXCL, _CREATE, _APPEND = 0x1, 0x4, 0x300, 0x200, 0x400, 0x800
-_NESTED, _TYPE = 0x8000, 0x3FFF
 _ELEMENTS = 3  # NFTA_SET_ELEM_LIST_ELEMENTS
 _MOST_ELEMENTS = 1000  # of one message: a list has 64 KiB at most
 _KEYS_KEPT = 1 << 13
 _HAS_TIMEOUT = 0x10
-_HEADER = struct.Struct("=IHHII")  # nlmsghdr: length, type, flags, sequence, port
 _SEQUENCE, _SEQUENCE_AT = struct.Struct("=I"), 8
 _GENERAL = struct.Struct("!BBH")  # nfgenmsg: family, version, resource id
-_BODY = _HEADER.size + _GENERAL.size
-_ATTRIBUTE = struct.Struct("=HH")
 _ELEMENT = struct.Struct("=H6xH2x")  # the lengths of an element and of its key's value
 
 
@@ -65,47 +60,32 @@ class Answer(Struct, frozen=True):
     @property
     def code(self) -> int:
         """Of an ERROR or DONE: the errno, 0 where all is well."""
-        return max(0, -int(struct.unpack_from("=i", self.payload)[0]))
+        return codec.unpack_errno(self.payload)
 
 
 # -- attributes --------------------------------------------------------------------------------------------------------
 
 
-def _attribute(kind: int, data: bytes) -> bytes:
-    return _ATTRIBUTE.pack(4 + len(data), kind) + data + bytes(-len(data) % 4)
-
-
 def _nest(kind: int, *parts: bytes) -> bytes:
-    return _attribute(kind | _NESTED, b"".join(parts))
+    return codec.pack_attribute(kind | codec.NLA_F_NESTED, b"".join(parts))
 
 
 def _name(kind: int, text: str) -> bytes:
-    return _attribute(kind, text.encode() + b"\0")
+    return codec.pack_attribute(kind, text.encode() + b"\0")
 
 
 def _number(kind: int, value: int) -> bytes:
-    return _attribute(kind, struct.pack("!I", value & 0xFFFFFFFF))
+    return codec.pack_attribute(kind, struct.pack("!I", value & 0xFFFFFFFF))
 
 
 def _milliseconds(kind: int, value: int) -> bytes:
-    return _attribute(kind, struct.pack("!Q", value))
-
-
-def _attributes(data: bytes) -> Iterator[tuple[int, bool, bytes]]:
-    """(type, nested as far as its sender says so, payload); ends at what is no attribute."""
-    at = 0
-    while at + 4 <= len(data):
-        length, kind = _ATTRIBUTE.unpack_from(data, at)
-        if not 4 <= length <= len(data) - at:
-            return
-        yield kind & _TYPE, bool(kind & _NESTED), data[at + 4 : at + length]
-        at += length + 3 & ~3
+    return codec.pack_attribute(kind, struct.pack("!Q", value))
 
 
 def attribute(data: bytes, *path: int) -> bytes:
     """The first one at that path; b"" where there is none."""
     for kind in path:
-        data = next((payload for found, _, payload in _attributes(data) if found == kind), b"")
+        data = next((payload for found, _, payload in codec.iter_attributes(data) if found == kind), b"")
     return data
 
 
@@ -120,10 +100,10 @@ def covers(have: bytes, want: bytes) -> bool:
 
 def _covers(have: bytes, want: bytes) -> bool:
     found: dict[int, list[bytes]] = {}
-    for kind, _, payload in _attributes(have):
+    for kind, _, payload in codec.iter_attributes(have):
         found.setdefault(kind, []).append(payload)
     wanted: dict[int, list[tuple[bool, bytes]]] = {}
-    for kind, nested, payload in _attributes(want):
+    for kind, nested, payload in codec.iter_attributes(want):
         wanted.setdefault(kind, []).append((nested, payload))
     return all(
         len(items) == len(found.get(kind, ()))
@@ -137,7 +117,7 @@ def _covers(have: bytes, want: bytes) -> bool:
 
 def table(family: int, name: str) -> Message:
     """Made where it is missing, woken where somebody made it dormant."""
-    return Message(_NEWTABLE, _CREATE, family, _name(1, name) + _number(2, 0))
+    return Message(_NEWTABLE, codec.NLM_F_CREATE, family, _name(1, name) + _number(2, 0))
 
 
 def no_table(family: int, name: str) -> Message:
@@ -148,12 +128,12 @@ def chain(family: int, table: str, name: str, hook: int, priority: int) -> Messa
     """A base chain; what it does not drop is accepted."""
     at = _nest(4, _number(1, hook), _number(2, priority))
     body = _name(1, table) + _name(3, name) + at + _number(5, 1) + _name(7, "filter")
-    return Message(_NEWCHAIN, _CREATE, family, body)
+    return Message(_NEWCHAIN, codec.NLM_F_CREATE, family, body)
 
 
 def side_chain(family: int, table: str, name: str) -> Message:
     """One that rules jump to."""
-    return Message(_NEWCHAIN, _CREATE, family, _name(1, table) + _name(3, name))
+    return Message(_NEWCHAIN, codec.NLM_F_CREATE, family, _name(1, table) + _name(3, name))
 
 
 def named_set(family: int, table: str, name: str, key_bytes: int, timeout_ms: int = 0, *, raw: bool = False) -> Message:
@@ -164,8 +144,8 @@ def named_set(family: int, table: str, name: str, key_bytes: int, timeout_ms: in
     flags = _number(3, _HAS_TIMEOUT) + _milliseconds(11, timeout_ms) if timeout_ms else b""
     key_type = _INTEGER if raw else TYPES[key_bytes]
     body = _name(1, table) + _name(2, name) + flags + _number(4, key_type) + _number(5, key_bytes)
-    user_data = _attribute(13, _typeof_raw(key_bytes)) if raw else b""
-    return Message(_NEWSET, _CREATE, family, body, _number(10, 1) + user_data)
+    user_data = codec.pack_attribute(13, _typeof_raw(key_bytes)) if raw else b""
+    return Message(_NEWSET, codec.NLM_F_CREATE, family, body, _number(10, 1) + user_data)
 
 
 def _typeof_raw(key_bytes: int) -> bytes:
@@ -192,7 +172,7 @@ def no_rules(family: int, table: str, chain: str) -> Message:
 def rule(family: int, table: str, chain: str, *expressions: bytes) -> Message:
     """Appended to its chain."""
     body = _name(1, table) + _name(2, chain) + _nest(4, *expressions)
-    return Message(_NEWRULE, _CREATE | _APPEND, family, body)
+    return Message(_NEWRULE, codec.NLM_F_CREATE | codec.NLM_F_APPEND, family, body)
 
 
 def timed(family: int, table: str, name: str, some: Iterable[tuple[Iterable[bytes], int]]) -> list[Message]:
@@ -203,12 +183,12 @@ def timed(family: int, table: str, name: str, some: Iterable[tuple[Iterable[byte
             raise ValueError("a timeout of 0 is for ever")
         time = _milliseconds(4, ms)
         elements += [key + time for key in map(_timed, keys)]
-    return _lists(_NEWSETELEM, _CREATE | _EXCL, family, table, name, elements)
+    return _lists(_NEWSETELEM, codec.NLM_F_CREATE | codec.NLM_F_EXCL, family, table, name, elements)
 
 
 def lasting(family: int, table: str, name: str, keys: Iterable[bytes]) -> list[Message]:
     """Elements without a time, in a set without a timeout; there already is well."""
-    return _lists(_NEWSETELEM, _CREATE, family, table, name, list(map(_untimed, keys)))
+    return _lists(_NEWSETELEM, codec.NLM_F_CREATE, family, table, name, list(map(_untimed, keys)))
 
 
 def no_elements(family: int, table: str, name: str, keys: Iterable[bytes]) -> list[Message]:
@@ -223,14 +203,14 @@ def _lists(kind: int, flags: int, family: int, table: str, name: str, elements: 
 
 @functools.lru_cache(maxsize=_KEYS_KEPT)  # the same ones, many times a second
 def _untimed(key: bytes) -> bytes:
-    return _nest(1, _nest(1, _attribute(1, key)))
+    return _nest(1, _nest(1, codec.pack_attribute(1, key)))
 
 
 @functools.lru_cache(maxsize=_KEYS_KEPT)
 def _timed(key: bytes) -> bytes:
     """All of it but the time at its end."""
     time = _milliseconds(4, 0)
-    return _nest(1, _nest(1, _attribute(1, key)), time)[: -len(time)]
+    return _nest(1, _nest(1, codec.pack_attribute(1, key)), time)[: -len(time)]
 
 
 # -- what a rule is made of; all in register 1 -------------------------------------------------------------------------
@@ -249,7 +229,7 @@ def payload(base: int, offset: int, length: int) -> bytes:
 
 
 def compare(how: int, value: bytes) -> bytes:
-    return _expression("cmp", _number(1, 1), _number(2, how), _nest(3, _attribute(1, value)))
+    return _expression("cmp", _number(1, 1), _number(2, how), _nest(3, codec.pack_attribute(1, value)))
 
 
 def lookup(name: str, inverted: bool = False) -> bytes:
@@ -270,23 +250,25 @@ def jump(chain: str) -> bytes:
 
 def look(made: Message) -> Message:
     """Ask for the table, chain or set that `made` makes: its GET is the number after its NEW."""
-    return Message(made.kind + 1, _ACK, made.family, made.body)
+    return Message(made.kind + 1, codec.NLM_F_ACK, made.family, made.body)
 
 
 def rules_of(family: int, table: str, chain: str) -> Message:
-    return Message(_GETRULE, _DUMP, family, _name(1, table) + _name(2, chain))
+    return Message(_GETRULE, codec.NLM_F_DUMP, family, _name(1, table) + _name(2, chain))
 
 
 def elements_of(family: int, table: str, name: str) -> Message:
-    return Message(_GETSETELEM, _DUMP, family, _name(1, table) + _name(2, name))
+    return Message(_GETSETELEM, codec.NLM_F_DUMP, family, _name(1, table) + _name(2, name))
 
 
 def element_of(family: int, table: str, name: str, key: bytes) -> Message:
-    return Message(_GETSETELEM, _ACK, family, _name(1, table) + _name(2, name) + _nest(_ELEMENTS, _untimed(key)))
+    return Message(
+        _GETSETELEM, codec.NLM_F_ACK, family, _name(1, table) + _name(2, name) + _nest(_ELEMENTS, _untimed(key))
+    )
 
 
 def generation() -> Message:
-    return Message(_GETGEN, _ACK, 0, b"")
+    return Message(_GETGEN, codec.NLM_F_ACK, 0, b"")
 
 
 def keys_in(body: bytes) -> set[bytes]:
@@ -315,7 +297,7 @@ def generation_in(body: bytes) -> int:
 
 
 def packed(message: Message, sequence: int, ack: bool = False) -> bytes:
-    flags = _REQUEST | message.flags | (_ACK if ack else 0)
+    flags = codec.NLM_F_REQUEST | message.flags | (codec.NLM_F_ACK if ack else 0)
     kind = _SUBSYSTEM << 8 | message.kind
     return _packed(kind, flags, sequence, message.family, 0, message.body + message.extra)
 
@@ -329,7 +311,7 @@ def transaction(messages: Sequence[Message], first: int, generation: int = 0, re
     packet = bytearray(body)
     for number, at in enumerate(places, first + 1):
         _SEQUENCE.pack_into(packet, at, number)
-    return _packed(_BEGIN, _REQUEST, first, 0, _SUBSYSTEM, only) + packet
+    return _packed(_BEGIN, codec.NLM_F_REQUEST, first, 0, _SUBSYSTEM, only) + packet
 
 
 @functools.lru_cache(maxsize=8)  # the same few, many times a second
@@ -337,20 +319,17 @@ def _joined(messages: tuple[Message, ...], rehearse: bool) -> tuple[bytes, tuple
     """All but the beginning, and where the sequence numbers belong."""
     last = len(messages) - 1  # one acknowledgement for all: refusals are told in any case, and before it
     parts = [packed(message, 0, ack=at == last) for at, message in enumerate(messages)]
-    parts += [] if rehearse else [_packed(_END, _REQUEST, 0, 0, _SUBSYSTEM)]
+    parts += [] if rehearse else [_packed(_END, codec.NLM_F_REQUEST, 0, 0, _SUBSYSTEM)]
     places = itertools.accumulate(map(len, parts), initial=_SEQUENCE_AT)
     return b"".join(parts), tuple(places)[:-1]
 
 
 def _packed(kind: int, flags: int, sequence: int, family: int, resource: int, body: bytes = b"") -> bytes:
-    return _HEADER.pack(_BODY + len(body), kind, flags, sequence, 0) + _GENERAL.pack(family, 0, resource) + body
+    return codec.pack_message(kind, flags, sequence, _GENERAL.pack(family, 0, resource) + body)
 
 
 def answers(packet: bytes) -> Iterator[Answer]:
-    at = 0
-    while at + _BODY <= len(packet):  # the shortest that is of use: an error number, an nfgenmsg
-        length, kind, flags, sequence, _ = _HEADER.unpack_from(packet, at)
-        if not _BODY <= length <= len(packet) - at:
+    for kind, flags, sequence, _, payload in codec.iter_messages(packet):
+        if len(payload) < _GENERAL.size:  # the shortest that is of use: an error number, an nfgenmsg
             return
-        yield Answer(kind, flags, sequence, packet[at + _HEADER.size : at + length])
-        at += length + 3 & ~3
+        yield Answer(kind, flags, sequence, payload)

@@ -17,7 +17,7 @@ from collections.abc import Iterator, Sequence
 from msgspec import Struct
 
 from hbcore.host import clock
-from hbcore.host.netlink import nftables
+from hbcore.host.netlink import codec, nftables
 from hbcore.host.netlink.nftables import Answer, Message
 
 ANSWER_NS = 1_000_000_000  # the kernel answers before send() returns; this bounds one that does not
@@ -60,7 +60,7 @@ class Asker:
         refused: list[Refused] = []
         for answer in self._answers():
             index = answer.sequence - first - 1
-            if answer.kind != nftables.ERROR or not -1 <= index <= last:
+            if answer.kind != codec.NLMSG_ERROR or not -1 <= index <= last:
                 continue
             if answer.code:
                 refused.append(Refused(index, answer.code))
@@ -78,8 +78,8 @@ class Asker:
             for answer in self._answers():
                 if answer.sequence != number:
                     continue
-                whole = whole and not answer.flags & nftables.INTERRUPTED
-                if answer.kind in (nftables.ERROR, nftables.DONE):
+                whole = whole and not answer.flags & codec.NLM_F_DUMP_INTR
+                if answer.kind in (codec.NLMSG_ERROR, codec.NLMSG_DONE):
                     if answer.code:
                         raise _error(answer.code)
                     break

@@ -17,14 +17,11 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from hbcore.host import sysctl
+from hbcore.host.netlink import codec
 
 _NEWADDR, _DELADDR, _GETADDR = 20, 21, 22
-_ERROR = 2
-_REQUEST, _ACK, _REPLACE, _ONLY_NEW, _CREATE = 0x1, 0x4, 0x100, 0x200, 0x400
 _ADDRESS, _LOCAL, _LABEL, _BROADCAST, _CACHEINFO, _FLAGS = 1, 2, 3, 4, 6, 8
-_HEADER = struct.Struct("=IHHII")  # nlmsghdr: length, type, flags, sequence, port
 _IFADDR = struct.Struct("=BBBBI")  # ifaddrmsg: family, prefix length, flags, scope, interface
-_ATTRIBUTE = struct.Struct("=HH")
 _LIFE = struct.Struct("=IIII")  # ifa_cacheinfo: preferred, valid, created, updated
 _DEPRECATED, _PERMANENT, _MCAUTOJOIN = 0x20, 0x80, 0x400
 _SEQUENCES = itertools.count(1)
@@ -88,15 +85,15 @@ def refresh_addresses(sock: socket.socket, wanted: Sequence[Where], valid_s: int
     flags = dict.fromkeys(wanted, 0)
     codes = dict.fromkeys(wanted, 0)
     six = [one for one in wanted if ":" in one.ip]
-    asked = [(_GETADDR, 0, one.described() + _attribute(_ADDRESS, packed(one.ip)[1])) for one in six]
+    asked = [(_GETADDR, 0, one.described() + codec.pack_attribute(_ADDRESS, packed(one.ip)[1])) for one in six]
     for one, (code, answer) in zip(six, _ask(sock, asked), strict=True):
         # no such interface: the kernel looks at all others
-        if code or _IFADDR.unpack_from(answer, _HEADER.size)[4] != one.ifindex:
+        if code or _IFADDR.unpack_from(answer)[4] != one.ifindex:
             codes[one] = errno.EADDRNOTAVAIL if code in _GONE else code
         else:
             flags[one] = int.from_bytes(_find(answer, _FLAGS), sys.byteorder)
     going_on = [one for one in wanted if not codes[one] and not (":" in one.ip and flags[one] & _PERMANENT)]
-    changes = [(_NEWADDR, _REPLACE, _refreshed(one, flags[one], valid_s)) for one in going_on]
+    changes = [(_NEWADDR, codec.NLM_F_REPLACE, _refreshed(one, flags[one], valid_s)) for one in going_on]
     for one, code in zip(going_on, change(sock, changes), strict=True):
         codes[one] = errno.EADDRNOTAVAIL if code in (errno.EINVAL, *_GONE[1:]) else code
     return [codes[one] for one in wanted]
@@ -105,8 +102,10 @@ def refresh_addresses(sock: socket.socket, wanted: Sequence[Where], valid_s: int
 def _refreshed(one: Where, flags: int, valid_s: int) -> bytes:
     address = packed(one.ip)[1]
     life = _LIFE.pack(0 if flags & _DEPRECATED else valid_s, valid_s, 0, 0)
-    body = one.described() + _attribute(_LOCAL, address) + _attribute(_ADDRESS, address)
-    return body + _attribute(_FLAGS, struct.pack("=I", flags | _MCAUTOJOIN)) + _attribute(_CACHEINFO, life)
+    body = one.described()
+    body += codec.pack_attribute(_LOCAL, address) + codec.pack_attribute(_ADDRESS, address)
+    body += codec.pack_attribute(_FLAGS, struct.pack("=I", flags | _MCAUTOJOIN))
+    return body + codec.pack_attribute(_CACHEINFO, life)
 
 
 def putting(
@@ -117,21 +116,21 @@ def putting(
     `broadcast`, `label`: "" for none.
     """
     family, address = packed(ip)
-    body = _IFADDR.pack(family, prefix, 0, 0, ifindex) + _attribute(_LOCAL, address) + _attribute(_ADDRESS, address)
+    body = _IFADDR.pack(family, prefix, 0, 0, ifindex)
+    body += codec.pack_attribute(_LOCAL, address) + codec.pack_attribute(_ADDRESS, address)
     if broadcast:
-        body += _attribute(_BROADCAST, packed(broadcast)[1])
+        body += codec.pack_attribute(_BROADCAST, packed(broadcast)[1])
     if label:
-        text = label.encode() + b"\0"
-        body += _attribute(_LABEL, text) + bytes(-len(text) % 4)
-    body += _attribute(_FLAGS, struct.pack("=I", flags))
-    body += _attribute(_CACHEINFO, _LIFE.pack(preferred_s, valid_s, 0, 0))
-    return _NEWADDR, _CREATE | (_REPLACE if renew else _ONLY_NEW), body
+        body += codec.pack_attribute(_LABEL, label.encode() + b"\0")
+    body += codec.pack_attribute(_FLAGS, struct.pack("=I", flags))
+    body += codec.pack_attribute(_CACHEINFO, _LIFE.pack(preferred_s, valid_s, 0, 0))
+    return _NEWADDR, codec.NLM_F_CREATE | (codec.NLM_F_REPLACE if renew else codec.NLM_F_EXCL), body
 
 
 def taking_off(ifindex: int, ip: str, prefix: int) -> Change:
     """Takes an address off. What else goes with it is the interface's setting (sysctl.keep_others)."""
     family, address = packed(ip)
-    return _DELADDR, 0, _IFADDR.pack(family, prefix, 0, 0, ifindex) + _attribute(_LOCAL, address)
+    return _DELADDR, 0, _IFADDR.pack(family, prefix, 0, 0, ifindex) + codec.pack_attribute(_LOCAL, address)
 
 
 def change(sock: socket.socket, changes: Sequence[Change]) -> list[int]:
@@ -147,24 +146,13 @@ def packed(ip: str) -> tuple[int, bytes]:
     return family, socket.inet_pton(family, ip)
 
 
-def _attribute(kind: int, value: bytes) -> bytes:
-    """Values here have whole words, so none is padded."""
-    return _ATTRIBUTE.pack(_ATTRIBUTE.size + len(value), kind) + value
-
-
 def _find(answer: bytes, wanted: int) -> bytes:
     """The value of an attribute in an RTM_NEWADDR, b"" where it has none."""
-    at = _HEADER.size + _IFADDR.size
-    while at + _ATTRIBUTE.size <= len(answer):
-        length, kind = _ATTRIBUTE.unpack_from(answer, at)
-        if kind == wanted:
-            return answer[at + _ATTRIBUTE.size : at + length]
-        at += max(length + 3 & ~3, _ATTRIBUTE.size)
-    return b""
+    return next((value for kind, _, value in codec.iter_attributes(answer, _IFADDR.size) if kind == wanted), b"")
 
 
 def _ask(sock: socket.socket, requests: Sequence[Change]) -> list[tuple[int, bytes]]:
-    """For each the kernel's errno (0: done) and the message that answers it, b"" for none.
+    """For each the kernel's errno (0: done) and the payload that answers it, b"" for none.
 
     All in one go, or in as few as the answers find room for. Refusals are told in any case, and before the answer to
     the last, which alone asks for one.
@@ -181,20 +169,18 @@ def _ask_at_once(sock: socket.socket, requests: Sequence[Change]) -> list[tuple[
     last = next(reversed(numbers))
     packet = b""
     for number, (kind, flags, body) in zip(numbers, requests, strict=True):
-        wanted = _REQUEST | flags | (_ACK if number == last else 0)
-        packet += _HEADER.pack(_HEADER.size + len(body), kind, wanted, number, 0) + body
+        wanted = codec.NLM_F_REQUEST | flags | (codec.NLM_F_ACK if number == last else 0)
+        packet += codec.pack_message(kind, wanted, number, body)
     sock.send(packet)
     found = [(0, b"")] * len(requests)
     while True:
-        answer = sock.recv(4096)
-        _, answered, _, number, _ = _HEADER.unpack_from(answer)
-        if number not in numbers:  # a late answer to an earlier request has another number
-            continue
-        if answered != _ERROR:
-            found[numbers[number]] = 0, answer
-            continue
-        (code,) = struct.unpack_from("=i", answer, _HEADER.size)
-        if code:
-            found[numbers[number]] = -code, answer
-        if number == last:
-            return found
+        for answered, _, number, _, answer in codec.iter_messages(sock.recv(4096)):
+            if number not in numbers:  # a late answer to an earlier request has another number
+                continue
+            if answered != codec.NLMSG_ERROR:
+                found[numbers[number]] = 0, answer
+                continue
+            if code := codec.unpack_errno(answer):
+                found[numbers[number]] = code, answer
+            if number == last:
+                return found
