@@ -24,6 +24,7 @@ from hbcore.alerts.compose import Errand, Message, Reached, cause_of, written
 from hbcore.alerts.incidents import TAKEN, Incident, heard, judge
 from hbcore.api.schema import Alarm, Event, Status
 from hbcore.host.process.run import told
+from hbcore.host.storage import atomic_file
 from hbcore.messages import say
 from hbcore.model.config import AlertTarget
 from hbcore.model.effects import LogEvent
@@ -146,11 +147,8 @@ class Alerts:
         data = msgspec.json.encode(self._kept)
         if data == self._saved:
             return
-        draft = self._path.with_suffix(".new")
         with contextlib.suppress(OSError):
-            draft.touch(0o600)
-            draft.write_bytes(data)
-            draft.replace(self._path)
+            atomic_file.replace_unsynced(self._path, data)
             self._saved = data
 
     # -- sending -------------------------------------------------------------------------------------------------------

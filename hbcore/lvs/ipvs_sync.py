@@ -24,6 +24,7 @@ from hbcore.api.errors import said
 from hbcore.api.schema import Said
 from hbcore.config.lvs.model import placed
 from hbcore.host.netlink.ipvs import Balancer, Entry, Manner, Service, Table, Way
+from hbcore.host.storage import atomic_file
 from hbcore.lvs import desired_table
 
 
@@ -145,6 +146,4 @@ class Ours:
         self.services = frozenset(services)
         if self._path is not None:
             with suppress(OSError):  # the next change notes them again
-                new = self._path.with_suffix(".new")
-                new.write_bytes(msgspec.json.encode(list(services)))
-                new.replace(self._path)
+                atomic_file.replace_unsynced(self._path, msgspec.json.encode(list(services)))

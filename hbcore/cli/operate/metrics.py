@@ -9,7 +9,6 @@ from __future__ import annotations
 import argparse
 import asyncio
 import contextlib
-import os
 import sys
 import time
 from collections.abc import Awaitable, Callable
@@ -21,6 +20,7 @@ from hbcore.admin.metrics.prometheus import Metric
 from hbcore.api.client.public import Client, ControlError, Target, connect, parse, parse_host
 from hbcore.api.schema import LvsDirector
 from hbcore.cli.hbctl import DONE, EXITS, NO_DAEMON
+from hbcore.host.storage import atomic_file
 from hbcore.model.config import DIRECTOR_AGENTS
 
 T = TypeVar("T")
@@ -81,13 +81,4 @@ async def question(args: argparse.Namespace, ask: Callable[[Client], Awaitable[T
 
 def put(path: Path, text: str) -> None:
     """Readable by all, whatever the umask. Not forced to the disk: the next one comes soon."""
-    fresh = path.with_name(f".{path.name}.{os.getpid()}")  # node_exporter reads only what ends in .prom
-    fd = os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o644)
-    try:
-        with open(fd, "w", encoding="utf-8", errors="replace") as file:
-            os.fchmod(fd, 0o644)
-            file.write(text)
-        os.replace(fresh, path)
-    except BaseException:
-        fresh.unlink(missing_ok=True)
-        raise
+    atomic_file.replace_unsynced(path, text.encode(), 0o644)

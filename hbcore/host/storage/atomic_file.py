@@ -196,6 +196,28 @@ def put(path: Path, data: bytes, mode: int = 0o600) -> None:
         _sync(path.parent)
 
 
+def replace_unsynced(path: Path, data: bytes, mode: int = 0o600) -> None:
+    """Replace a file atomically without waiting for the disk, for content that may be lost in a power failure.
+
+    `mode` applies regardless of the umask. Several processes may write the same path. The temporary file is hidden and
+    has another suffix, so that readers of a directory such as node_exporter ignore it.
+
+    Raises:
+        OSError: The file could not be written, and is unchanged.
+    """
+    temporary = path.with_name(f".{path.name}.{os.getpid()}")
+    temporary.unlink(missing_ok=True)  # left by a crashed process with the same PID
+    fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
+    try:
+        with open(fd, "wb") as file:
+            os.fchmod(fd, mode)
+            file.write(data)
+        os.replace(temporary, path)
+    except BaseException:
+        temporary.unlink(missing_ok=True)
+        raise
+
+
 def probe(path: Path) -> None:
     """Test whether `write(path, ..., reserve=True)` would succeed, by overwriting and syncing the reserved space.
 

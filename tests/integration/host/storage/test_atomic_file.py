@@ -29,6 +29,17 @@ def test_round_trip_and_mode(tmp_path: Path) -> None:
     assert [p.name for p in tmp_path.iterdir()] == ["engine.json"]
 
 
+def test_unsynced_replacement_sets_the_mode_and_leaves_no_temporary_file(tmp_path: Path) -> None:
+    path, directory = tmp_path / "file", tmp_path / "directory"
+    (tmp_path / f".file.{os.getpid()}").write_text("left by a crash")
+    atomic_file.replace_unsynced(path, b"new", 0o666)
+    assert (path.read_bytes(), path.stat().st_mode & 0o777) == (b"new", 0o666)
+    directory.mkdir()
+    with pytest.raises(IsADirectoryError):
+        atomic_file.replace_unsynced(directory, b"new")
+    assert sorted(tmp_path.iterdir()) == [directory, path]
+
+
 def test_a_crash_between_leaves_the_old_content(tmp_path: Path) -> None:
     """What an unfinished write leaves behind neither is read nor stands in the way."""
     path = tmp_path / "engine.json"
