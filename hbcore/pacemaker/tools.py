@@ -6,7 +6,6 @@ that takes longer than PATIENCE_S is ended. Must not know what is asked.
 
 from __future__ import annotations
 
-import asyncio
 import os
 import tempfile
 from collections.abc import Iterator
@@ -18,7 +17,7 @@ from xml.etree.ElementTree import Element
 from msgspec import Struct
 
 from hbcore.api.errors import ControlError
-from hbcore.host.process.run import end
+from hbcore.host.process.run import run_process
 
 PATIENCE_S = 20.0  # the scheduler takes 0.8 s for 500 resources
 MOST_BYTES = 64 << 20
@@ -67,23 +66,15 @@ async def run(*argv: str, cib: Path | None = None, said: str = "") -> Answer:
     environment = {**own, "LC_ALL": "C", "TZ": "UTC"}
     if cib is not None:
         environment["CIB_file"] = str(cib)
-    pipe = asyncio.subprocess.PIPE
     try:
-        process = await asyncio.create_subprocess_exec(
-            *argv, env=environment, stdin=pipe if said else asyncio.subprocess.DEVNULL, stdout=pipe, stderr=pipe,
-            limit=MOST_BYTES,
-        )  # fmt: skip
+        result = await run_process(
+            argv, PATIENCE_S, stdin=said.encode(), env=environment, max_stdout=MOST_BYTES, max_stderr=MOST_BYTES
+        )
     except OSError as error:
         return Answer(MISSING, "", f"{argv[0]}: {error.strerror}")
-    try:
-        async with asyncio.timeout(PATIENCE_S):
-            out, err = await process.communicate(said.encode() or None)
-    except TimeoutError:
-        raise ControlError("timeout", where=argv[0], method="", seconds=f"{PATIENCE_S:g}") from None
-    finally:
-        end(process)
-        await process.wait()  # asyncio complains of what outlives its loop
-    return Answer(process.returncode or 0, out.decode("utf-8", "replace"), err.decode("utf-8", "replace"))
+    if result.returncode is None:
+        raise ControlError("timeout", where=argv[0], method="", seconds=f"{PATIENCE_S:g}")
+    return Answer(result.returncode, result.stdout.decode("utf-8", "replace"), result.stderr.decode("utf-8", "replace"))
 
 
 def parsed(text: str) -> Element | None:

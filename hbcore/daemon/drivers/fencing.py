@@ -9,9 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import os
 import shutil
-import signal
 import time
 from collections.abc import Callable, Coroutine
 from typing import Any, Protocol
@@ -19,6 +17,7 @@ from typing import Any, Protocol
 from msgspec import Struct
 
 from hbcore.host.fence_agent_paths import FOLDERS, secret_of
+from hbcore.host.process.run import run_process
 from hbcore.model.config import SECOND, FenceDevice
 from hbcore.model.effects import FenceNode
 from hbcore.model.events import Event, FenceFinished
@@ -32,7 +31,6 @@ LOOK_S = 1.0  # a node looks so often whether it was locked out of its disks, an
 RESTART_S = 3 * LOOK_S  # so long another one waits for that: the disk refuses its writes, but its address still answers
 MAX_SAID = 300  # characters of an agent's error that are shown
 READ = 65536
-STEP_S, KILL_S = 0.02, 1.0
 
 
 class Answer(Struct, frozen=True):
@@ -184,42 +182,19 @@ async def run(device: FenceDevice, action: str) -> tuple[int, str]:
     options = [(name, value) for name, value in device.options if name != "delay" or not device.delay_ns]
     given = [("action", action), ("nodename", device.node), *options, *secrets]
     try:
-        process = await asyncio.create_subprocess_exec(
-            path, stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.DEVNULL, stderr=asyncio.subprocess.PIPE,
-            start_new_session=True, env={"PATH": FOLDERS, "LC_ALL": "C.UTF-8"},
-        )  # fmt: skip
+        result = await run_process(
+            [path],
+            device.timeout_ns / SECOND,
+            stdin="".join(f"{name}={value}\n" for name, value in given).encode(),
+            env={"PATH": FOLDERS, "LC_ALL": "C.UTF-8"},
+            max_stderr=READ,
+            kill="group-on-timeout",  # a daemon that stops must not interrupt a power operation
+        )
     except OSError as error:  # its interpreter is missing, or this machine has no process left to give
         return 1, f"{path}: {error.strerror}"
-    assert process.stdin is not None and process.stderr is not None, "they were asked for"
-    heard = asyncio.create_task(_last_words(process.stderr))
-    process.stdin.write("".join(f"{name}={value}\n" for name, value in given).encode())
-    process.stdin.close()
-    in_time = await _ended(process, device.timeout_ns / SECOND)
-    if not in_time:
-        with contextlib.suppress(ProcessLookupError):
-            os.killpg(process.pid, signal.SIGKILL)
-        await _ended(process, KILL_S)  # one that a dead disk holds does not even end by that
-    await asyncio.wait({heard}, timeout=KILL_S)  # a child of it may keep the pipe open
-    text = heard.result() if heard.done() else ""
-    heard.cancel()
-    if not in_time:
+    code, text = result.returncode, result.stderr.decode("utf-8", "replace")
+    if code is None:
         return 1, f"no answer within {device.timeout_ns / SECOND:g} s"
     for _, value in secrets:
         text = text.replace(value, "***") if value else text
-    code = process.returncode or 0
     return code, masked(" ".join(text.split())[-MAX_SAID:]) or f"exit code {code}"
-
-
-async def _last_words(pipe: asyncio.StreamReader) -> str:
-    said = b""
-    while more := await pipe.read(READ):
-        said = (said + more)[-READ:]
-    return said.decode("utf-8", "replace")
-
-
-async def _ended(process: asyncio.subprocess.Process, limit_s: float) -> bool:
-    """Whether it ended by then. Not by `wait`, which also waits for all who have its pipes."""
-    end = time.monotonic() + limit_s
-    while process.returncode is None and time.monotonic() < end:  # noqa: ASYNC110 - asyncio has no event for it
-        await asyncio.sleep(STEP_S)
-    return process.returncode is not None

@@ -12,38 +12,125 @@ import os
 import signal
 import subprocess
 import threading
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future
+from typing import Literal
+
+from msgspec import Struct
 
 GONE_S = 1.0  # a killed process that does not end by then hangs in the kernel, and nobody waits for it
 LIMIT = 4 << 20  # bytes; more are not read
 PATIENCE_S = 2.0
 
 
+class ProcessResult(Struct, frozen=True):
+    """The outcome of `run_process`. `returncode` is None after a timeout, and negative if a signal ended the run."""
+
+    returncode: int | None
+    stdout: bytes
+    stderr: bytes
+
+
+class OutputCollector(asyncio.SubprocessProtocol):
+    """Collects a child's output, and reports its exit even while its descendants keep the pipes open."""
+
+    def __init__(self, max_stdout: int, max_stderr: int) -> None:
+        self.stdout, self.stderr = bytearray(), bytearray()
+        self.overflowed = False
+        self._max_stdout, self._max_stderr = max_stdout, max_stderr
+        self.exited, self.closed, self.finished = asyncio.Event(), asyncio.Event(), asyncio.Event()
+
+    def pipe_data_received(self, fd: int, data: bytes) -> None:
+        if fd == 2:
+            self.stderr += data
+            del self.stderr[: -self._max_stderr]
+        elif len(self.stdout) + len(data) > self._max_stdout:
+            self.overflowed = True
+            self.finished.set()
+        else:
+            self.stdout += data
+
+    def process_exited(self) -> None:
+        self.exited.set()
+        self.finished.set()
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self.closed.set()
+
+
+async def run_process(
+    argv: Sequence[str],
+    timeout_s: float | None,
+    *,
+    stdin: bytes = b"",
+    env: Mapping[str, str] | None = None,
+    max_stdout: int = 0,
+    max_stderr: int = 0,
+    kill: Literal["process", "group", "group-on-timeout"] = "process",
+    preexec_fn: Callable[[], None] | None = None,
+) -> ProcessResult:
+    """Run a program with limits on its time and output.
+
+    A process that survives SIGKILL, or a descendant that keeps a pipe open, delays the result by at most GONE_S each.
+
+    Args:
+        argv: The program and its arguments.
+        timeout_s: Time limit in seconds, or None if the caller cancels the call instead.
+        stdin: Its whole input.
+        env: Its whole environment; by default that of this process.
+        max_stdout: Bytes of standard output to accept; more counts as death by SIGKILL. 0 discards the output.
+        max_stderr: Bytes to keep from the end of standard error. 0 discards it.
+        kill: What receives SIGKILL. "process": the program, if it still runs when the call ends. "group": its process
+            group, however the call ends. "group-on-timeout": its process group, but only if it exceeds a limit.
+        preexec_fn: Called in the child before exec.
+
+    Raises:
+        OSError: The program could not be started.
+    """
+    output = OutputCollector(max_stdout, max_stderr)
+    transport, _ = await asyncio.get_running_loop().subprocess_exec(
+        lambda: output,
+        *argv,
+        stdin=subprocess.PIPE if stdin else subprocess.DEVNULL,
+        stdout=subprocess.PIPE if max_stdout else subprocess.DEVNULL,
+        stderr=subprocess.PIPE if max_stderr else subprocess.DEVNULL,
+        env=env,
+        start_new_session=kill != "process",
+        preexec_fn=preexec_fn,
+    )
+    if isinstance(pipe := transport.get_pipe_transport(0), asyncio.WriteTransport):
+        pipe.write(stdin)
+        pipe.close()
+    cancelled = True
+    try:
+        await _wait_for_event(output.finished, timeout_s)
+        returncode, cancelled = transport.get_returncode(), False
+    finally:
+        if not (cancelled and kill == "group-on-timeout"):
+            if kill == "group" or transport.get_returncode() is None:
+                with contextlib.suppress(ProcessLookupError):  # not transport.kill(): see `end`
+                    (os.kill if kill == "process" else os.killpg)(transport.get_pid(), signal.SIGKILL)
+            with contextlib.closing(transport):
+                await _wait_for_event(output.exited, GONE_S)
+                await _wait_for_event(output.closed, GONE_S)
+    if output.overflowed:
+        returncode = -signal.SIGKILL
+    return ProcessResult(returncode, bytes(output.stdout), bytes(output.stderr))
+
+
+async def _wait_for_event(event: asyncio.Event, timeout_s: float | None) -> None:
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(timeout_s):
+            await event.wait()
+
+
 async def asked(*argv: str) -> bytes | None:
     """Its output; None where there is no such program, it failed, or it took too long."""
     try:
-        process = await asyncio.create_subprocess_exec(
-            *argv, stdin=asyncio.subprocess.DEVNULL, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.DEVNULL,
-            limit=LIMIT,
-        )  # fmt: skip
+        result = await run_process(argv, PATIENCE_S, max_stdout=LIMIT)
     except OSError:
         return None
-    assert process.stdout is not None
-    text, whole = bytearray(), False
-    try:
-        async with asyncio.timeout(PATIENCE_S):
-            while len(text) < LIMIT and (more := await process.stdout.read(LIMIT - len(text))):
-                text += more
-            whole = len(text) < LIMIT and await process.wait() == 0
-    except TimeoutError:
-        pass
-    finally:
-        end(process)
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(GONE_S):
-                await process.wait()
-    return bytes(text) if whole else None
+    return result.stdout if result.returncode == 0 else None
 
 
 async def told(

@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-import asyncio
-import os
 import shlex
-import signal
 from collections.abc import Sequence
-from contextlib import suppress
 
+from hbcore.host.process.run import run_process
 from hbcore.lvs.checks.base import Answer, Check, answer
 
 
@@ -23,12 +20,6 @@ async def external(check: Check) -> Answer:
 
 async def run(argv: Sequence[str]) -> int:
     """Its exit status. Whoever gives up waiting ends it, and all that it started. Raises OSError."""
-    quiet = asyncio.subprocess.DEVNULL
-    process = await asyncio.create_subprocess_exec(
-        *argv, stdin=quiet, stdout=quiet, stderr=quiet, start_new_session=True
-    )
-    try:
-        return await process.wait()
-    finally:
-        with suppress(ProcessLookupError):
-            os.killpg(process.pid, signal.SIGKILL)
+    result = await run_process(argv, None, kill="group")
+    assert result.returncode is not None, "there is no timeout"
+    return result.returncode
