@@ -18,6 +18,7 @@ from hbcore.lvs.config_watcher import Source
 from hbcore.lvs.control_socket import Door
 from hbcore.lvs.director import Work
 from hbcore.lvs.ipvs_sync import Copying
+from hbcore.lvs.memory_limit import apply_memory_limit
 from hbcore.messages import say
 
 
@@ -30,6 +31,7 @@ def main() -> int:
     options = parser.parse_args()
     most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]  # a connection for each server
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+    apply_memory_limit()
     copying = Copying(options.copy[0], int(options.copy[1])) if options.copy else None
     source = Source(options.file)
     if options.door is not None:

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 
 from hbcore.host.process.run import run_process
 from hbcore.lvs.checks.base import Answer, Check, answer
+from hbcore.lvs.memory_limit import lift_memory_limit
 
 
 async def external(check: Check) -> Answer:
@@ -20,6 +21,6 @@ async def external(check: Check) -> Answer:
 
 async def run(argv: Sequence[str]) -> int:
     """Its exit status. Whoever gives up waiting ends it, and all that it started. Raises OSError."""
-    result = await run_process(argv, None, kill="group")
+    result = await run_process(argv, None, kill="group", preexec_fn=lift_memory_limit)
     assert result.returncode is not None, "there is no timeout"
     return result.returncode

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import errno
+import os
 from collections.abc import Awaitable, Callable
 from typing import Self
 
@@ -83,5 +84,7 @@ class Asker:
             if error.errno in OWN:
                 raise Unasked(reason(error)) from None
             return answer(False, "server-refused", why=reason(error))
+        except MemoryError:  # any check can hit the process's limit, so this server may be healthy
+            raise Unasked(os.strerror(errno.ENOMEM)) from None
         except Exception as error:  # it speaks something else; a check that ended here would leave the server as it was
             return answer(False, "server-foreign", kind=kind, why=type(error).__name__)

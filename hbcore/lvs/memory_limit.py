@@ -1,0 +1,27 @@
+"""Memory limit of the load balancer process, the last defense against a real server that exhausts a client library.
+
+RLIMIT_DATA covers the heap and all private writable mappings (getrlimit(2)). It needs no cgroup, so it also applies
+without systemd. Only the soft limit is set, which lets the administrator's commands run without it.
+"""
+
+from __future__ import annotations
+
+import resource
+import threading
+
+MAX_DATA_BYTES = 1 << 30  # asyncio allocates 256 KiB per TLS connection, and thousands of checks may wait at once
+THREAD_STACK_BYTES = 512 << 10  # stacks count in full, and Python 3.11 starts a thread for each external check
+
+
+def apply_memory_limit() -> None:
+    """Make allocations beyond MAX_DATA_BYTES raise MemoryError. An existing lower limit is kept."""
+    threading.stack_size(THREAD_STACK_BYTES)
+    soft, hard = resource.getrlimit(resource.RLIMIT_DATA)
+    if soft == resource.RLIM_INFINITY or soft > MAX_DATA_BYTES:
+        resource.setrlimit(resource.RLIMIT_DATA, (MAX_DATA_BYTES, hard))
+
+
+def lift_memory_limit() -> None:
+    """Raise the soft limit to the hard limit. Called in a child process between fork and exec."""
+    _, hard = resource.getrlimit(resource.RLIMIT_DATA)
+    resource.setrlimit(resource.RLIMIT_DATA, (hard, hard))
