@@ -1,102 +1,138 @@
-"""Does a PostgreSQL server answer a query with a row?
+"""PostgreSQL health check: the server is healthy if the configured query returns a row.
 
-Owns what such a check needs of its protocol 3.0 (PostgreSQL's manual, "Frontend/Backend Protocol").
+asyncpg authenticates and runs the query. It trusts the server, so it buffers a message of any size and computes as
+many SCRAM iterations as requested, on the event loop where no timeout can interrupt it. It therefore does not get its
+own socket, but receives the messages of a size-limited connection through `GuardedLoop`.
 """
 
 from __future__ import annotations
 
 import asyncio
-import base64
-import hashlib
-import hmac
-import os
+import re
 import struct
-from collections.abc import AsyncIterator
+from collections.abc import Callable
+from typing import Any
 
-from hbcore.lvs.checks.base import MAX_BODY, Answer, Check, Failure, answer, quoted
-from hbcore.lvs.checks.stream import opened, unverified
+from hbcore.lvs.checks.base import Answer, Check, Failure, answer, quoted
+from hbcore.lvs.checks.stream import MAX_STREAM, opened, unverified
 
-VERSION, WANTS_TLS = 3 << 16, 80877103
+# PostgreSQL manual, "Message Formats"
+SSL_REQUEST = struct.pack("!II", 8, 80877103)
+MESSAGE_HEADER = struct.Struct("!cI")  # type, and length including the length field
+SASL_CONTINUE = struct.pack("!I", 11)
 MAX_ROUNDS = 100_000  # of a hash, as the server says; 4096 are usual, and these take 30 ms
 
 
 async def pgsql(check: Check) -> Answer:
+    """Log in, with TLS if the server offers it, and run `check.request`."""
+    import asyncpg
+
     async with opened(check) as (reader, writer):
-        writer.write(_message(b"", struct.pack("!I", WANTS_TLS)))
-        if await reader.readexactly(1) == b"S":
+        # Negotiated here so that the limits apply to the decrypted stream, and PGSSL* and ~/.postgresql are ignored.
+        writer.write(SSL_REQUEST)
+        reply = await reader.readexactly(1)
+        if reply == b"S":
             await writer.start_tls(unverified())
-        about = {"user": check.login, "database": check.database or check.login, "application_name": "hbcored"}
-        said = "".join(f"{name}\0{value}\0" for name, value in about.items())
-        writer.write(_message(b"", struct.pack("!I", VERSION) + os.fsencode(said) + b"\0"))
-        proofs = Proofs(os.fsencode(check.login), os.fsencode(check.passwd))
-        async for kind, body in _messages(reader):
-            if kind == b"Z":  # it is ready for a query
-                break
-            if kind == b"R" and (proof := proofs.to(int.from_bytes(body[:4], "big"), body[4:])):
-                writer.write(_message(b"p", proof))
-        writer.write(_message(b"Q", os.fsencode(check.request) + b"\0"))
-        async for kind, _ in _messages(reader):
-            if kind == b"D":
-                writer.write(_message(b"X", b""))
-                return answer(True, "server-well")
-            if kind == b"Z":
-                break
-    return answer(False, "server-empty")
+        elif reply != b"N":
+            raise ValueError("invalid reply to SSLRequest")
+        loop = GuardedLoop(reader, writer.transport)
+        try:
+            has_row = await _query_has_row(check, loop)
+        except (asyncpg.PostgresError, asyncpg.InterfaceError) as error:
+            # asyncpg reports a FATAL error during a query as the cause of a lost connection.
+            reported = error.__cause__ if isinstance(error, asyncpg.ConnectionDoesNotExistError) else error
+            if isinstance(reported, asyncpg.PostgresError):
+                text = str(reported.args[0])
+                raise Failure("server-said", said=quoted(_without_password(text, check))) from None
+            raise loop.error or error from None
+        finally:
+            loop.disconnect()
+    return answer(has_row, "server-well" if has_row else "server-empty")
 
 
-def _message(kind: bytes, body: bytes) -> bytes:
-    return kind + struct.pack("!I", len(body) + 4) + body
+async def _query_has_row(check: Check, loop: GuardedLoop) -> bool:
+    import asyncpg
+
+    try:
+        connection = await asyncpg.connect(
+            host=check.ip,
+            port=check.port,
+            user=check.login,
+            password=check.passwd,
+            database=check.database or check.login,
+            server_settings={"application_name": "hbcored"},
+            ssl=False,
+            direct_tls=False,
+            target_session_attrs="any",
+            statement_cache_size=0,  # named statements do not work through a transaction pooler
+            timeout=None,  # the runner limits the whole check
+            loop=loop,
+        )
+    except asyncpg.InterfaceError:  # unsupported authentication method, or a wrong SCRAM signature
+        raise Failure("server-login") from None
+    try:
+        return await connection.fetchrow(check.request) is not None
+    except asyncpg.PostgresSyntaxError:
+        # Several statements cannot be prepared. The simple protocol accepts them, but yields only the last command tag.
+        tag = await connection.execute(check.request)
+        return re.fullmatch(r"SHOW|SELECT [1-9]\d*", tag) is not None
+    finally:
+        connection.terminate()
 
 
-async def _messages(reader: asyncio.StreamReader) -> AsyncIterator[tuple[bytes, bytes]]:
-    """Of a row only that there is one. Raises Failure for an error."""
-    while True:
-        kind, size = struct.unpack("!cI", await reader.readexactly(5))
-        if kind == b"D":
-            yield kind, b""
-            return
-        if size > MAX_BODY:
-            raise ValueError("size")
-        body = await reader.readexactly(size - 4)
-        if kind == b"E":
-            fields = {field[:1]: field[1:] for field in body.split(b"\0")}
-            raise Failure("server-said", said=quoted(fields.get(b"M", b"")))
-        yield kind, body
+def _without_password(text: str, check: Check) -> str:
+    """Mask the password, which a server that receives it in clear text could repeat in its error."""
+    return text.replace(check.passwd, "***") if check.passwd else text
 
 
-class Proofs:
-    """That we know the password, in each way that a server may ask for."""
+class GuardedLoop:
+    """The running event loop, except that `create_connection` attaches to an open connection and limits its input.
 
-    def __init__(self, login: bytes, passwd: bytes) -> None:
-        self._login, self._passwd, self._proved = login, passwd, False
-        self.first = b"n=,r=" + base64.b64encode(os.urandom(18))
+    Attributes:
+        error: Why the connection ended: a `Failure` or `ValueError` for a violated limit, `EOFError` or `OSError`.
+    """
 
-    def to(self, wanted: int, more: bytes) -> bytes:
-        """Empty: nothing is to be sent."""
-        if wanted == 3:
-            return self._passwd + b"\0"
-        if wanted == 5:
-            inner = hashlib.md5(self._passwd + self._login).hexdigest().encode()
-            return b"md5" + hashlib.md5(inner + more[:4]).hexdigest().encode() + b"\0"
-        if wanted == 10 and b"SCRAM-SHA-256" in more.split(b"\0"):
-            return b"SCRAM-SHA-256\0" + struct.pack("!I", len(self.first) + 3) + b"n,," + self.first
-        if wanted == 11:
-            return self._scram(more)
-        if wanted in (0, 12):  # it is content
-            return b""
-        raise Failure("server-login")
+    def __init__(self, reader: asyncio.StreamReader, transport: asyncio.WriteTransport) -> None:
+        self.error: Exception | None = None
+        self._reader, self._transport = reader, transport
+        self._loop = asyncio.get_running_loop()
+        self._forwarder: asyncio.Task[None] | None = None
 
-    def _scram(self, challenge: bytes) -> bytes:
-        """RFC 5802, 3, and RFC 7677. There is one challenge; each costs 30 ms and more."""
-        if self._proved:
-            raise Failure("server-login")
-        self._proved = True
-        told = dict(part.split(b"=", 1) for part in challenge.split(b","))
-        rounds = int(told[b"i"])
-        if rounds > MAX_ROUNDS:
-            raise ValueError("rounds")
-        salted = hashlib.pbkdf2_hmac("sha256", self._passwd, base64.b64decode(told[b"s"]), rounds)
-        key = hmac.digest(salted, b"Client Key", "sha256")
-        last = b"c=biws,r=" + told[b"r"]
-        signed = hmac.digest(hashlib.sha256(key).digest(), b",".join((self.first, challenge, last)), "sha256")
-        return last + b",p=" + base64.b64encode(bytes(a ^ b for a, b in zip(key, signed, strict=True)))
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._loop, name)
+
+    async def create_connection(
+        self, protocol_factory: Callable[[], asyncio.Protocol], *_address: object
+    ) -> tuple[asyncio.WriteTransport, asyncio.Protocol]:
+        """Attach a new protocol to the connection. A second call, as for a cancel request, raises ConnectionError."""
+        if self._forwarder is not None:
+            raise ConnectionError("the connection is already in use")
+        protocol = protocol_factory()
+        protocol.connection_made(self._transport)
+        self._forwarder = asyncio.create_task(self._forward_messages(protocol))
+        return self._transport, protocol
+
+    def disconnect(self) -> None:
+        """Stop forwarding and drop the connection without waiting for a TLS shutdown."""
+        if self._forwarder is not None:
+            self._forwarder.cancel()
+        self._transport.abort()
+
+    async def _forward_messages(self, protocol: asyncio.Protocol) -> None:
+        challenged = False
+        try:
+            while True:
+                header = await self._reader.readexactly(MESSAGE_HEADER.size)
+                kind, length = MESSAGE_HEADER.unpack(header)
+                if length > MAX_STREAM:
+                    raise Failure("server-endless")
+                body = await self._reader.readexactly(length - 4)  # ValueError if negative
+                if kind == b"R" and body.startswith(SASL_CONTINUE):
+                    # RFC 5802, section 5: there is one challenge, and `i` is its iteration count.
+                    if challenged or any(int(count) > MAX_ROUNDS for count in re.findall(rb"i=(\d+)", body)):
+                        raise Failure("server-login")
+                    challenged = True
+                protocol.data_received(header + body)
+        except Exception as error:
+            self.error = error
+            protocol.connection_lost(error)

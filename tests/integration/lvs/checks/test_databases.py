@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import re
 import shutil
 import signal
 import socket
@@ -17,9 +18,8 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.lvs.checks.pgsql import Proofs
 from tests.support.lvs.checks import ask, check
-from tests.support.lvs.servers import listening, reserved
+from tests.support.lvs.servers import Manner, listening, reserved
 from tests.support.programs import found
 
 
@@ -101,36 +101,51 @@ async def test_a_damaged_answer_is_no_row() -> None:
 # PostgreSQL
 
 
-def test_the_proof_of_a_password_is_that_of_rfc_7677() -> None:
-    proofs = Proofs(b"user", b"pencil")
-    proofs.first = b"n=user,r=rOprNGfwEbeRWgbNEkqO"
-    nonce = b"r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0"
-    proof = proofs.to(11, nonce + b",s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096")
-    assert proof == b"c=biws," + nonce + b",p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="
-
-
 def packet(kind: bytes, body: bytes = b"") -> bytes:
     return kind + struct.pack("!I", len(body) + 4) + body
 
 
-@pytest.mark.parametrize(("result", "healthy"), [(packet(b"D", b"one"), True), (b"", False)])
-async def test_only_a_row_counts(result: bytes, healthy: bool) -> None:
-    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        for reply in (
-            b"N",  # no TLS
-            packet(b"R", struct.pack("!I", 3)),
-            packet(b"R", bytes(4)) + packet(b"S", b"a\0b\0") + packet(b"Z", b"I"),
-            packet(b"T", b"columns") + result + packet(b"C", b"SELECT") + packet(b"Z", b"I"),
-        ):
-            heard.append(await reader.read(1000))
-            writer.write(reply)
+PGSQL = 'service=pgsql\n login=me\n passwd=hunter2\n database=site\n request="SELECT 1"'
+LOGGED_IN = packet(b"R", bytes(4)) + packet(b"S", b"server_version\x0015.0\0") + packet(b"Z", b"I")
 
-    heard: list[bytes] = []
-    async with listening(serve) as port:
-        text = 'service=pgsql\n login=me\n passwd=hunter2\n database=site\n request="SELECT 1"'
-        assert (await ask(check(text, port))).ok is healthy
-    assert b"user\0me\0database\0site\0" in heard[1]
-    assert heard[2:] == [packet(b"p", b"hunter2\0"), packet(b"Q", b"SELECT 1\0")]
+
+def fake_postgres(*replies: bytes, repeat: bytes = b"") -> Manner:
+    """Decline TLS, answer each request with the next reply, then send `repeat` forever. NONCE is the client's."""
+
+    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        for reply in (b"N", *replies):
+            nonce = re.search(rb",r=([^,]+)", await reader.read(1000))
+            if nonce and b"NONCE" in reply:
+                reply = packet(b"R", struct.pack("!I", 11) + reply.replace(b"NONCE", nonce[1]))
+            writer.write(reply)
+        while repeat:
+            writer.write(repeat)
+            await writer.drain()
+
+    return serve
+
+
+SCRAM = packet(b"R", struct.pack("!I", 10) + b"SCRAM-SHA-256\0\0")
+HOSTILE_SERVERS = {
+    "huge message": (fake_postgres(b"R\x3f\xff\xff\xff", repeat=bytes(4096)), "server-endless"),
+    "endless notices": (fake_postgres(LOGGED_IN, repeat=packet(b"N", b"M" + b"x" * 999 + b"\0\0")), "server-endless"),
+    "length below the minimum": (fake_postgres(bytes(100)), "server-foreign"),
+    "hangs up during login": (fake_postgres(b""), "server-hung-up"),
+    "hangs up during the query": (fake_postgres(LOGGED_IN, b""), "server-hung-up"),
+    "unknown authentication method": (fake_postgres(packet(b"R", struct.pack("!I", 99))), "server-login"),
+    "excessive SCRAM iterations": (fake_postgres(SCRAM, b"r=NONCEx,s=c2FsdA==,i=2000000"), "server-login"),
+    "second SCRAM challenge": (fake_postgres(SCRAM, *[b"r=NONCEx,s=c2FsdA==,i=4096"] * 2), "server-login"),
+    "repeats the password": (fake_postgres(packet(b"E", b"SFATAL\0C28P01\0Mnot hunter2\0\0")), "server-said"),
+    "fatal error in the query": (fake_postgres(LOGGED_IN, packet(b"E", b"SFATAL\0C57P01\0Mbye\0\0")), "server-said"),
+}
+
+
+@pytest.mark.parametrize("name", HOSTILE_SERVERS)
+async def test_hostile_postgresql_server_fails_the_check(name: str) -> None:
+    server, code = HOSTILE_SERVERS[name]
+    async with listening(server) as port:
+        answer = await ask(check(PGSQL, port, timeout=60))
+    assert answer.code == code and "hunter2" not in repr(answer), answer
 
 
 LOGINS = "host all me,other 127.0.0.1/32 scram-sha-256\n" + "".join(
@@ -173,7 +188,12 @@ async def test_a_row_makes_a_postgresql_server_healthy(postgres: int) -> None:
     assert first == "server-well"
     assert await said("SELECT 1 FROM pg_stat_ssl WHERE pid = pg_backend_pid() AND ssl") == "server-well"
     assert await said("SELECT 1 WHERE false") == "server-empty"
-    assert await said("SELECT repeat('x', 9000000)") == "server-well"  # of which nothing is read
+    assert await said("SELECT repeat('x', 9000000)") == "server-endless"
+    assert await said("SELECT repeat('x', 1000) FROM generate_series(1, 100000)") == "server-well"
+    assert await said("SHOW transaction_read_only") == "server-well"
+    assert await said("SET statement_timeout = 5000; SELECT 1 WHERE false") == "server-empty"
+    slow_query = 'service=pgsql\n login=me\n passwd=hunter2\n database=postgres\n request="SELECT pg_sleep(60)"'
+    assert (await ask(check(slow_query, postgres, timeout=1))).code == "server-silent"
     assert "syntax error" in await said("SELEC")
     assert "authentication failed" in await said("SELECT 1", passwd="wrong")
     assert await said(ROLES + "SELECT 1") == "server-well"
