@@ -8,6 +8,7 @@ all others. A name that people wrote rules for does not change. Must not know wh
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from types import SimpleNamespace
 from typing import Literal, get_args
 
 from msgspec import Struct
@@ -64,7 +65,21 @@ def called(status: Status) -> str:
 
 
 def text(found: Iterable[Metric]) -> str:
-    return "".join(_lines(found))
+    """Format metrics with prometheus_client. Of samples whose truncated labels are equal, only the first is kept."""
+    import prometheus_client
+
+    families = []
+    for metric in found:
+        # The library appends the suffix to a counter's family name.
+        name = metric.name.removesuffix("_total") if metric.kind == "counter" else metric.name
+        family = prometheus_client.Metric(name, say(f"metric-{metric.name}"), metric.kind)
+        series: dict[tuple[tuple[str, str], ...], float] = {}
+        for sample in metric.samples:
+            series.setdefault(tuple((key, value[:LONGEST]) for key, value in sample.labels.items()), sample.value)
+        for labels, value in series.items():
+            family.add_sample(metric.name, dict(labels), value)
+        families.append(family)
+    return prometheus_client.generate_latest(SimpleNamespace(collect=lambda: families)).decode()
 
 
 # -- the parts of a status ---------------------------------------------------------------------------------------------
@@ -172,30 +187,3 @@ def _states(now: str, known: Sequence[str], label: str = "state", /, **of: str) 
 
 def _seconds(found: Iterable[tuple[Labels, float | None]]) -> list[Sample]:
     return [Sample(of, milliseconds / 1000) for of, milliseconds in found if milliseconds is not None]
-
-
-# -- the text ----------------------------------------------------------------------------------------------------------
-
-
-def _lines(found: Iterable[Metric]) -> Iterator[str]:
-    for metric in found:
-        yield f"# HELP {metric.name} {say(f'metric-{metric.name}')}\n# TYPE {metric.name} {metric.kind}\n"
-        seen = set()
-        for sample in metric.samples:
-            labels = ",".join(f'{name}="{_escaped(value)}"' for name, value in sample.labels.items())
-            if labels not in seen:
-                seen.add(labels)
-                yield (
-                    f"{metric.name}{{{labels}}} {_number(sample.value)}\n"
-                    if labels
-                    else (f"{metric.name} {_number(sample.value)}\n")
-                )
-
-
-def _escaped(value: str) -> str:
-    return value[:LONGEST].replace("\\", r"\\").replace("\n", r"\n").replace('"', r"\"")
-
-
-def _number(value: float) -> str:
-    """Whole ones without a fraction; times to the millisecond, in which no digit is lost to an exponent."""
-    return str(int(value)) if value == int(value) else f"{value:.6f}".rstrip("0").rstrip(".")

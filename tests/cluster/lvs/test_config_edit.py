@@ -58,9 +58,9 @@ def test_a_server_is_drained_and_comes_back_on_both_nodes(pair: Cluster) -> None
     assert done.code == 0 and f"real={ONE} gate 0  # drained, weight 5 before" in done.out, done
     assert states(pair) == {node: {ONE: "drained", TWO: "up"} for node in HOST.values()}, "applied before hbctl exits"
     told = [line for line in pair.hbctl("node1", "metrics").out.splitlines() if line.startswith("hbcore_real_server")]
-    told = [line.partition("service=")[2] for line in told if ONE in line]
-    place = f'"192.168.100.101:80",server="{ONE}"}}'
-    assert told == [f"{place} 1", f"{place} 0"], "it passes its checks, and has no weight"
+    told = [line.partition("server=")[2] for line in told if ONE in line]
+    place = f'"{ONE}",service="192.168.100.101:80"}}'
+    assert told == [f"{place} 1.0", f"{place} 0.0"], "it passes its checks, and has no weight"
     assert pair.hbctl("node2", "lvs", "restore", "10.9.0.1").code == 0
     both(pair, "up", "up")
     assert {(pair.folder(node, "config") / "ldirectord.cf").read_text() for node in ("node1", "node2")} == {FILE}

@@ -19,7 +19,7 @@ from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.system
 
-HERE = re.compile(r"^hbcore_group_here\{.*\} ([01])$", re.M)
+HERE = re.compile(r"^hbcore_group_here\{.*\} ([01])\.0$", re.M)
 FILES = ROOT / "hbcore/cli/files"
 DASHBOARD = json.loads((FILES / "grafana-dashboard.json").read_text())
 NODES = ("192.168.100.1:9694", "192.168.100.2:9694")
@@ -50,11 +50,11 @@ def test_metrics_and_check_follow_a_takeover() -> None:
         assert check.code == 1 and "node1.xiaofei.com is lost" in check.out.partition(" | ")[0], check
         now = c.hbctl("node2", "metrics").out
         assert HERE.findall(now) == ["1"]
-        assert re.search(r'^hbcore_alarm\{.*about="node1\.xiaofei\.com",severity="critical".*\} 1$', now, re.M), now
+        assert re.search(r'^hbcore_alarm\{about="node1\.xiaofei\.com".*severity="critical".*\} 1\.0$', now, re.M), now
 
         assert c.hbctl("node2", "stop", "--force").code == 0
         gone = c.hbctl("node2", "metrics")
-        assert gone.code == 0 and "\nhbcore_up 0\n" in gone.out and "hbcore_group" not in gone.out
+        assert gone.code == 0 and "\nhbcore_up 0.0\n" in gone.out and "hbcore_group" not in gone.out
 
 
 @pytest.fixture

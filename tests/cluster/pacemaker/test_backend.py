@@ -50,8 +50,8 @@ def test_all_that_is_there_is_shown(c: Cluster) -> None:
 
 def test_other_monitoring_is_told_the_same(c: Cluster) -> None:
     lines = c.hbctl("node2", "metrics").out.splitlines()
-    assert 'hbcore_group_state{cluster="demo",group="website",state="started"} 1' in lines
-    assert f'hbcore_group_here{{cluster="demo",group="website",node="node2"}} {int(where(c) == "node2")}' in lines
+    assert 'hbcore_group_state{cluster="demo",group="website",state="started"} 1.0' in lines
+    assert f'hbcore_group_here{{cluster="demo",group="website",node="node2"}} {float(where(c) == "node2")}' in lines
     check = c.hbctl("node2", "health")
     assert check.code == 0 and check.out.startswith("HBTUI OK - 3 of 3 nodes online"), check
 

@@ -40,7 +40,9 @@ from tests.support.api.memory_backend import status
 __all__ = ["runtime", "served"]
 
 # The text format of Prometheus, 0.0.4: a label's value escapes \, " and the end of a line.
-SERIES = re.compile(r'([a-z_]+)(?:\{((?:[a-z_]+="(?:[^"\\\n]|\\[\\n"])*",?)*)\})? (-?[0-9]+(?:\.[0-9]+)?)')
+SERIES = re.compile(
+    r'([a-z_]+)(?:\{((?:[a-z_]+="(?:[^"\\\n]|\\[\\n"])*",?)*)\})? (-?[0-9]+(?:\.[0-9]+)?(?:e[+-][0-9]+)?)'
+)
 
 
 def read(text: str) -> dict[str, float]:
@@ -101,14 +103,14 @@ def test_all_that_a_status_has_is_there() -> None:
         "hbcore_data_timestamp_seconds": 1_700_000_000.25,
         f'hbcore_info{{{of},node="{NODE1}",software="hbcore"}}': 1,
         f"hbcore_quorum_votes{{{of}}}": 2,
-        f'hbcore_datagrams_total{{{of},class="accepted"}}': 7,
+        f'hbcore_datagrams_total{{class="accepted",{of}}}': 7,
         f'hbcore_alarms{{{of},severity="critical"}}': 1,
-        f'hbcore_alarm{{{of},code="alarm-lost",about="shop",severity="critical",text="\\"node2\\"\\\\ is | lost"}}': 1,
-        f'hbcore_rule{{{of},group="shop",node="{NODE2}",kind="ban"}}': 1,
+        f'hbcore_alarm{{about="shop",{of},code="alarm-lost",severity="critical",text="\\"node2\\"\\\\ is | lost"}}': 1,
+        f'hbcore_rule{{{of},group="shop",kind="ban",node="{NODE2}"}}': 1,
         f'hbcore_node_state{{{of},node="{NODE2}",state="offline"}}': 1,
         f'hbcore_node_state{{{of},node="{NODE2}",state="online"}}': 0,
         f'hbcore_node_network_up{{{of},node="{NODE1}"}}': 1,
-        f'hbcore_fence_device_up{{{of},node="{NODE2}",agent="fence_ipmilan"}}': 0,
+        f'hbcore_fence_device_up{{agent="fence_ipmilan",{of},node="{NODE2}"}}': 0,
         f'hbcore_link_state{{{of},link="eth0",peer="{NODE2}",state="down"}}': 1,
         f'hbcore_link_silence_seconds{{{of},link="eth0",peer="{NODE2}"}}': 4,
         f'hbcore_link_late_beats{{{of},link="eth0",peer="{NODE2}"}}': 3,
@@ -118,9 +120,9 @@ def test_all_that_a_status_has_is_there() -> None:
         f'hbcore_group_here{{{of},group="shop",node="{NODE1}"}}': 1,
         f'hbcore_resource_failures{{{of},group="shop",resource="httpd"}}': 0,
         f'hbcore_balancer_active{{{of},file="ldirectord.cf"}}': 1,
-        f'hbcore_real_server_up{{{of},service="192.168.100.100:80",server="192.168.100.3:80"}}': 1,
-        f'hbcore_real_server_up{{{of},service="192.168.100.100:80",server="192.168.100.4:80"}}': 0,
-        f'hbcore_real_server_connections{{{of},service="192.168.100.100:80",server="192.168.100.3:80"}}': 12,
+        f'hbcore_real_server_up{{{of},server="192.168.100.3:80",service="192.168.100.100:80"}}': 1,
+        f'hbcore_real_server_up{{{of},server="192.168.100.4:80",service="192.168.100.100:80"}}': 0,
+        f'hbcore_real_server_connections{{{of},server="192.168.100.3:80",service="192.168.100.100:80"}}': 12,
     }
     assert {series: found.get(series) for series in want} == want
     unasked = ("hbcore_node_network_up", "hbcore_fence_device_up", "hbcore_real_server_up")
