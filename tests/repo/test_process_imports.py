@@ -29,3 +29,8 @@ def test_the_daemon_has_no_tls_but_can_have_it() -> None:
     program = "from hbcore.daemon.__main__ import _import_asyncio; _import_asyncio(); import hbcore.daemon.startup"
     assert "ssl" not in loaded(program)
     assert "ssl" in loaded(f"{program}; import ssl")
+
+
+def test_libraries_are_loaded_on_first_use() -> None:
+    modules = "hbcore.lvs.checks.runner, hbcore.admin.metrics.http_server, hbcore.lab.lab, hbcore.lab.probes.arp"
+    assert loaded(f"import {modules}") & {"asyncpg", "prometheus_client", "pyroute2"} == set()

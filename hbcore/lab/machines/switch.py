@@ -12,7 +12,7 @@ from typing import Literal
 
 from msgspec import Struct
 
-from hbcore.lab.machines import syscalls
+from hbcore.lab.machines.link_control import LinkControl
 from hbcore.lab.machines.namespace import Cell, run
 
 BRIDGE = "switch"
@@ -50,6 +50,7 @@ def ruleset(cuts: Iterable[Cut], beat_port: int, impairment: Impairment) -> str:
 class Switch:
     def __init__(self, beat_port: int = 694) -> None:
         self._beat_port = beat_port
+        self._links = LinkControl()
         self._plugged: set[str] = set()
         self.cuts: frozenset[Cut] = frozenset()
         self.impairment = Impairment()
@@ -71,20 +72,20 @@ class Switch:
         """The cable is gone, with the interface at its other end and all that one's addresses."""
         self._plugged.discard(port)
         try:
-            syscalls.delete_link(port)
+            self._links.delete_link(port)
         except OSError as error:
             if error.errno != errno.ENODEV:  # the kernel may have been quicker, when its namespace ended
                 raise
 
     def silence(self, port: str) -> None:
         """No frame leaves or enters by this port from now on; the step before `unplug`, in microseconds."""
-        syscalls.set_link(port, up=False)
+        self._links.set_link(port, up=False)
 
     def set_down(self, ports: Iterable[str]) -> None:
         """These ports have no carrier, all others have."""
         wanted = frozenset(ports)
         for port in (wanted ^ self.down) & self._plugged:
-            syscalls.set_link(port, up=port not in wanted)
+            self._links.set_link(port, up=port not in wanted)
         self.down = wanted
 
     def set_cuts(self, cuts: Iterable[Cut], impairment: Impairment) -> None:

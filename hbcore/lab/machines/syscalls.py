@@ -1,6 +1,6 @@
-"""What the kernel offers for namespaces and links, and Python 3.11 has no words for.
+"""What the kernel offers for namespaces, and Python 3.11 has no words for.
 
-Owns the ctypes and struct layouts. Invariant: every call either did it or raises OSError.
+Owns the ctypes layouts. Invariant: every call either did it or raises OSError.
 Must not know nodes, labs or sentences.
 """
 
@@ -9,8 +9,6 @@ from __future__ import annotations
 import ctypes
 import os
 import signal
-import socket
-import struct
 from contextlib import suppress
 from typing import Final
 
@@ -29,13 +27,6 @@ MS_REC: Final = 0x4000
 MS_PRIVATE: Final = 0x40000
 
 PR_SET_PDEATHSIG: Final = 1  # linux/prctl.h
-
-# linux/rtnetlink.h, linux/netlink.h, linux/if.h, linux/if_link.h
-_RTM_NEWLINK, _RTM_DELLINK = 16, 17
-_NLM_F_REQUEST, _NLM_F_ACK = 1, 4
-_NLMSG_ERROR = 2
-_IFF_UP = 1
-_IFLA_IFNAME = 3
 
 _libc = ctypes.CDLL(None, use_errno=True)
 
@@ -70,25 +61,3 @@ def hurry() -> None:
     """A better place in the CPU's queue where I may have it: a delay of a client would look like an outage."""
     with suppress(OSError):
         os.nice(-10)
-
-
-def set_link(name: str, up: bool) -> None:
-    """Sets an interface of my network namespace up or down; some 0.1 ms, for `ip` takes 3."""
-    _link(_RTM_NEWLINK, name, _IFF_UP if up else 0, _IFF_UP)
-
-
-def delete_link(name: str) -> None:
-    _link(_RTM_DELLINK, name, 0, 0)
-
-
-def _link(kind: int, name: str, flags: int, change: int) -> None:
-    label = name.encode() + b"\0"
-    attribute = struct.pack("=HH", 4 + len(label), _IFLA_IFNAME) + label + b"\0" * (-len(label) % 4)
-    body = struct.pack("=BxHiII", socket.AF_UNSPEC, 0, 0, flags, change) + attribute
-    head = struct.pack("=IHHII", 16 + len(body), kind, _NLM_F_REQUEST | _NLM_F_ACK, 1, 0)
-    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE) as nl:
-        nl.send(head + body)
-        answer = nl.recv(4096)
-    _, answered, _, _, _, error = struct.unpack_from("=IHHIIi", answer)
-    if answered != _NLMSG_ERROR or error != 0:
-        raise OSError(-error, f"link {name}: {os.strerror(-error)}")
