@@ -76,14 +76,14 @@ def main(argv: Sequence[str] | None = None) -> int:
             as_json = ["--json"] if arguments.json else []
             named = ["--nodes", names(arguments.nodes)] if arguments.nodes > 2 else []
             os.execv(sys.executable, command("hbcore.lab", "--demo", "--once", *as_json, *named))
-    from hbtui.views.glyphs import choose
-
-    glyphs = choose("ascii" if arguments.ascii else "auto", sys.stdout.encoding)
     targets = arguments.targets or [""]
     if not screen:
         from hbtui import text_mode
 
-        return text_mode.run(targets, arguments.json, glyphs)
+        return text_mode.run(targets, arguments.json)
+    from hbtui.views.glyphs import choose
+
+    glyphs = choose("ascii" if arguments.ascii else "auto", sys.stdout.encoding)
     term = os.environ.get("TERM", "")
     if term in ("", "dumb", "unknown"):
         print(say("tui-dumb", term=term or '""'), file=sys.stderr)

@@ -68,7 +68,7 @@ def test_from_one_node_alone_the_other_ones_view_comes_through_the_channel() -> 
         assert c.hbctl("node1", "ack", "--reason", REASON).code == 0
         assert f": {REASON}" in c.hbctl("node1", "status").out
         once = c.run("node1", sys.executable, "-m", "hbtui", "--once")
-        assert once.code == 2 and "CUT: node1 | node2 are alive" in once.out
+        assert once.code == 2 and "CUT: node1.xiaofei.com | node2.xiaofei.com are alive" in once.out
         assert alarms(c, "node1"), "an acknowledged alarm is there as before"
         c.heal()
         tmux.hides("██")

@@ -160,14 +160,14 @@ def test_without_a_terminal_it_prints_and_exits_by_health() -> None:
     with node() as (socket, _):
         done = piped(str(socket))
         assert done.returncode == 0, done.stderr
-        for wanted in ("web  OK", "node2", "two-way", "httpd", "H7:", "keepalive 100 ms", "joined the cluster"):
+        for wanted in ("cluster web", "health OK", "node2", "two-way", "httpd", "H7", "joined the cluster"):
             assert wanted in done.stdout, wanted
         assert "\x1b" not in done.stdout
         done = piped("--json", str(socket))
         assert json.loads(done.stdout)["cluster"] == "web" and done.returncode == 0
     with node("troubled") as (socket, _):
         assert piped("--once", str(socket)).returncode == 2
-        assert "web  CRITICAL" in piped(str(socket.with_name("none")), str(socket)).stdout, "the next target answers"
+        assert "health CRITICAL" in piped(str(socket.with_name("none")), str(socket)).stdout, "the next target answers"
     done = piped(str(socket))
     assert done.returncode == 2
     assert str(socket) in done.stderr and "Traceback" not in done.stderr

@@ -12,7 +12,7 @@ from rich.cells import cell_len
 
 from hbcore.api.client.public import Seen, view_of
 from hbcore.api.schema import Effect, Group, Said, Status
-from hbtui import keymap, text_mode
+from hbtui import keymap
 from hbtui.state import filter
 from hbtui.state.node_views import Opinions
 from hbtui.state.store import Source, Store
@@ -316,13 +316,6 @@ def test_ids_are_unique_and_keys_do_not_clash_or_get_eaten() -> None:
     letters = [each for each in keymap.KEYS if each.mutates]
     assert {each.id for each in letters} >= {"node.standby", "group.takeover", "group.move", "node.fence"}
     assert not any(key.startswith("ctrl") for each in letters for key in each.keys.split(","))
-
-
-def test_text_report_is_plain() -> None:
-    for status in (two_nodes(), troubled(), many(3, 2, 2)):
-        text = text_mode.report(status, Cluster(status).log, UNICODE)
-        assert "\x1b" not in text and "joined the cluster" in text
-        assert all(line == line.rstrip() for line in text.splitlines())
 
 
 def test_stale_status_is_unknown_and_the_history_bar_uses_a_live_source() -> None:

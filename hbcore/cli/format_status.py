@@ -1,0 +1,31 @@
+"""`python -m hbcore.cli.format_status`: print a status and its latest events in the layout of `hbctl`.
+
+`hbtui --once` runs this helper process, because the TUI may not import the CLI. Standard input is the JSON array
+`[status, events]`; standard output is UTF-8 text.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+
+import msgspec
+
+from hbcore.api.schema import Event, Status
+from hbcore.cli import render
+from hbcore.messages import i18n
+
+
+def main() -> None:
+    """Format standard input in the language of the environment."""
+    i18n.choose(os.environ)
+    status, events = msgspec.json.decode(sys.stdin.buffer.read(), type=tuple[Status, list[Event]])
+    lines = render.status_lines(status, render.Paint(sys.stdout), None)
+    if events:
+        node_width = max(len(event.node) for event in events)
+        lines += ["", *(render.event_line(event, node_width) for event in events)]
+    sys.stdout.buffer.write("\n".join(lines).encode())
+
+
+if __name__ == "__main__":
+    main()
