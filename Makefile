@@ -4,7 +4,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
 .PHONY: help venv lint quick test test-system test-all unit integration sim tui cluster repo stories soak chaos bench kernel61 \
-	debian13 golden demo lock deb rpm installed clean
+	debian13 golden translations demo lock deb rpm installed clean
 
 unexport PYTHONDONTWRITEBYTECODE # otherwise every daemon that a test starts compiles its modules again
 
@@ -53,6 +53,10 @@ stories: ## regenerate the expected output in tests/sim/stories; review it with 
 golden: ## regenerate tests/data/golden after a deliberate change of a format; then read `git diff`
 	@scripts/setup test
 	@$(BIN)/python -m tests.tools.golden
+
+translations: ## update and compile the Chinese catalog, and list what is untranslated (ARGS=FILE imports "code TAB text" lines)
+	@scripts/setup test
+	@$(BIN)/python -m tests.tools.translations $(ARGS)
 
 soak: ## what takes hours, and docs/internals/measurements.md made of it (stops and resumes; ARGS="--only KIND", ARGS=--fresh)
 	@scripts/setup test-system

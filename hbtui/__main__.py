@@ -62,7 +62,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     """The process's exit status."""
     fill_streams()
     typed = sys.argv[1:] if argv is None else argv
-    i18n.choose({} if "--json" in typed else os.environ)
+    i18n.set_language({} if "--json" in typed else os.environ)
     arguments = parser().parse_args(typed)
     screen = sys.stdin.isatty() and sys.stdout.isatty() and not arguments.once and not arguments.json
     if arguments.demo is not None:

@@ -22,7 +22,7 @@ from textual.screen import Screen
 from hbcore.api.client.public import ControlError, Question, hosts
 from hbcore.api.schema import Action, Role
 from hbcore.messages import say
-from hbcore.messages.i18n import here
+from hbcore.messages.i18n import _
 from hbtui import keymap, settings, theme
 from hbtui.demo import COMMAND, PACEMAKER, Demo
 from hbtui.settings import Settings
@@ -112,13 +112,13 @@ class HbApp(TypedApp):
 
     def get_system_commands(self, screen: Screen[Any]) -> Iterable[SystemCommand]:
         """Textual's own, as far as they make sense here."""
-        yield SystemCommand(here("theme"), here("choose the colours"), self.action_change_theme)
-        yield SystemCommand(here("screenshot"), here("save the screen as a picture (SVG)"), self.deliver_screenshot)
+        yield SystemCommand(_("theme"), _("choose the colours"), self.action_change_theme)
+        yield SystemCommand(_("screenshot"), _("save the screen as a picture (SVG)"), self.deliver_screenshot)
 
     def action_command_palette(self) -> None:
         """Textual's, with its question in the reader's language."""
         if not isinstance(self.screen, CommandPalette):
-            self.push_screen(CommandPalette(placeholder=here("Search for commands…"), id="--command-palette"))
+            self.push_screen(CommandPalette(placeholder=_("Search for commands…"), id="--command-palette"))
 
     # --- start and end ---
 
@@ -128,7 +128,7 @@ class HbApp(TypedApp):
         for number in (signal.SIGTERM, signal.SIGHUP):
             with contextlib.suppress(ValueError, RuntimeError):  # not the main thread: somebody else's signals
                 loop.add_signal_handler(number, self.end, number)
-        self.app_resume_signal.subscribe(self, lambda _: self.refresh(layout=True))  # the shell wrote over all of it
+        self.app_resume_signal.subscribe(self, lambda __: self.refresh(layout=True))  # the shell wrote over all of it
         if self.demo is not None:
             self.begin_demo(self.demo)
         else:
@@ -329,9 +329,9 @@ class HbApp(TypedApp):
         rows = [Row(name, (cell(name),)) for name in names]
         hint = (
             (" Enter", "key"),
-            (f" {here('shows the plan')}", "muted"),
+            (f" {_('shows the plan')}", "muted"),
             ("   Esc", "key"),
-            (f" {here('back')}", "muted"),
+            (f" {_('back')}", "muted"),
         )
         chooser = Choose(say("tui-move-to", group=group.called), (Column("NODE", 0),), rows, self.model.glyphs, hint)
 
@@ -365,14 +365,14 @@ class HbApp(TypedApp):
 
     def action_add_group(self) -> None:
         offered = [one for one in templates.TEMPLATES if self.model.source.able(one.needs)]
-        rows = [Row(one.key, (cell(here(one.title)), cell(here(one.about), "muted"))) for one in offered]
+        rows = [Row(one.key, (cell(_(one.title)), cell(_(one.about), "muted"))) for one in offered]
         if self.left is not None:
             rows.append(Row("left", (cell(say("tui-form-go-on")), cell(self.left.title, "muted"))))
         hint = (
             (" Enter", "key"),
-            (f" {here('takes the line')}", "muted"),
+            (f" {_('takes the line')}", "muted"),
             ("   Esc", "key"),
-            (f" {here('back')}", "muted"),
+            (f" {_('back')}", "muted"),
         )
 
         def chosen(key: str | None) -> None:
@@ -446,7 +446,7 @@ class HbApp(TypedApp):
         self.action_past(way, True)
 
     def show_past(self, at: float) -> None:
-        self.run_worker(self.travel(lambda _: self._travel.to(at), -1), group="past", exit_on_error=False)
+        self.run_worker(self.travel(lambda __: self._travel.to(at), -1), group="past", exit_on_error=False)
 
     async def travel(self, go: Callable[[float], Awaitable[Moment | None]], way: int) -> None:
         """One key after the other, however fast they come. Behind the last event is the present."""
@@ -577,20 +577,20 @@ class HbApp(TypedApp):
             if able is not False:
                 names = keymap.keys_of(key, self.model.keymap)
                 tone = "text" if able else "muted"
-                cells = (cell(names[0], "key"), cell(" ".join(names[1:]), "muted"), cell(here(key.help), tone))
+                cells = (cell(names[0], "key"), cell(" ".join(names[1:]), "muted"), cell(_(key.help), tone))
                 rows.append(Row(key.id, cells))
         hint = (
             (" Enter", "key"),
-            (f" {here('runs the line')}", "muted"),
+            (f" {_('runs the line')}", "muted"),
             ("   Esc", "key"),
-            (f" {here('closes')}", "muted"),
+            (f" {_('closes')}", "muted"),
         )
 
         async def chosen(key_id: str | None) -> None:
             if key_id:
                 await self.run_action(f"app.{keymap.BY_ID[key_id].action}")
 
-        self.push_screen(Choose(here("Keys"), columns, rows, self.model.glyphs, hint), chosen)
+        self.push_screen(Choose(_("Keys"), columns, rows, self.model.glyphs, hint), chosen)
 
     def action_copy(self) -> None:
         copy(self, self.command_line())
@@ -599,7 +599,7 @@ class HbApp(TypedApp):
         """The hbctl line for what the selection's first key would do, as --dry-run; a row's text for the rest."""
         if isinstance(self.screen, Page) and not self.screen.STEERS:
             return self.screen.reading()
-        kind, _, name = self.model.selection.partition(":")
+        kind, __, name = self.model.selection.partition(":")
         source = self.model.source
         hbctl = ["hbctl", "--host" if source.transport == "ssh" else "--socket", source.target]
         hbctl = hbctl if source.target else ["hbctl"]

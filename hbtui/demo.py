@@ -20,7 +20,8 @@ import msgspec
 
 from hbcore import command
 from hbcore.messages import say
-from hbcore.messages.i18n import here, retold
+from hbcore.messages.coded_text import MessageRef, localize, with_ref
+from hbcore.messages.i18n import _
 from hbtui.views.footer import demo_keys
 from hbtui.views.rows import Cell
 from hbtui.views.sparkline import Run
@@ -67,14 +68,24 @@ class Seen(msgspec.Struct, frozen=True):
     answered: int = 0
 
 
-class Line(msgspec.Struct, frozen=True):
+class LabText(msgspec.Struct, frozen=True):
+    """A message from the lab: its English text, and its code and arguments."""
+
+    text: str = ""
+    text_ref: MessageRef | None = None
+
+    def translate(self) -> str:
+        """Return the message in the current language, safe to print."""
+        return printable(str(localize(with_ref(self.text, self.text_ref))))
+
+
+class Line(LabText, frozen=True):
     """An answer (`id`) or an event (`event`)."""
 
     id: int | None = None
     ok: bool = False
-    error: dict[str, str] = {}
+    error: LabText = LabText()
     event: str = ""
-    text: str = ""
     sockets: dict[str, str] = {}
 
 
@@ -146,7 +157,7 @@ class Demo:
                 self.seen = msgspec.json.decode(raw, type=Seen)
                 self.longest_ms = max(self.longest_ms, self.seen.outage_ms or 0.0)
             case "failed":
-                self._say(say("tui-demo-ended", why=f": {retold(printable(line.text))}"), "bad")
+                self._say(say("tui-demo-ended", why=f": {line.translate()}"), "bad")
 
     async def _boot(self, sockets: list[str]) -> None:
         """Power the nodes on and wait for their control sockets: connecting earlier would report a missing daemon."""
@@ -177,12 +188,12 @@ class Demo:
             async with asyncio.timeout(ANSWER_S):
                 answer = await future
             if not answer.ok:
-                self._say(say("tui-demo-refused", why=retold(printable(answer.error.get("text", "")))), "bad")
+                self._say(say("tui-demo-refused", why=answer.error.translate()), "bad")
             elif self.booted:
                 self.note = None
             return answer.ok
         except (TimeoutError, OSError) as error:
-            self._say(say("tui-demo-refused", why=str(error) or here("no answer")), "bad")
+            self._say(say("tui-demo-refused", why=str(error) or _("no answer")), "bad")
             return False
         finally:
             self._waiting.pop(number, None)
@@ -229,19 +240,19 @@ class Demo:
     def labels(self, short: bool = False) -> dict[str, str]:
         """What each key would do now; `short` for 80 columns."""
         off, frozen, way = self._off(), self._frozen(), self._next_cut()
-        mend = here("Mend" if short else "Mend beats")
+        mend = _("Mend" if short else "Mend beats")
         cut_way = f"{way[0]}>{way[1]}" if way else ""
         power = ("tui-demo-power-on" if off else "tui-demo-power-off") + ("-short" if short else "")
-        ping = here("Ping off" if short else "Ping node off")
+        ping = _("Ping off" if short else "Ping node off")
         if not self.lab.ping:
-            ping = here("Ping on" if short else "Ping node on")
+            ping = _("Ping on" if short else "Ping node on")
         return {
             "demo.power": say(power, node=off[0] if off else self.owner),
-            "demo.cut": mend if self.lab.beats_cut else here("Cut" if short else "Cut beats"),
+            "demo.cut": mend if self.lab.beats_cut else _("Cut" if short else "Cut beats"),
             "demo.oneway": (cut_way if short else say("tui-demo-cut", way=cut_way)) if way else mend,
             "demo.freeze": say("tui-demo-thaw", node=frozen[0]) if frozen else say("tui-demo-freeze", node=self.owner),
             "demo.ping": ping,
-            "demo.heal": here("Heal" if short else "Heal all"),
+            "demo.heal": _("Heal" if short else "Heal all"),
         }
 
     async def do(self, what: str) -> None:
@@ -280,7 +291,7 @@ class Demo:
         """Two lines: what the client sees, and the keys."""
         seen = self.seen
         wide = width >= 100
-        runs: list[Run] = [(f" {here('DEMO')} ", "badge"), (" ", "text")]
+        runs: list[Run] = [(f" {_('DEMO')} ", "badge"), (" ", "text")]
         if self.note is not None:
             runs.append(self.note)
         elif seen.silent_ms is None:
@@ -288,18 +299,18 @@ class Demo:
         elif seen.silent_ms > QUIET_MS:
             runs += [(say("tui-demo-silent", ms=f"{seen.silent_ms:.0f}"), "bad")]
         else:
-            answers, page = here("answers from" if wide else "answers"), here("page from" if wide else "page")
+            answers, page = _("answers from" if wide else "answers"), _("page from" if wide else "page")
             runs += [(f"{answers} ", "muted"), (seen.node or "?", "ok"), (f" {seen.answers_per_s:.0f}/s", "text")]
             runs += [(f"  {page} ", "muted"), (seen.page or "?", "ok" if seen.page else "bad")]
             runs += [(f" {seen.pages_per_s:.0f}/s", "text")]
         if seen.outage_ms is not None and self.note is None:
             tone = "bad" if seen.outage_ms > 1000 else "warn" if seen.outage_ms > QUIET_MS else "ok"
-            runs += [(f"  {here('outage since last fault' if wide else 'outage')} ", "muted")]
+            runs += [(f"  {_('outage since last fault' if wide else 'outage')} ", "muted")]
             runs += [(f"{seen.outage_ms:.0f} ms", tone)]
             if seen.page_outage_ms is not None:
-                runs += [(f"{here(', page')} ", "muted"), (f"{seen.page_outage_ms:.0f} ms", tone)]
+                runs += [(f"{_(', page')} ", "muted"), (f"{seen.page_outage_ms:.0f} ms", tone)]
         if seen.two_owners:
-            runs += [(f"  {here('TWO OWNERS by ARP')}", "alarm")]
+            runs += [(f"  {_('TWO OWNERS by ARP')}", "alarm")]
         elif width >= 110 and seen.owners and self.note is None:
             runs += [("  ARP ", "muted"), (" ".join(seen.owners), "text")]
         keys = demo_keys(self.keymap, self.labels(width < 100), width) if self.booted else ((" ", "text"),)

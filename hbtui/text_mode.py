@@ -18,7 +18,7 @@ from hbcore import command
 from hbcore.api.client.public import ControlError, compared, connect, health
 from hbcore.api.schema import Event, Status
 from hbcore.messages import say
-from hbcore.messages.i18n import here
+from hbcore.messages.i18n import _
 from hbtui.state.model import TOOL
 
 EXIT = {"ok": 0, "warning": 1, "critical": 2, "unknown": 3}
@@ -42,7 +42,7 @@ async def _look(targets: Sequence[str]) -> tuple[Status, list[Event]]:
                 return await compared(client, status, target, TOOL), events
         except ControlError as error:
             failure = failure or error
-            print(say("tui-unreachable", target=target or here("local"), why=error), file=sys.stderr)
+            print(say("tui-unreachable", target=target or _("local"), why=error), file=sys.stderr)
     assert failure is not None, "there is at least one target"
     raise failure
 

@@ -16,7 +16,7 @@ from textual.screen import Screen
 from textual.widgets import Input
 
 from hbcore.messages import say
-from hbcore.messages.i18n import here
+from hbcore.messages.i18n import _
 from hbcore.messages.time_format import clock
 from hbtui.demo import Demo
 from hbtui.state.history_cursor import timeline
@@ -45,8 +45,8 @@ TINY_W, TINY_H = 40, 10  # below: one line
 
 
 def title(pane: str) -> str:
-    number, _, word = TITLES[pane].partition(" ")
-    return f"{number} {here(word)}"
+    number, __, word = TITLES[pane].partition(" ")
+    return f"{number} {_(word)}"
 
 
 class Dashboard(Screen[None]):
@@ -71,9 +71,7 @@ class Dashboard(Screen[None]):
             for name in ("nodes", "groups", "events")
         }
         self.texts = {name: TextPane(title(name), glyphs, id=name) for name in ("detail", "protection")}
-        self.field = Input(
-            id="filter", placeholder=here("words  !word  state:failed  node:node2  home:node1  moved:yes")
-        )
+        self.field = Input(id="filter", placeholder=_("words  !word  state:failed  node:node2  home:node1  moved:yes"))
         yield self.bars["top"]
         yield self.bars["line"]
         yield self.bars["alarms"]
@@ -288,7 +286,7 @@ class Dashboard(Screen[None]):
         if status is not None:
             tiny = not self.visible_panes()
             line = header.status_line(status, model.glyphs, width)
-            line = tuple((text, "muted") for text, _ in line) if stale else line
+            line = tuple((text, "muted") for text, __ in line) if stale else line
             then = timeline(model.moment, model.glyphs, width) if model.moment is not None else []
             self.bars["line"].show([] if tiny else [line, *then])
             most = 2 if self.size.height >= TALL else 1
@@ -301,9 +299,9 @@ class Dashboard(Screen[None]):
             self.bars["line"].show([((" ", "text"), self.demo.note or (say("tui-demo-starting"), "busy"))])
             self.bars["alarms"].show([])
         else:
-            said = say("tui-no-daemon", target=source.target or here("the local daemon"), reason=source.reason)
+            said = say("tui-no-daemon", target=source.target or _("the local daemon"), reason=source.reason)
             if not source.reason:
-                said = say("tui-waiting", target=source.target or here("the local daemon"))
+                said = say("tui-waiting", target=source.target or _("the local daemon"))
             self.bars["line"].show([((" " + said, "warn" if source.reason else "muted"),)])
             self.bars["alarms"].show([])
         for name in PANES.values():
@@ -345,8 +343,8 @@ class Dashboard(Screen[None]):
         pane = self.texts["detail"]
         if pane.display:
             pane.show(detail(status, model.events, model.selection, model.view(pane.text_width)))
-            kind, _, name = model.selection.partition(":")
-            pane.entitle(f"{title('detail')}: {here(kind)} {name}" if name else title("detail"))
+            kind, __, name = model.selection.partition(":")
+            pane.entitle(f"{title('detail')}: {_(kind)} {name}" if name else title("detail"))
         pane = self.texts["protection"]
         pane.entitle(f"{title('protection')}: {header.protected(status)}")
         pane.set_class(LEVEL.get(status.protection.level) == "bad", "-bad")

@@ -24,7 +24,7 @@ from textual.widgets import Input
 from hbcore.api.client.public import ControlError
 from hbcore.api.schema import Drafted, Surveyed
 from hbcore.messages import say
-from hbcore.messages.i18n import here
+from hbcore.messages.i18n import _
 from hbtui.state.model import Model
 from hbtui.views import validation
 from hbtui.views.footer import key_hints
@@ -96,7 +96,7 @@ class GroupForm(ModalScreen[bool]):
             ("Enter", "next"), ("F2", "review"), ("F3", "more"), ("F4", "list"), ("F5 F6", "order"), ("F7", "add"),
             ("F8", "remove"), ("Esc", "back"),
         )  # fmt: skip
-        self.keys.show([key_hints([(key, here(text)) for key, text in keys], self.app.size.width, "muted")])
+        self.keys.show([key_hints([(key, _(text)) for key, text in keys], self.app.size.width, "muted")])
         self.surveying = asyncio.create_task(self.look_around())
         rows = self.rows
         next((row for row in rows if row.wants), rows[0]).input.focus()
@@ -145,7 +145,7 @@ class GroupForm(ModalScreen[bool]):
         line = " ".join([self.sheet.about.get("home") or "NODE", *(part.word or "?" for part in self.sheet.parts)])
         told = validation.sentences(self.drafted)[:SENTENCES] if self.drafted else []
         lines = [(("", "text"), (line, "text")), *(((self.model.shorten(text), tone),) for text, tone in told)]
-        self.foot.show([((f" {here(present.spec.about) if present else ''}", "muted"),), (),
+        self.foot.show([((f" {_(present.spec.about) if present else ''}", "muted"),), (),
                         *(((" ", "text"), *runs) for one in lines for runs in wrap(one, width))])  # fmt: skip
 
     def said_of(self, row: FieldRow) -> tuple[str, str]:
@@ -235,7 +235,7 @@ class GroupForm(ModalScreen[bool]):
 
     def action_review(self) -> None:
         self.take()
-        missing = [here(row.spec.label) for row in self.rows if row.wants]
+        missing = [_(row.spec.label) for row in self.rows if row.wants]
         if missing:
             self.notify(say("tui-form-missing", fields=", ".join(missing)), severity="warning", markup=False)
             return
@@ -274,13 +274,13 @@ class GroupForm(ModalScreen[bool]):
                 row.input.value = name
 
         if offered:
-            self.choose(here(row.spec.label), offered, chosen)
+            self.choose(_(row.spec.label), offered, chosen)
         else:
-            self.notify(say("tui-form-none", what=here(row.spec.label)), markup=False)
+            self.notify(say("tui-form-none", what=_(row.spec.label)), markup=False)
 
     def action_add(self) -> None:
         """One more resource: an address behind the last address, anything else to the end."""
-        kinds = [(kind.key, here(kind.title)) for kind in templates.KINDS.values() if kind is not templates.FENCING]
+        kinds = [(kind.key, _(kind.title)) for kind in templates.KINDS.values() if kind is not templates.FENCING]
 
         async def chosen(key: str | None) -> None:
             if not key:
@@ -302,7 +302,7 @@ class GroupForm(ModalScreen[bool]):
         self.take()
         text = row.part.word
         if not text.startswith(("ocf:", "stonith:")):
-            self.notify(say("tui-form-no-more", resource=text or here(row.spec.label)), markup=False)
+            self.notify(say("tui-form-no-more", resource=text or _(row.spec.label)), markup=False)
             return
         try:
             agent = await self.model.client(self.model.source.target).agent(text.partition("::")[0])
@@ -351,8 +351,8 @@ class GroupForm(ModalScreen[bool]):
         rows = [Row(name, (cell(title or name),)) for name, title in names]
         hint = (
             (" Enter", "key"),
-            (f" {here('takes the line')}", "muted"),
+            (f" {_('takes the line')}", "muted"),
             ("   Esc", "key"),
-            (f" {here('back')}", "muted"),
+            (f" {_('back')}", "muted"),
         )
         self.app.push_screen(Choose(title, (Column("", 0),), rows, self.model.glyphs, hint), chosen)

@@ -17,7 +17,7 @@ from textual.content import Content
 from textual.screen import ModalScreen
 
 from hbcore.messages import say
-from hbcore.messages.i18n import here
+from hbcore.messages.i18n import _
 from hbtui import settings
 from hbtui.keymap import BY_ID, KEYS, keys_of
 from hbtui.settings import GLYPHS, Settings
@@ -84,14 +84,14 @@ class SettingsPage(TablePage):
         for key in KEYS:
             names = " ".join(keys_of(key, self.model.keymap))
             own = "key" if key.id in self.model.keymap else "text"
-            does = ((here(key.help), "text"), (f"   {key.id}" * wide, "muted"))
+            does = ((_(key.help), "text"), (f"   {key.id}" * wide, "muted"))
             rows.append(Row(f"key:{key.id}", (cell(names, own), does)))
         return rows
 
     # --- changing ---
 
     def on_live_table_opened(self, message: LiveTable.Opened) -> None:
-        kind, _, name = message.key.partition(":")
+        kind, __, name = message.key.partition(":")
         match kind:
             case "colours":
                 self.choose_colours()
@@ -99,9 +99,7 @@ class SettingsPage(TablePage):
                 now = GLYPHS.index(settings.load(self.path).glyphs)
                 self.keep(["glyphs"], [GLYPHS[(now + 1) % len(GLYPHS)]])
             case "key":
-                self.app.push_screen(
-                    PressKey(here(BY_ID[name].label)), lambda pressed: self.take_key(name, pressed or "")
-                )
+                self.app.push_screen(PressKey(_(BY_ID[name].label)), lambda pressed: self.take_key(name, pressed or ""))
 
     def choose_colours(self) -> None:
         rows = [Row(name, (cell(name),)) for name in sorted(cast(Liked, self.app).available_themes)]
@@ -111,7 +109,7 @@ class SettingsPage(TablePage):
     def take_key(self, name: str, pressed: str) -> None:
         """Not one that is in use, nor one that moves the cursor."""
         used = {
-            key: here(one.label) for one in KEYS if one.id != name
+            key: _(one.label) for one in KEYS if one.id != name
             for key in self.model.keymap.get(one.id, one.keys).split(",")
         }  # fmt: skip
         moving = [one for one in LiveTable.BINDINGS if isinstance(one, Binding)]
@@ -123,7 +121,7 @@ class SettingsPage(TablePage):
             self.keep(["key", name], [pressed])
 
     def action_usual(self) -> None:
-        kind, _, name = self.table.cursor_key.partition(":")
+        kind, __, name = self.table.cursor_key.partition(":")
         if kind in ("colours", "glyphs", "key"):
             self.keep([kind, name] if name else [kind], [])
 

@@ -184,7 +184,7 @@ class Runner:
     ) -> OperationFinished:
         outcome, code, args = finding
         named = {"group": run.group, "resource": run.resource.name}
-        said = self._say(code, **{**named, **{name: masked(text) for name, text in args.items()}})
+        said = self._say(code, **{**named, **{name: _mask(text) for name, text in args.items()}})
         took_ns = self._now_ns() - asked_ns
         if code not in _NOT_BEGUN and outcome is not OperationOutcome.NOT_READY:
             exit_code, printed = (result.code, result.output) if result else (None, "")
@@ -238,15 +238,16 @@ class Runner:
             self._asking.pop(_service(resource), None)
         if result.hung is not None:
             self._hung.setdefault(_service(resource), []).append(result.hung)
-        said = [output.last_words(result.output)]
+        said = output.last_words(result.output)
         if (
             operation == "start"
             and result.outcome is OperationOutcome.FAILED
             and self._full
             and (places := await self._full())
         ):
-            said.insert(0, self._say("no-room", places=", ".join(places)))
-        told = _told(result, agent.path, operation, timeout_ns, " | ".join(filter(None, said)) or "-")
+            hint = self._say("no-room", places=", ".join(places))
+            said = self._say("hint-and-output", hint=hint, output=said) if said else hint
+        told = _told(result, agent.path, operation, timeout_ns, said or "-")
         return (result.outcome, *told), result
 
     def _hanging(self, service: tuple[str, ...]) -> tuple[str, str] | None:
@@ -308,3 +309,9 @@ def _exit(code: int | None) -> str:
     with contextlib.suppress(ValueError):  # real-time signals have no name
         return f"{128 - code}, {signal.Signals(-code).name}"
     return str(128 - code)
+
+
+def _mask(text: str) -> str:
+    """Hide secrets. A text without any is returned as the same object, so that a nested message keeps its code."""
+    safe = masked(text)
+    return text if safe == text else safe

@@ -7,12 +7,13 @@ Owns the order of its lines, and the shapes in which messages go to the process 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import chain, repeat
 
 from msgspec import Struct
 
 from hbcore.alerts.incidents import TAKEN, UNAVAILABLE, Incident
 from hbcore.api.schema import Group, Status
-from hbcore.messages import say
+from hbcore.messages.coded_text import MessageRef, coded, ref_of, split_first_sentence, with_ref
 from hbcore.messages.time_format import day_clock, span
 from hbcore.model.config import AlertTarget
 
@@ -22,7 +23,7 @@ MOST_ALSO = 5
 
 class Message(Struct, frozen=True):
     """`about`: of the incident; `over`: its end. `at`: unix seconds. `reached`: places of the addresses that have it.
-    `late`: it could not be sent at once.
+    `late`: it could not be sent at once. `refs`: the references of the title and of each line, for translation.
     """
 
     about: str
@@ -32,6 +33,12 @@ class Message(Struct, frozen=True):
     over: bool = False
     reached: tuple[str, ...] = ()
     late: bool = False
+    refs: tuple[MessageRef | None, ...] = ()
+
+    @property
+    def texts(self) -> list[str]:
+        """The title and the lines, with their references attached."""
+        return list(map(with_ref, (self.title, *self.lines), chain(self.refs, repeat(None))))
 
 
 class Errand(Struct, frozen=True):
@@ -50,29 +57,31 @@ class Reached(Struct, frozen=True):
     place: str
     shown: str
     error: str = ""
+    error_ref: MessageRef | None = None
 
 
 def cause_of(one: Incident) -> str:
     """The first sentence of the first alarm."""
-    return one.alarms[0].text.partition(". ")[0]
+    return split_first_sentence(one.alarms[0].coded)[0]
 
 
 def written(one: Incident, status: Status) -> Message:
-    cause, _, advice = one.alarms[0].text.partition(". ")
+    cause, advice = split_first_sentence(one.alarms[0].coded)
     if one.over:
-        title = say("alert-over", span=span(one.until - one.since), cause=cause)
-        lines = [say("alert-between", since=day_clock(one.since), until=day_clock(one.until))]
+        title = coded("alert-over", span=span(one.until - one.since), cause=cause)
+        lines = [coded("alert-between", since=day_clock(one.since), until=day_clock(one.until))]
     else:
-        title = say("alert-again", cause=cause) if one.returns else cause
-        lines = [say("alert-since", at=day_clock(one.since))]
+        title = coded("alert-again", cause=cause) if one.returns else cause
+        lines = [coded("alert-since", at=day_clock(one.since))]
     lines += _services(one, status)
     if not one.over:
-        lines += [f"{advice}."] if advice and not _said(advice, lines) else []
+        lines += [coded("full-stop", text=advice)] if advice and not _said(advice, lines) else []
         others = [alarm for alarm in one.alarms[1:] if alarm.code not in (TAKEN, *UNAVAILABLE)]
-        also = [alarm.text for alarm in others if not _said(alarm.text, lines)]
-        lines += [say("alert-also", text=text) for text in also[:MOST_ALSO]]
-    lines.append(say("alert-look", node=status.node))
-    return Message(one.about, title, tuple(lines), status.at, one.over)
+        also = [alarm.coded for alarm in others if not _said(alarm.text, lines)]
+        lines += [coded("alert-also", text=text) for text in also[:MOST_ALSO]]
+    lines.append(coded("alert-look", node=status.node))
+    refs = tuple(map(ref_of, (title, *lines)))
+    return Message(one.about, str(title), tuple(map(str, lines)), status.at, one.over, refs=refs)
 
 
 def _said(text: str, lines: list[str]) -> bool:
@@ -85,15 +94,15 @@ def _services(one: Incident, status: Status) -> Iterator[str]:
     ranked = sorted(concerned, key=lambda group: group.state in ("started", "starting"))
     yield from map(_service, ranked[:MOST_GROUPS])
     if len(ranked) > MOST_GROUPS:
-        yield say("alert-rest", count=len(ranked) - MOST_GROUPS)
+        yield coded("alert-rest", count=len(ranked) - MOST_GROUPS)
 
 
 def _service(group: Group) -> str:
-    why = group.why[0].text if group.why else say("alert-no-reason")
+    why = group.why[0].coded if group.why else coded("alert-no-reason")
     if group.wanted == "stopped":
         code = "alert-stopped"
     elif group.state == "unknown" and group.node:
         code = "alert-unsure"
     else:
         code = {"started": "alert-runs", "starting": "alert-starts"}.get(group.state, "alert-down")
-    return say(code, group=group.called, node=group.node or "-", why=why)
+    return coded(code, group=group.called, node=group.node or "-", why=why)

@@ -28,7 +28,7 @@ from hbcore.config.load import MAX_FILE, OPTIONAL, load
 from hbcore.config.parsers.alert_targets import in_file
 from hbcore.config.syntax.lines import Findings
 from hbcore.messages import i18n, say
-from hbcore.messages.i18n import retold
+from hbcore.messages.coded_text import coded, localize, ref_of
 from hbcore.messages.time_format import clock, span
 from hbcore.model.config import AlertTarget, Problem, SourceLocation
 
@@ -70,10 +70,10 @@ def deliver(errand: Errand) -> list[Reached]:
         try:
             address = understood(target)
         except Unusable as error:
-            found.append(Reached(place, place, str(error)))
+            found.append(_outcome(place, place, error.args[0]))
             continue
         missing.append((address, [one for one in errand.messages if place not in one.reached]))
-    with i18n.reading(os.environ):  # people read the messages; what comes of them goes to the daemon, in English
+    with i18n.use_language(os.environ):  # people read the messages; what comes of them goes to the daemon, in English
         texts = [joined(messages, errand.dropped, time.time()) for _, messages in missing]
     jobs = []
     for (address, _), (title, body) in zip(missing, texts, strict=True):
@@ -83,9 +83,13 @@ def deliver(errand: Errand) -> list[Reached]:
     end = time.monotonic() + LIMIT_S
     for address, job in jobs:
         job.join(max(0.0, end - time.monotonic()))
-        silent = say("alert-silent", seconds=f"{LIMIT_S:g}")
-        found.append(Reached(address.place, address.shown, answers.get(address.place, silent)))
+        silent = coded("alert-silent", seconds=f"{LIMIT_S:g}")
+        found.append(_outcome(address.place, address.shown, answers.get(address.place, silent)))
     return found
+
+
+def _outcome(place: str, shown: str, error: str) -> Reached:
+    return Reached(place, shown, str(error), ref_of(error))
 
 
 def opened(targets: Sequence[AlertTarget]) -> Iterator[AlertTarget]:
@@ -108,14 +112,14 @@ def secret(path: str) -> str:
                 raise PermissionError(1, "others may read it: chmod 600")
             return file.read(MAX_FILE).decode("utf-8", "replace")
     except OSError as error:
-        raise Unusable(say("alert-file", path=path, why=error.strerror)) from None
+        raise Unusable(coded("alert-file", path=path, why=error.strerror)) from None
 
 
 def understood(target: AlertTarget) -> Address:
     """Raises Unusable."""
     if target.to.startswith("/"):
         secret(target.to)
-        raise Unusable(say("alert-file-empty", path=target.to))
+        raise Unusable(coded("alert-file-empty", path=target.to))
     import apprise
 
     logger = logging.getLogger("apprise")
@@ -126,7 +130,7 @@ def understood(target: AlertTarget) -> Address:
     if send is None and scheme in PLAIN:
         send = apprise.Apprise.instantiate(f"{PLAIN[scheme]}://{rest}")
     if not isinstance(send, apprise.NotifyBase):
-        raise Unusable(say("alert-unknown"))
+        raise Unusable(coded("alert-unknown"))
     veiled = urlsplit(_spelt(send, privacy=True))
     host = f"{scheme}://{veiled.netloc.rpartition('@')[2]}"
     words = {word for word in re.split(r"[/:@?&=#,;+]", f"{target.to} {unquote(target.to)}") if len(word) >= LEAST}
@@ -170,7 +174,7 @@ class _Heard(logging.Handler):
     def __init__(self, thread: int) -> None:
         super().__init__()
         self._thread = thread
-        self.reason = say("alert-refused")
+        self.reason = coded("alert-refused")
         self._known = False
 
     def emit(self, record: logging.LogRecord) -> None:
@@ -184,6 +188,8 @@ class _Heard(logging.Handler):
 
 
 def _without(secrets: Sequence[str], text: str) -> str:
+    if ref_of(text):  # our own message, which quotes nothing
+        return text
     for word in sorted(secrets, key=len, reverse=True):
         text = text.replace(word, "***")
     return " ".join(text.split())[:300]
@@ -193,14 +199,16 @@ def joined(messages: Sequence[Message], dropped: int, now: float) -> tuple[str, 
     """One title and one text: what gathered while nothing could be sent comes as one message."""
     if not messages:
         return "", ""
-    title, more = retold(messages[0].title), len(messages) - 1
+    title, more = localize(messages[0].texts[0]), len(messages) - 1
     parts = []
     for one in messages:
         late = [say("alert-late", at=clock(one.at), span=span(now - one.at))] if one.late else []
-        parts.append("\n".join([*([retold(one.title)] if more else []), *late, *map(retold, one.lines)]))
+        heading, *lines = map(localize, one.texts)
+        lines = [line for line in lines if line != "。"]  # the advice is empty if the translation has only one sentence
+        parts.append("\n".join([*([heading] if more else []), *late, *lines]))
     if dropped:
         parts.append(say("alert-dropped", count=dropped))
-    return say("alert-more", cause=title, count=more) if more else title, "\n\n".join(parts)
+    return say("alert-more", cause=title, count=more) if more else str(title), "\n\n".join(parts)
 
 
 # -- hbctl -------------------------------------------------------------------------------------------------------------
@@ -233,7 +241,7 @@ def problems(targets: Sequence[AlertTarget]) -> tuple[Problem, ...]:
         try:
             address = understood(target)
         except Unusable as error:
-            told.warning(target.location.line, "alert-unusable", why=error)
+            told.warning(target.location.line, "alert-unusable", why=str(error.args[0]))
         else:
             if target.location.file == OPTIONAL and _veils(address):
                 told.warning(target.location.line, "alert-token")

@@ -25,7 +25,7 @@ from hbcore.alerts.incidents import TAKEN, Incident, heard, judge
 from hbcore.api.schema import Alarm, Event, Status
 from hbcore.host.process.run import told
 from hbcore.host.storage import atomic_file
-from hbcore.messages import say
+from hbcore.messages.coded_text import coded, get_argument, with_ref
 from hbcore.model.config import AlertTarget
 from hbcore.model.effects import LogEvent
 
@@ -129,11 +129,11 @@ class Alerts:
         if event.code in ORDERED_OFF:
             self._kept.ordered |= {node.name: node.incarnation for node in status.nodes if node.name == event.about}
         elif event.code == TAKEN:
-            alarm = Alarm(code=TAKEN, text=event.text, since=event.at, about=event.about, severity="critical")
+            alarm = Alarm(code=TAKEN, text=event.coded, since=event.at, about=event.about, severity="critical")
             return alarm if event.node == status.node else None
         elif event.node != status.node:
             over = event.code == END_SENT
-            text = event.text.removeprefix(say(event.code, cause=""))
+            text = get_argument(event.coded, "cause") or event.text
             alarm = Alarm(code=SENT, text=text, since=event.at, about=event.about, severity="critical")
             self._kept.book = dict(heard(self._kept.book, event.about, alarm, event.node, now, over=over))
             self._withdraw(event.about, over=over)
@@ -180,12 +180,12 @@ class Alerts:
             found = msgspec.json.decode(answer, type=list[Reached])
         except (OSError, TimeoutError, msgspec.MsgspecError) as error:
             found = []
-            self._complain("", "alert-broken", why=str(error) or say("alert-silent", seconds=f"{LIMIT_S:g}"))
+            self._complain("", "alert-broken", why=str(error) or coded("alert-silent", seconds=f"{LIMIT_S:g}"))
         else:
             self._errors.pop("", None)
         for one in found:
             if one.error:
-                self._complain(one.place, "alert-failed", target=one.shown, why=one.error)
+                self._complain(one.place, "alert-failed", target=one.shown, why=with_ref(one.error, one.error_ref))
             else:
                 self._errors.pop(one.place, None)
         places = [one.place for one in found if not one.error]
@@ -202,7 +202,7 @@ class Alerts:
         if one not in errand.messages:
             return one
         if places and not one.reached:
-            cause = next((cause_of(i) for i in self._kept.book.values() if i.about == one.about), one.title)
+            cause = next((cause_of(i) for i in self._kept.book.values() if i.about == one.about), one.texts[0])
             self._note(LogEvent(END_SENT if one.over else SENT, (("cause", cause),), about=one.about))
         return None if whole else replace(one, reached=tuple({*one.reached, *places}), late=True)
 

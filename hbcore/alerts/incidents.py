@@ -14,7 +14,13 @@ from typing import Literal
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.api.analysis.health import GROUP_DOWN, GROUP_OWNER_LOST, GROUP_PENDING, group_problems
+from hbcore.api.analysis.health import (
+    GROUP_DOWN,
+    GROUP_OWNER_LOST,
+    GROUP_PENDING,
+    describe_group_problem,
+    group_problems,
+)
 from hbcore.api.analysis.split_brain_advice import acknowledgement
 from hbcore.api.schema import Alarm, Status
 
@@ -223,7 +229,8 @@ def _unavailable_groups(status: Status) -> Iterator[Alarm]:
         if group.wanted == "started" and group.name not in answering:
             code = GROUP_PENDING if busy and group.state == "stopped" else problem.code
             severity: Literal["warning", "critical"] = "warning" if code == GROUP_PENDING else "critical"
-            yield Alarm(code=code, text=problem.text, since=status.at, about=group.name, severity=severity)
+            text = describe_group_problem(problem.code, group)
+            yield Alarm(code=code, text=text, since=status.at, about=group.name, severity=severity)
 
 
 def _contact(status: Status, alarm: Alarm, lost: list[str]) -> str:

@@ -7,13 +7,19 @@ Must not know the engine, sockets or screens.
 Wire: JSON-RPC 2.0, one message a line. The server's first line is a `Hello`. Requests: {"jsonrpc": "2.0", "id": 1,
 "method": "status", "params": {}}. After "subscribe" the server sends notifications {"method": "status", "params":
 Status} (at each change and at least once a second) and {"method": "event", "params": Event}.
+
+Texts are English. A field such as `text_ref` has the code and arguments of the text beside it; see `TextStruct`.
 """
 
 from __future__ import annotations
 
-from typing import Literal
+from typing import ClassVar, Literal
 
 import msgspec
+from msgspec import UNSET, UnsetType
+from msgspec.structs import force_setattr
+
+from hbcore.messages.coded_text import CodedText, MessageRef, is_within_limits, with_ref
 
 API = "1.0"
 
@@ -31,11 +37,42 @@ class Struct(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """Base of all messages: immutable, keyword-only; unknown fields are ignored when read."""
 
 
-class Said(Struct, frozen=True, kw_only=True):
+class TextStruct(Struct, frozen=True, kw_only=True):
+    """Base of the structures that carry a message.
+
+    The field named by `TEXT_FIELD` has the text. The field with the suffix "_ref" has the code and arguments, from
+    which a client translates it. Assigning a `CodedText` to the first fills in the second. The reference is absent for
+    free text, and is dropped if it is too large. Its code may differ from the structure's own `code`.
+    """
+
+    TEXT_FIELD: ClassVar[str] = "text"
+
+    def __post_init__(self) -> None:
+        name = self.TEXT_FIELD
+        text = getattr(self, name)
+        if isinstance(text, CodedText):
+            force_setattr(self, name, str(text))
+            force_setattr(self, f"{name}_ref", text.ref)
+        ref = getattr(self, f"{name}_ref")
+        if ref is not UNSET and not is_within_limits(ref):
+            force_setattr(self, f"{name}_ref", UNSET)
+
+    def __hash__(self) -> int:
+        return hash(getattr(self, self.TEXT_FIELD))  # the default would fail on the reference, which is a dict
+
+    @property
+    def coded(self) -> str:
+        """The text with its reference attached, for use in another message."""
+        ref = getattr(self, f"{self.TEXT_FIELD}_ref")
+        return with_ref(getattr(self, self.TEXT_FIELD) or "", None if ref is UNSET else ref)
+
+
+class Said(TextStruct, frozen=True, kw_only=True):
     """A code with its sentence beside it."""
 
     code: str
     text: str
+    text_ref: MessageRef | UnsetType = UNSET
 
 
 class Quorum(Struct, frozen=True, kw_only=True):
@@ -53,11 +90,12 @@ class Protection(Struct, frozen=True, kw_only=True):
     holes: list[Said]
 
 
-class Alarm(Struct, frozen=True, kw_only=True):
+class Alarm(TextStruct, frozen=True, kw_only=True):
     """Something a person must know now. `since` unix seconds; `about`: node, group or link name."""
 
     code: str
     text: str
+    text_ref: MessageRef | UnsetType = UNSET
     since: float
     about: str = ""
     severity: Literal["warning", "critical"] = "warning"
@@ -80,28 +118,34 @@ class Node(Struct, frozen=True, kw_only=True):
     unverified: list[Said] = []  # its periodic checks that have no current result
 
 
-class Link(Struct, frozen=True, kw_only=True):
+class Link(TextStruct, frozen=True, kw_only=True):
     """As seen by the answering node. `age_ms`: since the last beat on it."""
+
+    TEXT_FIELD: ClassVar[str] = "reason"
 
     name: str
     peer: str
     state: LinkState
     rtt_ms: float | None
     reason: str | None
+    reason_ref: MessageRef | UnsetType = UNSET
     media: str = ""
     age_ms: float | None = None
     late: int = 0  # late or lost beats in the last 5 minutes
 
 
-class PowerSwitch(Struct, frozen=True, kw_only=True):
+class PowerSwitch(TextStruct, frozen=True, kw_only=True):
     """A device that switches a node off, as this node finds it. `asked`: when it last was, unix seconds; `error`: why
     it did not answer.
     """
+
+    TEXT_FIELD: ClassVar[str] = "error"
 
     node: str
     agent: str
     asked: float | None = None
     error: str = ""
+    error_ref: MessageRef | UnsetType = UNSET
 
 
 class Ping(Struct, frozen=True, kw_only=True):
@@ -113,13 +157,16 @@ class Ping(Struct, frozen=True, kw_only=True):
     age_ms: float | None = None
 
 
-class Resource(Struct, frozen=True, kw_only=True):
+class Resource(TextStruct, frozen=True, kw_only=True):
+    TEXT_FIELD: ClassVar[str] = "detail"
+
     name: str
     agent: str
     state: str  # started | starting | stopped | stopping | failed | unknown
     node: str | None
     failcount: int
     detail: str = ""  # e.g. "192.168.100.100/24 eth0:0" or the script's path
+    detail_ref: MessageRef | UnsetType = UNSET
     since: float | None = None  # unix seconds of the last state change
     why: list[Said] = []
 
@@ -264,7 +311,7 @@ class Actor(Struct, frozen=True, kw_only=True):
     reason: str = ""
 
 
-class Event(Struct, frozen=True, kw_only=True):
+class Event(TextStruct, frozen=True, kw_only=True):
     """`at`, `node` and `id` name it, whoever tells it; `id` grows. `at`: unix seconds. `kind` decides its glyph."""
 
     id: int
@@ -272,6 +319,7 @@ class Event(Struct, frozen=True, kw_only=True):
     node: str
     code: str
     text: str
+    text_ref: MessageRef | UnsetType = UNSET
     severity: Literal["info", "warning", "error"] = "info"
     kind: Literal["link", "failure", "fence", "move", "standby", "start", "stop", "config", "node", "other"] = "other"
     about: str = ""
@@ -466,11 +514,13 @@ class OutputParams(Struct, frozen=True, kw_only=True):
     operation: Operation | None = None
 
 
-class Output(Struct, frozen=True, kw_only=True):
+class Output(TextStruct, frozen=True, kw_only=True):
     """The last run of an operation on `node`. `outcome`: ok | failed | running | stopped | unknown; `exit`:
     the exit code, negative for a signal, None where there was none; `said`: the outcome's sentence. `lines`: the last
     64 KiB of what it printed; a line too long for one goes on in the next. `at`: unix seconds of its end.
     """
+
+    TEXT_FIELD: ClassVar[str] = "said"
 
     group: str
     resource: str
@@ -478,6 +528,7 @@ class Output(Struct, frozen=True, kw_only=True):
     outcome: str
     exit: int | None
     said: str
+    said_ref: MessageRef | UnsetType = UNSET
     at: float
     took_ms: float
     lines: list[str]
@@ -563,12 +614,13 @@ class ExamineParams(Struct, frozen=True, kw_only=True):
     nodes: NodeChange | None = None
 
 
-class Found(Struct, frozen=True, kw_only=True):
+class Found(TextStruct, frozen=True, kw_only=True):
     """`place`: file, or file:line. `about`: the values in its sentence, as the files have them."""
 
     severity: Literal["error", "warning", "note"]
     code: str
     text: str
+    text_ref: MessageRef | UnsetType = UNSET
     place: str
     about: list[str] = []
 
@@ -630,11 +682,13 @@ class Surveyed(Struct, frozen=True, kw_only=True):
     disks: list[Disk]
 
 
-class LvsServer(Struct, frozen=True, kw_only=True):
+class LvsServer(TextStruct, frozen=True, kw_only=True):
     """A real server. `place`: its address and port, `name` as the file has it. `weight`: by the file. `state`: fallback
     means that it is one, and gets the connections now. `since`: unix seconds; `said`: its last answer in words.
     `connections`: that are active, None on a node that does not balance.
     """
+
+    TEXT_FIELD: ClassVar[str] = "said"
 
     place: str
     name: str = ""
@@ -642,6 +696,7 @@ class LvsServer(Struct, frozen=True, kw_only=True):
     state: Literal["up", "down", "drained", "unknown", "fallback"] = "unknown"
     since: float | None = None
     said: str = ""
+    said_ref: MessageRef | UnsetType = UNSET
     connections: int | None = None
 
 
@@ -738,11 +793,14 @@ class Applied(Struct, frozen=True, kw_only=True):
     group: str = ""
 
 
-class RpcError(Struct, frozen=True, kw_only=True):
+class RpcError(TextStruct, frozen=True, kw_only=True):
     """JSON-RPC error object; `data` names the code of the sentence in `message`."""
+
+    TEXT_FIELD: ClassVar[str] = "message"
 
     code: int
     message: str
+    message_ref: MessageRef | UnsetType = UNSET
     data: str = ""
 
 
@@ -758,7 +816,7 @@ class Request(Struct, frozen=True, kw_only=True, tag_field="jsonrpc", tag="2.0")
 class Response(Struct, frozen=True, kw_only=True, omit_defaults=True, tag_field="jsonrpc", tag="2.0"):
     """`result` or `error`; a notification carries `method` and `params` and no id. Raw parts are ABSENT, never null."""
 
-    id: int | msgspec.UnsetType | None = msgspec.UNSET
+    id: int | UnsetType | None = UNSET
     result: msgspec.Raw = ABSENT
     error: RpcError | None = None
     method: str | None = None

@@ -68,14 +68,14 @@ def main(argv: Sequence[str] | None = None, tool: str = "hbctl") -> int:
 
         return completion.main()
     typed = list(sys.argv[1:] if argv is None else argv)
-    i18n.choose(os.environ)
+    i18n.set_language(os.environ)
     if any("=-" in word for word in typed):
         from hbcore.cli import passwords
 
         typed = passwords.filled_in(typed)
     args = parser.parse(typed)
     if args.json or args.command in FOR_PROGRAMS:
-        i18n.choose({})
+        i18n.set_language({})
     args.tool = tool
     args.line = shlex.join([tool, *typed])
     args.words = typed[typed.index("group") + 1 :] if args.command == "group" else []

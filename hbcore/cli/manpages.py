@@ -12,14 +12,14 @@ from collections.abc import Iterable, Iterator, Mapping
 from hbcore import __version__
 from hbcore.config.parsers import ha_cf, ha_cf_directives
 from hbcore.messages import i18n, say
-from hbcore.messages.i18n import here
+from hbcore.messages.i18n import _
 
 
 def pages(locale: str = "C") -> dict[str, str]:
     """Name of the file -> its text, whatever the locale is here."""
     from hbcore.cli import hbcored, parser
 
-    with i18n.reading({"LANG": locale}):
+    with i18n.use_language({"LANG": locale}):
         return {
             "hbctl.8": "".join(_hbctl(parser.build())),
             "hbcored.8": "".join(_hbcored(hbcored.build())),
@@ -92,7 +92,7 @@ def _title(name: str, section: int, about: str) -> str:
 
 
 def _section(name: str, body: Iterable[str]) -> str:
-    return f".SH {here(name)}\n{''.join(body)}"
+    return f".SH {_(name)}\n{''.join(body)}"
 
 
 def _prose(code: str) -> Iterator[str]:
@@ -135,7 +135,7 @@ def _word(action: argparse.Action) -> str:
 
 def _see(*others: str) -> str:
     named = (other.partition("(") for other in others)
-    return _section("SEE ALSO", [" ,\n".join(f".BR {name} ({number}" for name, _, number in named), "\n"])
+    return _section("SEE ALSO", [" ,\n".join(f".BR {name} ({number}" for name, __, number in named), "\n"])
 
 
 def _text(text: str) -> str:

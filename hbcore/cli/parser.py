@@ -17,7 +17,7 @@ from typing import NoReturn, cast
 from hbcore import __version__
 from hbcore.messages import say
 from hbcore.messages.command_aliases import FORMERLY
-from hbcore.messages.i18n import here
+from hbcore.messages.i18n import _
 
 SCOPES = ("all", "local", "foreign", "failback")
 OPERATIONS = ("start", "stop", "status")
@@ -41,7 +41,7 @@ class Parser(argparse.ArgumentParser):
         """As argparse, with the nearest word named."""
         if found := _CHOICE.search(message):
             if now := FORMERLY.get(found[1]):
-                remark = f" ({here(now.remark)})" if now.remark else ""
+                remark = f" ({_(now.remark)})" if now.remark else ""
                 said = say("usage-formerly", given=found[1], of=now.of, line=now.line, remark=remark)
                 self.exit(2, f"{self.prog}: {said}\n")
             known = re.findall(r"'([^']*)'", found[2])
@@ -225,7 +225,7 @@ def _group(parser: Parser, everywhere: Parser, config: str) -> None:
         made = _acting(act(name))
         made.add_argument("group", metavar="GROUP", help=say("help-group-name"))
         made.add_argument("node", nargs="?", metavar="NODE", help=say("help-group-node"))
-    add, edit, delete, _ = (_writing(act(name), config) for name in EDITS)
+    add, edit, delete, __ = (_writing(act(name), config) for name in EDITS)
     add.add_argument("resources", nargs="+", metavar="RESOURCE", help=say("help-group-resource"))
     for made in (edit, delete):
         made.add_argument("group", metavar="GROUP", help=say("help-group-name"))
@@ -257,7 +257,7 @@ def _group(parser: Parser, everywhere: Parser, config: str) -> None:
 class _Adding(argparse.Action):
     """`--add WORD [--after WORD]`, as a list of pairs."""
 
-    def __call__(self, parser: argparse.ArgumentParser, found: argparse.Namespace, value: object, *_: object) -> None:
+    def __call__(self, parser: argparse.ArgumentParser, found: argparse.Namespace, value: object, *__: object) -> None:
         added = [*found.add]
         if self.dest == "add":
             added.append((value, None))
@@ -397,7 +397,7 @@ def _door(text: str) -> tuple[str, int]:
     """Port 0: any that is free."""
     from ipaddress import ip_address
 
-    host, _, port = text.rpartition(":")
+    host, __, port = text.rpartition(":")
     try:
         found = str(ip_address(host.removeprefix("[").removesuffix("]")))
         if port.isascii() and port.isdigit() and int(port) < 65536:

@@ -19,7 +19,7 @@ from hbcore.api.analysis.split_brain_advice import acknowledgement, seen_by
 from hbcore.api.sanitize import clean
 from hbcore.api.schema import Actor, Alarm, Effect, Event, Group, Plan, Resource, Said, Status
 from hbcore.messages import say
-from hbcore.messages.i18n import here
+from hbcore.messages.i18n import _
 from hbcore.messages.text_width import fold, pad, width
 from hbcore.messages.time_format import clock, day_clock, day_clock_of
 from hbcore.messages.time_format import span as span  # others take it from here
@@ -101,7 +101,7 @@ def _cell(cell: str) -> str:
 
 def read(word: str) -> str:
     """A state as people read it."""
-    return here(word)
+    return _(word)
 
 
 def status_lines(status: Status, paint: Paint, age_s: float | None) -> list[str]:
@@ -222,7 +222,7 @@ def _addresses(count: int) -> str:
 
 
 def _first_to_last(names: Iterable[str]) -> str:
-    first, *_, last = names
+    first, *__, last = names
     return say("show-first-to-last", first=first, last=last)
 
 
@@ -248,7 +248,7 @@ def _control(control: str) -> str:
 
 
 def _failures(count: int) -> str:
-    return say("show-failures" if count > 1 else "show-failure", count=count) if count else ""
+    return say("show-failures", count=count) if count else ""
 
 
 def _beat(age_ms: float | None) -> str:
@@ -275,11 +275,11 @@ def effect_lines(effects: Sequence[Effect], paint: Paint) -> list[str]:
         if alike is None or len(together) < MANY:
             shown += [(_effect(effect), effect.said) for effect in together]
         else:
-            kind, _, place, outage = _effect(together[0])
+            kind, __, place, outage = _effect(together[0])
             names = _first_to_last(effect.subject for effect in together)
             shown.append(((kind, names, place, _addresses(len(together)), outage), None))
     lines = []
-    for head, (_, said) in zip(table([row for row, _ in shown], paint), shown, strict=True):
+    for head, (_row, said) in zip(table([row for row, __ in shown], paint), shown, strict=True):
         lines += [head, f"    {said.text}"] if said else [head]
     return lines
 

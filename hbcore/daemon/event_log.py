@@ -22,6 +22,7 @@ from msgspec.structs import replace
 from hbcore.api.schema import Actor, Event
 from hbcore.host.process import async_writer
 from hbcore.messages import say
+from hbcore.messages.coded_text import coded, remove_subject
 from hbcore.model import events as engine_events
 from hbcore.model.effects import LogEvent
 
@@ -102,13 +103,13 @@ class Journal:
     def _text(self, note: LogEvent) -> str:
         args = {"node": self._node, **dict(note.args)}
         if "why" in args:
-            args["why"] = say(f"cause-{args['why']}")
-        return say(note.code, **args)
+            args["why"] = coded(f"cause-{args['why']}")
+        return coded(note.code, **args)
 
     def _keep(self, event: Event, events: deque[Event]) -> None:
         events.append(event)
         if event.code in FAILURES:
-            self.failures[event.node, event.about] = event.text.removeprefix(f"{event.about}: ")
+            self.failures[event.node, event.about] = remove_subject(event.coded, event.about)
         elif event.code == SEEN and event.at >= (self.seen[event.about].at if event.about in self.seen else 0.0):
             self.seen.pop(event.about, None)
             self.seen[event.about] = event

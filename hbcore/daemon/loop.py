@@ -54,7 +54,7 @@ from hbcore.host.process.spawn import spawn
 from hbcore.host.storage import free_space, node_state
 from hbcore.host.timer_alignment import next_turn
 from hbcore.ipc import protocol
-from hbcore.messages import say
+from hbcore.messages.coded_text import coded
 from hbcore.model import events
 from hbcore.model.config import SECOND
 from hbcore.model.effects import Effect, LogEvent
@@ -130,7 +130,7 @@ class Manager:
         )
         self._runner = Runner(
             node=hello.node, places=places, output_dir=self._output(),
-            addresses=addresses, now_ns=clock.now_ns, say=say, logs=logs, printed=asked,
+            addresses=addresses, now_ns=clock.now_ns, say=coded, logs=logs, printed=asked,
             directors=self._directors.ask, full=free_space.full,
         )  # fmt: skip
         self._power = Power(config.fencing, self._step, self._jobs.spawn)

@@ -18,7 +18,7 @@ from pathlib import Path
 from hbcore.host.process import threads
 from hbcore.host.storage import node_state
 from hbcore.host.timer_alignment import next_turn
-from hbcore.messages import say
+from hbcore.messages.coded_text import coded
 from hbcore.model.effects import StoredState
 from hbcore.model.heartbeat import AlarmFlag
 
@@ -62,7 +62,7 @@ class Disk:
     def fault(self, hang_s: float = HANG_S) -> tuple[AlarmFlag, str]:
         """Return why the state cannot be written now, as a flag and as text. Both are empty if it can."""
         if self._pending and time.monotonic() - self._pending[0] > hang_s:
-            return AlarmFlag.DISK_HANGS, say("disk-hangs")
+            return AlarmFlag.DISK_HANGS, coded("disk-hangs")
         return _FLAG_BY_ERRNO.get(self._errno, AlarmFlag.DISK_ERROR) if self.error else AlarmFlag(0), self.error
 
     async def save(self, stored: StoredState) -> str:

@@ -60,10 +60,12 @@ def decode(data: bytes) -> Checkpoint:
     return _decoder.decode(data)
 
 
-def _encode_overrides(overrides: Any) -> tuple[Override, ...]:
-    if not isinstance(overrides, OverrideSet):
-        raise NotImplementedError(type(overrides))
-    return overrides.all()
+def _encode_custom(value: Any) -> tuple[Override, ...] | str:
+    if isinstance(value, str):  # a subclass: the daemon attaches message codes to the texts that it passes in
+        return str(value)
+    if not isinstance(value, OverrideSet):
+        raise NotImplementedError(type(value))
+    return value.all()
 
 
 def _decode_overrides(kind: type, raw: Any) -> OverrideSet:
@@ -72,5 +74,5 @@ def _decode_overrides(kind: type, raw: Any) -> OverrideSet:
     return OverrideSet(msgspec.convert(raw, tuple[Override, ...]))
 
 
-_encoder = msgspec.json.Encoder(enc_hook=_encode_overrides)
+_encoder = msgspec.json.Encoder(enc_hook=_encode_custom)
 _decoder = msgspec.json.Decoder(Checkpoint, dec_hook=_decode_overrides)

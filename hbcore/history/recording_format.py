@@ -72,7 +72,16 @@ class _Line(Struct):
 
 
 _effect_decoder: msgspec.json.Decoder[Effect] = msgspec.json.Decoder(Effect)
-_encoder = msgspec.json.Encoder()
+
+
+def _encode_text(value: object) -> str:
+    """Encode a subclass of str, such as the `CodedText` in an operation's result, which msgspec refuses."""
+    if not isinstance(value, str):
+        raise NotImplementedError(type(value))
+    return str(value)
+
+
+_encoder = msgspec.json.Encoder(enc_hook=_encode_text)
 
 
 # -- writing -----------------------------------------------------------------------------------------------------------

@@ -18,7 +18,7 @@ from hbcore.lab.demo import PATIENCE_S, Play
 from hbcore.lab.errors import LabError
 from hbcore.lab.lab import TEMPLATE, Lab, Plan, hbcored
 from hbcore.lab.machines.sandbox import Room, enter
-from hbcore.lab.protocol import Server, write
+from hbcore.lab.protocol import Server, text_fields, write
 from hbcore.messages import i18n
 
 
@@ -49,7 +49,7 @@ def main(argv: list[str] | None = None) -> int:
     parent = os.pidfd_open(os.getppid())  # readable when whoever started us is gone, by kill -9 too
     options = parse(argv)
     if options.once and not options.json:
-        i18n.choose(os.environ)
+        i18n.set_language(os.environ)
     plan = Plan(
         nodes=tuple(options.nodes.split(",")),
         config=options.config.resolve(),
@@ -73,7 +73,7 @@ def main(argv: list[str] | None = None) -> int:
         if options.once:
             print(error, file=sys.stderr)
         else:
-            write({"event": "failed", "code": error.code, "text": str(error)})
+            write({"event": "failed", "code": error.code, **text_fields(error.coded)})
         return 1
     except BrokenPipeError:
         return 1

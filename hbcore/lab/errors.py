@@ -5,13 +5,14 @@ Invariant: the sentence comes from `hbcore.messages`. Must not know anything els
 
 from __future__ import annotations
 
-from hbcore.messages import say
+from hbcore.messages.coded_text import coded
 
 
 class LabError(Exception):
     """`code` stands in hbcore.messages.en.lab."""
 
     def __init__(self, code: str, /, **args: object) -> None:
-        super().__init__(say(code, **args))
+        self.coded = coded(code, **args)
+        super().__init__(str(self.coded))
         self.code = code
         self.args_ = args

@@ -48,7 +48,7 @@ Events (no id):
   {"event": "client", "t", "node": who answers echoes|null, "page": who the page names|null, "answers_per_s",
    "pages_per_s", "owners": [by ARP], "silent_ms": since the last echo's answer|null, "mark", "outage_ms",
    "page_outage_ms", "two_owners", "sent", "answered", "lost"}      four times a second; the last six since the mark
-  {"event": "failed", "text"}                               the lab can go on no more
+  {"event": "failed", "text", "text_ref"}                   the lab can go on no more
 """
 
 from __future__ import annotations
@@ -68,7 +68,7 @@ from hbcore.lab.errors import LabError
 from hbcore.lab.lab import Lab
 from hbcore.lab.machines import pdu
 from hbcore.lab.machines.switch import Impairment
-from hbcore.messages import say
+from hbcore.messages.coded_text import coded, ref_of
 
 STATS_S = 0.25
 OVERLAP_S = 2.0  # a gap or a conflict may reach back so far into what was judged already; longer gaps are kept whole
@@ -206,11 +206,11 @@ class Server:
                 raise LabError("lab-bad-command", why=f"cmd {name!r}")
             write({"id": ident, "ok": True, "result": result})
         except (ValueError, TypeError, KeyError) as error:
-            write(refusal(ident, "lab-bad-command", say("lab-bad-command", why=error)))
+            write(refusal(ident, "lab-bad-command", coded("lab-bad-command", why=error)))
         except LabError as error:
-            write(refusal(ident, error.code, str(error)))
+            write(refusal(ident, error.code, error.coded))
         except OSError as error:
-            write(refusal(ident, "lab-kernel", say("lab-kernel", why=error)))
+            write(refusal(ident, "lab-kernel", coded("lab-kernel", why=error)))
 
     def stats(self) -> None:
         client = self.lab.client
@@ -234,7 +234,7 @@ class Server:
             }
         )
         if client.failed:
-            write({"event": "failed", "text": say("lab-client-failed", why=client.failed)})
+            write({"event": "failed", **text_fields(coded("lab-client-failed", why=client.failed))})
             self._closing.set()
 
     def _worst(self, now: float) -> Worst:
@@ -324,7 +324,12 @@ def word(command: Command, key: str, default: str | None = None) -> str:
 
 
 def refusal(ident: object, code: str, text: str) -> Result:
-    return {"id": ident, "ok": False, "error": {"code": code, "text": text}}
+    return {"id": ident, "ok": False, "error": {"code": code, **text_fields(text)}}
+
+
+def text_fields(text: str) -> Result:
+    """Return the fields of a line that carry a message: its English text, and its code and arguments."""
+    return {"text": text, "text_ref": ref_of(text)}
 
 
 def longer(known: float | None, gap: object) -> float | None:

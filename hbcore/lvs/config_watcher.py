@@ -12,7 +12,7 @@ from pathlib import Path
 from hbcore.api.schema import Said
 from hbcore.config.lvs import load
 from hbcore.config.lvs.model import Director
-from hbcore.messages import say
+from hbcore.messages.coded_text import coded
 from hbcore.model.config import Problem, Severity
 
 
@@ -65,4 +65,6 @@ class Source:
 
     def _said(self, problem: Problem) -> Said:
         place = f"{self.file}:{problem.location.line}" if problem.location.line else str(self.file)
-        return Said(code=problem.code, text=f"{place}: {say(problem.code, **dict(problem.args))}")
+        return Said(
+            code=problem.code, text=coded("problem-at", place=place, text=coded(problem.code, **dict(problem.args)))
+        )

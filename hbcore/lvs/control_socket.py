@@ -17,6 +17,7 @@ import msgspec
 from msgspec import Struct
 
 from hbcore.api.schema import LvsDirector
+from hbcore.messages.coded_text import MessageRef, ref_of
 
 if TYPE_CHECKING:  # hbcored asks through this module, and is not to load what only the checks need
     from hbcore.lvs.director import Work
@@ -37,11 +38,12 @@ class Order(Struct, frozen=True):
 
 
 class News(Struct, frozen=True):
-    """Something for the log of the cluster."""
+    """Something for the log of the cluster. `refs` has the references of those `args` that are messages."""
 
     code: str
     args: dict[str, str]
     severity: str
+    refs: dict[str, MessageRef] = {}
 
 
 async def ask(path: Path, operation: str, seconds: float) -> LvsDirector:
@@ -93,9 +95,11 @@ class Door:
         self._followers = set[asyncio.Queue[News]]()
 
     def tell(self, code: str, args: dict[str, str], severity: str) -> None:
+        refs = {name: ref for name, text in args.items() if (ref := ref_of(text))}
+        news = News(code, {name: str(text) for name, text in args.items()}, severity, refs)
         for queue in self._followers:
             if not queue.full():
-                queue.put_nowait(News(code, args, severity))
+                queue.put_nowait(news)
 
     async def opened(self, path: Path, work: Work) -> asyncio.Server:
         """Takes orders until it is closed."""

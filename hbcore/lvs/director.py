@@ -26,7 +26,7 @@ from hbcore.lvs.fallback_command import LastResort
 from hbcore.lvs.health_monitor import Health, Watch
 from hbcore.lvs.ipvs_sync import Copying, Kernel, Ours
 from hbcore.lvs.resolver import Names
-from hbcore.messages import say
+from hbcore.messages.coded_text import coded
 
 FIRST_S = 1.0  # a start waits so long for the first answers of the servers
 LOOK_S = 1.0  # how often the file and the folder of maintenance are looked at
@@ -63,7 +63,7 @@ class Work:
 
     @property
     def troubles(self) -> list[Said]:
-        names = [Said(code="lvs-name", text=say("lvs-name", name=name)) for name in self._names.missing]
+        names = [Said(code="lvs-name", text=coded("lvs-name", name=name)) for name in self._names.missing]
         return [*self.source.troubles, *names, *self.kernel.troubles]
 
     def is_current(self) -> bool:
@@ -148,7 +148,7 @@ class Work:
 
     def _tell_troubles(self) -> None:
         """Each once, as long as it lasts."""
-        troubles = {one.text for one in self.troubles}
+        troubles = {one.coded for one in self.troubles}
         for text in sorted(troubles - self._troubled):
             self._told("lvs-trouble", {"file": str(self.source.file), "said": text}, "error")
         self._troubled = troubles
@@ -215,7 +215,7 @@ class Work:
 
 def said_of(answer: Answer) -> str:
     """In words."""
-    return say(answer.code, **dict(answer.args))
+    return coded(answer.code, **dict(answer.args))
 
 
 def _places(virtual: Virtual) -> Iterator[Place]:

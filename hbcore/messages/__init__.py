@@ -1,7 +1,8 @@
 """The message catalog: the text for every message code, used by the command line, the log and the TUI.
 
 Each module in `en` has a `SENTENCES` table of `str.format` templates, and each code is in exactly one of them. `i18n`
-loads the Chinese translations from `zh`. `say` never raises: an unknown code or missing argument is shown as it is.
+translates them with gettext. `say` formats a message for this process, and `coded_text.coded` one that is sent to a
+client. Both show an unknown code or a missing argument as it is.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ from hbcore.messages.en import (
     split_brain,
     tui,
 )
-from hbcore.messages.i18n import text_of
+from hbcore.messages.i18n import translate_template
 
 _PARTS = (
     config, engine, agents, api, cli, init, explain, doctor, lab, links, lvs, compat, pacemaker, service,
@@ -49,4 +50,4 @@ def say(code: str, /, **args: object) -> str:
     template = CATALOGUE.get(code)
     if template is None:
         return " ".join([code, *(f"{k}={v}" for k, v in args.items())])
-    return text_of(code, template).format_map(_Shown(args))
+    return translate_template(code, template, args).format_map(_Shown(args))

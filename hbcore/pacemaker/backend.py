@@ -26,7 +26,7 @@ from hbcore.api.errors import ControlError, said, unrefused
 from hbcore.api.schema import Abilities, Action, Actor, Event, Outcome, Said, Settled, Status
 from hbcore.api.server.server import Server
 from hbcore.host.process.run import end, told
-from hbcore.messages import say
+from hbcore.messages.coded_text import coded
 from hbcore.pacemaker import history, planner, snapshot, stop_reasons
 from hbcore.pacemaker.cib import constraint_edit
 from hbcore.pacemaker.event_store import Archive
@@ -212,7 +212,7 @@ class Backend:
                 yield said("pcmk-settled-on", group=group.name, nodes=", ".join(group.nodes) or "-")
             if action.group in (None, group.name) and group.wanted == "started" and group.state != "started":
                 told = [*group.why, *(why for one in group.resources for why in one.why)]
-                why = told[0].text if told else ""
+                why = told[0].coded if told else ""
                 yield said("pcmk-settled", group=group.name, state=group.state, why=why)
 
     # -- keeping up ----------------------------------------------------------------------------------------------------
@@ -332,7 +332,7 @@ class Backend:
                 yield Event(
                     id=0, at=one.at, node=one.node, code="pcmk-fenced", about=one.node, kind="fence",
                     severity="warning",
-                    text=say("pcmk-fenced", node=one.node, action=one.action, by=one.by, state=one.state),
+                    text=coded("pcmk-fenced", node=one.node, action=one.action, by=one.by, state=one.state),
                 )  # fmt: skip
         yield from _changes(found.cib)
 
@@ -343,7 +343,7 @@ def _told(one: history.Operation) -> Event:
     code = "pcmk-failed" if failed else "pcmk-done"
     return Event(
         id=one.call, at=one.at, node=one.node, code=code, about=one.resource,
-        text=say(code, resource=one.resource, task=one.task, node=one.node, why=one.why),
+        text=coded(code, resource=one.resource, task=one.task, node=one.node, why=one.why),
         kind="failure" if failed else "stop" if one.task == "stop" else "start",
         severity="error" if failed else "info",
     )  # fmt: skip
@@ -358,7 +358,7 @@ def _changes(cib: Element) -> Iterator[Event]:
         node, who, tool = (cib.get(f"update-{name}", "") for name in ("origin", "user", "client"))
         yield Event(
             id=BEFORE + int(cib.get("epoch", "0")), at=at, node=node, code="pcmk-changed", kind="config",
-            text=say("pcmk-changed", tool=tool, node=node), actor=Actor(name=who, tool=tool),
+            text=coded("pcmk-changed", tool=tool, node=node), actor=Actor(name=who, tool=tool),
         )  # fmt: skip
 
 

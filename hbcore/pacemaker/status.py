@@ -32,7 +32,7 @@ from hbcore.api.schema import (
     Value,
 )
 from hbcore.config.parsers.haresources import is_secret, without_secrets
-from hbcore.messages import say
+from hbcore.messages.coded_text import coded
 from hbcore.pacemaker import history
 from hbcore.pacemaker.cib import constraints
 from hbcore.pacemaker.cib.constraints import BANNED, MOVED, Place
@@ -136,7 +136,7 @@ def links(corosync: Mapping[str, str], names: Mapping[str, str]) -> Iterator[Lin
             rtt_us = whole(corosync.get(stem + "latency_ave"))
             yield Link(
                 name=link, peer=names.get(node, node), state="up" if up else "down", media="knet",
-                rtt_ms=rtt_us / 1000 if up else None, reason=None if up else say("pcmk-link-down"),
+                rtt_ms=rtt_us / 1000 if up else None, reason=None if up else coded("pcmk-link-down"),
             )  # fmt: skip
 
 
@@ -296,11 +296,11 @@ def _alarms(
     whole = causes.everywhere
     if whole is not None:
         grave = whole.code in ("pcmk-why-no-quorum", "pcmk-why-no-dc")
-        yield Alarm(code=whole.code, text=whole.text, since=at, severity="critical" if grave else "warning")
+        yield Alarm(code=whole.code, text=whole.coded, since=at, severity="critical" if grave else "warning")
     for node in nodes:
         if node.state in ("unclean", "fencing"):
             code = "pcmk-alarm-not-fenced" if node.name in not_fenced else f"pcmk-alarm-{node.state}"
-            text = say(code, node=node.name)
+            text = coded(code, node=node.name)
             yield Alarm(code=f"pcmk-node-{node.state}", text=text, since=at, about=node.name, severity="critical")
     failed: dict[tuple[str, str], list[Operation]] = {}
     for one in operations:
@@ -308,7 +308,7 @@ def _alarms(
             failed.setdefault((one.resource, one.task), []).append(one)
     for (resource, task), each in failed.items():
         where = ", ".join(dict.fromkeys(one.node for one in each))
-        text = say("pcmk-alarm-failed", resource=resource, task=task, nodes=where, why=each[-1].why)
+        text = coded("pcmk-alarm-failed", resource=resource, task=task, nodes=where, why=each[-1].why)
         yield Alarm(code="pcmk-failed", text=text, since=each[-1].at or at, about=resource)
 
 

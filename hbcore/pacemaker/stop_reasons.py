@@ -14,7 +14,7 @@ from msgspec import Struct
 
 from hbcore.api.errors import said
 from hbcore.api.schema import Said
-from hbcore.messages import say
+from hbcore.messages.coded_text import coded, join_reasons
 from hbcore.messages.time_format import day_clock_of
 from hbcore.pacemaker.cib import constraints
 from hbcore.pacemaker.cib.constraints import Bond, Place
@@ -66,7 +66,7 @@ def why_stopped(causes: Causes, names: Sequence[str], after: str = "") -> Said:
         return said("pcmk-why-after", other=after)
     against = {node: _against(causes, names, node) for node in causes.nodes}
     if against and all(against.values()):
-        text = "; ".join(reason for reason in against.values() if reason)
+        text = join_reasons(reason for reason in against.values() if reason)
         failed = next((name for name in names for node in causes.nodes if causes.fails.get((name, node))), "")
         return said("pcmk-why-nowhere-failed" if failed else "pcmk-why-nowhere", reasons=text, name=failed)
     for bond in causes.bonds:
@@ -81,17 +81,17 @@ def why_stopped(causes: Causes, names: Sequence[str], after: str = "") -> Said:
 def _against(causes: Causes, names: Sequence[str], node: str) -> str:
     """Why none of `names` can run on that node, "" where nothing is known to stand against it."""
     if causes.nodes[node]:
-        return say(causes.nodes[node], node=node)
+        return coded(causes.nodes[node], node=node)
     for name in names:
         if causes.fails.get((name, node)):
-            return say("pcmk-not-failed", node=node, why=causes.said.get((name, node), say("pcmk-failed-somehow")))
+            return coded("pcmk-not-failed", node=node, why=causes.said.get((name, node), coded("pcmk-failed-somehow")))
     found = [place for name in names for place in causes.places.get(name, ()) if place.node == node]
     for place in found:
         if place.score == -inf and not place.role:
             until = day_clock_of(place.until)[:16] if place.until else ""
-            return say("pcmk-not-banned-until" if until else "pcmk-not-banned", node=node, id=place.id, until=until)
+            return coded("pcmk-not-banned-until" if until else "pcmk-not-banned", node=node, id=place.id, until=until)
     if not causes.symmetric and not any(place.score > 0 for place in found):
-        return say("pcmk-not-allowed", node=node)
+        return coded("pcmk-not-allowed", node=node)
     return ""
 
 

@@ -12,7 +12,7 @@ from rich.cells import cell_len
 from hbcore.api.client.public import Choice, Contradiction, Seen, View, choices, keeper, seen_by, sides
 from hbcore.api.schema import Status
 from hbcore.messages import say
-from hbcore.messages.i18n import here
+from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
 from hbcore.messages.time_format import clock
 from hbtui.state.node_views import Known, RanTwice
@@ -103,7 +103,7 @@ def matrix(
         old = now - view.received >= STALE_S
         for other in names:
             tone, word = ("muted", "self") if other == node else HEARD.get(view.heard.get(other, ""), ("muted", "-"))
-            runs.append((pad(here(word), width[other] + 2), "muted" if old else tone))
+            runs.append((pad(_(word), width[other] + 2), "muted" if old else tone))
         quorum = view.status.quorum
         side = f"{letter.get(node, '-')} " if len(parts) > 1 else ""
         votes = f"{quorum.votes}/{quorum.expected}" if quorum.mode != "classic" else ""
@@ -118,7 +118,7 @@ def matrix(
 
 
 def _choices(views: Sequence[View], found: Sequence[Contradiction], short: Mapping[str, str]) -> Lines:
-    _, why = keeper(views, found)
+    __, why = keeper(views, found)
     critical = any(one.sure and one.kind in ("owners", "cut") for one in found)
     lines: Lines = [((say("tui-choices"), "title"),)]
     if critical:

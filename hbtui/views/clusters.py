@@ -8,7 +8,7 @@ from __future__ import annotations
 from hbcore.api.client.public import health
 from hbcore.api.schema import Status
 from hbcore.messages import say
-from hbcore.messages.i18n import here
+from hbcore.messages.i18n import _
 from hbtui.state.store import Source, worst_first
 from hbtui.views import formatting, header
 from hbtui.views.rows import Column, Row, View, cell, sayings
@@ -46,10 +46,10 @@ def worst(status: Status) -> str:
     short = formatting.short_names([node.name for node in status.nodes])
     said = [alarm.text for alarm in worst_first(status.all_alarms)[:1]]
     said += [
-        f"{group.called} {here(group.state)}: {sayings(group.why)}"
+        f"{group.called} {_(group.state)}: {sayings(group.why)}"
         for group in status.groups
         if group.wanted == "started" and group.state != "started"
     ]
-    said += [f"{node.name} {here(node.state)}" for node in status.nodes if node.state != "online"]
+    said += [f"{node.name} {_(node.state)}" for node in status.nodes if node.state != "online"]
     said += [problem.text for problem in health(status).problems]
     return formatting.shorten(said[0], short) if said else ""

@@ -12,7 +12,7 @@ from collections.abc import Callable, Sequence
 
 from hbcore.api.schema import Event, Group, Link, Node, Output, Ping, Protection, Resource, Rule, Said, Status
 from hbcore.messages import say
-from hbcore.messages.i18n import here
+from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
 from hbcore.messages.time_format import day_clock, day_clock_of
 from hbtui.views import formatting
@@ -26,7 +26,7 @@ LABEL = 11
 
 
 def entry(label: str, *runs: tuple[str, str]) -> Cell:
-    return ((pad(here(label), LABEL), "muted"), *runs)
+    return ((pad(_(label), LABEL), "muted"), *runs)
 
 
 def said_lines(label: str, said: Sequence[Said], tone: str = "text") -> Lines:
@@ -39,7 +39,7 @@ def heading(glyph: str, tone: str, name: str, *runs: tuple[str, str]) -> Cell:
 
 def detail(status: Status, events: Sequence[Event], key: str, view: View) -> Lines:
     """Lines for the row key `key`; of the cluster as a whole where nothing is selected."""
-    kind, _, name = key.partition(":")
+    kind, __, name = key.partition(":")
     find: dict[str, Callable[[], Lines | None]] = {
         "node": lambda: next((_node(status, n, view) for n in status.nodes if n.name == name), None),
         "link": lambda: next((_link(status, k, view) for k in status.links if link_key(k) == key), None),
@@ -60,7 +60,7 @@ def page(status: Status, events: Sequence[Event], key: str, view: View) -> Lines
     own = [e for e in events if concerns(e, name.rpartition("/")[2] or name)] if name else []
     if key.startswith("event:") or not own:
         return lines
-    lines = [*lines, (("", "text"),), ((here("Events"), "title"),)]
+    lines = [*lines, (("", "text"),), ((_("Events"), "title"),)]
     for event in own[::-1][:200]:
         by = actor_name(event)
         tone = SEVERITY.get(event.severity, "text")
@@ -75,7 +75,7 @@ def output(found: Sequence[Output], shorten: Callable[[str], str]) -> Lines:
     for one in sorted(found, key=lambda run: -run.at):
         ended = say("tui-printed-exit", exit=one.exit) if one.exit is not None else ""
         tone = "bad" if one.outcome in ("failed", "unknown") else "strong"
-        what, came = f"{one.operation} {one.resource}", here(one.outcome)
+        what, came = f"{one.operation} {one.resource}", _(one.outcome)
         about = say("tui-printed", what=what, node=shorten(one.node), outcome=came) + ended
         took = formatting.latency(one.took_ms)
         lines.append(((f"{day_clock(one.at)} ", "muted"), (about, tone), (f", {took}", "muted")))
@@ -96,10 +96,8 @@ def _node(status: Status, node: Node, view: View) -> Lines:
     runs = [g.name for g in status.groups if node.name in g.nodes]
     lines = [heading(view.glyphs[shown.glyph], shown.tone, node.name, (shown.word, shown.tone))]
     lines += said_lines("why", node.why)
-    lines.append(
-        entry("heard", (here(heard), tone), (f"   {here('control')} ", "muted"), (here(control), control_tone))
-    )
-    lines.append(entry("runs", (", ".join(runs) or here("nothing"), "text" if runs else "muted")))
+    lines.append(entry("heard", (_(heard), tone), (f"   {_('control')} ", "muted"), (_(control), control_tone)))
+    lines.append(entry("runs", (", ".join(runs) or _("nothing"), "text" if runs else "muted")))
     if _may_go(status, node) and not runs:
         lines.append(entry("", (say("tui-node-may-go"), "ok")))
     links = [link for link in status.links if link.peer == node.name]
@@ -155,20 +153,18 @@ def _link(status: Status, link: Link, view: View) -> Lines:
     lines = [title]
     if link.reason:
         lines.append(entry("why", (link.reason, "warn")))
-    lines.append(
-        entry("media", (link.media or "-", "text"), (f"   {here('seen by')} ", "muted"), (status.node, "text"))
-    )
+    lines.append(entry("media", (link.media or "-", "text"), (f"   {_('seen by')} ", "muted"), (status.node, "text")))
     late = (str(link.late), "warn" if link.late else "text")
     last = formatting.latency(link.rtt_ms)
     lines.append(
         entry(
             "round trip",
             (last, "text"),
-            (f"   {here('last beat')} ", "muted"),
+            (f"   {_('last beat')} ", "muted"),
             (_ago(link.age_ms), "text"),
         )
     )
-    lines.append(entry("late, lost", late, (f" {here('in 5 minutes')}", "muted")))
+    lines.append(entry("late, lost", late, (f" {_('in 5 minutes')}", "muted")))
     return lines + _curve(status, view, link_key(link))
 
 
@@ -176,13 +172,13 @@ def _ping(status: Status, ping: Ping, view: View) -> Lines:
     shown = look(PING, ping.state)
     lines = [heading(view.glyphs[shown.glyph], shown.tone, ping.name, (shown.word, shown.tone))]
     lines.append(entry("use", (say("tui-ping-use"), "text")))
-    last = (f"   {here('last answer')} ", "muted")
+    last = (f"   {_('last answer')} ", "muted")
     lines.append(entry("round trip", (formatting.latency(ping.rtt_ms), "text"), last, (_ago(ping.age_ms), "text")))
     return lines + _curve(status, view, f"ping:{ping.name}")
 
 
 def _ago(ms: float | None) -> str:
-    return here("never") if ms is None else say("tui-ago", age=formatting.latency(ms))
+    return _("never") if ms is None else say("tui-ago", age=formatting.latency(ms))
 
 
 def pin_line(rule: Rule) -> Cell:
@@ -207,13 +203,11 @@ def _group(status: Status, group: Group, view: View) -> Lines:
     lines += said_lines("why", group.why, "warn" if moved(group) or group.state != "started" else "text")
     lines += [pin_line(rule) for rule in status.rules if rule.group == group.name]
     lines.append(entry("home", (" > ".join(group.prefer) or "-", "text")))
-    wishes = [
-        (label, text) for label, text in ((here("wanted"), group.wanted), (here("failback"), group.failback)) if text
-    ]
+    wishes = [(label, text) for label, text in ((_("wanted"), group.wanted), (_("failback"), group.failback)) if text]
     lines.append(
         entry(
             "rules",
-            *(run for label, text in wishes for run in ((label + " ", "muted"), (here(text) + "   ", "text"))),
+            *(run for label, text in wishes for run in ((label + " ", "muted"), (_(text) + "   ", "text"))),
         )
     )
     for number, resource in enumerate(group.resources):
@@ -233,7 +227,7 @@ def _group(status: Status, group: Group, view: View) -> Lines:
 
 
 def _resource(status: Status, name: str, view: View) -> Lines | None:
-    group_name, _, resource_name = name.partition("/")
+    group_name, __, resource_name = name.partition("/")
     for group in status.groups:
         if group.name == group_name:
             for resource in group.resources:
@@ -255,7 +249,7 @@ def _resource_lines(status: Status, group: Group, resource: Resource, view: View
         )
     ]
     lines += said_lines("why", resource.why, "warn")
-    lines.append(entry("agent", (resource.agent, "text"), (f"   {here('group')} ", "muted"), (group.name, "text")))
+    lines.append(entry("agent", (resource.agent, "text"), (f"   {_('group')} ", "muted"), (group.name, "text")))
     lines.append(entry("detail", (resource.detail or "-", "text")))
     lines.append(entry("failures", (str(resource.failcount), "warn" if resource.failcount else "text")))
     return lines
@@ -302,7 +296,7 @@ def protection(status: Status, view: View) -> Lines:
     if ours:
         profile = ours[0].profile
         whose = say("tui-values-profile", name=profile) if profile else say("tui-values-ours")
-        runs: list[tuple[str, str]] = [(f"{here('ours')}  ", "muted"), (whose + " ", "muted")]
+        runs: list[tuple[str, str]] = [(f"{_('ours')}  ", "muted"), (whose + " ", "muted")]
         for number, value in enumerate(ours):
             theirs = f" {say('tui-heartbeats', value=value.heartbeats)}" if value.heartbeats else ""
             comma = "" if number == len(ours) - 1 else ", "
@@ -310,5 +304,5 @@ def protection(status: Status, view: View) -> Lines:
         lines.append(tuple(runs))
     if written:
         shown = "  ".join(f"{value.option} {value.value}" for value in written)
-        lines.append(((f"{here('files')} ", "muted"), (shown, "text")))
+        lines.append(((f"{_('files')} ", "muted"), (shown, "text")))
     return lines

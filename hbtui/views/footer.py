@@ -12,7 +12,7 @@ from textual.binding import Binding
 from textual.screen import Screen
 
 from hbcore.messages import text_width
-from hbcore.messages.i18n import here
+from hbcore.messages.i18n import _
 from hbtui.keymap import BY_ID, KEYS, Key, keys_of
 from hbtui.views.rows import Cell
 from hbtui.views.sparkline import Run
@@ -44,15 +44,15 @@ def footer(screen: Screen[None], remapped: Mapping[str, str], width: int, own: b
     keys += [BY_ID[name] for name in _KEEP_OWN] if own else everywhere
     kept = [key for key in keys if key.id in (_KEEP_OWN if own else _KEEP)]
     shown: list[tuple[str, str, bool]] = []
-    room = width - sum(_size(keys_of(k, remapped)[0], here(k.label)) for k in kept)
+    room = width - sum(_size(keys_of(k, remapped)[0], _(k.label)) for k in kept)
     for key in keys:
         name = keys_of(key, remapped)[0]
-        size = _size(name, here(key.label))
+        size = _size(name, _(key.label))
         if key not in kept:
             if size > room:
                 continue
             room -= size
-        shown.append((name, here(key.label), enabled.get(key.id, True)))
+        shown.append((name, _(key.label), enabled.get(key.id, True)))
     runs: list[Run] = []
     for name, label, able in shown:
         runs += [(f" {name}", "key" if able else "muted"), (f" {label} ", "text" if able else "muted")]
@@ -62,7 +62,7 @@ def footer(screen: Screen[None], remapped: Mapping[str, str], width: int, own: b
 def demo_keys(remapped: Mapping[str, str], labels: Mapping[str, str], width: int) -> Cell:
     """Format the demo's key hints. `labels` overrides the default labels, by key ID."""
     keys = sorted((k for k in KEYS if k.demo), key=lambda k: k.footer)
-    texts = [(keys_of(key, remapped)[0], labels.get(key.id, here(key.label))) for key in keys]
+    texts = [(keys_of(key, remapped)[0], labels.get(key.id, _(key.label))) for key in keys]
     return key_hints(texts, width, "text")
 
 

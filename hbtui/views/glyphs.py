@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.messages.i18n import here
+from hbcore.messages.i18n import _
 
 # Tones: ok, bad, warn, busy, calm, muted, text, strong, title, alarm. hbtui/theme.py gives each a style.
 Tone = str
@@ -152,4 +152,4 @@ CONTROL = {"ok": ("ok", "ok"), "no": ("bad", "no"), "suspended": ("warn", "suspe
 def look(table: Mapping[str, Look], state: str) -> Look:
     """How to show `state`. A state that this version does not know shows its own word, as unknown."""
     known = table.get(state) or Look("unknown", "muted", state)
-    return replace(known, word=here(known.word))
+    return replace(known, word=_(known.word))

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from hbcore.api.client.public import health
 from hbcore.api.schema import Alarm, Status
 from hbcore.messages import say, text_width
-from hbcore.messages.i18n import here
+from hbcore.messages.i18n import _
 from hbcore.messages.time_format import clock, day_clock
 from hbtui.state.store import STALE_S, Source, worst_first
 from hbtui.views import formatting
@@ -36,7 +36,7 @@ def judged(source: Source, now: float, contradictions: Sequence[Alarm] = ()) -> 
 
 
 def width_of(runs: Cell) -> int:
-    return sum(text_width.width(text) for text, _ in runs)
+    return sum(text_width.width(text) for text, __ in runs)
 
 
 def freshness(source: Source, now: float) -> Run:
@@ -90,10 +90,10 @@ def top_line(
     others = [(short.get(other.name, other.name), _phase(other, now), other.fresh(now)) for other in sources
               if other is not current]  # fmt: skip
     said: list[Run] = []
-    for name, (text, _), fresh in others:
+    for name, (text, __), fresh in others:
         said += [("  ", "text"), (f"{name} ", "muted"), (text, "muted" if fresh else "warn")]
     if width_of(tuple(said)) > room - GAP:
-        said = [("  " + name, "muted" if fresh else "warn") for name, _, fresh in others]
+        said = [("  " + name, "muted" if fresh else "warn") for name, __, fresh in others]
     if width_of(tuple(said)) > room - GAP:
         said = []
     runs += said
@@ -121,12 +121,12 @@ def tiny_line(source: Source, now: float, contradictions: Sequence[Alarm] = ()) 
     tone, word = judged(source, now, contradictions)
     runs: list[Run] = [(status.cluster + " ", "strong"), (word, tone)]
     if source.phase == "past":
-        runs = [(f"{here('PAST')} {clock(status.at)} ", "alarm"), *runs]
+        runs = [(f"{_('PAST')} {clock(status.at)} ", "alarm"), *runs]
     if not source.fresh(now):
         runs += [(" ", "text"), freshness(source, now)]
     for group in status.groups:
         if group.state != "started":
-            runs.append((f" {group.name} {here(group.state)}", "bad"))
+            runs.append((f" {group.name} {_(group.state)}", "bad"))
     return (*runs, (f" {say('tui-help-key')}", "muted"))
 
 
@@ -137,22 +137,22 @@ def status_line(status: Status, glyphs: Glyphs, width: int) -> Cell:
     ok, bad = glyphs.ok, glyphs.bad
     parts: list[list[Run]] = []
     mark, tone = (ok, "ok") if quorum.quorate else (bad, "bad")
-    parts.append([(f"{here('quorum')} ", "muted"), (mark, tone), (f" {quorum.votes}/{quorum.expected}", tone)])
+    parts.append([(f"{_('quorum')} ", "muted"), (mark, tone), (f" {quorum.votes}/{quorum.expected}", tone)])
     level = LEVEL.get(status.protection.level, "warn")
-    parts.append([(f"{here('protection')} ", "muted"), (protected(status), level)])
-    parts.append(_count(here("links"), [link.state == "up" for link in status.links], glyphs))
+    parts.append([(f"{_('protection')} ", "muted"), (protected(status), level)])
+    parts.append(_count(_("links"), [link.state == "up" for link in status.links], glyphs))
     if status.pings:
-        parts.append(_count(here("ping"), [ping.state == "up" for ping in status.pings], glyphs))
-    parts.append(_count(here("groups"), [group.state == "started" for group in status.groups], glyphs))
+        parts.append(_count(_("ping"), [ping.state == "up" for ping in status.pings], glyphs))
+    parts.append(_count(_("groups"), [group.state == "started" for group in status.groups], glyphs))
     pending: list[Run] = [
-        (f"{here('pending')} ", "muted"),
+        (f"{_('pending')} ", "muted"),
         (str(status.pending), "busy" if status.pending else "muted"),
     ]
     parts.insert(0 if status.pending else len(parts), pending)
     if status.coordinator:
         parts.append(
             [
-                (f"{here('coordinator')} ", "muted"),
+                (f"{_('coordinator')} ", "muted"),
                 (
                     formatting.short_names([n.name for n in status.nodes]).get(status.coordinator, status.coordinator),
                     "text",
@@ -161,7 +161,7 @@ def status_line(status: Status, glyphs: Glyphs, width: int) -> Cell:
         )
     for value in status.values:
         if value.option == "deadtime":
-            ours = f" {here('ours')}" if value.source == "ours" else ""
+            ours = f" {_('ours')}" if value.source == "ours" else ""
             parts.append([("deadtime ", "muted"), (value.value, "text"), (ours, "muted")])
     while len(parts) > 1 and sum(width_of(tuple(p)) + 3 for p in parts) - 1 > width:
         parts.pop()
@@ -174,7 +174,7 @@ def status_line(status: Status, glyphs: Glyphs, width: int) -> Cell:
 def protected(status: Status) -> str:
     """The level of protection and how many holes it has: "classic, 2 holes"."""
     holes, level = len(status.protection.holes), level_name(status.protection.level)
-    return say("tui-hole" if holes == 1 else "tui-holes", level=level, count=holes) if holes else level
+    return say("tui-holes", level=level, count=holes) if holes else level
 
 
 def level_name(level: str) -> str:

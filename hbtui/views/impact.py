@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from hbcore.api.schema import Effect
 from hbcore.messages import say
-from hbcore.messages.i18n import here
+from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
 from hbtui.state.model import Model
 from hbtui.views import formatting
@@ -32,13 +32,13 @@ def lines(effect: Effect, model: Model, width: int, mark: tuple[str, str] = ("  
         word = "restart"
     place = "" if effect.node in (None, effect.subject) else model.short(effect.node or "")
     if effect.to and effect.to != effect.node:
-        to = here(effect.to) if effect.kind == "mode" else model.short(effect.to)
+        to = _(effect.to) if effect.kind == "mode" else model.short(effect.to)
         place = f"{place} > {to}".removeprefix(" > ")
     outage = "" if effect.outage_ms is None else say("show-outage", time=formatting.latency(effect.outage_ms))
     if effect.kind == "move" and effect.outage_ms is None:
         outage = say("show-outage-unknown")
     subject = (f"{model.short(effect.subject):<16} ", "strong")
-    line: Cell = (mark, (f"{pad(here(word), 8)} ", tone), subject, (place, "text"), (f"  {outage}", "warn"))
+    line: Cell = (mark, (f"{pad(_(word), 8)} ", tone), subject, (place, "text"), (f"  {outage}", "warn"))
     if effect.said is None:
         return [line]
     return [line, *wrap(((" " * 11, "text"), (model.shorten(effect.said.text), "muted")), width)]

@@ -13,7 +13,7 @@ from msgspec import Struct, field
 
 from hbcore.api.schema import Event, Group, Link, Node, Ping, Resource, Rule, Said, Status
 from hbcore.messages import say
-from hbcore.messages.i18n import here
+from hbcore.messages.i18n import _
 from hbcore.messages.time_format import clock, day_clock_of
 from hbtui.state.filter import Filter
 from hbtui.views import formatting
@@ -35,7 +35,7 @@ class Row(Struct, frozen=True):
 
     @property
     def text(self) -> str:
-        return " ".join("".join(text for text, _ in cell) for cell in self.cells)
+        return " ".join("".join(text for text, __ in cell) for cell in self.cells)
 
 
 class Column(Struct, frozen=True):
@@ -162,7 +162,7 @@ def _node_row(
     best = best_link(links)
     latency = EMPTY if best is None or len(links) < 2 else _spark(view, times, link_key(best))
     last = cell(formatting.latency(best.rtt_ms) if best and len(links) > 1 else "", _latency_tone(best, times))
-    cells: tuple[Cell, ...] = (name, cell(shown.word, shown.tone), cell(here(heard), tone), latency, last)
+    cells: tuple[Cell, ...] = (name, cell(shown.word, shown.tone), cell(_(heard), tone), latency, last)
     if view.width >= WIDE_ROW:
         runs = [group.name for group in status.groups if node.name in group.nodes]
         cells = (*cells, cell(" ".join(runs) or "-", "text" if runs else "muted"))

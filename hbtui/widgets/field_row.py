@@ -10,7 +10,7 @@ from textual.containers import Horizontal
 from textual.content import Content
 from textual.widgets import Input, Label, Static
 
-from hbcore.messages.i18n import here
+from hbcore.messages.i18n import _
 from hbtui.views.glyphs import Tone
 from hbtui.wizard.templates import Field, Part
 
@@ -23,10 +23,10 @@ class FieldRow(Horizontal):
     def __init__(self, number: str, spec: Field, value: str, part: Part | None = None) -> None:
         super().__init__(classes="row")
         self.number, self.spec, self.part = number, spec, part
-        self.input = Input(value, placeholder=here(spec.hint), compact=True, select_on_focus=False, max_length=LONGEST)
+        self.input = Input(value, placeholder=_(spec.hint), compact=True, select_on_focus=False, max_length=LONGEST)
 
     def compose(self) -> ComposeResult:
-        yield Label(f"{self.number:<2}{here(self.spec.label)}", markup=False)
+        yield Label(f"{self.number:<2}{_(self.spec.label)}", markup=False)
         yield self.input
         yield Static("", markup=False, classes="state")
 
@@ -41,7 +41,7 @@ class FieldRow(Horizontal):
     def judge(self, state: str, tone: Tone) -> None:
         """`state`: what the nodes say of the value, "" while nothing is known."""
         if self.wants:
-            state, tone = here("needed"), "warn"
+            state, tone = _("needed"), "warn"
         listed = "F4 " if self.spec.choices else ""
         self.query_one(".state", Static).update(Content(listed + state))
         for one in ("warn", "bad"):

@@ -17,7 +17,7 @@ from textual.message import Message
 from textual.reactive import reactive
 from textual.strip import Strip
 
-from hbcore.messages.i18n import here
+from hbcore.messages.i18n import _
 from hbtui.views.glyphs import UNICODE, Glyphs
 from hbtui.views.rows import Cell, Column, Row
 from hbtui.widgets.line_view import LineView
@@ -183,7 +183,7 @@ class LiveTable(LineView):
         width = self.text_width
         self.painted += 1
         if y < self.head:
-            return self._strip([((here(column.title), "muted"),) for column in self.columns], width, False)
+            return self._strip([((_(column.title), "muted"),) for column in self.columns], width, False)
         index = y - self.head + self.scroll_offset.y
         if index < len(self.rows):
             row = self.rows[index]

@@ -10,7 +10,7 @@ from collections.abc import Set as AbstractSet
 
 from hbcore.api.schema import Disk, Service, Status, Surveyed
 from hbcore.messages import say
-from hbcore.messages.i18n import here
+from hbcore.messages.i18n import _
 from hbtui.views import formatting
 
 WEB_SERVERS = ("apache", "apache2", "httpd", "nginx", "lighttpd", "caddy")
@@ -56,7 +56,7 @@ def _listed(there: dict[str, dict[str, str]]) -> list[tuple[str, str]]:
 
 def _service(one: Service) -> str:
     """A service that the machine starts at boot would run there even without the group, so that is said."""
-    return one.word + f"   {here('starts at boot')}" * one.at_boot
+    return one.word + f"   {_('starts at boot')}" * one.at_boot
 
 
 def _disk(one: Disk) -> str:

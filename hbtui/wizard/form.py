@@ -11,7 +11,7 @@ from msgspec import Struct, field
 
 from hbcore.api.schema import Written
 from hbcore.messages import say
-from hbcore.messages.i18n import here
+from hbcore.messages.i18n import _
 from hbtui.wizard import templates
 from hbtui.wizard.templates import Field, Part, Template
 
@@ -42,7 +42,7 @@ class Sheet(Struct):
 
     @classmethod
     def new(cls, template: Template) -> Sheet:
-        return cls(say("tui-form-new", what=here(template.title)), [templates.new(kind) for kind in template.kinds])
+        return cls(say("tui-form-new", what=_(template.title)), [templates.new(kind) for kind in template.kinds])
 
     @classmethod
     def of(cls, group: str, written: Written) -> Sheet:

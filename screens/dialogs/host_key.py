@@ -15,7 +15,7 @@ from textual.widgets import Button
 
 from hbcore.api.client.public import Question
 from hbcore.messages import say
-from hbcore.messages.i18n import here
+from hbcore.messages.i18n import _
 from hbtui.terminal.typeahead import unseen
 from hbtui.widgets.bar import Bar
 
@@ -40,9 +40,9 @@ class HostKey(ModalScreen[str]):
             dialog.border_title = Content(say("tui-host-title"))
             yield Bar(id="question")
             with Horizontal(id="buttons"):
-                yield Button(here("Cancel"), id="abort", compact=True)
-                yield Button(here("o Trust once"), id="once", compact=True)
-                yield Button(here("w Write to hbtui's known_hosts"), id="save", compact=True)
+                yield Button(_("Cancel"), id="abort", compact=True)
+                yield Button(_("o Trust once"), id="once", compact=True)
+                yield Button(_("w Write to hbtui's known_hosts"), id="save", compact=True)
 
     def on_mount(self) -> None:
         asked = self.question

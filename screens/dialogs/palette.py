@@ -16,7 +16,7 @@ from textual.content import Content
 
 from hbcore.api.schema import Action, Status
 from hbcore.messages import say
-from hbcore.messages.i18n import here
+from hbcore.messages.i18n import _
 from hbcore.messages.time_format import day_clock, unix_of
 from hbtui.keymap import KEYS, keys_of
 from hbtui.state.model import Model
@@ -48,21 +48,21 @@ def commands(app: Acting) -> Iterator[Command]:
     status = model.status
     for key in KEYS:
         if app.possible(key.action):
-            called = " ".join(dict.fromkeys((here(key.label).lower(), key.label.lower())))  # whatever one types
+            called = " ".join(dict.fromkeys((_(key.label).lower(), key.label.lower())))  # whatever one types
             name = f"{called}  ({', '.join(keys_of(key, model.keymap))})"
-            yield name, here(key.help), partial(app.run_action, f"app.{key.action}")
+            yield name, _(key.help), partial(app.run_action, f"app.{key.action}")
     if status is None:
         return
     if model.forbidden() is None:
         for name, action in _actions(status):
             if model.source.able(action.verb):
-                yield name, here("shows the plan first"), partial(app.propose, action)
+                yield name, _("shows the plan first"), partial(app.propose, action)
     for node in status.nodes:
-        yield f"{here('node')} {node.name}", here("show it"), partial(app.show_object, f"node:{node.name}")
+        yield f"{_('node')} {node.name}", _("show it"), partial(app.show_object, f"node:{node.name}")
         if model.source.able("if-off"):
-            yield f"what if {node.name} dies", here("changes nothing"), partial(app.forecast, node.name)
+            yield f"what if {node.name} dies", _("changes nothing"), partial(app.forecast, node.name)
     for group in status.groups:
-        yield f"{here('group')} {group.called}", here("show it"), partial(app.show_object, f"group:{group.name}")
+        yield f"{_('group')} {group.called}", _("show it"), partial(app.show_object, f"group:{group.name}")
 
 
 def _actions(status: Status) -> Iterator[tuple[str, Action]]:

@@ -19,7 +19,7 @@ from textual.widgets import Button, Input
 from hbcore.api.client.public import ControlError
 from hbcore.api.schema import Action, Effect, Plan, Scope, Settled, Status
 from hbcore.messages import say
-from hbcore.messages.i18n import here
+from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
 from hbtui.keymap import BY_ID, keys_of
 from hbtui.state.command_log import Ran
@@ -129,8 +129,8 @@ class PlanScreen(ModalScreen[bool]):
         self.reason = Input(
             id="reason", placeholder=say("tui-plan-reason"), max_length=REASON_LENGTH, select_on_focus=False
         )
-        self.cancel = Button(here("Cancel"), id="cancel", compact=True)
-        self.go = Button(here("y Apply"), id="apply", compact=True, disabled=True)
+        self.cancel = Button(_("Cancel"), id="cancel", compact=True)
+        self.go = Button(_("y Apply"), id="apply", compact=True, disabled=True)
         with Vertical(id="dialog") as dialog:
             dialog.border_title = Content(self.title_text)
             yield self.about
@@ -182,7 +182,7 @@ class PlanScreen(ModalScreen[bool]):
         self.go.disabled = hint is not None
         self.set_class(self.plan is not None and self.plan.level >= 3, "-grave")
         self.set_class(self.size.height < 30, "-short")
-        self.cancel.label = here("Cancel" if open_plan else "Close")
+        self.cancel.label = _("Cancel" if open_plan else "Close")
         note = self.note or (((hint, "warn"),) if hint and open_plan else ())
         self.said.show([note] if note else [])
         self.hints.show([self.keys()])
@@ -202,7 +202,7 @@ class PlanScreen(ModalScreen[bool]):
         return tuple(
             run
             for key, label in shown
-            for run in ((f" {key}", "key" if key != "y" or able else "muted"), (f" {here(label)} ", "muted"))
+            for run in ((f" {key}", "key" if key != "y" or able else "muted"), (f" {_(label)} ", "muted"))
         )
 
     def lines(self) -> list[Cell]:
@@ -227,14 +227,14 @@ class PlanScreen(ModalScreen[bool]):
             lines += wrap(((" ! ", "warn"), (self.model.shorten(warning), "warn")), self.about.size.width)
         if self.scopes:
             lines.append(self.scope_line())
-        undo = ((pad(here("undo"), 9), "muted"), (plan.undo or here("none"), "text" if plan.undo else "warn"))
+        undo = ((pad(_("undo"), 9), "muted"), (plan.undo or _("none"), "text" if plan.undo else "warn"))
         return [*lines, *wrap(undo, self.about.size.width), *self.command_lines(plan)]
 
     def command_lines(self, plan: Plan) -> list[Cell]:
-        return wrap(((pad(here("command"), 9), "muted"), (plan.command, "text")), self.about.size.width)
+        return wrap(((pad(_("command"), 9), "muted"), (plan.command, "text")), self.about.size.width)
 
     def scope_line(self) -> Cell:
-        runs: list[tuple[str, str]] = [(pad(here("scope"), 9), "muted")]
+        runs: list[tuple[str, str]] = [(pad(_("scope"), 9), "muted")]
         for scope in self.scopes:
             chosen = scope == self.action.scope
             runs.append((f"({'*' if chosen else ' '}) {scope}   ", "strong" if chosen else "muted"))

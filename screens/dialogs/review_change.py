@@ -19,7 +19,7 @@ from textual.widgets import Button, Input
 from hbcore.api.client.public import LOAD_S, ControlError
 from hbcore.api.schema import Drafted
 from hbcore.messages import say
-from hbcore.messages.i18n import here
+from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
 from hbtui.state.model import Model
 from hbtui.terminal.clipboard import copy
@@ -77,8 +77,8 @@ class Change(ModalScreen[bool]):
     def compose(self) -> ComposeResult:
         self.about, self.said, self.hints = Bar(id="plan-lines"), Bar(id="plan-note"), Bar(id="plan-keys")
         self.typed = Input(id="typed", placeholder=say("tui-plan-name"), max_length=100, select_on_focus=False)
-        self.cancel = Button(here("Back"), id="cancel", compact=True)
-        self.go = Button(here("y Apply"), id="apply", compact=True, disabled=True)
+        self.cancel = Button(_("Back"), id="cancel", compact=True)
+        self.go = Button(_("y Apply"), id="apply", compact=True, disabled=True)
         with Vertical(id="dialog") as dialog:
             dialog.border_title = Content(self.title_text)
             yield self.about
@@ -162,7 +162,7 @@ class Change(ModalScreen[bool]):
         self.typed.display = bool(self.must_type) and self.since is None and not (self.refused or self.unanswered)
         self.go.display = open_
         self.go.disabled = hint is not None
-        self.cancel.label = here("Back" if self.since is None else "Close")
+        self.cancel.label = _("Back" if self.since is None else "Close")
         self.set_class(self.short, "-short")
         note = self.note or (((hint, "warn"),) if hint and open_ else ())
         self.said.show([note] if note else [])
@@ -171,9 +171,7 @@ class Change(ModalScreen[bool]):
             keys = [("Enter", "next"), ("Esc", "back")]
         elif self.unanswered:
             keys = [("r", "retry"), ("Esc", "back")]
-        self.hints.show(
-            [tuple(run for key, text in keys for run in ((f" {key}", "key"), (f" {here(text)} ", "muted")))]
-        )
+        self.hints.show([tuple(run for key, text in keys for run in ((f" {key}", "key"), (f" {_(text)} ", "muted")))])
 
     def lines(self) -> list[Cell]:
         drafted, width = self.drafted, self.about.size.width or 76
@@ -186,7 +184,7 @@ class Change(ModalScreen[bool]):
             for text, tone in validation.sentences(drafted)
             for line in wrap(((" ! ", tone), (self.model.shorten(text), tone)), width)
         ]
-        command = wrap(((pad(here("command"), 9), "muted"), (drafted.command, "text")), width)
+        command = wrap(((pad(_("command"), 9), "muted"), (drafted.command, "text")), width)
         if len(command) > COMMAND_LINES:
             command = [*command[: COMMAND_LINES - 1], ((f"  {say('tui-change-command')}", "muted"),)]
         changes: list[Cell] = []

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import gettext
+import io
 import json
 import os
-import re
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -13,38 +14,68 @@ from unicodedata import east_asian_width
 
 import pytest
 
-from hbcore.alerts import delivery
-from hbcore.alerts.compose import Message
-from hbcore.api import schema
-from hbcore.api.client.translate import retold
 from hbcore.messages import CATALOGUE, i18n, say, text_width
-from tests.tools import chinese
+from hbcore.messages.coded_text import coded, localize
+from hbcore.messages.plural import Plural
+from tests.tools import translations
 
-PAIRS = i18n.read()
+ENTRIES = translations.read_po()
 ZH = {"LANG": "zh_CN.UTF-8"}
 
 
 @pytest.fixture
 def reader() -> Iterator[None]:
     """One who reads Chinese."""
-    with i18n.reading(ZH):
+    with i18n.use_language(ZH):
         yield
 
 
-def test_no_english_text_was_changed_after_its_translation() -> None:
-    """Whoever changes a sentence may leave the Chinese to others: then it is shown in English."""
-    now = {code: text for part in chinese.parts().values() for code, text in part.items()}
-    changed = {code: (en, now.get(code, "is gone")) for code, (en, _) in PAIRS.items() if now.get(code) != en}
-    assert not changed, "`python -m tests.tools.chinese` lists them, and with /dev/null it drops them"
+def test_catalog_is_complete_and_current() -> None:
+    assert {code: entry.english for code, entry in ENTRIES.items()} == translations.extract(ENTRIES), (
+        "make translations"
+    )
+    assert [code for code, entry in ENTRIES.items() if entry.fuzzy or not entry.chinese] == []
 
 
-def test_both_take_the_same_arguments() -> None:
-    assert [code for code, (en, zh) in PAIRS.items() if chinese.fields(en) != chinese.fields(zh)] == []
+def test_compiled_catalog_matches_its_source() -> None:
+    def load(data: bytes) -> dict[object, str]:
+        texts = vars(gettext.GNUTranslations(io.BytesIO(data)))["_catalog"]
+        return {key: text for key, text in texts.items() if key}  # the header names Babel's version
+
+    assert load(translations.MO_FILE.read_bytes()) == load(translations.compile_mo(ENTRIES)), "make translations"
+
+
+def test_translation_has_the_same_placeholders() -> None:
+    for code, (english, chinese, _) in ENTRIES.items():
+        assert translations.placeholders(chinese) == translations.placeholders(english[-1]), code
+        assert translations.placeholders(english[0]) <= translations.placeholders(english[-1]), code
+
+
+def test_plural_is_selected_by_one_of_its_arguments() -> None:
+    for code, template in CATALOGUE.items():
+        if isinstance(template, Plural):
+            assert template.by in {name for name, _, _ in translations.placeholders(template)}, code
+
+
+def test_reworded_text_keeps_its_translation_as_fuzzy(tmp_path: Path) -> None:
+    entry = translations.Entry
+    old = {"a": entry(("one",), "一"), "b": entry(("two",), "二"), "=Close window": entry(("Close window",), "关闭")}
+    sources = {"a": ("one",), "b": ("a pair", "pairs"), "c": ("new",), "=Close the window": ("Close the window",)}
+    translations.write_po(translations.merge(sources, old), tmp_path / "zh.po")
+    merged = translations.merge(sources, translations.read_po(tmp_path / "zh.po"))
+    assert [(one.chinese, one.fuzzy) for one in merged.values()] == [
+        ("一", False),
+        ("二", True),
+        ("", False),
+        ("关闭", True),
+    ]
+    compiled = gettext.GNUTranslations(io.BytesIO(translations.compile_mo(merged)))
+    assert (compiled.pgettext("a", "one"), compiled.gettext("Close the window")) == ("一", "Close the window")
 
 
 def test_every_terminal_agrees_how_wide_a_text_is() -> None:
     """Letters of ambiguous width, such as a curled quote, would bend the tables of some."""
-    vague = {code: letter for code, (_, zh) in PAIRS.items() for letter in zh if east_asian_width(letter) == "A"}
+    vague = {code: letter for code, (_, zh, _) in ENTRIES.items() for letter in zh if east_asian_width(letter) == "A"}
     assert not vague
 
 
@@ -54,7 +85,7 @@ def test_every_terminal_agrees_how_wide_a_text_is() -> None:
      {"LC_ALL": "", "LANG": "zh_SG.GB18030"}, {"HBCORE_LANG": "zh", "LC_ALL": "C", "TERM": "linux"}],
 )  # fmt: skip
 def test_chinese_where_the_locale_asks_for_it(env: dict[str, str]) -> None:
-    assert i18n.chinese(env)
+    assert i18n.wants_chinese(env)
 
 
 @pytest.mark.parametrize(
@@ -64,84 +95,36 @@ def test_chinese_where_the_locale_asks_for_it(env: dict[str, str]) -> None:
 )  # fmt: skip
 def test_english_elsewhere(env: dict[str, str]) -> None:
     """Also on the kernel's own console, which has no Chinese letters."""
-    assert not i18n.chinese(env)
+    assert not i18n.wants_chinese(env)
 
 
 def test_what_has_no_chinese_text_is_english(reader: None, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(CATALOGUE, "mode-online", "{node} was changed since")
     assert say("mode-online", node="node1") == "node1 was changed since"
     assert say("mode-standby", node="node1").startswith("在运行")
-    assert i18n.here("no word of ours") == "no word of ours"
+    assert i18n._("no word of ours") == "no word of ours"
+    assert i18n._("") == ""
 
 
-def examples() -> dict[str, tuple[str, str]]:
-    """Each sentence as a node says it, and as it should be shown: code -> English, Chinese."""
-    found = {}
-    for code, (en, zh) in PAIRS.items():
-        args = {name: i18n.Value(f"<{name}>") for name in chinese.fields(en)}
-        if not code.startswith(("=", "argparse-")) and "!r" not in en:
-            found[code] = en.format_map(args), zh.format_map(args)
-    return found
+def test_every_message_from_a_node_reads_like_a_local_one() -> None:
+    arguments = {
+        code: {name: 2 if spec else f"<{name}>" for name, spec, _ in translations.placeholders(template)}
+        for code, template in CATALOGUE.items()
+    }
+    sent = {code: coded(code, **args) for code, args in arguments.items()}
+    with i18n.use_language(ZH):
+        assert [code for code, args in arguments.items() if localize(sent[code]) != say(code, **args)] == []
 
 
-def test_a_nodes_sentences_are_told_anew(reader: None) -> None:
-    wrong = {code: i18n.retold(en, code) for code, (en, zh) in examples().items() if i18n.retold(en, code) != zh}
-    assert not wrong
-
-
-def test_a_sentence_within_a_sentence_is_told_anew(reader: None) -> None:
-    reason = say("link-is-down")
-    with i18n.reading({}):
-        english = say("alarm-unheard", node="node2", link="eth0", reason=say("link-is-down"))
-    assert i18n.retold(english, "alarm-unheard") == say("alarm-unheard", node="node2", link="eth0", reason=reason)
-
-
-def test_a_cause_is_the_same_wherever_it_stands(reader: None) -> None:
-    """It closes an event in half-width brackets, by which programs know it."""
-    causes = {code: pair for code, pair in PAIRS.items() if code.startswith("cause-")}
-    assert len(causes) > 20
-    for code, (en, zh) in causes.items():
-        told = i18n.retold(f"web: handing over to node2 ({en})", "moving")
-        assert told.endswith(f" ({zh})"), code
-
-
-def test_a_nodes_answer_keeps_all_but_its_sentences(reader: None) -> None:
-    with i18n.reading({}):
-        text = say("mode-online", node="online")
-        reason = say("link-is-late")
-    said = schema.Said(code="mode-online", text=text)
-    plan = schema.Plan(
-        action="online", command="hbctl online", generation=3, warnings=[said], refused=None, level=1,
-        effects=[schema.Effect(kind="mode", subject="online", said=said)],
-    )  # fmt: skip
-    shown = retold([plan])[0]
-    assert shown.effects[0].said == schema.Said(code="mode-online", text="online 又可以运行资源组")
-    assert (shown.warnings[0].text, shown.effects[0].subject, shown.command) == (
-        "online 又可以运行资源组", "online", "hbctl online",
-    )  # fmt: skip
-    link = schema.Link(name="eth0", peer="late", state="late", rtt_ms=None, reason=reason)
-    assert retold(link) == schema.Link(
-        name="eth0", peer="late", state="late", rtt_ms=None, reason="最近一次心跳已晚于 warntime"
-    )
-    with i18n.reading({}):
-        assert retold(plan) is plan
-
-
-def test_a_message_is_read_in_chinese(reader: None) -> None:
-    """It comes from hbcored, in English: the cause of an alarm alone, then the rest of it."""
-    with i18n.reading({}):
-        cause, _, advice = say("alarm-lost", node="node2").partition(". ")
-        title = say("alert-over", span="2 min", cause=cause)
-        lines = say("alert-runs", group="web", node="node1"), f"{advice}.", say("alert-look", node="node1")
-    shown, body = delivery.joined([Message("node2", title, lines, 0.0)], 0, 0.0)
-    assert shown == "已恢复，历时 2 min：node2 已失联：收不到它的心跳"
-    words = re.findall(r"[a-zA-Z]\w+", body)
-    assert set(words) == {"web", "node1", "node2", "systemctl", "status", "hbcored", "hbctl"}, body
+def test_cause_closes_an_event_in_half_width_brackets() -> None:
+    event = coded("moving", group="web", to="node2", why=coded("cause-failback"))
+    with i18n.use_language(ZH):
+        assert localize(event).endswith(f" ({ENTRIES['cause-failback'].chinese})")
 
 
 @pytest.mark.parametrize("room", [20, 40, 80])
 def test_lines_break_where_chinese_lines_may(room: int) -> None:
-    for code, (_, zh) in PAIRS.items():
+    for code, (_, zh, _) in ENTRIES.items():
         text = " ".join(zh.split())
         lines = text_width.fold(text, room, "  ")
         longest = max(map(text_width.width, text_width.PIECES.findall(text)), default=0)
@@ -151,7 +134,7 @@ def test_lines_break_where_chinese_lines_may(room: int) -> None:
 
 
 def hbctl(*words: str, **env: str) -> subprocess.CompletedProcess[str]:
-    clean = {key: value for key, value in os.environ.items() if key not in i18n.LOCALE}
+    clean = {key: value for key, value in os.environ.items() if key not in i18n.LOCALE_VARIABLES}
     command = [sys.executable, "-m", "hbcore.cli.hbctl", *words]
     return subprocess.run(command, capture_output=True, text=True, env={**clean, **env}, timeout=60, check=False)
 
@@ -170,6 +153,6 @@ def test_hbcored_speaks_english_in_every_locale(tmp_path: Path) -> None:
     """What it says goes into a log that people search, and on to nodes with another locale."""
     (tmp_path / "ha.cf").write_text("keepalive often\n")
     command = [sys.executable, "-m", "hbcore.cli.hbcored", "--config", str(tmp_path)]
-    clean = {key: value for key, value in os.environ.items() if key not in i18n.LOCALE}
+    clean = {key: value for key, value in os.environ.items() if key not in i18n.LOCALE_VARIABLES}
     done = subprocess.run(command, capture_output=True, text=True, env={**clean, **ZH}, timeout=60, check=False)
     assert "often is not a time" in done.stderr and done.stderr.isascii()

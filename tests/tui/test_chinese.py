@@ -20,7 +20,7 @@ FRAMES = {"│": "│", "╭": "╮", "╰": "╯"}  # how a line of a pane begi
 
 @pytest.fixture(autouse=True)
 def reader() -> Iterator[None]:
-    with i18n.reading({"LANG": "zh_CN.UTF-8"}):
+    with i18n.use_language({"LANG": "zh_CN.UTF-8"}):
         yield
 
 

@@ -37,6 +37,7 @@ from hbcore.cli.render import difference
 from hbcore.config.parsers.haresources import UNITS, without_secrets
 from hbcore.config.syntax.lines import Findings
 from hbcore.messages import say
+from hbcore.messages.coded_text import coded
 from hbcore.model.config import Problem, Resource
 from hbcore.pacemaker import fence_agents, history, planner, snapshot, tools
 from hbcore.pacemaker.cib import constraint_edit, groups, primitives
@@ -125,7 +126,7 @@ async def _write(asked: ApplyParams) -> str:
         if refused is None:
             return made.group
         if refused.code != "state-changed":
-            raise ControlError(refused.code, refused.text)
+            raise ControlError(refused.code, refused.coded)
     raise ControlError("state-changed")
 
 
@@ -151,12 +152,12 @@ async def _change(words: Sequence[str]) -> GroupChange:
         forbidden = not await planner.fits(patch, old)
     found = list(_of_resources(before, after, group))
     for text in [one for one in complaints if one not in known] or ["-"] * forbidden:
-        text = say("pcmk-forbidden", why=text) if forbidden else text
+        text = coded("pcmk-forbidden", why=text) if forbidden else text
         found.append(Found(severity="error" if forbidden else "warning", code="pcmk-verify", text=text, place=group))
     waits = everywhere(replace(look, cib=after))
     news = waits is not None and (bool(group) or waits != everywhere(look))
     if waits is not None and news and not any(one.severity == "error" for one in found):
-        found.append(Found(severity="warning", code=waits.code, text=waits.text, place=group))
+        found.append(Found(severity="warning", code=waits.code, text=waits.coded, place=group))
     home = {**planner.group_of_resource(status), **groups.group_of_resource(after)}
     effects = [*planner.effects_of(actions, home, operations)]
     effects += [one for one in planner.effects_of(interrupted, home, operations) if one not in effects]
@@ -260,10 +261,10 @@ def _of_resources(before: Element, after: Element, group: str) -> Iterator[Found
         ip = primitives.ip(wanted)
         rival = next((one for one in present if one != member and ip and primitives.ip(present[one]) == ip), None)
         if rival is not None:
-            text = say("pcmk-address-used", ip=ip, group=owners[rival])
+            text = coded("pcmk-address-used", ip=ip, group=owners[rival])
             yield Found(severity="error", code="pcmk-address-used", text=text, place=group, about=about)
         for one in _judged(wanted):
-            text = say(one.code, **dict(one.args))
+            text = coded(one.code, **dict(one.args))
             yield Found(severity=one.severity.value, code=one.code, text=text, place=group, about=about)
 
 
@@ -346,7 +347,7 @@ async def _patched(change: Callable[[Element], None]) -> None:
         if refused is None:
             return
         if refused.code != "state-changed":
-            raise ControlError(refused.code, refused.text)
+            raise ControlError(refused.code, refused.coded)
     raise ControlError("state-changed")
 
 
@@ -383,5 +384,5 @@ async def _obstacle(left: Sequence[str]) -> str:
     status = status_of(look, history.operations(look.cib), time.time())
     around = [group for group in status.groups if any(one.name.partition("@")[0] in left for one in group.resources)]
     failed = [one for group in around for one in group.resources if one.state in ("blocked", "failed")]
-    reasons = [why.text for one in failed for why in one.why] or [why.text for group in around for why in group.why]
+    reasons = [why.coded for one in failed for why in one.why] or [why.coded for group in around for why in group.why]
     return reasons[0] if reasons else ""

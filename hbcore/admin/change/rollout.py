@@ -19,6 +19,7 @@ from hbcore.api.client.public import LOAD_S, Client, ControlError, Target, conne
 from hbcore.api.schema import Action, Examined, Group, LvsDirector, NodeChange, Status, Surveyed, Version
 from hbcore.cli.operate import restart
 from hbcore.config.edit.node_edit import Change
+from hbcore.messages.coded_text import join_sentences
 from hbcore.tunnel.protocol import path_to
 
 SETTLED_S = 300.0  # a database may take minutes to stop
@@ -103,11 +104,11 @@ class Cluster:
         outcome = local_daemon.ask(lambda client: client.act(action))
         if (refused := outcome.plan.refused) is not None:
             if refused.code not in ("nothing-to-inherit", "group-is-there", "unknown-verb"):
-                raise ControlError(refused.code, refused.text)
+                raise ControlError(refused.code, refused.coded)
             return
         settled = local_daemon.ask(lambda client: client.settled(outcome.ticket, REACH_S), seconds=2 * REACH_S)
         if not settled.ok:
-            raise ControlError(settled.said[0].code, settled.said[0].text)
+            raise ControlError(settled.said[0].code, settled.said[0].coded)
 
     def await_started(self, name: str) -> None:
         """Wait until a newly loaded group has started on any node. Raise ControlError if it does not."""
@@ -131,7 +132,7 @@ class Cluster:
             with contextlib.suppress(Gone):
                 while late := [one for one in self._directors(node) if Path(one.file).name == file and not one.current]:
                     if time.monotonic() > end:
-                        why = " ".join(trouble.text for trouble in late[0].troubles)
+                        why = join_sentences(trouble.coded for trouble in late[0].troubles)
                         raise ControlError("director-not-loaded", node=node, why=why)
                     time.sleep(STEP_S)
 
@@ -196,7 +197,7 @@ class Cluster:
         action = Action(verb=verb, group=group, reason=reason)
         refused = local_daemon.ask(lambda client: client.act(action)).plan.refused
         if refused is not None:
-            raise ControlError(refused.code, refused.text)
+            raise ControlError(refused.code, refused.coded)
 
     def examine(self, files: Texts, nodes: Change | None = None) -> dict[str, Examined]:
         """By node. Raises ControlError: a node that is up cannot be asked, or lets itself only be looked at."""
@@ -228,7 +229,7 @@ class Cluster:
         """Raises ControlError where the node refuses it; Gone."""
         refused = self._ask(node, lambda client: client.take(version, onto)).refused
         if refused is not None:
-            raise ControlError(refused.code, refused.text)
+            raise ControlError(refused.code, refused.coded)
 
     def load(self, definitions: Mapping[str, str], *, together: bool = False) -> None:
         """Each node by the new files, this one last. `definitions`: by node, as Examined has it. `together`: they wait
@@ -306,7 +307,9 @@ class Cluster:
 
 
 def _explain(group: Group) -> str:
-    return " ".join(one.text for one in [*group.why, *(why for resource in group.resources for why in resource.why)])
+    return join_sentences(
+        one.coded for one in [*group.why, *(why for resource in group.resources for why in resource.why)]
+    )
 
 
 def _ended_nodes(status: Status) -> list[str]:

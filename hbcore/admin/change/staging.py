@@ -23,7 +23,7 @@ from hbcore.admin.check.preflight import examine
 from hbcore.api.schema import Examined, Found
 from hbcore.config.load import PARTS, largest
 from hbcore.host.storage.config_versions import Versions, digest
-from hbcore.messages import say
+from hbcore.messages.coded_text import coded
 from hbcore.model.config import Problem
 
 PREFIX = ".hbcore-"
@@ -77,7 +77,7 @@ def examine_offered(folder: Path, offered: Mapping[str, bytes | None], running: 
     problems = [_at_home(one, made, folder) for one in (*result.problems, *new)]
     found = [_found(one) for one in problems if result.config is None or (one.code, one.args) not in old]
     if running and now.config is not None and f"{now.config.digest():08x}" != running:
-        found.append(Found(severity="warning", code="files-pending", text=say("files-pending"), place="ha.cf"))
+        found.append(Found(severity="warning", code="files-pending", text=coded("files-pending"), place="ha.cf"))
     definition = f"{result.config.digest():08x}" if result.config else ""
     return Examined(found=found, definition=definition, base=digest(Versions(folder).present()))
 
@@ -91,7 +91,7 @@ def _found(one: Problem) -> Found:
     place = one.location.file + (f":{one.location.line}" if one.location.line else "")
     severity: Any = str(one.severity)
     about = [value for _, value in one.args if value]
-    return Found(severity=severity, code=one.code, text=say(one.code, **dict(one.args)), place=place, about=about)
+    return Found(severity=severity, code=one.code, text=coded(one.code, **dict(one.args)), place=place, about=about)
 
 
 def content(path: Path) -> bytes | None:
@@ -102,5 +102,5 @@ def content(path: Path) -> bytes | None:
     except FileNotFoundError:
         return None
     if len(data) > largest(path.name):
-        raise Wrong(say("receive-large", name=path, most=largest(path.name)))
+        raise Wrong(coded("receive-large", name=path, most=largest(path.name)))
     return data

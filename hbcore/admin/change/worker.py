@@ -46,7 +46,7 @@ from hbcore.config.edit import node_edit
 from hbcore.daemon.api.config_worker import CatchUpResult
 from hbcore.host.storage import config_versions
 from hbcore.host.storage.config_versions import SHARED, ChangedMeanwhile, Relation, Step, Versions
-from hbcore.messages import say
+from hbcore.messages.coded_text import coded, ref_of
 from hbcore.tunnel.protocol import path_to
 
 
@@ -73,7 +73,7 @@ def main() -> int:
 
 
 def _unwritable(error: OSError) -> Said:
-    text = say("receive-failed", path=error.filename or "-", error=error.strerror or error)
+    text = coded("receive-failed", path=error.filename or "-", error=error.strerror or error)
     return Said(code="receive-failed", text=text)
 
 
@@ -199,7 +199,7 @@ def take(kept: Versions, version: Version, onto: str) -> Taken:
     except ChangedMeanwhile:
         newest = kept.all()[0]
         code = "take-changed" if newest.what else "take-by-hand"
-        return Taken(refused=Said(code=code, text=say(code, by=newest.by, what=newest.what)))
+        return Taken(refused=Said(code=code, text=coded(code, by=newest.by, what=newest.what)))
     except OSError as error:
         return Taken(refused=_unwritable(error))
     return Taken()
@@ -230,7 +230,9 @@ async def catch_up(folder: Path, runtime: Path, node: str) -> CatchUpResult:
         return CatchUpResult()
     for one in newer:
         if refused := _refused(kept, folder, one):
-            return CatchUpResult(code="files-not-caught", args={"node": node, "said": refused})
+            return CatchUpResult(
+                code="files-not-caught", args={"node": node, "said": str(refused)}, said_ref=ref_of(refused)
+            )
     return CatchUpResult(True, "files-caught", {"node": node, "what": newer[-1].what, "by": newer[-1].by})
 
 
@@ -238,9 +240,9 @@ def _refused(kept: Versions, folder: Path, version: Version) -> str:
     """Takes a version that another node has; why not, "" where it did."""
     found = examine_offered(folder, {**version.files, **listed_here(kept, version.nodes)}).found
     if wrong := [one for one in found if one.severity == "error"]:
-        return wrong[0].text
+        return wrong[0].coded
     said = take(kept, version, kept.steps()[0].digest).refused
-    return said.text if said is not None else ""
+    return said.coded if said is not None else ""
 
 
 if __name__ == "__main__":

@@ -17,6 +17,7 @@ from msgspec import Struct, field
 from hbcore.alerts.incidents import FOLLOWS, LOST, PATIENCE_S, QUIET
 from hbcore.api.schema import Alarm, Event, Group, Link, Status
 from hbcore.messages import say
+from hbcore.messages.coded_text import get_argument, ref_of, remove_subject
 
 Kind = Literal["node", "service", "link", "alarm"]
 
@@ -220,7 +221,7 @@ def _failures(views: Sequence[View], events: Sequence[Event]) -> Iterator[Fault]
             if key in ran and key in found and found[key].until is not None:
                 yield found.pop(key)
             ran.discard(key)
-            text = event.text.removeprefix(f"{event.about}: ")
+            text = remove_subject(event.text, event.about)
             fault = found.setdefault(key, Fault("service", event.about, event.node, event.at))
             fault.said = list(dict.fromkeys([*fault.said, text]))
             fault.fate = FATES.get(event.code, fault.fate)
@@ -277,7 +278,8 @@ def _outages(views: Sequence[View], events: Sequence[Event], lost: Sequence[Faul
 
 
 def _is_ordered(event: Event) -> bool:
-    return any(event.text.endswith(f"({say(f'cause-{code}')})") for code in ORDERED)
+    cause = ref_of(get_argument(event.coded, "why"))
+    return cause is not None and cause["code"].removeprefix("cause-") in ORDERED
 
 
 def _runs(groups: Iterable[Group], name: str) -> bool:

@@ -16,6 +16,7 @@ from msgspec import Struct
 
 from hbcore.api.schema import Alarm, Group, Status
 from hbcore.messages import say
+from hbcore.messages.coded_text import coded
 
 State = Literal["ok", "warning", "critical", "unknown"]
 WORST_FIRST: tuple[State, ...] = ("critical", "warning", "unknown", "ok")
@@ -103,7 +104,12 @@ def group_problems(status: Status) -> Iterator[Problem]:
 
 
 def _group_problem(state: State, code: str, group: Group) -> Problem:
-    return Problem(state, code, group.name, say(code, group=group.called, state=group.state, node=group.node))
+    return Problem(state, code, group.name, str(describe_group_problem(code, group)))
+
+
+def describe_group_problem(code: str, group: Group) -> str:
+    """Return the message of one of the `group_problems`, as a `CodedText`."""
+    return coded(code, group=group.called, state=group.state, node=group.node)
 
 
 def _cluster_problems(status: Status) -> Iterator[Problem]:

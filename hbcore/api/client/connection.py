@@ -21,11 +21,11 @@ import msgspec
 from hbcore.api.client import target as targets
 from hbcore.api.client.status_decoder import Recall
 from hbcore.api.client.target import Target
-from hbcore.api.client.translate import retold
+from hbcore.api.client.translate import translate
 from hbcore.api.client.transport import Ask, LocalWire, Wire
 from hbcore.api.errors import ControlError
 from hbcore.api.methods import METHODS
-from hbcore.api.sanitize import MalformedError, clean, decode, decode_envelope
+from hbcore.api.sanitize import MalformedError, decode, decode_envelope
 from hbcore.api.schema import (
     API,
     Action,
@@ -57,7 +57,6 @@ from hbcore.api.schema import (
     Request,
     Response,
     Role,
-    RpcError,
     Settled,
     SettledParams,
     Status,
@@ -251,7 +250,7 @@ class Client:
                 response = decode_envelope(line, Response)
                 if response.error is None:
                     break
-                raise _refusal(response.error)
+                raise ControlError.from_rpc(response.error)
             except MalformedError:
                 break
         raise ControlError("not-a-daemon", where=self.where)
@@ -285,18 +284,18 @@ class Client:
         response = decode_envelope(line, Response)
         match response.method:
             case "status":
-                self._take(retold(self._recall.status(bytes(response.params))))
+                self._take(translate(self._recall.status(bytes(response.params))))
             case "event":
-                self._events.append(retold(decode(bytes(response.params), Event)))
+                self._events.append(translate(decode(bytes(response.params), Event)))
                 self._fresh.set()
             case None if response.id is None and response.error is not None:
-                raise _refusal(response.error)  # of a line that was no request: nothing more comes
+                raise ControlError.from_rpc(response.error)  # of a line that was no request: nothing more comes
             case None:
                 future = self._waiting.get(response.id) if isinstance(response.id, int) else None
                 if future is None or future.done():
                     return
                 if response.error is not None:
-                    future.set_exception(_refusal(response.error))
+                    future.set_exception(ControlError.from_rpc(response.error))
                 else:
                     future.set_result(bytes(response.result))
             case _:
@@ -318,7 +317,7 @@ class Client:
         self._wire.write(msgspec.json.encode(request) + b"\n")
         try:
             async with asyncio.timeout(timeout_s):
-                return retold(read(await future, kind))
+                return translate(read(await future, kind))
         except TimeoutError:
             raise ControlError("timeout", where=self.where, method=method, seconds=f"{timeout_s:g}") from None
         except MalformedError as error:
@@ -327,10 +326,6 @@ class Client:
             del self._waiting[number]
             if future.done() and not future.cancelled():
                 future.exception()  # seen
-
-
-def _refusal(error: RpcError) -> ControlError:
-    return ControlError(clean(error.data, 64) or "refused", clean(error.message))
 
 
 @contextlib.asynccontextmanager

@@ -15,7 +15,7 @@ import msgspec
 from hbcore.api.client.pacemaker_launcher import stand_in
 from hbcore.api.client.transport import GONE, connect_error
 from hbcore.api.errors import ControlError
-from hbcore.api.sanitize import MAX_TEXT, MalformedError, clean, decode, decode_envelope
+from hbcore.api.sanitize import MAX_TEXT, MalformedError, decode, decode_envelope
 from hbcore.api.schema import Hello, HelloParams, Request, Response, RpcError
 
 _HELLO_S = 8.0
@@ -52,7 +52,7 @@ def greet(path: Path, params: HelloParams) -> tuple[socket.socket, Hello]:
 
 def refusal(error: ControlError) -> bytes:
     """The line that takes the place of a hello."""
-    line = Response(id=None, error=RpcError(code=-32000, message=error.text, data=error.code))
+    line = Response(id=None, error=RpcError(code=-32000, message=error.coded, data=error.code))
     return msgspec.json.encode(line) + b"\n"
 
 
@@ -72,7 +72,7 @@ def _hello(line: bytes) -> Hello:
             return decode(line, Hello)
         answer = decode_envelope(line, Response)
         if answer.error is not None:
-            raise ControlError(clean(answer.error.data, 64), clean(answer.error.message))
+            raise ControlError.from_rpc(answer.error)
         return decode(bytes(answer.result), Hello)
     except MalformedError:
         raise ControlError("not-a-daemon", where="the socket") from None

@@ -129,7 +129,7 @@ class Session:
                 if error.code in ON_DEMAND:
                     delay = None
                 attempt += 1
-                self._put(Lost(error.code, error.text, delay, attempt))
+                self._put(Lost(error.code, error.coded, delay, attempt))
             finally:
                 self.client = None
             with contextlib.suppress(TimeoutError):

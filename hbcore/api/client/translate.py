@@ -1,7 +1,7 @@
-"""What a node says, in the reader's language. Nodes answer in English, whoever asks.
+"""Translate the messages in an answer of the control API. Nodes always answer in English.
 
-Owns which fields of the schema hold sentences. Invariant: everything else stays as it came, and where English is read
-nothing is looked at. Must not know what a sentence says.
+Each text is rendered again from its code and arguments. Free text, and a message that this release does not know,
+stay as they came.
 """
 
 from __future__ import annotations
@@ -13,51 +13,46 @@ import msgspec
 from msgspec import inspect
 from msgspec.structs import replace
 
-from hbcore.api.schema import Link, LvsServer, Output, PowerSwitch, Resource, Struct
+from hbcore.api.sanitize import clean
+from hbcore.api.schema import Struct, TextStruct
 from hbcore.messages import i18n
+from hbcore.messages.coded_text import localize
 
 T = TypeVar("T")
 
-WITHOUT_CODE: dict[Any, str] = {
-    Link: "reason", Output: "said", LvsServer: "said", PowerSwitch: "error", Resource: "detail",
-}  # fmt: skip
+
+def translate(answer: T) -> T:
+    """Return a structure, or a list or dict of them, with its messages in the current language."""
+    return cast(T, _translate(answer)) if i18n.is_translating() else answer
 
 
-def retold(answer: T) -> T:
-    """An answer, a list of them, or anything else, which stays."""
-    return cast(T, _retold(answer)) if i18n.foreign() else answer
-
-
-def _retold(value: Any) -> Any:
-    """What has nothing to translate stays the same object: who compares finds at once what is new."""
+def _translate(value: Any) -> Any:
+    # A value without messages stays the same object, because callers detect changes by identity.
     if isinstance(value, Struct):
-        return _struct(value)
+        return _translate_struct(value)
     if isinstance(value, list):
-        new = [_retold(one) for one in value]
-        return new if any(one is not was for one, was in zip(new, value, strict=True)) else value
-    return {key: _retold(one) for key, one in value.items()} if isinstance(value, dict) else value
+        new = [_translate(item) for item in value]
+        return new if any(item is not old for item, old in zip(new, value, strict=True)) else value
+    return {key: _translate(item) for key, item in value.items()} if isinstance(value, dict) else value
 
 
-def _struct(value: Any) -> Any:
+def _translate_struct(value: Struct) -> Struct:
+    changes: dict[str, Any] = {}
+    if isinstance(value, TextStruct):
+        english = value.coded
+        if (text := localize(english)) != english:
+            changes[value.TEXT_FIELD] = clean(str(text))
     kind: Any = type(value)
-    sentence, others = _where(kind)
-    new = {}
-    if sentence and (text := getattr(value, sentence)):
-        told = i18n.retold(text, getattr(value, "code", ""))
-        if told != text:
-            new[sentence] = told
-    for name in others:
-        if (part := getattr(value, name)) and (anew := _retold(part)) is not part:
-            new[name] = anew
-    return replace(value, **new) if new else value
+    for name in _nested_fields(kind):
+        if (part := getattr(value, name)) and (translated := _translate(part)) is not part:
+            changes[name] = translated
+    return replace(value, **changes) if changes else value
 
 
 @lru_cache
-def _where(kind: Any) -> tuple[str, tuple[str, ...]]:
-    """The field that is a sentence, "" for none, and those in which there are further structs."""
-    fields = {field.name: field.type for field in msgspec.structs.fields(kind)}
-    sentence = "text" if {"text", "code"} <= set(fields) else WITHOUT_CODE.get(kind, "")
-    return sentence, tuple(name for name, there in fields.items() if _has_struct(inspect.type_info(there)))
+def _nested_fields(kind: Any) -> tuple[str, ...]:
+    """Return the names of the fields that can contain further structures."""
+    return tuple(field.name for field in msgspec.structs.fields(kind) if _has_struct(inspect.type_info(field.type)))
 
 
 def _has_struct(kind: inspect.Type) -> bool:

@@ -47,6 +47,7 @@ from hbcore.api.schema import (
 from hbcore.api.server.auth import Caller
 from hbcore.api.server.fair_queue import Turns
 from hbcore.messages import say
+from hbcore.messages.coded_text import coded
 from hbcore.model.heartbeat import MAX_NAME, MAX_REASON
 from hbcore.redact import masked
 
@@ -90,7 +91,7 @@ class _FaultError(Exception):
 
     def __init__(self, number: int, code: str, **args: object) -> None:
         super().__init__(code)
-        self.error = RpcError(code=number, message=say(code, **args), data=code)
+        self.error = RpcError(code=number, message=coded(code, **args), data=code)
 
 
 class Peer:
@@ -329,7 +330,7 @@ class Peer:
                     assert isinstance(params, SettledParams), "only those of WAITING wait"
                     result = await self._backend.settled(params.ticket, max(0.0, min(params.timeout_s, MAX_WAIT_S)))
         except ControlError as error:
-            self._answer(request.id, error=RpcError(code=_REFUSED, message=error.text, data=error.code))
+            self._answer(request.id, error=RpcError(code=_REFUSED, message=error.coded, data=error.code))
         except Exception:
             self._answer(request.id, error=self._internal(request.method).error)
         else:

@@ -32,6 +32,7 @@ from hbcore.api.server.connection import Latest, Peer
 from hbcore.api.server.fair_queue import Turns
 from hbcore.api.server.listener import accept
 from hbcore.messages import say
+from hbcore.messages.coded_text import coded
 
 MAX_CLIENTS = 64
 KEPT_FOR_ADMIN = 4  # so that operators' windows cannot lock root out
@@ -191,6 +192,6 @@ def _note(method: str, params: Status | Event) -> bytes:
 
 def _refuse(sock: socket.socket, number: int, code: str, **args: object) -> None:
     """Say why, as far as the new socket's buffer takes it, and close."""
-    error = RpcError(code=number, message=say(code, **args), data=code)
+    error = RpcError(code=number, message=coded(code, **args), data=code)
     with sock, contextlib.suppress(OSError):
         sock.send(msgspec.json.encode(Response(id=None, error=error)) + b"\n")

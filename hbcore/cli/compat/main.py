@@ -36,7 +36,7 @@ def main(argv: Sequence[str] | None = None) -> int:
         sys.stderr.write(say("old-which", names=", ".join(NAMES)) + "\n")
         return FAILED
     if name not in FOR_SCRIPTS:
-        i18n.choose(os.environ)
+        i18n.set_language(os.environ)
     return NAMES[name](words)
 
 

@@ -23,7 +23,7 @@ from hbcore.api.schema import Status
 from hbcore.cli import render
 from hbcore.cli.operate.status import moment, put_json, put_lines
 from hbcore.messages import say
-from hbcore.messages.i18n import first_sentence, foreign
+from hbcore.messages.i18n import first_sentence, is_translating
 from hbcore.messages.short_names import short_names, shorten
 from hbcore.messages.time_format import clock, day_clock, span
 from hbcore.redact import masked
@@ -71,7 +71,8 @@ def _without(value: Any) -> Any:
         case list():
             return [_without(one) for one in value]
         case dict():
-            return {key: _without(one) for key, one in value.items()}
+            # A secret is recognized by the words around it, which a message's separate arguments lack.
+            return {key: _without(one) for key, one in value.items() if not key.endswith("_ref")}
     return value
 
 
@@ -221,7 +222,7 @@ def _outage(one: Outage, called: Mapping[str, str], code: str = "report-outage")
 
 
 def _sentence(text: str) -> str:
-    return text if text.endswith((".", "?", "。", "？")) else text + ("。" if foreign() else ".")
+    return text if text.endswith((".", "?", "。", "？")) else text + ("。" if is_translating() else ".")
 
 
 def _evidence(told: Told, since: float, until: float) -> list[str]:

@@ -18,7 +18,7 @@ from hbcore.api.schema import Agent, Output, Parameter
 from hbcore.cli import render
 from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.messages import say
-from hbcore.messages.i18n import here
+from hbcore.messages.i18n import _
 from hbcore.messages.time_format import day_clock
 
 
@@ -41,7 +41,7 @@ def output_lines(one: Output, node: str) -> Iterator[str]:
     code = "output-head" if one.exit is None else "output-head-exit"
     yield say(
         code, at=day_clock(one.at), operation=one.operation, resource=one.resource, node=node,
-        outcome=here(one.outcome), exit=one.exit, took=render.millis(one.took_ms),
+        outcome=_(one.outcome), exit=one.exit, took=render.millis(one.took_ms),
     )  # fmt: skip
     yield from (f"  {line}" for line in one.lines or [one.said])
 

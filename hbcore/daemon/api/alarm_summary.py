@@ -10,7 +10,7 @@ from collections.abc import Container, Iterable, Iterator
 
 from hbcore.api.analysis.health import alarm_state
 from hbcore.api.schema import Alarm
-from hbcore.messages import say
+from hbcore.messages.coded_text import coded
 from hbcore.model.heartbeat import AlarmFlag
 
 _FLAG_BY_CODE = {
@@ -73,10 +73,10 @@ def expand(node: str, flags: AlarmFlag, local_flags: AlarmFlag, since: float) ->
     """Yield an alarm for each of a peer's flags, except where a local alarm is likely to describe the same fault."""
     for flag in flags & ~(local_flags & _CLUSTER_WIDE):
         if flag in _DISK_CAUSES:
-            text = say("alarm-disk", node=node, error=say(_DISK_CAUSES[flag]))
+            text = coded("alarm-disk", node=node, error=coded(_DISK_CAUSES[flag]))
             yield Alarm(code="alarm-disk", text=text, since=since, about=node, severity="critical")
         elif code := _PEER_CODES.get(flag):
-            text = say("peer-alarm", node=node, what=say(code))
+            text = coded("peer-alarm", node=node, what=coded(code))
             yield Alarm(
                 code=code, text=text, since=since, about=node, severity="critical" if flag & _CRITICAL else "warning"
             )

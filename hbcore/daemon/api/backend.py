@@ -30,7 +30,7 @@ from hbcore.engine.engine import Engine
 from hbcore.engine.operator import planner
 from hbcore.history.store import Chronicle
 from hbcore.host import clock
-from hbcore.messages import say
+from hbcore.messages.coded_text import coded, split_first_sentence
 from hbcore.model import events
 from hbcore.model.commands import PREVIEW_ONLY, Command, CommandPlan, CommandVerb
 from hbcore.model.effects import LogEvent
@@ -136,9 +136,9 @@ class Backend:
     async def act(self, action: Action, actor: Actor) -> Outcome:
         """Nothing can happen between the plan and its beginning: there is no wait in between."""
         if action.verb == ACKNOWLEDGE and action.alarm:
-            ours = {f"{alarm.code} {alarm.about}": alarm.text for alarm in self._current().all_alarms}
-            text = ours.get(action.alarm) or say("alarm-of-all", about=action.alarm.partition(" ")[2])
-            args = (("alarm", text.partition(". ")[0]),)
+            ours = {f"{alarm.code} {alarm.about}": alarm.coded for alarm in self._current().all_alarms}
+            text = ours.get(action.alarm) or coded("alarm-of-all", about=action.alarm.partition(" ")[2])
+            args = (("alarm", split_first_sentence(text)[0]),)
             self._journal.write(LogEvent(SEEN, args, about=action.alarm, actor=_who(action, actor)))
             return Outcome(accepted=True, plan=self._harmless(action))
         plan, shown = self._planned(action)
@@ -225,7 +225,7 @@ class Backend:
             args = dict(plan.refused_args)
             if "why" in args:
                 peer = args.get("other", args.get("node", ""))
-                args["why"] = say(f"why-{args['why']}", **self._message_args(args.get("group", ""), peer) | args)
+                args["why"] = coded(f"why-{args['why']}", **self._message_args(args.get("group", ""), peer) | args)
             return self._refused(action, said(plan.refused, **args))
         effects = []
         for line in plan.lines:

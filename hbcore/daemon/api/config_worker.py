@@ -20,6 +20,7 @@ from hbcore.daemon.state_writer import Told
 from hbcore.host.process import instance_lock
 from hbcore.host.process.run import told
 from hbcore.host.timer_alignment import next_turn
+from hbcore.messages.coded_text import MessageRef, with_ref
 
 CHANGED = "files-written"  # the event
 MOST = 4  # processes at a time
@@ -33,13 +34,14 @@ PATIENCE_S = 25.0  # below hbcore.api.client.connection.FILES_S
 
 class CatchUpResult(msgspec.Struct, frozen=True):
     """What came of catching up with another node: `code` and `args` for `words`, "" where there was nothing to do.
-    `definition`: of a version that both have, as Node.definition.
+    `definition`: of a version that both have, as Node.definition. `said_ref`: the reference of the argument "said".
     """
 
     taken: bool = False
     code: str = ""
     args: dict[str, str] = {}
     definition: str = ""
+    said_ref: MessageRef | None = None
 
 
 class ConfigFiles:
@@ -98,7 +100,8 @@ class ConfigFiles:
         except (OSError, TimeoutError, msgspec.MsgspecError):
             return  # the files stay as they are, and the status says that they differ
         if caught.code:
-            told(caught.code, caught.args, "info" if caught.taken else "warning")
+            said = {"said": with_ref(caught.args["said"], caught.said_ref)} if caught.said_ref else {}
+            told(caught.code, caught.args | said, "info" if caught.taken else "warning")
         if caught.definition not in ("", self._running):
             await asyncio.sleep(CHANGE_S)  # this daemon ends meanwhile where somebody loads it
             told("files-unloaded", {}, "info")

@@ -40,7 +40,7 @@ from hbcore.engine.policy.protection_gaps import find_protection_gaps, protectio
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
 from hbcore.host.storage.atomic_file import Kept
-from hbcore.messages import say
+from hbcore.messages.coded_text import coded, join_reasons
 from hbcore.messages.time_format import clock
 from hbcore.model.config import MANUAL_TAKEOVER, MS, RELATIONS, SECOND, FenceDevice
 from hbcore.model.heartbeat import AlarmFlag, Connectivity, GroupRunState, NodeMode
@@ -222,7 +222,7 @@ def _link(state: EngineState, peer: PeerView, name: str, extra: Extra, now_ns: i
         trouble, args = extra.causes[name]
     if peer.left:
         trouble, args = "link-node-stopped", {}
-    reason = say(trouble, **args) if trouble else say(f"link-is-{link_state}") if link_state != "up" else None
+    reason = coded(trouble, **args) if trouble else coded(f"link-is-{link_state}") if link_state != "up" else None
     return {
         "name": name,
         "peer": peer.name,
@@ -262,7 +262,7 @@ def _ping(state: EngineState, name: str, now_ns: int) -> dict[str, object]:
 
 def _protection(state: EngineState, group: Group, extra: Extra, now_ns: int) -> Protection:
     found = find_protection_gaps(state, group, extra.key_bits, now_ns)
-    spelled = [Said(code=code, text=say(f"hole-{code}", **dict(args))) for code, args in found]
+    spelled = [Said(code=code, text=coded(f"hole-{code}", **dict(args))) for code, args in found]
     return msgspec.convert(
         {"level": protection_level(found, group, uses_majority=state.uses_majority), "holes": spelled}, Protection
     )
@@ -386,7 +386,7 @@ def group_message_args(
     at = locate_group(state, group, now_ns)
     peer = peer or next((node for node in (at, *state.rank_nodes(group)) if node in state.peers), state.node_name)
     here, there = (
-        failures.get((node, group.name), say("failed-somehow", node=node)) for node in (state.node_name, peer)
+        failures.get((node, group.name), coded("failed-somehow", node=node)) for node in (state.node_name, peer)
     )
     return {
         "at": at or "-",
@@ -416,7 +416,7 @@ def _why(state: EngineState, group: Group, at: str, extra: Extra, now_ns: int) -
         return [said("group-blocked", **args)]
     if group.phase is GroupPhase.STOPPING:
         fails = [said("why-stop-fails", **args)] if any(m.stop_failures for m in group.lifecycle.resources) else []
-        return [*fails, said("stopping-because", why=say(f"why-{group.lifecycle.stop_reason[0]}", **args), **args)]
+        return [*fails, said("stopping-because", why=coded(f"why-{group.lifecycle.stop_reason[0]}", **args), **args)]
     if group.phase is GroupPhase.PROBING and (holder := state.find_resource_holder(group)):
         return [said("why-resource-held", holder=holder.name, node=state.node_name)]
     written = next((one for one in state.config.groups if one.name == group.name), group.definition)
@@ -533,7 +533,7 @@ def _alarms(state: EngineState, extra: Extra, now_ns: int) -> list[Alarm]:
     def alarm(code: str, about: str, severity: str, since_ns: int = 0, **args: str) -> None:
         at = _since(since_ns, now_ns) or extra.alarms.get((code, about), time.time())
         level: Literal["warning", "critical"] = "critical" if severity == "critical" else "warning"
-        out.append(Alarm(code=code, text=say(code, **args), since=at, about=about, severity=level))
+        out.append(Alarm(code=code, text=coded(code, **args), since=at, about=about, severity=level))
 
     for peer in state.peers.values():
         _peer_alarms(state, peer, extra, now_ns, alarm)
@@ -610,7 +610,7 @@ def _peer_alarms(state: EngineState, peer: PeerView, extra: Extra, now_ns: int, 
     # power, and the link may have been silent before.
     severity = "critical" if found.keys() >= peer.links.keys() - unrelated else "warning"
     for name, (code, args) in found.items() if contact is PeerState.LOST else ():
-        since, reason = peer.links[name].heard_ns, say(code, **args)
+        since, reason = peer.links[name].heard_ns, coded(code, **args)
         alarm("alarm-unheard", name, severity, since, node=peer.name, link=name, reason=reason)
     if peer.fence_attempt.error and contact is PeerState.LOST and not (peer.fenced or state.is_confirmed_off(peer)):
         code = "alarm-fence-on" if peer.fence_attempt.status_only else "alarm-fence-failed"
@@ -688,7 +688,7 @@ def _running_nodes(state: EngineState, group: Group, now_ns: int) -> list[str]:
 def _director_alarms(node: str, director: LvsDirector, alarm: Callable[..., None]) -> None:
     """Raise the alarms of one load balancer. A standby checks the real servers too, but serves no clients."""
     if director.troubles:
-        why = "; ".join(trouble.text for trouble in director.troubles)
+        why = join_reasons(trouble.coded for trouble in director.troubles)
         alarm("alarm-director", director.file, "warning", node=node, file=director.file, why=why)
     for service in director.services:
         args = {"node": node, "service": service.title or service.name or service.place}

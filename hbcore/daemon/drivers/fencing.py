@@ -18,6 +18,7 @@ from msgspec import Struct
 
 from hbcore.host.fence_agent_paths import FOLDERS, secret_of
 from hbcore.host.process.run import run_process
+from hbcore.messages.coded_text import coded, join_reasons
 from hbcore.model.config import SECOND, FenceDevice
 from hbcore.model.effects import FenceNode
 from hbcore.model.events import Event, FenceFinished
@@ -92,7 +93,7 @@ class Power:
             done = []
             for device in devices:
                 if error := await self._off(device, cancelled):
-                    errors.append(f"{device.agent}: {error}")
+                    errors.append(coded("problem-at", place=device.agent, text=error))
                     break
                 done.append(device)
             if done == devices:
@@ -105,7 +106,7 @@ class Power:
                     await self._on(device)  # the machine goes on, and needs both its power supplies
             if done == devices:
                 return
-        self._step(FenceFinished(fence.node, fence.incarnation, "; ".join(errors) or "no device"))
+        self._step(FenceFinished(fence.node, fence.incarnation, join_reasons(errors) or "no device"))
 
     async def _look(self, fence: FenceNode) -> None:
         """Whether the node is off already."""
@@ -115,8 +116,12 @@ class Power:
             if not any(said):
                 self._step(FenceFinished(fence.node, fence.incarnation))
                 return
-            errors += [f"{device.agent}: {error}" for device, error in zip(devices, said, strict=True) if error]
-        self._step(FenceFinished(fence.node, fence.incarnation, "; ".join(errors) or "no device"))
+            errors += [
+                coded("problem-at", place=device.agent, text=error)
+                for device, error in zip(devices, said, strict=True)
+                if error
+            ]
+        self._step(FenceFinished(fence.node, fence.incarnation, join_reasons(errors) or "no device"))
 
     async def _on(self, device: FenceDevice) -> None:
         for _ in range(TRIES):
@@ -194,7 +199,7 @@ async def run(device: FenceDevice, action: str) -> tuple[int, str]:
         return 1, f"{path}: {error.strerror}"
     code, text = result.returncode, result.stderr.decode("utf-8", "replace")
     if code is None:
-        return 1, f"no answer within {device.timeout_ns / SECOND:g} s"
+        return 1, coded("alert-silent", seconds=f"{device.timeout_ns / SECOND:g}")
     for _, value in secrets:
         text = text.replace(value, "***") if value else text
     return code, masked(" ".join(text.split())[-MAX_SAID:]) or f"exit code {code}"

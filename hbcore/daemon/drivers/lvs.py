@@ -22,6 +22,7 @@ from hbcore.agents.runner import Finding
 from hbcore.api.errors import said
 from hbcore.api.schema import LvsDirector
 from hbcore.lvs import control_socket
+from hbcore.messages.coded_text import join_reasons, with_ref
 from hbcore.model.config import ClusterConfig, Respawn
 from hbcore.model.events import OperationOutcome
 
@@ -85,7 +86,11 @@ class Directors:
 
     async def _follow(self, path: Path) -> None:
         async for news in control_socket.news(path):
-            self._told(news.code, news.args, news.severity)
+            self._told(
+                news.code,
+                {name: with_ref(text, news.refs.get(name)) for name, text in news.args.items()},
+                news.severity,
+            )
 
     async def stop(self) -> None:
         """Ends the processes. What the kernel balances, it goes on balancing."""
@@ -119,7 +124,7 @@ class Directors:
             return unsure, "director-silent", {"path": str(file), "seconds": f"{timeout_s:g}"}
         self._polled[file] = time.monotonic(), found
         if operation == "start" and not found.serving:
-            why = "; ".join(one.text for one in found.troubles)
+            why = join_reasons(one.coded for one in found.troubles)
             return OperationOutcome.FAILED, "director-troubled", {"path": str(file), "why": why}
         code = "director-serves" if found.serving else "director-rests"
         states = [server.state for service in found.services for server in service.servers]

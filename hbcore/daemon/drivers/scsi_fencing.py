@@ -17,7 +17,7 @@ from hbcore.daemon.drivers.fencing import LOOK_S, run
 from hbcore.host.reboot import reboot
 from hbcore.host.storage import atomic_file, scsi_reservations
 from hbcore.host.storage.scsi_reservations import Registered
-from hbcore.messages import say
+from hbcore.messages.coded_text import coded
 from hbcore.model.config import FenceDevice
 
 FIRST_S = 3.0  # a daemon that starts waits no longer for a disk
@@ -35,7 +35,7 @@ class DiskLock:
         self._device = next((one for one in devices if one.node == node and one.is_storage_fence), None)
         options = dict(self._device.options) if self._device is not None else {}
         self._key, self._disks = int(options.get("key", "0"), 16), options.get("devices", "").split(",")
-        self.trouble = "" if self._device is None else say("disk-key-not-yet")
+        self.trouble = "" if self._device is None else coded("disk-key-not-yet")
         self._kept, self._changed, self._locked_out = kept, changed, locked_out
         self._first: asyncio.Task[None] | None = None
         self._seen: dict[str, int] = {}  # by disk: its generation when the key was last there
@@ -78,7 +78,7 @@ class DiskLock:
                 code, said = await run(self._device, "on")
                 found = await self._read()
                 missing = any(self._key not in registered.keys for registered in found.values())
-                error = (said if code else say("disk-key-not-yet")) if missing else ""
+                error = (said if code else coded("disk-key-not-yet")) if missing else ""
             self._remember({disk: one.generation for disk, one in found.items() if self._key in one.keys})
             self.trouble = error
         except OSError as error:

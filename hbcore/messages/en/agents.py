@@ -1,5 +1,7 @@
 """Sentences of the agents part of the house, and of what the host does for it: addresses, scripts, files, real time."""
 
+from hbcore.messages.plural import Plural
+
 SENTENCES: dict[str, str] = {
     "address-up": "{address}",
     "address-adopted": "{address}, which was on this node already",
@@ -26,7 +28,11 @@ SENTENCES: dict[str, str] = {
     "resource-late": "{resource} was not started: the start was delayed for too long, so this node first checks "
     "again whether the other node runs the group",
     "script-done": "{path} {operation}: {said}",
-    "director-serves": "{path}: balances, {healthy} of {servers} servers are healthy",
+    "director-serves": Plural(
+        "{path}: balances, {healthy} of {servers} server is healthy",
+        "{path}: balances, {healthy} of {servers} servers are healthy",
+        by="servers",
+    ),
     "director-rests": "{path}: does not balance here",
     "director-silent": "{path}: the process that checks its servers did not answer within {seconds} s",
     "director-hangs": "the process that checks the load balancer's servers stood still ({path}), so another one takes "

@@ -1,5 +1,7 @@
 """Sentences of the messages that are sent when something is wrong, and of `hbctl alert`."""
 
+from hbcore.messages.plural import Plural
+
 SENTENCES: dict[str, str] = {
     # a message
     "alert-over": "It is over after {span}: {cause}",
@@ -13,11 +15,16 @@ SENTENCES: dict[str, str] = {
     "alert-down": "{group} does not run: {why}.",
     "alert-stopped": "{group} is stopped, as somebody ordered.",
     "alert-no-reason": "`hbctl status` says why",
-    "alert-rest": "{count} more groups: `hbctl status` shows them.",
+    "alert-rest": Plural(
+        "{count} more group: `hbctl status` shows it.", "{count} more groups: `hbctl status` shows them."
+    ),
     "alert-also": "Also: {text}.",
     "alert-look": "Told by {node}. To look: `hbctl status` there.",
     "alert-late": "This message could not be sent at {at}, and comes {span} late.",
-    "alert-dropped": "{count} older messages were never sent: `hbctl events` shows what happened.",
+    "alert-dropped": Plural(
+        "{count} older message was never sent: `hbctl events` shows what happened.",
+        "{count} older messages were never sent: `hbctl events` shows what happened.",
+    ),
     # events
     "alert-sent": "message sent: {cause}",
     "alert-end-sent": "message sent: it is over: {cause}",

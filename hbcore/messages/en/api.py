@@ -1,6 +1,11 @@
 """Sentences of the control part of the house."""
 
 SENTENCES: dict[str, str] = {
+    # punctuation around other messages
+    "reason-separator": "; ",
+    "full-stop": "{text}.",
+    "hint-and-output": "{hint} | {output}",
+    "problem-at": "{place}: {text}",
     # the socket
     "control-path-long": "The socket path {path} has {length} bytes; the kernel takes at most {most}. "
     "Choose a shorter runtime directory (--runtime).",

@@ -1,5 +1,7 @@
 """Sentences of the cli part of the house."""
 
+from hbcore.messages.plural import Plural
+
 SENTENCES: dict[str, str] = {
     # hbctl --help
     "hbctl-about": "Look at a heartbeat cluster and steer it.",
@@ -292,13 +294,12 @@ exit codes: 0 done, 1 refused or failed, 2 usage, 3 no daemon, 4 not permitted""
     "show-control-ok": "reaches the ping node",
     "show-control-no": "does not reach the ping node",
     "show-control-suspended": "no node reaches the ping node",
-    "show-failure": "1 failure",
-    "show-failures": "{count} failures",
+    "show-failures": Plural("{count} failure", "{count} failures"),
     "show-beat": "last heartbeat {age} ago",
     "show-on": "on {node}",
     "show-home": "home {nodes}",
     "show-else": ", else ",
-    "show-addresses": "{count} addresses",
+    "show-addresses": Plural("{count} address", "{count} addresses"),
     "show-first-to-last": "{first} to {last}",
     "show-why": "why: {text}",
     "show-weight": "{weight}: {text}",

@@ -3,6 +3,8 @@
 The codes are those of `hbcore.config` and `hbcore.admin.check.preflight`; file and line stand before the sentence.
 """
 
+from hbcore.messages.plural import Plural
+
 LINES = {
     "byte-order-mark": "the file begins with a byte order mark: save it as UTF-8 without BOM",
     "utf16": "the file is saved as UTF-16: save it as UTF-8",
@@ -13,7 +15,10 @@ LINES = {
     "comment-cuts": "# begins a comment wherever it stands, so {word} would lose its end: write a blank before #; no "
     "value can contain one",
     "config-line-too-long": "the line is longer than {limit} bytes: write a shorter one",
-    "more-problems": "{count} more problems in this file are not listed: correct those above first",
+    "more-problems": Plural(
+        "{count} more problem in this file is not listed: correct those above first",
+        "{count} more problems in this file are not listed: correct those above first",
+    ),
     "escaped-comment": "the backslash in column {column} comes from Markdown, and a comment begins with # alone: "
     "write {write}",
     "escaped-character": "the backslash in column {column} comes from Markdown, and {char} needs none: write {write}",
@@ -70,7 +75,10 @@ VALUES = {
     "time-too-long": "{option} {word} is more than a day: write a shorter time",
     "time-zero": "{option} cannot be 0: write for example `{example}`",
     "ipv4-bad": "{word} is not an IPv4 address: write four numbers with dots, such as 192.168.1.2",
-    "ipv4-parts": "{word} has {count} numbers, but an IPv4 address has four: write all four",
+    "ipv4-parts": Plural(
+        "{word} has {count} number, but an IPv4 address has four: write all four",
+        "{word} has {count} numbers, but an IPv4 address has four: write all four",
+    ),
     "ipv4-octet": "{word} is not an address, since {part} is more than 255: write numbers from 0 to 255",
     "ipv4-zero": "{part} in {word} begins with 0, so some tools would read it as octal: write {write}",
     "ipv4-multicast": "{word} is a multicast address, which no machine has: write the address of one machine",
@@ -472,7 +480,11 @@ HERE = {
     "one-link-of-many": "heartbeats use only {device}, so one broken cable looks like a dead node: add a line for "
     "another device",
     "ucast-missing": "no ucast line names {nodes}: write `{option} {device} ADDRESS` for each node that is missing",
-    "ucast-few": "{lines} ucast lines leave out one of the {count} nodes: write one for each node, on each device",
+    "ucast-few": Plural(
+        "{lines} ucast line leaves out one of the {count} nodes: write one for each node, on each device",
+        "{lines} ucast lines leave out one of the {count} nodes: write one for each node, on each device",
+        by="lines",
+    ),
     "ucast-no-subnet": "{target} is in no subnet of {device}, so nothing sent there arrives: write the device whose "
     "subnet has it",
     "node-elsewhere": "this machine is {node}, none of the nodes, so its network was not looked at: name one with "

@@ -3,6 +3,8 @@
 Codes beginning "why-" say why a group is where it is (or is not), "hole-" what it is not protected against.
 """
 
+from hbcore.messages.plural import Plural
+
 SENTENCES: dict[str, str] = {
     # -- the peer and the wire
     "peer-two-way": "{node} and this node hear each other",
@@ -31,7 +33,10 @@ SENTENCES: dict[str, str] = {
     "link-is-one-way": "heartbeats arrive here, but ours do not arrive there",
     "link-is-down": "no heartbeat arrived within deadtime",
     "arp-deaf": "{device}: ARP and NDP cannot be listened to ({error}): a conflict about an address there is not seen",
-    "clients-told": "{ip}: {count} client connections to the other node were reset, so that the clients connect anew",
+    "clients-told": Plural(
+        "{ip}: {count} client connection to the other node was reset, so that the client connects anew",
+        "{ip}: {count} client connections to the other node were reset, so that the clients connect anew",
+    ),
     "clients-unseen": "this kernel does not list TCP connections ({error}: it needs inet_diag and tcp_diag). After a "
     "move, clients that wait for an answer learn of it only by their own timeout",
     "config-differs-now": "{node} runs by other files than this node. That is right for some seconds while a change is "
@@ -398,9 +403,18 @@ SENTENCES: dict[str, str] = {
     "after-watchdog": "by then the watchdog has restarted {node}",
     "after-silence": "if neither its address nor the machine of {node} answers any more",
     "no-node-left": "no other node can run it",
-    "majority-left": "{left} of {votes} votes are left, and {majority} are a majority: the cluster goes on",
-    "majority-gone": "{left} of {votes} votes are left, and {majority} are a majority: without it only what must not "
-    "run twice goes on, and nothing starts",
+    "majority-left": Plural(
+        "{left} of {votes} votes is left, and {majority} are a majority: the cluster goes on",
+        "{left} of {votes} votes are left, and {majority} are a majority: the cluster goes on",
+        by="left",
+    ),
+    "majority-gone": Plural(
+        "{left} of {votes} votes is left, and {majority} are a majority: without it only what must not run twice "
+        "goes on, and nothing starts",
+        "{left} of {votes} votes are left, and {majority} are a majority: without it only what must not run twice "
+        "goes on, and nothing starts",
+        by="left",
+    ),
     "mode-shutdown": "hbcored stops on {node}",
     "shutdown-loses-quorum": "without {node} the cluster has no quorum, and these groups would stop: {groups}",
     "shutdown-stops-groups": "without {node} no node can run these groups: {groups}",
@@ -464,8 +478,10 @@ SENTENCES: dict[str, str] = {
     "why-grace-period": "{peer} is unreachable, and is fenced unless it returns within the grace period",
     "daemon-started": "hbcored {version} started",
     "daemon-resumed": "hbcored's managing process was replaced; the services went on",
-    "scripts-ended": "{count} scripts that the former hbcored had left running were ended; their resources are asked "
-    "anew",
+    "scripts-ended": Plural(
+        "{count} script that the former hbcored had left running was ended; its resource is asked anew",
+        "{count} scripts that the former hbcored had left running were ended; their resources are asked anew",
+    ),
     "successor-failed": "the new hbcored did not start, so the old one goes on: `hbctl check` and the log say why",
     "successor-failed-managed": "the new hbcored did not start, so systemd now stops the old one and its services on "
     "this node. `hbctl check` shows the error. Next time use `hbctl restart`: if the new hbcored fails, the old one "
@@ -500,8 +516,14 @@ SENTENCES: dict[str, str] = {
     "still runs here. Put it back into the files, or run `hbctl group stop {group}`; then `hbctl restart`",
     "pulse-died": "hbcored's heartbeat process died and is replaced",
     "pulse-abandons": "hbcored: the addresses of {groups} are removed: the network did not answer, or hbcored hangs",
-    "said-again": "said {count} times more within {seconds} s, the last time: {last}",
-    "lines-lost": "{count} lines are missing here: they could not be written in time",
+    "said-again": Plural(
+        "said {count} time more within {seconds} s, the last time: {last}",
+        "said {count} times more within {seconds} s, the last time: {last}",
+    ),
+    "lines-lost": Plural(
+        "{count} line is missing here: it could not be written in time",
+        "{count} lines are missing here: they could not be written in time",
+    ),
     "keys-taken": "authkeys read again: key {id} ({method}) signs",
     "keys-kept": "authkeys is wrong, the old keys stay in force: {problem}",
     "files-changed": "ha.cf, haresources or hbcore.yaml was changed. `hbctl restart` loads them",

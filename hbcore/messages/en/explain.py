@@ -4,6 +4,8 @@
 what heartbeat 3 does with the same files.
 """
 
+from hbcore.messages.plural import Plural
+
 WHEN = {
     "when-power": "A node that runs groups loses its power",
     "when-frozen": "All processes of hbcored on such a node freeze or are killed (no processor time, SIGSTOP, kill -9)",
@@ -84,9 +86,14 @@ HERE = {
     "and {deadtime} later the rest. Before each start it asks on the network",
     "x-leave": "its groups are stopped in order, and another node starts them at once. They are away as long as "
     "the scripts take. Standby lasts until `hbctl online`",
-    "x-service": "{who}noticed within {every}. It is stopped and started again, together with what started after it "
-    "in its group; the address stays. After more than {restarts} failures within {forget} the group moves to "
-    "another node",
+    "x-service": Plural(
+        "{who}noticed within {every}. It is stopped and started again, together with what started after it in its "
+        "group; the address stays. After more than {restarts} failure within {forget} the group moves to another node",
+        "{who}noticed within {every}. It is stopped and started again, together with what started after it in its "
+        "group; the address stays. After more than {restarts} failures within {forget} the group moves to another "
+        "node",
+        by="restarts",
+    ),
     "x-service-move": "{who}noticed within {every}. The group moves to another node at once",
     "x-service-ignore": "{who}noticed within {every} and reported. Nothing else is done",
     "x-service-never": "{who}not noticed, since its status is never asked",
@@ -94,8 +101,13 @@ HERE = {
     "x-start": "the rest of its group is stopped, and another node starts the group. If it starts on none, the nodes "
     "are retried at growing intervals",
     "x-start-hangs": "{who}a start that hangs counts as failed after {limit}",
-    "x-stop": "it is tried {tries} times, a second apart. Then the group is blocked there, with an alarm, and starts "
-    "nowhere until `hbctl group clear`. Other groups go on",
+    "x-stop": Plural(
+        "it is tried {tries} time. Then the group is blocked there, with an alarm, and starts nowhere until `hbctl "
+        "group clear`. Other groups go on",
+        "it is tried {tries} times, a second apart. Then the group is blocked there, with an alarm, and starts "
+        "nowhere until `hbctl group clear`. Other groups go on",
+        by="tries",
+    ),
     "x-stop-fenced": "{groups}: if the stop still fails after {grace}, another node that can run the group fences "
     "this one",
     "x-stop-hangs": "{who}a stop that hangs is ended after {limit}, and counts as failed",

@@ -1,5 +1,7 @@
 """Sentences about a Pacemaker cluster."""
 
+from hbcore.messages.plural import Plural
+
 SENTENCES: dict[str, str] = {
     # the way to it
     "pcmk-stopped": "Pacemaker does not run on this machine ({said}). Start it: systemctl start pacemaker, or pcs "
@@ -83,8 +85,16 @@ SENTENCES: dict[str, str] = {
     "pcmk-no-order": "This cannot be ordered from here yet. Pacemaker's own tools can: crm_resource, pcs, crm.",
     "pcmk-no-undo": "Pacemaker keeps its former configurations in /var/lib/pacemaker/cib. Take back a change of a "
     "group by `hbctl group edit`.",
-    "pcmk-majority": "A majority remains: {left} votes of the {needed} that it takes.",
-    "pcmk-no-majority": "No majority remains: {left} votes, and it takes {needed}. Everything would stop.",
+    "pcmk-majority": Plural(
+        "A majority remains: {left} vote of the {needed} that it takes.",
+        "A majority remains: {left} votes of the {needed} that it takes.",
+        by="left",
+    ),
+    "pcmk-no-majority": Plural(
+        "No majority remains: {left} vote, and it takes {needed}. Everything would stop.",
+        "No majority remains: {left} votes, and it takes {needed}. Everything would stop.",
+        by="left",
+    ),
     "pcmk-no-group": "The cluster has no {group}.",
     "pcmk-no-room": "There is no room for a copy of the configuration: {path}: {error}",
     "pcmk-not-there": "{node} is not there now.",

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from hbcore.messages.plural import Plural
+
 SENTENCES: dict[str, str] = {
     "past-unread": "What this node wrote down in {path} cannot be read now: {why}.",
     "past-none": "Pacemaker keeps no such record: `crm_report` collects what it has.",
@@ -66,7 +68,10 @@ SENTENCES: dict[str, str] = {
     # what happened
     "report-none": "NOTHING WENT WRONG",
     "report-one": "WHAT HAPPENED: one fault",
-    "report-older": "{count} older ones are left out: ask for a shorter time with --since and --until.",
+    "report-older": Plural(
+        "{count} older one is left out: ask for a shorter time with --since and --until.",
+        "{count} older ones are left out: ask for a shorter time with --since and --until.",
+    ),
     "report-many": "WHAT HAPPENED: {count} faults, the first one first",
     "report-node-off": "{about} was lost. It has lost its power or its whole network, or it hangs.",
     "report-node-booted": "The machine {about} stopped, and was started again later.",
@@ -93,7 +98,9 @@ SENTENCES: dict[str, str] = {
     "report-missing": "What {node} wrote down is missing here: {why}",
     "report-ahead": "The clock of {node} is {span} ahead. Its times are corrected here.",
     "report-behind": "The clock of {node} is {span} behind. Its times are corrected here.",
-    "report-left-out": "{count} older events are left out: --json has them.",
+    "report-left-out": Plural(
+        "{count} older event is left out: --json has it.", "{count} older events are left out: --json has them."
+    ),
     # The recorder and `hbctl replay`
     "recording-ended": "this node records its decisions no more, until hbcored is started again: {error}",
     "help-replay": "play recorded decisions again, and say whether hbcored would decide the same",
@@ -109,8 +116,14 @@ SENTENCES: dict[str, str] = {
     "replay-fence": "has the power of {node} switched off",
     "replay-gone": "all is stopped, and hbcored ends",
     "replay-failure": "hbcored failed: {error}",
-    "replay-same": "{steps} steps, {decisions} decisions: the same",
-    "replay-quiet": "{steps} steps, nothing was decided: the same",
+    "replay-same": Plural(
+        "{steps} steps, {decisions} decision: the same",
+        "{steps} steps, {decisions} decisions: the same",
+        by="decisions",
+    ),
+    "replay-quiet": Plural(
+        "{steps} step, nothing was decided: the same", "{steps} steps, nothing was decided: the same", by="steps"
+    ),
     "replay-differs": "{steps} steps, and in {count} of them it is decided otherwise now. The first one, at {at}:",
     "replay-then": "  then: {what}",
     "replay-now": "  now:  {what}",

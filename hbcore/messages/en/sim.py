@@ -1,5 +1,7 @@
 """Sentences of the simulator: what was done to a simulated cluster, what came of it, and what hbctl drill says."""
 
+from hbcore.messages.plural import Plural
+
 FAULTS = {
     "fault-beats-to": "heartbeats of {node} on {device} are cut",
     "fault-beats-from": "heartbeats to {node} on {device} are cut",
@@ -54,7 +56,11 @@ FAULTS = {
 }
 
 DRILL = {
-    "drill-progress": "{done} of {total} runs, {speed} x real time, {left} s left (Ctrl-C: what was found so far)",
+    "drill-progress": Plural(
+        "{done} of {total} run, {speed} x real time, {left} s left (Ctrl-C: what was found so far)",
+        "{done} of {total} runs, {speed} x real time, {left} s left (Ctrl-C: what was found so far)",
+        by="total",
+    ),
     "drill-shrinks": "seed {seed} broke: fewer faults? {tried} of {most} runs (Ctrl-C: as it is)",
     "drill-cluster": "{cluster}: {nodes}; {groups}; keepalive {keepalive}, deadtime {deadtime}",
     "drill-guard-here": "The kernel's guard works here, and is taken to work on the other nodes, too.",
@@ -71,13 +77,19 @@ DRILL = {
     "all mistakes); simulated all the same.",
     "drill-worker": "a process that simulates was killed, maybe for want of memory: look into the kernel's log, and "
     "try one processor (`taskset -c 0 hbctl drill ...`)",
-    "drill-tried": "Tried: {runs} runs, in all {simulated} of simulated time ({speed} x real time), with {faults} "
-    "faults:",
+    "drill-tried": Plural(
+        "Tried: {runs} run, in all {simulated} of simulated time ({speed} x real time), with {faults} faults:",
+        "Tried: {runs} runs, in all {simulated} of simulated time ({speed} x real time), with {faults} faults:",
+        by="runs",
+    ),
     "drill-none-taken": "NOTHING SHOWN: in none of them did a node take over. Ask for more runs (--seeds).",
     "drill-held": "Held: in none of them did two nodes run a group, but where a hole below says so; every start was "
     "licensed; after each run all groups ran, once, within {bound}.",
-    "drill-broke": "BROKE: {count} of {runs} runs broke a promise. This is a bug of ours: please report it with the "
-    "lines below.",
+    "drill-broke": Plural(
+        "BROKE: {count} of {runs} run broke a promise. This is a bug of ours: please report it with the lines below.",
+        "BROKE: {count} of {runs} runs broke a promise. This is a bug of ours: please report it with the lines below.",
+        by="runs",
+    ),
     "drill-recovery": "{group}: {count} x without an owner while a node was in trouble; half of them at most {median}, "
     "99 % at most {p99}, the longest {longest}",
     "drill-open": "{group}: {count} x of these it still had none when all was repaired after {after}: the nodes by "

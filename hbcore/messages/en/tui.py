@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from hbcore.messages.plural import Plural
+
 SENTENCES: dict[str, str] = {
     # what an object says
     "tui-gone": "{name} is no longer part of the status.",
@@ -65,7 +67,11 @@ SENTENCES: dict[str, str] = {
     "tui-scope-failback": "what is away from home",
     "tui-plan-refused": "Refused: {why}",
     "tui-plan-changed": "The state changed meanwhile; this is the new plan. Read it again, then y.",
-    "tui-plan-more": "and {lines} more lines; `--dry-run` of the command shows all",
+    "tui-plan-more": Plural(
+        "and {lines} more line; `--dry-run` of the command shows all",
+        "and {lines} more lines; `--dry-run` of the command shows all",
+        by="lines",
+    ),
     "tui-plan-nothing": "Nothing would change.",
     "tui-plan-failed": "No answer: {why}",
     "tui-plan-type": "Type {name} to allow it.",
@@ -116,19 +122,18 @@ SENTENCES: dict[str, str] = {
     "tui-level-address": "address",
     "tui-level-classic": "classic",
     "tui-level-none": "none",
-    "tui-hole": "{level}, {count} hole",
-    "tui-holes": "{level}, {count} holes",
+    "tui-holes": Plural("{level}, {count} hole", "{level}, {count} holes"),
     "tui-alarm": "{text}  for {since}",
     "tui-alarms-more": "+{count} more: !",
     # rows and details, with figures
     "tui-late": "{count} late",
-    "tui-nodes": "{count} nodes",
+    "tui-nodes": Plural("{count} node", "{count} nodes"),
     "tui-for": "for {age}",
     "tui-ago": "{age} ago",
     "tui-printed": "{what} on {node}: {outcome}",
     "tui-printed-exit": ", exit {exit}",
     "tui-curve": "best {best}  median {median}  worst {worst}",
-    "tui-curve-down": "down in {count} of {all} windows",
+    "tui-curve-down": Plural("down in {count} of {all} window", "down in {count} of {all} windows", by="all"),
     "tui-curve-scale": "fixed, 0.1 ms to deadtime {dead}; worst of 5 s a cell",
     "tui-link-to": "{link} to {peer}",
     "tui-pinned": "{node}{asked}, {until}",

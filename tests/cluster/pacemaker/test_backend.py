@@ -124,7 +124,7 @@ def test_what_if_a_machine_dies_is_answered_and_changes_nothing(c: Cluster) -> N
     assert f"move  website  {before} -> " in said and "A majority remains: 2 votes of the 2" in said, said
     other = next(node for node in NODES if node not in (before, "node1")) if before != "node1" else "node2"
     said = c.hbctl("node1", "whatif", before, other).out
-    assert "No majority remains: 1 votes, and it takes 2" in said and "no quorum" in said, said
+    assert "No majority remains: 1 vote, and it takes 2" in said and "no quorum" in said, said
     assert (where(c), online(c)) == (before, set(NODES))
 
 

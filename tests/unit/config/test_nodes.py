@@ -244,7 +244,7 @@ FEW = "ha.cf:{}: error: {} ucast lines leave out one of the 3 nodes: write one f
         ("eth0 1, eth0 3", "10.0.0.1", "ha.cf:5: error: no ucast line names node2: write `ucast eth0 ADDRESS` for each "
                                        "node that is missing"),
         ("eth0 1, eth0 2, eth0 3, eth1 8, eth1 9", "10.0.0.1", FEW.format(8, 5)),
-        ("eth1 9", "", FEW.format(4, 1)),
+        ("eth1 9", "", FEW.format(4, 1).replace("lines leave", "line leaves")),
     ],
 )  # fmt: skip
 def test_each_node_needs_a_ucast_line(tmp_path: Path, targets: str, own: str, error: str) -> None:

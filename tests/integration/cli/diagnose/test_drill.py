@@ -333,5 +333,5 @@ def test_what_broke_is_told_in_a_few_lines(tmp_path: Path) -> None:
     done = subprocess.run(line, cwd=ROOT, capture_output=True, text=True, timeout=300, check=False)
     assert (done.returncode, done.stderr) == (1, "")
     text, _, tale_of_it = done.stdout.partition("\nSeed 0, faults: 0. ")
-    assert "BROKE: 1 of 1 runs" in text and "Held: " not in text
+    assert "BROKE: 1 of 1 run " in text and "Held: " not in text
     assert "BROKEN " in tale_of_it and len(tale_of_it.splitlines()) < 10

@@ -51,7 +51,7 @@ def test_each_decision_has_its_time_and_its_sentence(recording: Path) -> None:
     assert (done.returncode, done.stderr) == (0, "")
     head, *decisions, verdict = done.stdout.splitlines()
     assert head == f"{recording}: node1, hbcored {__version__}"
-    assert verdict == f"3 steps, {len(decisions)} decisions: the same"
+    assert (len(decisions), verdict) == (1, "3 steps, 1 decision: the same")
     assert any("hbcored was told to stop" in line for line in decisions), decisions
 
 

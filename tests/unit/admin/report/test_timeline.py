@@ -11,7 +11,7 @@ from hbcore.admin.report.collect import Told, together
 from hbcore.admin.report.timeline import Story, View, tell
 from hbcore.api.schema import Alarm, Event, Record, Status
 from hbcore.cli.diagnose.report import page
-from hbcore.messages import say
+from hbcore.messages.coded_text import coded
 from tests.support.api.memory_backend import status
 
 ONE, TWO = (node.name for node in status().nodes)
@@ -21,7 +21,7 @@ START, END = 1000.0, 2000.0
 
 def event(at: float, node: str, code: str, about: str = GROUP, **args: str) -> Event:
     return Event(
-        id=int(at * 10), at=at, node=node, code=code, text=say(code, group=about, node=about, **args), about=about
+        id=int(at * 10), at=at, node=node, code=code, text=coded(code, group=about, node=about, **args), about=about
     )
 
 
@@ -43,7 +43,7 @@ def told(views: Sequence[View], *events: Event) -> tuple[Story, str]:
 
 SILENT = (
     event(1100.5, TWO, "peer-lost", ONE), event(1100.7, TWO, "taken-over", peer=ONE), event(1101, TWO, "group-started"),
-    event(1200, TWO, "peer-two-way", ONE), event(1201, TWO, "group-stopped", why=say("cause-failback")),
+    event(1200, TWO, "peer-two-way", ONE), event(1201, TWO, "group-stopped", why=coded("cause-failback")),
     event(1202, ONE, "group-started"),
 )  # fmt: skip
 THEIRS = View(TWO, [(1000, seen(TWO)), (1101, seen(TWO, "lost", lost(1100))), (1200.5, seen(TWO))])

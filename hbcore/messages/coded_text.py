@@ -1,0 +1,188 @@
+"""Messages that another process translates.
+
+`say` returns plain text, for output in this process. `coded` returns the same text as a `CodedText`, which also has a
+`MessageRef`: the code and the arguments. The API sends the reference next to the English text (`TextStruct` in
+`hbcore.api.schema`), and the client renders it from its own catalog. The sender's wording does not matter to that.
+
+String operations on a `CodedText` return a plain `str`, which stays English. To keep the reference, pass the text as
+an argument of another `coded` message, or use the functions here that join and shorten messages. msgspec does not
+encode subclasses of `str`, so call `str` on one before storing it in anything but a `TextStruct`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from functools import lru_cache
+from string import Formatter
+from typing import TypedDict
+
+from hbcore.messages import CATALOGUE, i18n, say
+
+MAX_DEPTH = 12  # of nested messages; an alert about a failed load balancer reaches 9
+MAX_SIZE = 8192  # characters in a reference, and in each text that is rendered from one
+_ARGUMENT_SIZE = 8  # counted for each argument, so that empty ones are limited too
+
+
+class MessageRef(TypedDict):
+    """The code and arguments from which a text was made. An argument is literal text or another message."""
+
+    code: str
+    args: dict[str, str | MessageRef]
+
+
+class CodedText(str):
+    """A formatted message that remembers its code and arguments."""
+
+    __slots__ = ("ref",)
+    ref: MessageRef
+
+
+def coded(code: str, /, **args: object) -> str:
+    """Format a message like `say`, and keep its code and the arguments that its template uses.
+
+    An argument is kept as a nested message if it is a `CodedText`, or has one as its attribute `coded`.
+    """
+    if code not in CATALOGUE:
+        return say(code, **args)
+    args = {name: getattr(value, "coded", value) for name, value in args.items()}
+    used = {
+        name: ref_of(args[name]) or field.format(args[name]) for name, field in _fields(CATALOGUE[code]) if name in args
+    }
+    text = say(code, **args)
+    if text in used.values():  # the template adds nothing to translate, as in the status of thousands of addresses
+        return text
+    return with_ref(text, {"code": code, "args": used})
+
+
+def with_ref(text: str, ref: MessageRef | None) -> str:
+    """Attach a reference to a text. Without one, return the text unchanged."""
+    if ref is None:
+        return text
+    result = CodedText(text)
+    result.ref = ref
+    return result
+
+
+def ref_of(text: object) -> MessageRef | None:
+    """Return the reference of a `CodedText`, and None for anything else."""
+    return text.ref if isinstance(text, CodedText) else None
+
+
+def is_within_limits(ref: MessageRef) -> bool:
+    """Return True if a reference exceeds neither MAX_DEPTH nor MAX_SIZE."""
+    size, level = 0, [ref]
+    for _ in range(MAX_DEPTH):
+        nested = []
+        for message in level:
+            size += len(message["code"])
+            for name, value in message["args"].items():
+                size += _ARGUMENT_SIZE + len(name)
+                if isinstance(value, str):
+                    size += len(value)
+                else:
+                    nested.append(value)
+                if size > MAX_SIZE:
+                    return False
+        if not nested:
+            return size <= MAX_SIZE
+        level = nested
+    return False
+
+
+def render(ref: MessageRef) -> str | None:
+    """Format a reference in the current language. The result is not sanitized.
+
+    The reference may come from another host. It only selects local templates, and its arguments are inserted literally.
+
+    Returns:
+        The text, or None if a code is unknown, an argument is missing or the reference is too large.
+    """
+    try:
+        return _render(ref) if is_within_limits(ref) else None
+    except KeyError:
+        return None
+
+
+def localize(text: str) -> str:
+    """Return a `CodedText` in the current language. Other text, and one that cannot be rendered, is unchanged."""
+    ref = ref_of(text)
+    translated = render(ref) if ref and i18n.is_translating() else None
+    return text if translated is None else with_ref(translated, ref)
+
+
+def get_argument(text: str, name: str) -> str | None:
+    """Return an argument of a `CodedText`, or None if it is not available."""
+    value = text.ref["args"].get(name) if isinstance(text, CodedText) else None
+    if value is None or isinstance(value, str):
+        return value
+    rendered = render(value)
+    return None if rendered is None else with_ref(rendered, value)
+
+
+def join_reasons(texts: Iterable[str]) -> str:
+    """Join messages with semicolons."""
+    return _join("@reasons", list(texts))
+
+
+def join_sentences(texts: Iterable[str]) -> str:
+    """Join messages with spaces."""
+    return _join("@sentences", list(texts))
+
+
+def split_first_sentence(text: str) -> tuple[str, str]:
+    """Split a message into its first sentence, without the full stop, and the rest, which may be empty."""
+    rest = _apply("@rest", text=text)
+    return (_apply("@first", text=text), rest) if rest else (text, "")
+
+
+def remove_subject(text: str, subject: str) -> str:
+    """Remove a leading "subject: " from a message."""
+    return _apply("@without-subject", text=text, subject=subject)
+
+
+def _after_first_sentence(args: Mapping[str, str]) -> str:
+    text = args["text"]
+    return text[len(i18n.first_sentence(text)) + 1 :].removeprefix(" ")
+
+
+def _without_subject(args: Mapping[str, str]) -> str:
+    return args["text"].removeprefix(f"{args['subject']}: ").removeprefix(f"{args['subject']}：")
+
+
+# Codes that have no template. They are applied to their arguments after those have been translated.
+_OPERATIONS: dict[str, Callable[[Mapping[str, str]], str]] = {
+    "@reasons": lambda args: say("reason-separator").join(args.values()),
+    "@sentences": lambda args: " ".join(args.values()),
+    "@first": lambda args: i18n.first_sentence(args["text"]),
+    "@rest": _after_first_sentence,
+    "@without-subject": _without_subject,
+}
+
+
+def _apply(operation: str, **args: str) -> str:
+    ref: MessageRef = {"code": operation, "args": {name: ref_of(text) or text for name, text in args.items()}}
+    return with_ref(_OPERATIONS[operation](args), ref if any(map(ref_of, args.values())) else None)
+
+
+def _join(operation: str, texts: list[str]) -> str:
+    return texts[0] if len(texts) == 1 else _apply(operation, **{str(i): text for i, text in enumerate(texts)})
+
+
+def _render(ref: MessageRef) -> str:
+    code = ref["code"]
+    args = {name: value if isinstance(value, str) else _render(value) for name, value in ref["args"].items()}
+    if code in _OPERATIONS:
+        return _OPERATIONS[code](args)[:MAX_SIZE]
+    template = i18n.translate_template(code, CATALOGUE[code], args)
+    # The sender has applied the format specifications. The cut is needed because a template may repeat an argument.
+    return "".join(text + (args[name] if name else "") for text, name, _, _ in Formatter().parse(template))[:MAX_SIZE]
+
+
+@lru_cache(256)
+def _fields(template: str) -> tuple[tuple[str, str], ...]:
+    """Return the name of each placeholder with a format string for it alone, such as ("seconds", "{:g}")."""
+    return tuple(
+        (name, "{" + (f"!{conversion}" if conversion else "") + f":{specification}}}")
+        for _, name, specification, conversion in Formatter().parse(template)
+        if name
+    )

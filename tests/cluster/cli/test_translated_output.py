@@ -1,0 +1,29 @@
+"""hbctl translates what real daemons send."""
+
+from __future__ import annotations
+
+import re
+import sys
+
+import pytest
+
+from tests.support.cluster.harness import Cluster
+from tests.support.cluster.queries import told, until
+
+pytestmark = pytest.mark.system
+
+ENGLISH = re.compile(r"\b(the|is|was|not|and|of|it|has)\b")
+
+
+def test_failover_is_shown_in_chinese(cluster: Cluster) -> None:
+    cluster.power_off("node1")
+    cluster.wait_served(by="node2")
+    told(cluster, "node2", "group-started")
+    hbctl = "env", "HBCORE_LANG=zh", sys.executable, "-m", "hbcore.cli.hbctl"
+    for command in (["status"], ["events"], ["standby", "--dry-run"], ["report"]):
+        done = cluster.run("node2", *hbctl, *command)
+        shown = done.out + done.err
+        assert done.code != 2 and not shown.isascii() and not ENGLISH.search(shown), shown
+    # The results of operations pass through the engine with their codes, and must still be recorded.
+    until(lambda: "takes it over, since" in cluster.hbctl("node2", "replay").out)
+    assert cluster.hbctl("node2", "replay").out.rstrip().endswith("the same")

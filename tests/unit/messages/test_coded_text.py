@@ -1,0 +1,141 @@
+"""Messages reach a client as code and arguments, and are translated there."""
+
+from __future__ import annotations
+
+import re
+from typing import TypeVar
+
+import msgspec
+import pytest
+from msgspec.structs import replace
+
+from hbcore.alerts import delivery
+from hbcore.alerts.compose import Message, written
+from hbcore.alerts.incidents import Incident
+from hbcore.api import schema
+from hbcore.api.client.translate import translate
+from hbcore.api.errors import ControlError, said
+from hbcore.api.sanitize import MAX_TEXT, MalformedError, decode
+from hbcore.daemon.event_log import Journal
+from hbcore.messages import CATALOGUE, i18n, say
+from hbcore.messages.coded_text import MAX_DEPTH, MAX_SIZE, MessageRef, coded, join_reasons, ref_of, render
+from hbcore.model.effects import LogEvent
+from tests.support.api.memory_backend import status
+
+T = TypeVar("T")
+ZH = {"LANG": "zh_CN.UTF-8"}
+
+
+def receive(value: T) -> T:
+    """Send a structure to a client that reads Chinese."""
+    line = msgspec.json.encode(value)
+    with i18n.use_language(ZH):
+        return translate(decode(line, type(value)))
+
+
+def nest(depth: int) -> MessageRef:
+    ref: MessageRef = {"code": "link-is-down", "args": {}}
+    for _ in range(depth):
+        ref = {"code": "full-stop", "args": {"text": ref}}
+    return ref
+
+
+def test_translation_does_not_depend_on_the_senders_wording(monkeypatch: pytest.MonkeyPatch) -> None:
+    with monkeypatch.context() as sender:
+        sender.setitem(CATALOGUE, "alarm-unheard", "{reason}: nothing from {node} on {link}")
+        sender.setitem(CATALOGUE, "link-is-down", "dead")
+        sent = said("alarm-unheard", node="node2", link="eth0", reason=coded("link-is-down"))
+    assert sent.text == "dead: nothing from node2 on eth0"
+    with i18n.use_language(ZH):
+        expected = say("alarm-unheard", node="node2", link="eth0", reason=say("link-is-down"))
+    assert receive(sent).text == expected and not expected.isascii()
+
+
+def test_only_messages_are_translated() -> None:
+    link = schema.Link(name="eth0", peer="late", state="late", rtt_ms=None, reason=coded("link-is-late"))
+    assert receive(replace(status(), links=[link])).links == [replace(link, reason="最近一次心跳已晚于 warntime")]
+    assert translate(link) is link
+
+
+def test_free_text_stays_even_if_it_reads_like_a_message() -> None:
+    assert say("link-is-down") in receive(said("alert-also", text=say("link-is-down"))).text
+
+
+def test_joined_reasons_are_translated() -> None:
+    sent = schema.Said(code="x", text=join_reasons([coded("link-is-late"), "exit 1"]))
+    assert sent.text == f"{say('link-is-late')}; exit 1"
+    assert receive(sent).text == "最近一次心跳已晚于 warntime；exit 1"
+
+
+def test_unused_arguments_are_not_sent() -> None:
+    assert ref_of(coded("mode-online", node="a", other="b")) == {"code": "mode-online", "args": {"node": "a"}}
+
+
+def test_event_without_a_reference_loads_and_stays_english() -> None:
+    event = decode(b'{"id":1,"at":1,"node":"a","code":"link-is-down","text":"stored"}', schema.Event)
+    assert receive(event).text == "stored" and b"_ref" not in msgspec.json.encode(event)
+
+
+def test_failure_is_translated_inside_a_later_reason() -> None:
+    journal = Journal("node1", None, lambda event: None)
+    args = ("group", "web"), ("resource", "httpd"), ("detail", coded("alert-silent", seconds="5"))
+    journal.write(LogEvent("start-failed", args, about="web"))
+    sent = said("why-stop-fails", failed_here=journal.failures["node1", "web"])
+    assert sent.text.startswith("httpd did not start on node1: no answer within 5 s")
+    assert set(re.findall(r"[a-z]\w+", receive(sent).text)) == {"httpd", "node1"}
+
+
+def test_error_from_a_server_is_translated_and_sanitized() -> None:
+    error = schema.RpcError(code=1, message=coded("mode-online", node="a\x1b[2J"), data="refused")
+    with i18n.use_language(ZH):
+        assert str(ControlError.from_rpc(error)) == "a [2J 又可以运行资源组"
+
+
+def test_alert_is_translated_by_the_process_that_sends_it() -> None:
+    alarm = schema.Alarm(code="alarm-lost", text=coded("alarm-lost", node="node2"), since=1.0)
+    stored = msgspec.json.encode(written(Incident("node2", 1.0, 1.0, (alarm,)), replace(status(), node="a", groups=[])))
+    with i18n.use_language(ZH):
+        title, body = delivery.joined([msgspec.json.decode(stored, type=Message)], 0, 0.0)
+    assert title == "node2 已失联：收不到它的心跳"
+    assert set(re.findall(r"[a-zA-Z]\w+", body)) == {"node2", "systemctl", "status", "hbcored", "hbctl"}, body
+
+
+@pytest.mark.parametrize(
+    "ref",
+    [
+        {"code": "from-a-later-release", "args": {}},
+        {"code": "full-stop", "args": {"text": {"code": "from-a-later-release", "args": {}}}},
+        {"code": "mode-online", "args": {}},
+        {"code": "@first", "args": {}},
+        {"code": "@reasons", "args": dict.fromkeys(map(str, range(MAX_SIZE)), "")},
+        nest(MAX_DEPTH),
+    ],
+)
+def test_unusable_reference_falls_back_to_the_english_text(ref: MessageRef) -> None:
+    assert render(ref) is None
+    assert receive(schema.Said(code="x", text="English", text_ref=ref)).text == "English"
+
+
+def test_oversized_reference_is_not_kept() -> None:
+    line = msgspec.json.encode({"code": "x", "text": "t", "text_ref": nest(MAX_DEPTH)})
+    assert decode(line, schema.Said) == schema.Said(code="x", text="t")
+    with pytest.raises(MalformedError):
+        decode(b'{"code":"x","text":"t","text_ref":' + b'{"code":"x","args":{"a":' * 100_000, schema.Said)
+
+
+def test_repeated_argument_cannot_inflate_a_text() -> None:
+    ref = nest(0)
+    for _ in range(MAX_DEPTH - 1):
+        ref = {"code": "alarm-link", "args": {"node": "n", "link": "l", "left": ref}}
+    assert MAX_TEXT - 4 < len(receive(schema.Said(code="x", text="t", text_ref=ref)).text.encode()) <= MAX_TEXT
+
+
+@pytest.mark.parametrize("value", ["{node.__class__}", "{0:>999999999}", "%s %(a)s", "{"])
+def test_argument_is_inserted_literally(value: str) -> None:
+    assert receive(said("mode-online", node=value)).text == f"{value} 又可以运行资源组"
+
+
+@pytest.mark.parametrize(("count", "text"), [(1, "1 node"), ("1", "1 node"), (0, "0 nodes"), ("x", "x nodes")])
+def test_count_selects_the_plural_form(count: object, text: str) -> None:
+    sent = said("tui-nodes", count=count)
+    assert (sent.text, receive(sent).text) == (text, f"{count} 个节点")
