@@ -9,15 +9,15 @@ from __future__ import annotations
 
 import re
 
-SECRET = "pass|pwd|secret|token|community|access_key"  # in the name of a parameter
+SECRET_NAME_PATTERN = "pass|pwd|secret|token|community|access_key"  # in the name of a parameter
 MASK = "****"
-_URL = re.compile(r"(://[^/\s:@]*:)[^/\s@]+@")
-_WORD = re.compile(
-    rf"""((?:{SECRET})[\w-]{{0,40}}\s{{0,9}}(?:=|:(?!:))\s{{0,9}}|identified by\s{{1,9}})("[^"]*"|'[^']*'|\S+)""",
+_URL_PASSWORD = re.compile(r"(://[^/\s:@]*:)[^/\s@]+@")
+_SECRET_ASSIGNMENT = re.compile(
+    rf"""((?:{SECRET_NAME_PATTERN})[\w-]{{0,40}}\s{{0,9}}(?:=|:(?!:))\s{{0,9}}|identified by\s{{1,9}})("[^"]*"|'[^']*'|\S+)""",
     re.IGNORECASE,
 )
-_KEY = re.compile(r"\b[0-9a-fA-F]{32,}\b")
+_HEX_KEY = re.compile(r"\b[0-9a-fA-F]{32,}\b")
 
 
-def masked(text: str) -> str:
-    return _KEY.sub(MASK, _WORD.sub(rf"\1{MASK}", _URL.sub(rf"\1{MASK}@", text)))
+def redact_secrets(text: str) -> str:
+    return _HEX_KEY.sub(MASK, _SECRET_ASSIGNMENT.sub(rf"\1{MASK}", _URL_PASSWORD.sub(rf"\1{MASK}@", text)))

@@ -16,7 +16,7 @@ import shutil
 import sys
 from collections.abc import Sequence
 
-from hbcore import __version__, command, fill_streams
+from hbcore import __version__, python_argv, reopen_closed_streams
 from hbcore.messages import i18n, say
 
 SCENARIOS = ("failover",)
@@ -60,7 +60,7 @@ def _in_background() -> bool:
 
 def main(argv: Sequence[str] | None = None) -> int:
     """The process's exit status."""
-    fill_streams()
+    reopen_closed_streams()
     typed = sys.argv[1:] if argv is None else argv
     i18n.set_language({} if "--json" in typed else os.environ)
     arguments = parser().parse_args(typed)
@@ -75,7 +75,7 @@ def main(argv: Sequence[str] | None = None) -> int:
         if not screen:
             as_json = ["--json"] if arguments.json else []
             named = ["--nodes", names(arguments.nodes)] if arguments.nodes > 2 else []
-            os.execv(sys.executable, command("hbcore.lab", "--demo", "--once", *as_json, *named))
+            os.execv(sys.executable, python_argv("hbcore.lab", "--demo", "--once", *as_json, *named))
     targets = arguments.targets or [""]
     if not screen:
         from hbtui import text_mode

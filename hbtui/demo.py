@@ -18,7 +18,7 @@ from typing import Any
 
 import msgspec
 
-from hbcore import command
+from hbcore import python_argv
 from hbcore.messages import say
 from hbcore.messages.coded_text import MessageRef, localize, with_ref
 from hbcore.messages.i18n import _
@@ -26,11 +26,11 @@ from hbtui.views.footer import demo_keys
 from hbtui.views.rows import Cell
 from hbtui.views.sparkline import Run
 
-COMMAND = tuple(command("hbcore.lab", "--demo"))
+COMMAND = tuple(python_argv("hbcore.lab", "--demo"))
 COROSYNC = 5405  # the port of its heartbeats (corosync.conf(5), mcastport)
 PACEMAKER = (
     *COMMAND, "--nodes", "node1,node2,node3", "--beat-port", str(COROSYNC),
-    "--command", shlex.join(command("hbcore.lab.pacemaker")),
+    "--command", shlex.join(python_argv("hbcore.lab.pacemaker")),
 )  # fmt: skip
 LINE_LIMIT = 1 << 20
 ANSWER_S = 15.0

@@ -14,7 +14,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from hbcore import command
+from hbcore import python_argv
 from hbcore.api.client.public import ControlError, compared, connect, health
 from hbcore.api.schema import Event, Status
 from hbcore.messages import say
@@ -28,7 +28,7 @@ EVENTS = 8
 def report(status: Status, events: Sequence[Event]) -> str:
     """Format the status and events as `hbctl` does, in a helper process because the TUI may not import the CLI."""
     request = msgspec.json.encode((status, events))
-    argv = command("hbcore.cli.format_status")
+    argv = python_argv("hbcore.cli.format_status")
     return subprocess.run(argv, input=request, stdout=subprocess.PIPE, check=True).stdout.decode()
 
 

@@ -17,7 +17,7 @@ from urllib.parse import quote
 from msgspec import Struct
 
 from hbcore.model.events import OperationOutcome
-from hbcore.redact import masked
+from hbcore.redact import redact_secrets
 
 TAIL = 64 << 10  # bytes kept of what was printed
 ROOM = 1 << 20  # bytes a file may reach while a script runs; above that it is cut
@@ -120,7 +120,7 @@ class Output(Struct, frozen=True):
 
     @property
     def text(self) -> str:
-        return masked(self.raw.decode("utf-8", "ignore"))  # cut within a character
+        return redact_secrets(self.raw.decode("utf-8", "ignore"))  # cut within a character
 
 
 class Outputs:

@@ -26,7 +26,7 @@ from hbcore.agents.script import Result, Run, environment
 from hbcore.model import effects
 from hbcore.model.config import Address, Resource
 from hbcore.model.events import OperationFinished, OperationOutcome
-from hbcore.redact import masked
+from hbcore.redact import redact_secrets
 
 if TYPE_CHECKING:
     from hbcore.agents.systemd import Systemd
@@ -313,5 +313,5 @@ def _exit(code: int | None) -> str:
 
 def _mask(text: str) -> str:
     """Hide secrets. A text without any is returned as the same object, so that a nested message keeps its code."""
-    safe = masked(text)
+    safe = redact_secrets(text)
     return text if safe == text else safe

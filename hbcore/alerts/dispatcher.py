@@ -19,7 +19,7 @@ import msgspec
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from hbcore import modest
+from hbcore import low_priority_argv
 from hbcore.alerts.compose import Errand, Message, Reached, cause_of, written
 from hbcore.alerts.incidents import TAKEN, Incident, heard, judge
 from hbcore.api.schema import Alarm, Event, Status
@@ -176,7 +176,7 @@ class Alerts:
         """Whether each address has all messages."""
         errand = Errand(self._targets, tuple(self._kept.waiting), self._kept.dropped)
         try:
-            answer = await told(modest("hbcore.alerts.delivery"), msgspec.json.encode(errand), LIMIT_S)
+            answer = await told(low_priority_argv("hbcore.alerts.delivery"), msgspec.json.encode(errand), LIMIT_S)
             found = msgspec.json.decode(answer, type=list[Reached])
         except (OSError, TimeoutError, msgspec.MsgspecError) as error:
             found = []

@@ -18,7 +18,7 @@ from typing import NoReturn
 
 from msgspec.structs import replace
 
-from hbcore import __version__, be_called
+from hbcore import __version__, set_process_name
 from hbcore.admin.check.preflight import examine, render
 from hbcore.config.load import load
 from hbcore.host import clock, procfs
@@ -47,7 +47,7 @@ class Running(Exception):
 
 
 def main(argv: list[str] | None = None) -> NoReturn:
-    be_called("hbcored")
+    set_process_name("hbcored")
     options = build().parse_args(argv)
     signal.pthread_sigmask(signal.SIG_BLOCK, SUCCEED)  # Pulse.run takes them; until then they would end this process
     async_writer.patient_stderr(lambda count: say("lines-lost", count=count))

@@ -17,7 +17,7 @@ import sys
 from collections.abc import Coroutine, Sequence
 from typing import TYPE_CHECKING
 
-from hbcore import fill_streams
+from hbcore import reopen_closed_streams
 from hbcore.cli import parser
 from hbcore.messages import i18n, say
 
@@ -62,7 +62,7 @@ EXITS = {
 
 def main(argv: Sequence[str] | None = None, tool: str = "hbctl") -> int:
     """`tool`: the name it was called by, for messages and the event's actor."""
-    fill_streams()
+    reopen_closed_streams()
     if "HBCTL_COMPLETE" in os.environ:
         from hbcore.cli import completion
 

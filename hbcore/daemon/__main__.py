@@ -41,10 +41,10 @@ def main() -> NoReturn:
     progress = ImportProgress(sock)
     sys.meta_path.insert(0, progress)
     _import_asyncio()
-    from hbcore import be_called
+    from hbcore import set_process_name
     from hbcore.host.process import realtime
 
-    be_called("hbcored-daemon")
+    set_process_name("hbcored-daemon")
 
     realtime.ordinary()  # pulse's place is not for us, still less for the services we start
     from hbcore.daemon.startup import run

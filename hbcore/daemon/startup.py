@@ -11,7 +11,7 @@ import sys
 import traceback
 from typing import NoReturn
 
-from hbcore import command
+from hbcore import python_argv
 from hbcore.daemon.loop import Manager
 from hbcore.host.process import async_writer
 from hbcore.host.storage import atomic_file
@@ -32,7 +32,7 @@ async def _main(sock: socket.socket, argv: list[str]) -> int:
     hello = protocol.decode(packet)
     assert isinstance(hello, protocol.Hello) and hello.version == protocol.VERSION, "pulse speaks another version"
     arguments = {name: argv[argv.index(f"--{name}") + 1] for name in ("state", "runtime")}
-    restart = command(
+    restart = python_argv(
         "hbcore.cli.hbcored", "--config", hello.config_dir, "--state", arguments["state"], "--runtime",
         arguments["runtime"], "--node", hello.node,
     )  # fmt: skip

@@ -22,7 +22,7 @@ from typing import Any, Literal
 
 from msgspec import Struct, field
 
-from hbcore import command
+from hbcore import python_argv
 from hbcore.lab.errors import LabError
 from hbcore.lab.machines import namespace
 from hbcore.lab.machines.namespace import HOST_KINDS, PATH, Cell
@@ -43,7 +43,7 @@ HTTPD_INSTANCE=lighttpd HTTPD_PORT=8080 exec /etc/ha.d/resource.d/httpd "$@"
 
 
 def hbcored() -> tuple[str, ...]:
-    return tuple(command("hbcore.cli.hbcored"))
+    return tuple(python_argv("hbcore.cli.hbcored"))
 
 
 class Plan(Struct, frozen=True):

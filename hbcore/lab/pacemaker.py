@@ -14,7 +14,7 @@ import sys
 import time
 from pathlib import Path
 
-from hbcore import command
+from hbcore import python_argv
 from hbcore.lab.machines import syscalls
 
 AGENT = "fence_lab"
@@ -91,7 +91,7 @@ def main() -> int:
         if corosync.poll() is not None or time.monotonic() > until:
             return 1
         time.sleep(0.1)
-    subprocess.Popen(command("hbcore.pacemaker", "--listen"))
+    subprocess.Popen(python_argv("hbcore.pacemaker", "--listen"))
     os.environ |= {"PCMK_logfile": "/var/log/pacemaker.log", "PCMK_logfacility": "none"}
     os.execvp("pacemakerd", ["pacemakerd"])
 

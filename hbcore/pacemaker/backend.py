@@ -20,7 +20,7 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore import modest
+from hbcore import low_priority_argv
 from hbcore.api import schema
 from hbcore.api.errors import ControlError, said, unrefused
 from hbcore.api.schema import Abilities, Action, Actor, Event, Outcome, Said, Settled, Status
@@ -371,7 +371,10 @@ def _broken_off(asked: Ticket) -> Iterator[Said]:
 
 async def _in_own_process(method: str, params: schema.Struct) -> msgspec.Raw:
     """Answered by a process of its own, since it takes its time. Raises ControlError."""
-    argv, seconds = modest("hbcore.admin.change.cib_worker", method), APPLY_S if method == "apply" else PATIENCE_S
+    argv, seconds = (
+        low_priority_argv("hbcore.admin.change.cib_worker", method),
+        APPLY_S if method == "apply" else PATIENCE_S,
+    )
     try:
         return unrefused(await told(argv, msgspec.json.encode(params), seconds, goes_on=method == "apply"))
     except TimeoutError:

@@ -14,7 +14,7 @@ from xml.etree.ElementTree import Element
 
 from msgspec import Struct
 
-from hbcore.redact import masked
+from hbcore.redact import redact_secrets
 
 # Exit codes of OCF agents (https://github.com/ClusterLabs/OCF-spec, resource agent API 1.1, section 3.6).
 RESULTS = {
@@ -81,7 +81,7 @@ def _operation(node: str, resource: str, one: Element) -> Operation | None:
     why = ""
     if end == "failed":
         ours = "it took too long" if status == TIMED_OUT else RESULTS.get(result, f"exit code {result}")
-        why = masked(one.get("exit-reason") or ours)[:LONGEST]
+        why = redact_secrets(one.get("exit-reason") or ours)[:LONGEST]
     return Operation(
         node, resource, task, whole(one.get("call-id")), end, float(whole(one.get("last-rc-change"))),
         float(whole(one.get("exec-time"))), why, result,

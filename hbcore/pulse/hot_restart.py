@@ -12,7 +12,7 @@ import os
 import socket
 from pathlib import Path
 
-from hbcore import command
+from hbcore import python_argv
 from hbcore.host.process import instance_lock, realtime
 from hbcore.host.process.spawn import spawn
 from hbcore.host.sd_notify import Notifier
@@ -31,7 +31,7 @@ class Succession:
         """Starts the successor. `managed`: as FormerPulse's. Raises OSError."""
         ours, theirs = protocol.pair()
         os.set_inheritable(theirs.fileno(), True)
-        argv = command("hbcore.cli.hbcored", *arguments)
+        argv = python_argv("hbcore.cli.hbcored", *arguments)
         environment = {**os.environ, SUCCESSOR: str(theirs.fileno())}
         try:
             self.pid = spawn(argv, environment)

@@ -10,7 +10,7 @@ import contextlib
 import os
 import signal
 
-from hbcore import command
+from hbcore import python_argv
 from hbcore.engine.pulse.daemon_liveness import RestartThrottle
 from hbcore.host.process.spawn import spawn
 from hbcore.ipc.protocol import LIFE_SIGN, Pipe, pair
@@ -32,7 +32,7 @@ class Child:
         """Raises OSError where there is no room for another process."""
         ours, theirs = pair()
         os.set_inheritable(theirs.fileno(), True)
-        argv = command("hbcore.daemon", "--fd", str(theirs.fileno()), *self._arguments)
+        argv = python_argv("hbcore.daemon", "--fd", str(theirs.fileno()), *self._arguments)
         try:
             self.pid = spawn(argv, os.environ)
         except OSError:

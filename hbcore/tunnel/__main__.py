@@ -11,7 +11,7 @@ import socket
 
 import msgspec
 
-from hbcore import be_called
+from hbcore import set_process_name
 from hbcore.tunnel.protocol import Addresses, Setup, Trouble
 from hbcore.tunnel.proxy import Tunnel
 
@@ -40,5 +40,5 @@ async def _main() -> None:
 
 
 if __name__ == "__main__":
-    be_called("hbcored-channel")
+    set_process_name("hbcored-channel")
     asyncio.run(_main())

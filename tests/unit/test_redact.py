@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.redact import masked
+from hbcore.redact import redact_secrets
 
 
 @pytest.mark.parametrize(
@@ -16,7 +16,7 @@ from hbcore.redact import masked
     ],
 )  # fmt: skip
 def test_no_secret_stays(text: str) -> None:
-    shown = masked(text)
+    shown = redact_secrets(text)
     assert "SECRET" not in shown and "6b1f0c" not in shown and "****" in shown
 
 
@@ -31,10 +31,10 @@ def test_no_secret_stays(text: str) -> None:
     ],
 )
 def test_what_is_no_secret_stays(text: str) -> None:
-    assert masked(text) == text
+    assert redact_secrets(text) == text
 
 
 @pytest.mark.parametrize("text", ["pass" * 500_000, "password='" * 200_000, "://a:" * 400_000, "a" * 2_000_000])
 def test_no_script_can_hold_up_the_daemon_by_what_it_prints(text: str) -> None:
     """In square time each would take hours."""
-    masked(text)
+    redact_secrets(text)

@@ -12,7 +12,7 @@ import socket
 import subprocess
 from pathlib import Path
 
-from hbcore import command
+from hbcore import python_argv
 from hbcore.api.server.listener import NAME, RUNTIME
 
 COROSYNC = Path("/etc/corosync/corosync.conf")
@@ -25,7 +25,7 @@ def stand_in(path: Path) -> socket.socket | None:
     ours, theirs = socket.socketpair()
     with theirs:
         subprocess.Popen(
-            command("hbcore.pacemaker"), stdin=theirs.fileno(), stdout=subprocess.DEVNULL, start_new_session=True
+            python_argv("hbcore.pacemaker"), stdin=theirs.fileno(), stdout=subprocess.DEVNULL, start_new_session=True
         )
     return ours
 

@@ -49,7 +49,7 @@ from hbcore.api.server.fair_queue import Turns
 from hbcore.messages import say
 from hbcore.messages.coded_text import coded
 from hbcore.model.heartbeat import MAX_NAME, MAX_REASON
-from hbcore.redact import masked
+from hbcore.redact import redact_secrets
 
 
 class Latest:
@@ -388,4 +388,4 @@ class Peer:
 
 def _reason(text: str) -> str:
     """It is told on all nodes, and kept."""
-    return masked(clean(text, MAX_REASON))
+    return redact_secrets(clean(text, MAX_REASON))

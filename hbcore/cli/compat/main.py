@@ -14,7 +14,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from hbcore import fill_streams
+from hbcore import reopen_closed_streams
 from hbcore.messages import i18n, say
 
 if TYPE_CHECKING:
@@ -27,7 +27,7 @@ FOR_SCRIPTS = ("cl_status", "send_arp")  # which know their English sentences
 
 def main(argv: Sequence[str] | None = None) -> int:
     """`argv` with the name first, as in sys.argv; None takes that."""
-    fill_streams()
+    reopen_closed_streams()
     words = list(sys.argv if argv is None else argv)
     name = Path(words.pop(0)).name
     if name not in NAMES and words:

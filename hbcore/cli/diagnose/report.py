@@ -26,7 +26,7 @@ from hbcore.messages import say
 from hbcore.messages.i18n import first_sentence, is_translating
 from hbcore.messages.short_names import short_names, shorten
 from hbcore.messages.time_format import clock, day_clock, span
-from hbcore.redact import masked
+from hbcore.redact import redact_secrets
 
 WIDTH = 100
 MOST_FAULTS = 12
@@ -50,7 +50,7 @@ async def report(args: argparse.Namespace, target: Target, ask: Ask | None) -> i
                  "twice": story.twice, "missing": told.missing, "events": events}  # fmt: skip
         put_json(_without(msgspec.to_builtins(found)))
         return 0
-    lines = [masked(shorten(line, names)) for line in page(story, told, status, since, until)]
+    lines = [redact_secrets(shorten(line, names)) for line in page(story, told, status, since, until)]
     if args.output:
         _write(Path(args.output), render.fit(lines, WIDTH))
         sys.stderr.write(f"{args.tool}: {say('report-written', path=args.output)}\n")
@@ -67,7 +67,7 @@ def _write(path: Path, lines: Sequence[str]) -> None:
 def _without(value: Any) -> Any:
     match value:
         case str():
-            return masked(value)
+            return redact_secrets(value)
         case list():
             return [_without(one) for one in value]
         case dict():

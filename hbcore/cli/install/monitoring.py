@@ -8,7 +8,7 @@ from __future__ import annotations
 import argparse
 from importlib import resources
 
-from hbcore import command
+from hbcore import python_argv
 from hbcore.cli.install import files
 from hbcore.cli.install.files import MARK, SHARE, Piece
 from hbcore.cli.operate.status import put_lines
@@ -29,4 +29,4 @@ def monitoring(args: argparse.Namespace) -> int:
 
 def _file(name: str) -> str:
     text = resources.files("hbcore.cli").joinpath("files", name).read_text("utf-8")
-    return text.replace("@MARK@", f"{MARK}-monitoring").replace("@HBCTL@", " ".join(command("hbcore.cli.hbctl")))
+    return text.replace("@MARK@", f"{MARK}-monitoring").replace("@HBCTL@", " ".join(python_argv("hbcore.cli.hbctl")))

@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from importlib import resources
 from pathlib import Path
 
-from hbcore import command
+from hbcore import python_argv
 from hbcore.cli import manpages
 from hbcore.cli.install import files
 from hbcore.cli.install.files import MARK, UNIT, Piece
@@ -77,7 +77,7 @@ def packaged(programs: str) -> dict[str, str]:
         "@MARK@": "from the package hbtui",
         "@HBCORED@": "/usr/sbin/hbcored",
         "@HBCTL@": "/usr/bin/hbctl",
-        "@PACEMAKER@": " ".join([python, *command("hbcore.pacemaker", "--listen")[1:]]),
+        "@PACEMAKER@": " ".join([python, *python_argv("hbcore.pacemaker", "--listen")[1:]]),
     }
     places = {
         "hbcored.service": files.PACKAGED_UNIT,
@@ -92,9 +92,9 @@ def packaged(programs: str) -> dict[str, str]:
 def _file(name: str) -> str:
     known = {
         "@MARK@": f"{MARK}-service",
-        "@HBCORED@": _program("hbcored", command("hbcore.cli.hbcored")),
-        "@HBCTL@": _program("hbctl", command("hbcore.cli.hbctl")),
-        "@PACEMAKER@": " ".join(command("hbcore.pacemaker", "--listen")),
+        "@HBCORED@": _program("hbcored", python_argv("hbcore.cli.hbcored")),
+        "@HBCTL@": _program("hbctl", python_argv("hbcore.cli.hbctl")),
+        "@PACEMAKER@": " ".join(python_argv("hbcore.pacemaker", "--listen")),
     }
     return _filled(name, known)
 

@@ -22,7 +22,7 @@ from hbcore.config.syntax.paste_artifacts import BLANKS
 from hbcore.config.syntax.values import Fault, fault
 from hbcore.model.config import Problem, Resource
 from hbcore.model.heartbeat import MAX_GROUPS, MAX_NAME
-from hbcore.redact import MASK, SECRET
+from hbcore.redact import MASK, SECRET_NAME_PATTERN
 
 # in all groups together: the configuration has to fit into one message to the daemon (hbcore.ipc.protocol)
 MAX_RESOURCES = 2000
@@ -38,7 +38,7 @@ _PARAM = re.compile(r"[A-Za-z_][A-Za-z0-9_]*=.*")
 _KIND = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.+@-]*")
 
 
-_SECRET = re.compile(SECRET, re.IGNORECASE)
+_SECRET = re.compile(SECRET_NAME_PATTERN, re.IGNORECASE)
 _NAME = re.compile(r"(?<![\w-])[\w-]+=")
 _NEXT = re.compile(r"::[A-Za-z_][\w-]*=")
 

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import msgspec
 
-from hbcore import modest
+from hbcore import low_priority_argv
 from hbcore.api.errors import ControlError, unrefused
 from hbcore.api.schema import Nothing, Struct
 from hbcore.daemon.state_writer import Told
@@ -114,5 +114,5 @@ class ConfigFiles:
         and ends this daemon.
         """
         seconds = APPLY_S if method in STOPS_GROUPS else PATIENCE_S
-        argv = modest("hbcore.admin.change.worker", method)
+        argv = low_priority_argv("hbcore.admin.change.worker", method)
         return await told(argv, said, seconds, self._environment, goes_on=method in WRITING)

@@ -17,7 +17,7 @@ from typing import TypeVar
 
 import msgspec
 
-from hbcore import modest
+from hbcore import low_priority_argv
 from hbcore.api.client.public import Client, Connected, ControlError, EventSeen, Lost, Session, Target
 from hbcore.api.errors import said
 from hbcore.api.schema import Event, LvsDirector, Output, OutputParams, PastParams, Said
@@ -157,7 +157,7 @@ class OtherNodes:
             reader, writer = await asyncio.open_unix_connection(sock=ours)
             try:
                 process = await asyncio.create_subprocess_exec(
-                    *modest("hbcore.tunnel"), stdin=its.fileno(), start_new_session=True
+                    *low_priority_argv("hbcore.tunnel"), stdin=its.fileno(), start_new_session=True
                 )
             except OSError:
                 writer.transport.abort()

@@ -22,7 +22,7 @@ from hbcore.messages.coded_text import coded, join_reasons
 from hbcore.model.config import SECOND, FenceDevice
 from hbcore.model.effects import FenceNode
 from hbcore.model.events import Event, FenceFinished
-from hbcore.redact import masked
+from hbcore.redact import redact_secrets
 
 FIRST_S, EVERY_S = 3.0, 600.0  # delay before the first check of the devices, and the interval between checks
 RECHECK_S = 60.0  # replaces EVERY_S while a device fails
@@ -202,4 +202,4 @@ async def run(device: FenceDevice, action: str) -> tuple[int, str]:
         return 1, coded("alert-silent", seconds=f"{device.timeout_ns / SECOND:g}")
     for _, value in secrets:
         text = text.replace(value, "***") if value else text
-    return code, masked(" ".join(text.split())[-MAX_SAID:]) or f"exit code {code}"
+    return code, redact_secrets(" ".join(text.split())[-MAX_SAID:]) or f"exit code {code}"

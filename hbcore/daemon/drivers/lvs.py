@@ -14,7 +14,7 @@ import time
 from collections.abc import Mapping
 from pathlib import Path
 
-from hbcore import command
+from hbcore import python_argv
 from hbcore.agents.exit_status import Kind
 from hbcore.agents.lookup import NO_FILE, Agent, Places, find
 from hbcore.agents.respawn import Children, Told
@@ -53,7 +53,7 @@ class Directors:
         copying = ("--copy", device, str(config.cluster_id[0] % 255 + 1)) if device else ()
         user = pwd.getpwuid(os.geteuid()).pw_name
         programs = [
-            Respawn(user, tuple(command("hbcore.lvs", str(file), "--door", str(path), *copying)))
+            Respawn(user, tuple(python_argv("hbcore.lvs", str(file), "--door", str(path), *copying)))
             for file, path in self._doors.items()
         ]
         self._children = Children(programs, folder / "processes", environment, told, patient=True)

@@ -22,7 +22,7 @@ from collections import deque
 from collections.abc import Callable
 from typing import NoReturn
 
-from hbcore import fill_streams
+from hbcore import reopen_closed_streams
 
 ROOM = 1 << 20  # bytes that wait for one place, but for a line that is longer by itself
 END_S = 1.0  # for what still waits when the process ends
@@ -128,7 +128,7 @@ def patient_stderr(lost: Callable[[int], str]) -> None:
 
     The descriptor itself stays as it is, since others have it, too: a terminal that is made non-blocking is so for all.
     """
-    fill_streams()
+    reopen_closed_streams()
     outlet = Outlet(lambda line: write(2, line), lambda count: f"{lost(count)}\n".encode())
     sys.stderr = io.TextIOWrapper(_Words(outlet), "utf-8", "backslashreplace", line_buffering=True)
     atexit.register(drained)

@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from hbcore import command
+from hbcore import python_argv
 from hbcore.lab.errors import LabError
 from hbcore.lab.machines.namespace import CODE, PATH, start
 from hbcore.lab.machines.sandbox import PLACE
@@ -28,7 +28,7 @@ class Capture:
         self.file = PLACE / f"capture-{time.monotonic_ns()}.pcap"
         self._words = self.file.with_suffix(".log")
         self._address = address
-        argv = command("hbcore.lab.probes.pcap", BRIDGE, str(self.file), address, str(beat_port))
+        argv = python_argv("hbcore.lab.probes.pcap", BRIDGE, str(self.file), address, str(beat_port))
         self._process = start(argv, {"PATH": PATH, "PYTHONPATH": str(CODE)}, str(self._words))
         end = time.monotonic() + READY_S
         while "ready" not in self._said():

@@ -17,7 +17,7 @@ from typing import Any
 
 from msgspec import Struct
 
-from hbcore import command
+from hbcore import python_argv
 from hbcore.lab.machines.namespace import CODE, PATH, Cell, Process
 from hbcore.lab.probes.address_owners import Sighting, verdict
 from hbcore.lab.probes.outages import SLICE_S, Gap, Record, trim
@@ -60,9 +60,9 @@ class Client:
 
     async def start(self) -> None:
         """Opens the three eyes; each is a process of its own, for one would delay the other."""
-        udp = command("hbcore.lab.probes.udp", self._address, str(self._echo_port))
-        http = command("hbcore.lab.probes.http", self._address)
-        arp = command("hbcore.lab.probes.arp", self._address)
+        udp = python_argv("hbcore.lab.probes.udp", self._address, str(self._echo_port))
+        http = python_argv("hbcore.lab.probes.http", self._address)
+        arp = python_argv("hbcore.lab.probes.arp", self._address)
         await self._open("udp", self._cell, udp, lambda m: self._answers(self.echo, m))
         await self._open("http", self._cell, http, lambda m: self._answers(self.page, m))
         await self._open("arp", self._observer, arp, self._see)
