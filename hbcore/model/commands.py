@@ -61,7 +61,9 @@ class PlanStep(Struct, frozen=True):
     args: MessageArgs = ()
 
 
-class CommandPlan(Struct, frozen=True):
+class CommandPlan(
+    Struct, frozen=True, rename={"command": "order", "steps": "lines", "overrides": "sets", "expected": "expect"}
+):
     """What a command would do in the current state, or why it is refused.
 
     Attributes:
@@ -75,12 +77,12 @@ class CommandPlan(Struct, frozen=True):
         expect: (group, node) placements that are expected once the command has completed.
     """
 
-    order: Command
-    lines: tuple[PlanStep, ...] = ()
+    command: Command
+    steps: tuple[PlanStep, ...] = ()
     warnings: tuple[tuple[str, MessageArgs], ...] = ()
     refused: str = ""
     refused_args: MessageArgs = ()
     level: int = 2
     undo: str = ""
-    sets: tuple[tuple[str, str, str, int], ...] = ()
-    expect: tuple[tuple[str, str], ...] = ()
+    overrides: tuple[tuple[str, str, str, int], ...] = ()
+    expected: tuple[tuple[str, str], ...] = ()

@@ -247,10 +247,10 @@ class CarrierChanged(Struct, frozen=True, tag="carrier-changed"):
     mac_changed: bool = False  # the interface already had a carrier, and its MAC address changed
 
 
-class CommandReceived(Struct, frozen=True, tag="command-received"):
+class CommandReceived(Struct, frozen=True, tag="command-received", rename={"command_id": "ticket"}):
     """An operator issued an authorized command. This engine has just built `plan` and did not refuse it."""
 
-    ticket: int  # ID by which the client waits for completion
+    command_id: int  # ID by which the client waits for completion
     plan: CommandPlan
     actor: Actor
 

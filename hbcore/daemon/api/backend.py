@@ -228,7 +228,7 @@ class Backend:
                 args["why"] = coded(f"why-{args['why']}", **self._message_args(args.get("group", ""), peer) | args)
             return self._refused(action, said(plan.refused, **args))
         effects = []
-        for line in plan.lines:
+        for line in plan.steps:
             args = dict(line.args)
             text = None
             if line.code:

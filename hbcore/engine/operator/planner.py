@@ -75,10 +75,10 @@ def execute_plan(
 
     The command is added to `pending_commands` under `event.ticket`. If that table is full, the oldest entry is dropped.
     """
-    plan, command = event.plan, event.plan.order
+    plan, command = event.plan, event.plan.command
     now_s = state.unix_s(now_ns)
     actor, stored = event.actor, state.to_stored()
-    for kind, subject, value, expires_s in plan.sets:
+    for kind, subject, value, expires_s in plan.overrides:
         state.overrides.put(
             kind, subject, value, now_s=now_s, by=actor.name or str(actor.uid), reason=actor.reason, expires_s=expires_s
         )
@@ -93,7 +93,7 @@ def execute_plan(
     while len(pending_commands) >= MAX_PENDING_COMMANDS:
         del pending_commands[min(pending_commands)]
     persist_seq = state.next_persist_seq if state.to_stored() != stored else 0
-    pending_commands[event.ticket] = PendingCommand(now_ns, plan, persist_seq)
+    pending_commands[event.command_id] = PendingCommand(now_ns, plan, persist_seq)
 
 
 def apply_clear_overrides(state: EngineState, now_ns: int) -> None:
@@ -210,12 +210,14 @@ def _build_failback_step(state: EngineState, group: Group, now_ns: int, ignore: 
 
 def _add_constraint_moves(state: EngineState, plan: CommandPlan, now_ns: int) -> CommandPlan:
     """Extend the plan with the moves that its own moves cause through `hbcore.engine.policy.constraints`."""
-    moves = {step.subject: step.to for step in plan.lines if step.kind == "move"}
-    if plan.order.verb in (CommandVerb.IF_OFF, CommandVerb.FENCE) or not (moves and state.constraint_index.referenced):
+    moves = {step.subject: step.to for step in plan.steps if step.kind == "move"}
+    if plan.command.verb in (CommandVerb.IF_OFF, CommandVerb.FENCE) or not (
+        moves and state.constraint_index.referenced
+    ):
         return plan
     locations = {name: locate_group(state, group, now_ns) for name, group in state.groups.items()}
-    evacuates_node = plan.order.verb in (CommandVerb.STANDBY, CommandVerb.SHUTDOWN) and plan.order.scope == "all"
-    leaving = {plan.order.node or state.node_name} if evacuates_node else set()
+    evacuates_node = plan.command.verb in (CommandVerb.STANDBY, CommandVerb.SHUTDOWN) and plan.command.scope == "all"
+    leaving = {plan.command.node or state.node_name} if evacuates_node else set()
     predicted = constraints.predict_locations(
         state.ranked_definitions,
         locations | moves,
@@ -223,13 +225,13 @@ def _add_constraint_moves(state: EngineState, plan: CommandPlan, now_ns: int) ->
         leaving,
         lambda name, node: not state.find_blocker(node, state.groups[name], now_ns, CONSTRAINT_BLOCKERS),
     )
-    steps, expected = list(plan.lines), list(plan.expect)
+    steps, expected = list(plan.steps), list(plan.expected)
     for name, target in predicted.items():
         if name not in moves and target not in ("", locations[name]):
             step = _build_move_step(state, state.groups[name], locations[name], target, now_ns, CONSTRAINT_BLOCKERS)
             steps.append(replace(step, code="with-others") if step.kind == "move" else step)
             expected += [(name, target)] if step.kind == "move" else []
-    return replace(plan, lines=tuple(steps), expect=tuple(expected))
+    return replace(plan, steps=tuple(steps), expected=tuple(expected))
 
 
 def _exclude_followers(groups: list[Group]) -> list[Group]:
@@ -285,7 +287,7 @@ def _plan_shutdown(state: EngineState, command: Command, now_ns: int) -> Command
         if state.is_enabled(name) and (group.phase is not GroupPhase.IDLE or locate_group(state, group, now_ns) != node)
     }
     lost_groups = ", ".join(
-        step.subject for step in forecast.lines if step.kind == "stop" and step.subject in active_groups
+        step.subject for step in forecast.steps if step.kind == "stop" and step.subject in active_groups
     )
     if lost_groups and "majority-gone" in dict(forecast.warnings):
         raise CommandRefusedError("shutdown-loses-quorum", node=node, groups=lost_groups)
@@ -331,7 +333,7 @@ def _plan_standby(state: EngineState, command: Command, now_ns: int) -> CommandP
     if all_groups and len(online_nodes) == 1:
         warnings.append(("no-backup-left", (("node", online_nodes[0]),)))
     return CommandPlan(
-        command, tuple(steps), tuple(warnings), sets=tuple(overrides), undo=undo, expect=tuple(targets.items())
+        command, tuple(steps), tuple(warnings), overrides=tuple(overrides), undo=undo, expected=tuple(targets.items())
     )
 
 
@@ -358,9 +360,9 @@ def _plan_online(state: EngineState, command: Command, now_ns: int) -> CommandPl
         command,
         tuple(steps),
         level=1,
-        sets=(("mode", node, "", 0),),
+        overrides=(("mode", node, "", 0),),
         undo=f"hbctl standby {node}",
-        expect=tuple(expected),
+        expected=tuple(expected),
     )
 
 
@@ -396,7 +398,7 @@ def _plan_pinned_moves(
         for name, _ in expected
     ]
     undo = _build_undo_command(state, {step.subject: step.node for step in steps if step.kind == "move"})
-    return CommandPlan(command, tuple(steps), undo=undo, sets=tuple(overrides), expect=tuple(expected))
+    return CommandPlan(command, tuple(steps), undo=undo, overrides=tuple(overrides), expected=tuple(expected))
 
 
 def _build_undo_command(state: EngineState, previous_nodes: Mapping[str, str]) -> str:
@@ -449,9 +451,9 @@ def _plan_group_start(state: EngineState, command: Command, now_ns: int) -> Comm
         command,
         (step,),
         level=1,
-        sets=(("run", group.name, "", 0),),
+        overrides=(("run", group.name, "", 0),),
         undo=f"hbctl group stop {group.name}",
-        expect=expected,
+        expected=expected,
     )
 
 
@@ -476,7 +478,7 @@ def _plan_manual_takeover(state: EngineState, command: Command, group: Group, no
         raise CommandRefusedError("cannot-move", group=group.name, node=node, why=blockers[node])
     step = PlanStep("start", group.name, eligible_nodes[0])
     overrides = (("run", group.name, "", 0), ("reserved", group.name, eligible_nodes[0], 0))
-    return CommandPlan(command, (step,), sets=overrides, expect=((group.name, eligible_nodes[0]),))
+    return CommandPlan(command, (step,), overrides=overrides, expected=((group.name, eligible_nodes[0]),))
 
 
 def _has_failed_locally(group: Group) -> bool:
@@ -496,8 +498,8 @@ def _plan_start_retry(state: EngineState, command: Command, group: Group, locati
         raise CommandRefusedError("not-stopped", group=group.name)
     cleanup_plan = _plan_clear(state, replace(command, verb=CommandVerb.CLEANUP), now_ns)
     start_step = PlanStep("start", group.name, location or _choose_start_node(state, group, now_ns))
-    steps = cleanup_plan.lines if start_step in cleanup_plan.lines else (*cleanup_plan.lines, start_step)
-    return replace(cleanup_plan, order=command, lines=steps, expect=((group.name, start_step.node),))
+    steps = cleanup_plan.steps if start_step in cleanup_plan.steps else (*cleanup_plan.steps, start_step)
+    return replace(cleanup_plan, command=command, steps=steps, expected=((group.name, start_step.node),))
 
 
 def _plan_group_stop(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
@@ -521,9 +523,9 @@ def _plan_group_stop(state: EngineState, command: Command, now_ns: int) -> Comma
         tuple(steps),
         tuple(warnings),
         level=3,
-        sets=(("run", group.name, "stopped", 0),),
+        overrides=(("run", group.name, "stopped", 0),),
         undo=f"hbctl group start {group.name}",
-        expect=expected,
+        expected=expected,
     )
 
 
@@ -570,7 +572,7 @@ def _plan_clear(state: EngineState, command: Command, now_ns: int) -> CommandPla
         raise CommandRefusedError("nothing-to-clean" if keep_pin else "nothing-to-clear", group=group.name)
     unpin = () if keep_pin else (("pin", group.name, "", 0),)
     overrides = (*unpin, ("clear", group.name, "cleared", 0))
-    return CommandPlan(command, tuple(steps), level=1, sets=overrides, expect=expected)
+    return CommandPlan(command, tuple(steps), level=1, overrides=overrides, expected=expected)
 
 
 def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
@@ -608,7 +610,7 @@ def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPla
     if state.uses_majority:  # the vote decides where the groups start
         incarnation = str(state.current_incarnation(state.peers[command.node], now_ns))
         return CommandPlan(
-            command, tuple(steps), tuple(warnings), level=4, sets=(("off", command.node, incarnation, 0),)
+            command, tuple(steps), tuple(warnings), level=4, overrides=(("off", command.node, incarnation, 0),)
         )
     expected = []
     for group in state.groups.values():
@@ -624,7 +626,7 @@ def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPla
         if group.address_probe.peer_host_answered and not (group.light and group.definition.addresses)
     ]
     warnings += [("fence-machine", (("node", command.node), ("group", group.name))) for group in waiting_groups]
-    return CommandPlan(command, tuple(steps), tuple(warnings), level=4, expect=tuple(expected))
+    return CommandPlan(command, tuple(steps), tuple(warnings), level=4, expected=tuple(expected))
 
 
 def _is_first_probe_pending(state: EngineState, group: Group, node: str, now_ns: int) -> bool:
@@ -645,8 +647,8 @@ def _plan_power_off(state: EngineState, command: Command, now_ns: int) -> Comman
         raise CommandRefusedError("fence-begun", node=command.node)
     power_off_step = PlanStep("mode", command.node, command.node, "", -1, "switched-off", (("node", command.node),))
     forecast = _plan_node_loss(state, command, now_ns)
-    expected = tuple((step.subject, step.to) for step in forecast.lines if step.kind == "move")
-    return replace(forecast, lines=(power_off_step, *forecast.lines), level=4, expect=expected)
+    expected = tuple((step.subject, step.to) for step in forecast.steps if step.kind == "move")
+    return replace(forecast, steps=(power_off_step, *forecast.steps), level=4, expected=expected)
 
 
 def _plan_force_quorum(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
@@ -679,7 +681,7 @@ def _plan_force_quorum(state: EngineState, command: Command, now_ns: int) -> Com
     overrides = [("off", name, "", 0) for name in stale]
     overrides.append((FORCED_QUORUM_OVERRIDE, node, str(state.membership.incarnation), 0))
     expected = tuple((step.subject, node) for step in steps if step.kind == "start")
-    return CommandPlan(command, tuple(steps), tuple(warnings), level=4, sets=tuple(overrides), expect=expected)
+    return CommandPlan(command, tuple(steps), tuple(warnings), level=4, overrides=tuple(overrides), expected=expected)
 
 
 def _plan_node_loss(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
@@ -712,7 +714,7 @@ def _plan_group_inherit(state: EngineState, command: Command, now_ns: int) -> Co
             overrides.append((kind, command.group, value, expires_s))
     if not overrides:
         raise CommandRefusedError("nothing-to-inherit", group=command.group)
-    return CommandPlan(command, level=1, sets=tuple(overrides))
+    return CommandPlan(command, level=1, overrides=tuple(overrides))
 
 
 PLANNERS: dict[CommandVerb, Callable[[EngineState, Command, int], CommandPlan]] = {

@@ -66,7 +66,7 @@ def update_pending_commands(state: EngineState, commands: Iterable[PendingComman
     for pending in commands:
         if pending.finished_ns:
             continue
-        checks = (*COMMON_CHECKS, *POSTCONDITIONS[pending.plan.order.verb])
+        checks = (*COMMON_CHECKS, *POSTCONDITIONS[pending.plan.command.verb])
         pending.unmet = list(dict.fromkeys(unmet for check in checks for unmet in check(state, pending, now_ns)))
         if not pending.unmet:
             pending.done_ns = now_ns
@@ -91,9 +91,9 @@ def _check_saved(state: EngineState, pending: PendingCommand, now_ns: int) -> It
 def _check_replicated(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
     """The command's overrides are in force, and every live node has them. Those nodes have quorum."""
     plan = pending.plan
-    if not plan.sets:
+    if not plan.overrides:
         return
-    for kind, subject, value, _ in plan.sets:
+    for kind, subject, value, _ in plan.overrides:
         # The engine itself replaces the other kinds once they have served their purpose.
         if kind not in ("mode", "run", "pin") or state.overrides.value(kind, subject) == value:
             continue
@@ -105,7 +105,7 @@ def _check_replicated(state: EngineState, pending: PendingCommand, now_ns: int) 
         if not _has_overrides(state, state.peers[name]):
             yield _unmet("command-not-received", node=name)
     # Nodes are confirmed off without quorum in order to force it.
-    if plan.order.verb is not CommandVerb.FENCE and not quorum.can_accept_commands(state, now_ns):
+    if plan.command.verb is not CommandVerb.FENCE and not quorum.can_accept_commands(state, now_ns):
         yield _unmet("command-no-majority", node=state.node_name)
 
 
@@ -118,7 +118,7 @@ def _has_overrides(state: EngineState, peer: PeerView) -> bool:
 
 def _check_planned_locations(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
     """Each group that the plan starts or moves has started on the planned node."""
-    for name, node in pending.plan.expect:
+    for name, node in pending.plan.expected:
         group = state.groups[name]
         if not is_started_on(state, group, node, now_ns):
             states = _current_states(state, group, now_ns)
@@ -131,7 +131,7 @@ def _check_planned_locations(state: EngineState, pending: PendingCommand, now_ns
 
 def _check_group_runs(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
     """The group has started. Any node will do, because the operator has not named one."""
-    group = state.groups[pending.plan.order.group]
+    group = state.groups[pending.plan.command.group]
     if any(is_started_on(state, group, node, now_ns) for node in group.definition.prefer):
         return
     states = _current_states(state, group, now_ns)
@@ -149,7 +149,7 @@ def _check_group_runs(state: EngineState, pending: PendingCommand, now_ns: int) 
 
 def _check_group_stopped(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
     """The group is known to be stopped on every node."""
-    group = state.groups[pending.plan.order.group]
+    group = state.groups[pending.plan.command.group]
     states = _current_states(state, group, now_ns)
     yield from _find_failed_stops(state, group, states)
     if any(run_state not in STOPPED_STATES for run_state in states.values()):
@@ -161,7 +161,7 @@ def _check_group_stopped(state: EngineState, pending: PendingCommand, now_ns: in
 
 def _check_group_recovered(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
     """The probe and the stop that follow the clearing of a failed stop have ended, and have not failed again."""
-    group = state.groups[pending.plan.order.group]
+    group = state.groups[pending.plan.command.group]
     states = _current_states(state, group, now_ns)
     yield from _find_failed_stops(state, group, states)
     at_rest = (*STOPPED_STATES, GroupRunState.STARTED) if state.is_enabled(group.name) else STOPPED_STATES
@@ -214,7 +214,7 @@ def _find_failed_stops(state: EngineState, group: Group, states: dict[str, Group
 
 def _check_node_evacuated(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
     """A node in standby runs no group, whether or not the plan has foreseen its move."""
-    command = pending.plan.order
+    command = pending.plan.command
     node = command.node or state.node_name
     for group in state.groups.values() if command.scope == "all" else ():
         run_state = _current_states(state, group, now_ns).get(node)
@@ -226,7 +226,7 @@ def _check_node_off(state: EngineState, pending: PendingCommand, now_ns: int) ->
     """The node counts as off: it is silent, and its fence device or the operator has confirmed that it is off."""
     if pending.node_off:
         return
-    command = pending.plan.order
+    command = pending.plan.command
     peer = state.peers[command.node]
     attempt = peer.fence_attempt
     is_silent = peer.state(now_ns) in (PeerState.LOST, PeerState.LEFT)

@@ -134,5 +134,5 @@ def plans(duo: Duo, number: int) -> dict[str, CommandPlan]:
     machine = duo.world.machines[number]
     assert machine.engine is not None
     answers = {text: machine.engine.plan(machine.now, order_of(text)) for text in ASKED}
-    assert all(plan.order == order_of(text) for text, plan in answers.items())
+    assert all(plan.command == order_of(text) for text, plan in answers.items())
     return answers

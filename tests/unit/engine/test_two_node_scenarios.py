@@ -194,7 +194,7 @@ def test_a_clean_leave_hands_over_at_once() -> None:
 def test_standby_and_online() -> None:
     duo = up()
     plan = duo.order(1, "standby", node="node1")
-    assert [(line.kind, line.subject) for line in plan.lines] == [("move", "web"), ("mode", "node1")]
+    assert [(line.kind, line.subject) for line in plan.steps] == [("move", "web"), ("mode", "node1")]
     duo.until(lambda: duo.where() == (1,), 2)
     duo.run(30)
     assert duo.where() == (1,), "standby lasts until online"

@@ -19,21 +19,21 @@ def test_what_is_shown_comes_true(state: str) -> None:
     answers = plans(in_state(state), asked)
     if "beats cut" in state:
         del answers["fence node2"]  # it lives: the word would be false
-    different = {(plan.lines, plan.sets): plan for plan in answers.values() if not plan.refused}
+    different = {(plan.steps, plan.overrides): plan for plan in answers.values() if not plan.refused}
     assert len(different) > 1
     for plan in different.values():
         duo = in_state(state)
-        order = plan.order
-        assert duo.order(asked, order.verb, order.node, order.group, order.scope).expect == plan.expect
+        order = plan.command
+        assert duo.order(asked, order.verb, order.node, order.group, order.scope).expected == plan.expected
         duo.run(12)
         engine = duo.boxes[asked].engine
         assert engine is not None
-        (ticket,) = [t for t in engine.pending_commands.values() if t.plan.order == order][-1:]
+        (ticket,) = [t for t in engine.pending_commands.values() if t.plan.command == order][-1:]
         assert not duo.twice()
-        if duo.boxes[0].fails and ("web", NAMES[0]) in plan.expect:  # the start fails again, and is reported
+        if duo.boxes[0].fails and ("web", NAMES[0]) in plan.expected:  # the start fails again, and is reported
             assert ticket.failed_ns and not ticket.done_ns, order
             continue
-        for group, node in plan.expect:
+        for group, node in plan.expected:
             runs, wanted = [group in one for one in at(duo)], [node == name for name in NAMES]
             if any(code == "may-start-there" for code, _ in plan.warnings):
                 runs, wanted = [runs[asked]], [False]

@@ -42,18 +42,18 @@ def shown(duo: Duo, plan: CommandPlan) -> list[str]:
         return "".join(f" {name}={value}" for name, value in pairs)
 
     if plan.refused:
-        assert (plan.lines, plan.sets, plan.expect, plan.level, plan.undo) == ((), (), (), 0, "")
+        assert (plan.steps, plan.overrides, plan.expected, plan.level, plan.undo) == ((), (), (), 0, "")
         return [f"refused {plan.refused}{args(plan.refused_args)}"]
     lines = []
-    for line in plan.lines:
+    for line in plan.steps:
         ms = f" {line.outage_ns // 1_000_000} ms" if line.outage_ns >= 0 else ""
         way = f" {line.node}" + (f" > {line.to}" if line.to else "")
         lines.append(f"{line.kind} {line.subject}{way}{ms} {line.code}{args(line.args)}".rstrip())
     lines += [f"warns {code}{args(pairs)}" for code, pairs in plan.warnings]
-    for kind, subject, value, expires_s in plan.sets:
+    for kind, subject, value, expires_s in plan.overrides:
         hours = f" for {(expires_s - now_s(duo)) / 3600:.1f} h" if expires_s else ""
         lines.append(f"sets {kind} {subject} '{value}'{hours}")
-    lines += [f"expects {group} on {node or 'none'}" for group, node in plan.expect]
+    lines += [f"expects {group} on {node or 'none'}" for group, node in plan.expected]
     return [*lines, f"level {plan.level}" + (f", undo: {plan.undo}" if plan.undo else "")]
 
 
@@ -102,7 +102,7 @@ def test_an_order_that_cannot_be_met_says_what_is_missing_and_old_tickets_are_fo
         assert not plan.refused and len(engine.pending_commands) <= MAX_PENDING_COMMANDS
     assert set(engine.pending_commands) >= {2 * MAX_PENDING_COMMANDS - 1} and 0 not in engine.pending_commands
     last = engine.pending_commands[2 * MAX_PENDING_COMMANDS - 1]
-    assert last.plan.expect == (("job", B),) and last.started_ns == machine.now
+    assert last.plan.expected == (("job", B),) and last.started_ns == machine.now
 
 
 @pytest.mark.parametrize(
@@ -166,7 +166,7 @@ def test_nobody_waits_for_the_word_of_a_node_that_died_before_it_stopped() -> No
     engine = duo.boxes[1].engine
     assert engine is not None
     (ticket,) = engine.pending_commands.values()
-    assert ticket.plan.expect == (("web", ""),) and ticket.done_ns and not ticket.unmet
+    assert ticket.plan.expected == (("web", ""),) and ticket.done_ns and not ticket.unmet
 
 
 def test_what_is_forgotten_or_lifted_does_not_hide_what_is_in_the_way_behind_it() -> None:
@@ -176,15 +176,15 @@ def test_what_is_forgotten_or_lifted_does_not_hide_what_is_in_the_way_behind_it(
     machine.tell(InterfacesRead((InterfaceInfo(machine.mac, machine.base),), tuple(told)))
     assert machine.engine is not None
     plan = machine.engine.plan(machine.now, Command(CommandVerb("group-clear"), "", "web"))
-    assert [(line.kind, line.code) for line in plan.lines][-1] == ("blocked", "script-missing-here")
-    assert not plan.expect
+    assert [(line.kind, line.code) for line in plan.steps][-1] == ("blocked", "script-missing-here")
+    assert not plan.expected
 
 
 def test_all_groups_of_who_comes_back_from_standby_are_expected_there() -> None:
     duo = two_groups(home=A)
     ordered(("standby", A))(duo)
     assert at(duo) == (set(), {"web", "job"})
-    assert duo.order(0, "online", A).expect == (("web", A), ("job", A))
+    assert duo.order(0, "online", A).expected == (("web", A), ("job", A))
 
 
 @pytest.mark.parametrize("what", ["failures-go", "failback-again"])
@@ -198,7 +198,7 @@ def test_a_clear_says_what_it_forgets_where_that_is_all(what: str) -> None:
     else:
         group.failback.manual = True
     plan = engine.plan(duo.world.machines[0].now, Command(CommandVerb("group-clear"), "", "web"))
-    assert plan.lines == (PlanStep("rule", "web", A, "", -1, what),)
+    assert plan.steps == (PlanStep("rule", "web", A, "", -1, what),)
 
 
 def test_a_clear_forgets_failures_and_tries_alike() -> None:
@@ -236,7 +236,7 @@ def test_an_order_writes_who_gave_it_and_for_how_long() -> None:
     order = Command(CommandVerb("group-move"), B, "web")
     actor = Actor(1000, name="", reason="a test")
     plan = engine.plan(now, order)
-    assert plan.expect == (("web", B),) and engine.step(now, CommandReceived(1, plan, actor))
+    assert plan.expected == (("web", B),) and engine.step(now, CommandReceived(1, plan, actor))
     (rule,) = [r for r in engine.state.overrides.all() if r.kind == "pin" and r.value]
     assert (rule.subject, rule.value, rule.by, rule.reason) == ("web", B, "1000", "a test")
     assert rule.expires_s - engine.state.unix_s(now) == PIN_DURATION_S == 8 * 3600

@@ -17,7 +17,7 @@ def forecast(play: Play, *lost: str, asked: int = 3) -> CommandPlan:
 
 
 def lines(plan: CommandPlan) -> list[tuple[str, str, str, str]]:
-    return [(line.kind, line.subject, line.to, line.code) for line in plan.lines]
+    return [(line.kind, line.subject, line.to, line.code) for line in plan.steps]
 
 
 @pytest.mark.parametrize("asked", [1, 2, 3])

@@ -50,9 +50,9 @@ def test_a_plan_names_those_that_follow(nodes: int) -> None:
     play = begun(related(nodes, together=(DB,)))
     assert plan(play, 1, Command(CommandVerb.MOVE, "node2", WEB)).refused == "cannot-move"
     moved = plan(play, 1, Command(CommandVerb.MOVE, "node2", DB))
-    assert [(line.subject, line.to) for line in moved.lines if line.kind == "move"] == [(DB, "node2"), (WEB, "node2")]
+    assert [(line.subject, line.to) for line in moved.steps if line.kind == "move"] == [(DB, "node2"), (WEB, "node2")]
     off = plan(play, 2, Command(CommandVerb.IF_OFF, "node1"))
-    assert [(line.subject, line.to) for line in off.lines] == [(DB, "node2"), (WEB, "node2")]
+    assert [(line.subject, line.to) for line in off.steps] == [(DB, "node2"), (WEB, "node2")]
     assert play.node(1).order("standby", "node1") == ""
     play.run(5)
     assert (play.owners(DB), play.owners(WEB)) == (["node2"], ["node2"])
@@ -62,7 +62,7 @@ def test_a_plan_names_those_that_follow(nodes: int) -> None:
 def test_a_plan_sends_no_group_to_the_node_that_is_left(nodes: int) -> None:
     play = begun(related(nodes, apart=(DB,)))
     for verb in (CommandVerb.STANDBY, CommandVerb.IF_OFF):
-        moved = {line.subject: line.to for line in plan(play, 2, Command(verb, "node1")).lines if line.kind == "move"}
+        moved = {line.subject: line.to for line in plan(play, 2, Command(verb, "node1")).steps if line.kind == "move"}
         assert moved == {DB: f"node{nodes}"}, verb
 
 

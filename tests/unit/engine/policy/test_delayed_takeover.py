@@ -29,7 +29,7 @@ def test_of_a_pair_the_group_waits_for_an_order() -> None:
     duo.order(1, "group-stop", "", "web")
     duo.run(1)
     plan = duo.order(1, "group-start", "", "web")
-    assert (plan.refused, plan.expect) == ("", (("web", "node2"),))
+    assert (plan.refused, plan.expected) == ("", (("web", "node2"),))
     duo.until(lambda: duo.where() == (1,), seconds=2)
     duo.boot(0)
     duo.run(10)

@@ -116,7 +116,7 @@ def test_a_person_has_a_node_that_answers_switched_off(nodes: int) -> None:
     engine, now = play.node(2).engine, play.node(2).now
     assert engine is not None
     plan = engine.plan(now, Command(CommandVerb.FENCE, "node1", device=True))
-    assert [(line.kind, line.to) for line in plan.lines] == [("mode", ""), ("move", "node2")]
+    assert [(line.kind, line.to) for line in plan.steps] == [("mode", ""), ("move", "node2")]
     daemon = play.node(2).daemon
     assert daemon is not None
     daemon.tell(CommandReceived(1, plan, Actor()))

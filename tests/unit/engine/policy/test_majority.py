@@ -490,7 +490,7 @@ def test_what_if_counts_only_nodes_that_can_vote_for_the_group() -> None:
     play = Play(cluster(3), lambda play: play.node(3).agents.update({("httpd0", "httpd"): Agent(fails=STATUS)}))
     engine = play.node(2).engine
     assert engine is not None
-    assert [line.kind for line in engine.plan(play.node(2).now, Command(CommandVerb.IF_OFF, "node1")).lines] == ["stop"]
+    assert [line.kind for line in engine.plan(play.node(2).now, Command(CommandVerb.IF_OFF, "node1")).steps] == ["stop"]
 
 
 # -- whose votes count -------------------------------------------------------------------------------------------------

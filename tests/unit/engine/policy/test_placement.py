@@ -270,7 +270,7 @@ def test_who_forgets_the_failures_of_what_runs_nowhere_promises_no_way_home() ->
     lone.step(lone.beat(epoch=4))
     lone.group.lifecycle.failed = True
     plan = lone.engine.plan(lone.now, Command(CommandVerb("group-clear"), "", "web"))
-    assert [line.code for line in plan.lines] == ["failures-go"] and plan.expect == ()
+    assert [line.code for line in plan.steps] == ["failures-go"] and plan.expected == ()
 
 
 def test_who_lost_the_other_and_has_not_asked_yet_says_so() -> None:
