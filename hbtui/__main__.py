@@ -17,7 +17,7 @@ import sys
 from collections.abc import Sequence
 
 from hbcore import __version__, python_argv, reopen_closed_streams
-from hbcore.messages import i18n, say
+from hbcore.messages import format_message, i18n
 
 SCENARIOS = ("failover",)
 MOST = 7  # nodes of a demo: more would only slow one another down
@@ -31,22 +31,28 @@ def names(count: int) -> str:
 def parser() -> argparse.ArgumentParser:
     made = argparse.ArgumentParser(
         prog="hbtui",
-        description=say("hbtui-about"),
-        epilog=say("hbtui-epilog"),
+        description=format_message("hbtui-about"),
+        epilog=format_message("hbtui-epilog"),
     )
     made.add_argument("targets", nargs="*", metavar="TARGET")
-    made.add_argument("--demo", nargs="?", const=SCENARIOS[0], metavar="SCENARIO", help=say("hbtui-help-demo"))
-    made.add_argument("--engine", choices=("hbcore", "pacemaker"), default="hbcore", help=say("hbtui-help-engine"))
+    made.add_argument(
+        "--demo", nargs="?", const=SCENARIOS[0], metavar="SCENARIO", help=format_message("hbtui-help-demo")
+    )
+    made.add_argument(
+        "--engine", choices=("hbcore", "pacemaker"), default="hbcore", help=format_message("hbtui-help-engine")
+    )
     made.add_argument(
         "--nodes", type=int, choices=range(2, MOST + 1), default=2, metavar="N",
-        help=say("hbtui-help-nodes", most=MOST),
+        help=format_message("hbtui-help-nodes", most=MOST),
     )  # fmt: skip
     how = made.add_mutually_exclusive_group()
-    how.add_argument("--once", action="store_true", help=say("hbtui-help-once"))
-    how.add_argument("--json", action="store_true", help=say("hbtui-help-json"))
-    made.add_argument("--ascii", action="store_true", help=say("hbtui-help-ascii"))
-    made.add_argument("--viewer", action="store_true", help=say("hbtui-help-viewer"))
-    made.add_argument("--version", action="version", version=f"hbtui {__version__}", help=say("argparse-version"))
+    how.add_argument("--once", action="store_true", help=format_message("hbtui-help-once"))
+    how.add_argument("--json", action="store_true", help=format_message("hbtui-help-json"))
+    made.add_argument("--ascii", action="store_true", help=format_message("hbtui-help-ascii"))
+    made.add_argument("--viewer", action="store_true", help=format_message("hbtui-help-viewer"))
+    made.add_argument(
+        "--version", action="version", version=f"hbtui {__version__}", help=format_message("argparse-version")
+    )
     return made
 
 
@@ -67,10 +73,13 @@ def main(argv: Sequence[str] | None = None) -> int:
     screen = sys.stdin.isatty() and sys.stdout.isatty() and not arguments.once and not arguments.json
     if arguments.demo is not None:
         if arguments.demo not in SCENARIOS:
-            print(say("tui-demo-scenarios", scenario=arguments.demo, known=", ".join(SCENARIOS)), file=sys.stderr)
+            print(
+                format_message("tui-demo-scenarios", scenario=arguments.demo, known=", ".join(SCENARIOS)),
+                file=sys.stderr,
+            )
             return 2
         if arguments.engine == "pacemaker" and (os.geteuid() != 0 or shutil.which("pacemakerd") is None):
-            print(say("tui-demo-pacemaker"), file=sys.stderr)
+            print(format_message("tui-demo-pacemaker"), file=sys.stderr)
             return 2
         if not screen:
             as_json = ["--json"] if arguments.json else []
@@ -86,10 +95,10 @@ def main(argv: Sequence[str] | None = None) -> int:
     glyphs = choose("ascii" if arguments.ascii else "auto", sys.stdout.encoding)
     term = os.environ.get("TERM", "")
     if term in ("", "dumb", "unknown"):
-        print(say("tui-dumb", term=term or '""'), file=sys.stderr)
+        print(format_message("tui-dumb", term=term or '""'), file=sys.stderr)
         return 2
     if _in_background():
-        print(say("tui-background"), file=sys.stderr)
+        print(format_message("tui-background"), file=sys.stderr)
         return 2
     logging.getLogger().addHandler(logging.NullHandler())  # a library's complaint must not land on the screen
     from hbcore.api.client.public import ControlError, parse

@@ -21,7 +21,7 @@ from textual.screen import Screen
 
 from hbcore.api.client.public import ControlError, Question, hosts
 from hbcore.api.schema import Action, Role
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui import keymap, settings, theme
 from hbtui.demo import COMMAND, PACEMAKER, Demo
@@ -147,7 +147,7 @@ class HbApp(TypedApp):
         wanted = theme.choose(self.no_color, liked.colours)
         known = wanted in self.available_themes
         self.theme = wanted if known else theme.choose(self.no_color)
-        wrong = [*liked.problems, *([] if known else [say("tui-settings-no-colours", name=wanted)])]
+        wrong = [*liked.problems, *([] if known else [format_message("tui-settings-no-colours", name=wanted)])]
         for problem in wrong:
             self.notify(problem, severity="warning", markup=False)
 
@@ -172,7 +172,7 @@ class HbApp(TypedApp):
         if job_control.waits():
             self.action_suspend_process()
         else:
-            self.notify(say("tui-no-shell"), markup=False)
+            self.notify(format_message("tui-no-shell"), markup=False)
 
     # --- painting ---
 
@@ -270,10 +270,10 @@ class HbApp(TypedApp):
     def propose(self, action: Action) -> None:
         why = self.model.forbidden()
         if why is not None:
-            self.notify(say(why), severity="warning", markup=False)
+            self.notify(format_message(why), severity="warning", markup=False)
             return
         if action.confirm_off and self.model.speaks(action.node or ""):
-            said = say("tui-still-speaks", node=self.model.short(action.node or ""))
+            said = format_message("tui-still-speaks", node=self.model.short(action.node or ""))
             self.notify(said, severity="warning", markup=False)
             return
         self.push_screen(PlanScreen(self.model, action))
@@ -281,7 +281,7 @@ class HbApp(TypedApp):
     def _propose_node(self, verb: str) -> None:
         node = self.model.selected_node()
         if node is None:
-            self.notify(say("tui-select-node"), markup=False)
+            self.notify(format_message("tui-select-node"), markup=False)
             return
         if verb == "standby" and node.state == "standby":
             verb = "online"
@@ -291,7 +291,7 @@ class HbApp(TypedApp):
     def _propose_group(self, verb: str) -> None:
         group = self.model.selected_group()
         if group is None:
-            self.notify(say("tui-select-group"), markup=False)
+            self.notify(format_message("tui-select-group"), markup=False)
             return
         self.propose(Action(verb=verb, group=group.name))
 
@@ -321,7 +321,9 @@ class HbApp(TypedApp):
     def action_move(self) -> None:
         group, names = self.model.selected_group(), self._targets_for_move()
         if group is None or not names:
-            self.notify(say("tui-select-group" if group is None else "tui-no-other-node", group=""), markup=False)
+            self.notify(
+                format_message("tui-select-group" if group is None else "tui-no-other-node", group=""), markup=False
+            )
             return
         if len(names) == 1:
             self.propose(Action(verb="group-move", group=group.name, node=names[0]))
@@ -333,7 +335,9 @@ class HbApp(TypedApp):
             ("   Esc", "key"),
             (f" {_('back')}", "muted"),
         )
-        chooser = Choose(say("tui-move-to", group=group.called), (Column("NODE", 0),), rows, self.model.glyphs, hint)
+        chooser = Choose(
+            format_message("tui-move-to", group=group.called), (Column("NODE", 0),), rows, self.model.glyphs, hint
+        )
 
         def chosen(name: str | None) -> None:
             if name:
@@ -344,20 +348,20 @@ class HbApp(TypedApp):
     def action_undo(self) -> None:
         last = self.model.log.last
         if last is None:
-            self.notify(say("tui-undo-nothing"), markup=False)
+            self.notify(format_message("tui-undo-nothing"), markup=False)
             return
         step = last.back[0]
         screen: PlanScreen | Change = (
             PlanScreen(self.model, step, undoes=True)
             if isinstance(step, Action)
-            else Change(self.model, say("tui-undo-files"), step)
+            else Change(self.model, format_message("tui-undo-files"), step)
         )
 
         def left(sent: bool | None) -> None:
             if sent or screen.refused:
                 self.model.log.took_back(last, bool(sent))
             if sent and last.back:
-                self.notify(say("tui-undo-left", command=last.command, left=len(last.back)), markup=False)
+                self.notify(format_message("tui-undo-left", command=last.command, left=len(last.back)), markup=False)
 
         self.push_screen(screen, left)
 
@@ -367,7 +371,7 @@ class HbApp(TypedApp):
         offered = [one for one in templates.TEMPLATES if self.model.source.able(one.needs)]
         rows = [Row(one.key, (cell(_(one.title)), cell(_(one.about), "muted"))) for one in offered]
         if self.left is not None:
-            rows.append(Row("left", (cell(say("tui-form-go-on")), cell(self.left.title, "muted"))))
+            rows.append(Row("left", (cell(format_message("tui-form-go-on")), cell(self.left.title, "muted"))))
         hint = (
             (" Enter", "key"),
             (f" {_('takes the line')}", "muted"),
@@ -384,7 +388,7 @@ class HbApp(TypedApp):
             self.open_form()
 
         columns = (Column("", 24), Column("", 0))
-        self.push_screen(Choose(say("tui-form-templates"), columns, rows, self.model.glyphs, hint), chosen)
+        self.push_screen(Choose(format_message("tui-form-templates"), columns, rows, self.model.glyphs, hint), chosen)
 
     def open_form(self) -> None:
         """For `left`, which stays what it is until the change is made."""
@@ -399,7 +403,7 @@ class HbApp(TypedApp):
     def action_edit_group(self) -> None:
         group = self.model.selected_group()
         if group is None:
-            self.notify(say("tui-select-group"), markup=False)
+            self.notify(format_message("tui-select-group"), markup=False)
         elif not any(worker.group == "edit" and worker.is_running for worker in self.workers):
             self.run_worker(self.edit_group(group.name), group="edit", exit_on_error=False)
 
@@ -415,9 +419,9 @@ class HbApp(TypedApp):
     def action_delete_group(self) -> None:
         group = self.model.selected_group()
         if group is None:
-            self.notify(say("tui-select-group"), markup=False)
+            self.notify(format_message("tui-select-group"), markup=False)
             return
-        title = say("tui-form-delete", group=group.called)
+        title = format_message("tui-form-delete", group=group.called)
         self.push_screen(Change(self.model, title, ["delete", group.name], group.called))
 
     def go_to(self, targets: Sequence[str]) -> None:
@@ -461,7 +465,7 @@ class HbApp(TypedApp):
                 self.notify(str(error), severity="warning", markup=False)
                 return
             if moment is None and way < 0:
-                self.notify(say("tui-past-none"), markup=False)
+                self.notify(format_message("tui-past-none"), markup=False)
             else:
                 model.moment = moment
                 self.repaint()
@@ -513,7 +517,7 @@ class HbApp(TypedApp):
     def action_output(self) -> None:
         group, resource = self.model.selected_group(), self.model.selected_resource()
         if group is None:
-            self.notify(say("tui-select-group"), markup=False)
+            self.notify(format_message("tui-select-group"), markup=False)
         else:
             names = [resource] if resource else [one.name for one in group.resources]
             self.open(OutputPage(self.model, group.name, names))

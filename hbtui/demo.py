@@ -19,7 +19,7 @@ from typing import Any
 import msgspec
 
 from hbcore import python_argv
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.messages.coded_text import MessageRef, localize, with_ref
 from hbcore.messages.i18n import _
 from hbtui.views.footer import demo_keys
@@ -100,7 +100,7 @@ class Demo:
         self.keymap = dict(keymap or {})
         self.lab = LabState()
         self.seen = Seen()
-        self.note: Run | None = (say("tui-demo-starting"), "busy")
+        self.note: Run | None = (format_message("tui-demo-starting"), "busy")
         self.booted = False
         self.longest_ms = 0.0
         self._command = command
@@ -133,7 +133,7 @@ class Demo:
         if not self._closing:
             await asyncio.wait({self._tasks[1]}, timeout=1.0)
             why = f": {self._stderr[-1]}" if self._stderr else ""
-            self._say(say("tui-demo-ended", why=why), "bad")
+            self._say(format_message("tui-demo-ended", why=why), "bad")
 
     async def _complaints(self) -> None:
         process = self._process
@@ -157,7 +157,7 @@ class Demo:
                 self.seen = msgspec.json.decode(raw, type=Seen)
                 self.longest_ms = max(self.longest_ms, self.seen.outage_ms or 0.0)
             case "failed":
-                self._say(say("tui-demo-ended", why=f": {line.translate()}"), "bad")
+                self._say(format_message("tui-demo-ended", why=f": {line.translate()}"), "bad")
 
     async def _boot(self, sockets: list[str]) -> None:
         """Power the nodes on and wait for their control sockets: connecting earlier would report a missing daemon."""
@@ -188,12 +188,12 @@ class Demo:
             async with asyncio.timeout(ANSWER_S):
                 answer = await future
             if not answer.ok:
-                self._say(say("tui-demo-refused", why=answer.error.translate()), "bad")
+                self._say(format_message("tui-demo-refused", why=answer.error.translate()), "bad")
             elif self.booted:
                 self.note = None
             return answer.ok
         except (TimeoutError, OSError) as error:
-            self._say(say("tui-demo-refused", why=str(error) or _("no answer")), "bad")
+            self._say(format_message("tui-demo-refused", why=str(error) or _("no answer")), "bad")
             return False
         finally:
             self._waiting.pop(number, None)
@@ -247,10 +247,12 @@ class Demo:
         if not self.lab.ping:
             ping = _("Ping on" if short else "Ping node on")
         return {
-            "demo.power": say(power, node=off[0] if off else self.owner),
+            "demo.power": format_message(power, node=off[0] if off else self.owner),
             "demo.cut": mend if self.lab.beats_cut else _("Cut" if short else "Cut beats"),
-            "demo.oneway": (cut_way if short else say("tui-demo-cut", way=cut_way)) if way else mend,
-            "demo.freeze": say("tui-demo-thaw", node=frozen[0]) if frozen else say("tui-demo-freeze", node=self.owner),
+            "demo.oneway": (cut_way if short else format_message("tui-demo-cut", way=cut_way)) if way else mend,
+            "demo.freeze": format_message("tui-demo-thaw", node=frozen[0])
+            if frozen
+            else format_message("tui-demo-freeze", node=self.owner),
             "demo.ping": ping,
             "demo.heal": _("Heal" if short else "Heal all"),
         }
@@ -295,9 +297,9 @@ class Demo:
         if self.note is not None:
             runs.append(self.note)
         elif seen.silent_ms is None:
-            runs.append((say("tui-demo-no-answer-yet"), "muted"))
+            runs.append((format_message("tui-demo-no-answer-yet"), "muted"))
         elif seen.silent_ms > QUIET_MS:
-            runs += [(say("tui-demo-silent", ms=f"{seen.silent_ms:.0f}"), "bad")]
+            runs += [(format_message("tui-demo-silent", ms=f"{seen.silent_ms:.0f}"), "bad")]
         else:
             answers, page = _("answers from" if wide else "answers"), _("page from" if wide else "page")
             runs += [(f"{answers} ", "muted"), (seen.node or "?", "ok"), (f" {seen.answers_per_s:.0f}/s", "text")]

@@ -19,7 +19,7 @@ from pathlib import Path
 
 from msgspec import Struct, field
 
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbtui.keymap import BY_ID
 
 GLYPHS = ("auto", "unicode", "ascii")
@@ -75,13 +75,13 @@ def _take(found: Settings, words: list[str]) -> str:
         case ["cluster", name, *targets] if targets:
             found.clusters[name] = targets
         case ["glyphs", *_]:
-            return say("tui-settings-one-of", word="glyphs", known=", ".join(GLYPHS))
+            return format_message("tui-settings-one-of", word="glyphs", known=", ".join(GLYPHS))
         case ["key", name, *_] if name not in BY_ID:
-            return say("tui-settings-unknown", given=name, nearest=_nearest(name, list(BY_ID)))
+            return format_message("tui-settings-unknown", given=name, nearest=_nearest(name, list(BY_ID)))
         case [word, *_] if word in WORDS:
-            return say("tui-settings-short", word=word)
+            return format_message("tui-settings-short", word=word)
         case _:
-            return say("tui-settings-unknown", given=words[0], nearest=_nearest(words[0], WORDS))
+            return format_message("tui-settings-unknown", given=words[0], nearest=_nearest(words[0], WORDS))
     return ""
 
 

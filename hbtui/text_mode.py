@@ -17,7 +17,7 @@ import msgspec
 from hbcore import python_argv
 from hbcore.api.client.public import ControlError, compared, connect, health
 from hbcore.api.schema import Event, Status
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.state.model import TOOL
 
@@ -42,7 +42,7 @@ async def _look(targets: Sequence[str]) -> tuple[Status, list[Event]]:
                 return await compared(client, status, target, TOOL), events
         except ControlError as error:
             failure = failure or error
-            print(say("tui-unreachable", target=target or _("local"), why=error), file=sys.stderr)
+            print(format_message("tui-unreachable", target=target or _("local"), why=error), file=sys.stderr)
     assert failure is not None, "there is at least one target"
     raise failure
 

@@ -12,7 +12,7 @@ from textual.widgets import Input
 
 from hbcore.api.client.public import ControlError
 from hbcore.api.schema import Action, Alarm
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbtui.state.model import Model
 from hbtui.terminal.clipboard import copy
 from hbtui.views import alarm_list, detail
@@ -30,7 +30,7 @@ class AlarmsPage(FieldPage, TextPage):
     ]
 
     def __init__(self, model: Model) -> None:
-        super().__init__(model, say("tui-alarms"))
+        super().__init__(model, format_message("tui-alarms"))
 
     def lines(self, view: View) -> detail.Lines:
         model, opinions = self.model, self.model.opinions
@@ -44,11 +44,11 @@ class AlarmsPage(FieldPage, TextPage):
 
     def keys(self) -> Cell:
         numbers = len(alarm_list.options(self.model.opinions.views(self.model.store), self.model.opinions.found))
-        keys = [(f"1-{numbers}", say("tui-key-choose"))] if numbers else []
+        keys = [(f"1-{numbers}", format_message("tui-key-choose"))] if numbers else []
         able = not self.model.forbidden() and self.model.source.able("acknowledge")
         if able and any(one.seen is None for one in self.model.alarms()):
-            keys.append(("a", say("tui-key-seen")))
-        shown = [*keys, ("Esc", say("tui-key-back"))]
+            keys.append(("a", format_message("tui-key-seen")))
+        shown = [*keys, ("Esc", format_message("tui-key-back"))]
         return tuple(run for key, text in shown for run in ((f" {key}", "key"), (f" {text} ", "muted")))
 
     # --- the choices ---
@@ -66,7 +66,9 @@ class AlarmsPage(FieldPage, TextPage):
             return
         node = choice.action.node or ""
         if choice.action.confirm_off and self.model.speaks(node):
-            self.notify(say("tui-still-speaks", node=self.model.short(node)), severity="warning", markup=False)
+            self.notify(
+                format_message("tui-still-speaks", node=self.model.short(node)), severity="warning", markup=False
+            )
             return
         plan = PlanScreen(self.model, choice.action)
         plan.target = target  # the node that stays: the other one would not switch itself off
@@ -76,7 +78,7 @@ class AlarmsPage(FieldPage, TextPage):
 
     def action_seen(self) -> None:
         if (why := self.model.forbidden()) is not None:
-            self.notify(say(why), severity="warning", markup=False)
+            self.notify(format_message(why), severity="warning", markup=False)
         elif self.model.source.able("acknowledge") and any(one.seen is None for one in self.model.alarms()):
             self.open_field()
 

@@ -20,7 +20,7 @@ from textual.screen import Screen
 from textual.widgets import Input
 
 from hbcore.api.client.public import Client, ControlError
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbtui.state.model import Model
 from hbtui.terminal.typeahead import unseen
 from hbtui.views import detail, header
@@ -165,7 +165,7 @@ class TablePage(Page):
     def fill(self) -> None:
         view = self.model.view(self.table.text_width)
         columns = self.columns(view)
-        self.table.empty_text = self.trouble or say(self.empty)
+        self.table.empty_text = self.trouble or format_message(self.empty)
         self.table.set_head(any(column.title for column in columns))
         self.table.show(columns, self.rows(view))
 
@@ -219,7 +219,7 @@ class FieldPage(Page):
 
     def body(self) -> ComposeResult:
         yield from super().body()
-        self.field = Input(id="filter", placeholder=say(self.FIELD), max_length=self.LONGEST)
+        self.field = Input(id="filter", placeholder=format_message(self.FIELD), max_length=self.LONGEST)
         self.field.display = False
         yield self.field
 

@@ -15,7 +15,7 @@ from textual.binding import Binding
 from textual.widgets import Input
 
 from hbcore.api.client.public import ControlError
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbtui import settings
 from hbtui.state.feed import Feed
 from hbtui.state.model import Model
@@ -40,7 +40,7 @@ class Fleet(FieldPage, TablePage):
     ]
 
     def __init__(self, model: Model, path: Path) -> None:
-        super().__init__(model, say("tui-fleet"), "tui-fleet-none")
+        super().__init__(model, format_message("tui-fleet"), "tui-fleet-none")
         self.path = path
         self.clusters: dict[str, list[str]] = {}
         self.feeds: dict[str, tuple[Model, Feed]] = {}
@@ -81,7 +81,7 @@ class Fleet(FieldPage, TablePage):
             for name, targets in self.clusters.items()
         ]
         if self.here not in self.clusters.values():
-            name = self.model.status.cluster if self.model.status else say("tui-fleet-this")
+            name = self.model.status.cluster if self.model.status else format_message("tui-fleet-this")
             found.insert(0, clusters.row(name, self.model.source, True, view))
         return found
 

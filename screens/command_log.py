@@ -6,8 +6,8 @@ Must not know how a command is logged, nor what takes it back (hbtui.state.comma
 from __future__ import annotations
 
 from hbcore.api.client.public import Client
-from hbcore.messages import say
-from hbcore.messages.time_format import clock
+from hbcore.messages import format_message
+from hbcore.messages.time_format import format_time
 from hbtui.state import command_log
 from hbtui.state.model import Model
 from hbtui.views.rows import Column, Row, View, cell, note_rows
@@ -19,7 +19,7 @@ class RanPage(TablePage):
     COLUMNS = (Column("TIME", 8), Column("COMMAND", 0))
 
     def __init__(self, model: Model) -> None:
-        super().__init__(model, say("tui-ran"), "tui-ran-none")
+        super().__init__(model, format_message("tui-ran"), "tui-ran-none")
 
     async def ask(self, client: Client) -> None:
         """How those ended whose dialog was left before their end. Each node knows its own."""
@@ -33,7 +33,7 @@ class RanPage(TablePage):
         for number, one in reversed(list(enumerate(self.model.log.entries))):
             text, tone = command_log.ending(one)
             text += f'   "{one.reason}"' if one.reason else ""
-            found.append(Row(f"ran:{number}", (cell(clock(one.at), "muted"), cell(one.command, "strong"))))
+            found.append(Row(f"ran:{number}", (cell(format_time(one.at), "muted"), cell(one.command, "strong"))))
             found += note_rows(f"end:{number}", text, tone == "bad", view)
         return found
 

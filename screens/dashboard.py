@@ -15,9 +15,9 @@ from textual.containers import Container
 from textual.screen import Screen
 from textual.widgets import Input
 
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.messages.i18n import _
-from hbcore.messages.time_format import clock
+from hbcore.messages.time_format import format_time
 from hbtui.demo import Demo
 from hbtui.state.history_cursor import timeline
 from hbtui.state.model import Model
@@ -223,7 +223,7 @@ class Dashboard(Screen[None]):
     def on_key(self, event: events.Key) -> None:
         """A key that no binding uses. With an input method switched on, letters do not arrive as letters."""
         if event.character and event.character.isprintable() and not event.character.isascii():
-            self.notify(say("tui-ime"), severity="warning", markup=False)
+            self.notify(format_message("tui-ime"), severity="warning", markup=False)
 
     # --- selection ---
 
@@ -296,12 +296,12 @@ class Dashboard(Screen[None]):
                 self.app.bell()
             self.alarm_count = len(status.all_alarms)
         elif self.demo is not None and not source.reason:
-            self.bars["line"].show([((" ", "text"), self.demo.note or (say("tui-demo-starting"), "busy"))])
+            self.bars["line"].show([((" ", "text"), self.demo.note or (format_message("tui-demo-starting"), "busy"))])
             self.bars["alarms"].show([])
         else:
-            said = say("tui-no-daemon", target=source.target or _("the local daemon"), reason=source.reason)
+            said = format_message("tui-no-daemon", target=source.target or _("the local daemon"), reason=source.reason)
             if not source.reason:
-                said = say("tui-waiting", target=source.target or _("the local daemon"))
+                said = format_message("tui-waiting", target=source.target or _("the local daemon"))
             self.bars["line"].show([((" " + said, "warn" if source.reason else "muted"),)])
             self.bars["alarms"].show([])
         for name in PANES.values():
@@ -310,28 +310,28 @@ class Dashboard(Screen[None]):
     def paint_tables(self) -> None:
         model, status = self.model, self.model.status
         nodes, groups, events = self.tables["nodes"], self.tables["groups"], self.tables["events"]
-        empty = say("tui-nothing-kept", filter=model.filter_text) if model.filter_text else ""
+        empty = format_message("tui-nothing-kept", filter=model.filter_text) if model.filter_text else ""
         if status is not None:
             view = model.view(nodes.text_width)
             nodes.show(rows.node_columns(view.width), rows.node_rows(status, view))
             view = model.view(groups.text_width)
-            short = formatting.short_names([node.name for node in status.nodes])
+            short = formatting.build_short_names([node.name for node in status.nodes])
             groups.show(rows.group_columns(view.width, short.values()), rows.group_rows(status, view))
             online = sum(node.state == "online" for node in status.nodes)
             nodes.entitle(f"{title('nodes')} {online}/{len(status.nodes)}")
             started = sum(group.state == "started" for group in status.groups)
             groups.entitle(f"{title('groups')} {started}/{len(status.groups)}")
-        nodes.empty_text, groups.empty_text = empty, empty or (say("tui-no-groups") if status else "")
+        nodes.empty_text, groups.empty_text = empty, empty or (format_message("tui-no-groups") if status else "")
         names = [node.name for node in status.nodes] if status else []
         view = model.view(events.text_width)
-        events.empty_text = empty or say("tui-no-events")
+        events.empty_text = empty or format_message("tui-no-events")
         then = model.moment.status.at if model.moment is not None else None
         made_of = (then, model.store.told, view.width, model.filter_text, model.about, names)
         if made_of != self.events_made_of:
             self.events_made_of = made_of
             shown = rows.event_rows(reversed(model.events), view, names, model.about)
             events.show(rows.event_columns(view.width), shown)
-        about = f" {say('tui-about', name=model.about)}" if model.about else ""
+        about = f" {format_message('tui-about', name=model.about)}" if model.about else ""
         more = f"  (/ {model.filter_text})" if model.filter_text else ""
         others = "" if self.roomy else f"   {title('detail')}  {title('protection')}"
         events.entitle(f"{title('events')}{about}{more}{others}")
@@ -360,4 +360,4 @@ class Dashboard(Screen[None]):
         focused = self.focused
         if isinstance(focused, LiveTable) and focused.cursor_index >= 0:
             return focused.rows[focused.cursor_index].text
-        return clock(time.time())
+        return format_time(time.time())

@@ -23,7 +23,7 @@ from textual.widgets import Input
 
 from hbcore.api.client.public import ControlError
 from hbcore.api.schema import Drafted, Surveyed
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.state.model import Model
 from hbtui.views import validation
@@ -237,7 +237,7 @@ class GroupForm(ModalScreen[bool]):
         self.take()
         missing = [_(row.spec.label) for row in self.rows if row.wants]
         if missing:
-            self.notify(say("tui-form-missing", fields=", ".join(missing)), severity="warning", markup=False)
+            self.notify(format_message("tui-form-missing", fields=", ".join(missing)), severity="warning", markup=False)
             return
 
         if self.pause is not None:
@@ -276,7 +276,7 @@ class GroupForm(ModalScreen[bool]):
         if offered:
             self.choose(_(row.spec.label), offered, chosen)
         else:
-            self.notify(say("tui-form-none", what=_(row.spec.label)), markup=False)
+            self.notify(format_message("tui-form-none", what=_(row.spec.label)), markup=False)
 
     def action_add(self) -> None:
         """One more resource: an address behind the last address, anything else to the end."""
@@ -292,7 +292,7 @@ class GroupForm(ModalScreen[bool]):
             parts.insert(place, templates.new(key))
             await self.rebuild(place)
 
-        self.choose(say("tui-form-add"), kinds, chosen)
+        self.choose(format_message("tui-form-add"), kinds, chosen)
 
     async def action_more(self) -> None:
         """All parameters of the resource's agent."""
@@ -302,7 +302,7 @@ class GroupForm(ModalScreen[bool]):
         self.take()
         text = row.part.word
         if not text.startswith(("ocf:", "stonith:")):
-            self.notify(say("tui-form-no-more", resource=text or _(row.spec.label)), markup=False)
+            self.notify(format_message("tui-form-no-more", resource=text or _(row.spec.label)), markup=False)
             return
         try:
             agent = await self.model.client(self.model.source.target).agent(text.partition("::")[0])

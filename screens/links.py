@@ -5,7 +5,7 @@ Must not know what the table is made of (hbtui.views.link_matrix), nor how nodes
 
 from __future__ import annotations
 
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbtui.state.model import Model
 from hbtui.views import link_matrix
 from hbtui.views.detail import Lines
@@ -15,7 +15,7 @@ from screens.base import ChoicePage
 
 class Links(ChoicePage):
     def __init__(self, model: Model) -> None:
-        super().__init__(model, say("tui-links"), "tui-links-none", "")
+        super().__init__(model, format_message("tui-links"), "tui-links-none", "")
 
     def columns(self, view: View) -> tuple[Column, ...]:
         return link_matrix.columns(self.model.views(), view.width)
@@ -25,5 +25,5 @@ class Links(ChoicePage):
 
     def below(self, view: View) -> Lines:
         node = self.table.cursor_key.partition(":")[2]
-        self.text.entitle(say("tui-links-of", node=self.model.short(node)))
+        self.text.entitle(format_message("tui-links-of", node=self.model.short(node)))
         return link_matrix.of_node(self.model.views(), node, self.model.store.curves, view) if node else []

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from hbcore.api.client.public import Client
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbtui.state.model import Model
 from hbtui.views import detail
 from hbtui.views.rows import View
@@ -22,7 +22,7 @@ class OutputPage(TextPage):
     def __init__(self, model: Model, group: str, resources: Sequence[str]) -> None:
         super().__init__(model, f"output {group}/{resources[0]}" if len(resources) == 1 else f"output {group}")
         self.group, self.resources = group, resources
-        self.printed: detail.Lines = [((say("tui-output-asking"), "muted"),)]
+        self.printed: detail.Lines = [((format_message("tui-output-asking"), "muted"),)]
 
     async def ask(self, client: Client) -> None:
         found = [one for resource in self.resources for one in await client.output(self.group, resource)]

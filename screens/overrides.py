@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from textual.binding import Binding
 
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbtui.state.model import Model
 from hbtui.views import overrides
 from hbtui.views.rows import Column, Row, View
@@ -23,7 +23,7 @@ class Overrides(TablePage):
     ]
 
     def __init__(self, model: Model) -> None:
-        super().__init__(model, say("tui-overrides"), "tui-overrides-none")
+        super().__init__(model, format_message("tui-overrides"), "tui-overrides-none")
 
     def columns(self, view: View) -> tuple[Column, ...]:
         return overrides.columns(view.width)

@@ -14,7 +14,7 @@ from textual.widgets import Input
 
 from hbcore.api.client.public import Client
 from hbcore.api.schema import LvsDirector, LvsServer, LvsService
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbtui.state.model import Model
 from hbtui.views import real_servers
 from hbtui.views.rows import Column, Row, View
@@ -34,7 +34,7 @@ class Servers(FieldPage, TablePage):
     ]
 
     def __init__(self, model: Model) -> None:
-        super().__init__(model, say("tui-lvs-title"), "tui-lvs-asking")
+        super().__init__(model, format_message("tui-lvs-title"), "tui-lvs-asking")
         self.directors: list[LvsDirector] = []
         self.curves: dict[str, History] = {}
 
@@ -77,7 +77,7 @@ class Servers(FieldPage, TablePage):
         )
 
     def review(self, act: str, server: str, service: LvsService, name: str = "") -> None:
-        title = say(f"tui-lvs-{act}", server=server, service=service.place)
+        title = format_message(f"tui-lvs-{act}", server=server, service=service.place)
         words = ["lvs", act, server, "--service", service.name or service.place]
         self.app.push_screen(Change(self.model, title, words, name))
 

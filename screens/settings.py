@@ -16,7 +16,7 @@ from textual.containers import Vertical
 from textual.content import Content
 from textual.screen import ModalScreen
 
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui import settings
 from hbtui.keymap import BY_ID, KEYS, keys_of
@@ -49,12 +49,12 @@ class PressKey(ModalScreen[str]):
 
     def compose(self) -> ComposeResult:
         with Vertical(id="dialog") as dialog:
-            dialog.border_title = Content(say("tui-settings-press", label=self.label))
+            dialog.border_title = Content(format_message("tui-settings-press", label=self.label))
             self.hint = Bar(id="hint")
             yield self.hint
 
     def on_mount(self) -> None:
-        self.hint.show([((say("tui-settings-press-more"), "muted"),)])
+        self.hint.show([((format_message("tui-settings-press-more"), "muted"),)])
 
     def on_key(self, event: events.Key) -> None:
         event.stop()
@@ -67,18 +67,18 @@ class SettingsPage(TablePage):
     COLUMNS = (Column("", 14), Column("", 0))
 
     def __init__(self, model: Model, path: Path) -> None:
-        super().__init__(model, say("tui-settings"), "tui-settings")
+        super().__init__(model, format_message("tui-settings"), "tui-settings")
         self.path = path
 
     def rows(self, view: View) -> list[Row]:
         liked = settings.load(self.path)
         theme = cast(Liked, self.app).theme
         rows = [
-            *paragraph("file", say("tui-settings-file", path=self.path), view),
+            *paragraph("file", format_message("tui-settings-file", path=self.path), view),
             *(row for one in liked.problems for row in paragraph(one, one, view, "warn")),
-            Row("colours", (cell(say("tui-settings-colours"), "strong"), cell(theme))),
-            Row("glyphs", (cell(say("tui-settings-glyphs"), "strong"), cell(liked.glyphs))),
-            *paragraph("keys", say("tui-settings-keys"), view),
+            Row("colours", (cell(format_message("tui-settings-colours"), "strong"), cell(theme))),
+            Row("glyphs", (cell(format_message("tui-settings-glyphs"), "strong"), cell(liked.glyphs))),
+            *paragraph("keys", format_message("tui-settings-keys"), view),
         ]
         wide = view.width >= WITH_IDS
         for key in KEYS:
@@ -103,7 +103,7 @@ class SettingsPage(TablePage):
 
     def choose_colours(self) -> None:
         rows = [Row(name, (cell(name),)) for name in sorted(cast(Liked, self.app).available_themes)]
-        chooser = Choose(say("tui-settings-colours"), (Column("", 0),), rows, self.model.glyphs, ())
+        chooser = Choose(format_message("tui-settings-colours"), (Column("", 0),), rows, self.model.glyphs, ())
         self.app.push_screen(chooser, lambda chosen: self.keep(["colours"], [chosen]) if chosen else None)
 
     def take_key(self, name: str, pressed: str) -> None:
@@ -115,7 +115,7 @@ class SettingsPage(TablePage):
         moving = [one for one in LiveTable.BINDINGS if isinstance(one, Binding)]
         used |= {key: one.description for one in moving for key in one.key.split(",")}
         if pressed in used:
-            said = say("tui-settings-taken", key=pressed, label=used[pressed])
+            said = format_message("tui-settings-taken", key=pressed, label=used[pressed])
             self.notify(said, severity="warning", markup=False)
         elif pressed:
             self.keep(["key", name], [pressed])
@@ -129,7 +129,7 @@ class SettingsPage(TablePage):
         try:
             settings.save(self.path, begin, values)
         except OSError as error:
-            self.notify(say("tui-settings-unsaved", why=error), severity="warning", markup=False)
+            self.notify(format_message("tui-settings-unsaved", why=error), severity="warning", markup=False)
         cast(Liked, self.app).like(settings.load(self.path))
         self.paint()
 

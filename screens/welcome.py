@@ -12,7 +12,7 @@ from typing import Protocol, cast
 from textual.widgets import Input
 
 from hbcore.api.client.public import parse
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbtui.state.model import Model
 from hbtui.terminal.clipboard import copy
 from hbtui.views.rows import Column, Row, View, cell, paragraph
@@ -37,13 +37,13 @@ class Welcome(FieldPage, TablePage):
     COLUMNS = (Column("", 26), Column("", 0))
 
     def __init__(self, model: Model, hosts: Sequence[str]) -> None:
-        super().__init__(model, say("tui-welcome"), "tui-welcome")
+        super().__init__(model, format_message("tui-welcome"), "tui-welcome")
         self.hosts = hosts
 
     def rows(self, view: View) -> list[Row]:
         def notes(code: str) -> list[Row]:
             gap = Row(f"gap:{code}", (((" ", "text"),),), note=True)
-            return [gap, *paragraph(code, say(code, socket=parse(None)), view, "text")]
+            return [gap, *paragraph(code, format_message(code, socket=parse(None)), view, "text")]
 
         def line(key: str, title: str, command: str) -> Row:
             return Row(key, (cell(f"  {title}", "strong"), cell(command, "key")))
@@ -52,11 +52,11 @@ class Welcome(FieldPage, TablePage):
             *notes("tui-welcome-none"),
             *notes("tui-welcome-ssh"),
             *(line(f"host:{host}", host, f"hbtui {host}") for host in self.hosts),
-            line("other:", say("tui-welcome-other"), "hbtui root@HOST"),
+            line("other:", format_message("tui-welcome-other"), "hbtui root@HOST"),
             *notes("tui-welcome-demo"),
-            line("demo:", say("tui-welcome-try"), "hbtui --demo"),
+            line("demo:", format_message("tui-welcome-try"), "hbtui --demo"),
             *notes("tui-welcome-new"),
-            line("init:", say("tui-welcome-init"), INIT),
+            line("init:", format_message("tui-welcome-init"), INIT),
         ]
 
     def fill(self) -> None:

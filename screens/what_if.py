@@ -9,7 +9,7 @@ from textual.binding import Binding
 
 from hbcore.api.client.public import Client
 from hbcore.api.schema import Action, Plan
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbtui.state.model import Model
 from hbtui.views import impact
 from hbtui.views.glyphs import NODE, look
@@ -25,7 +25,7 @@ class WhatIf(ChoicePage):
     COLUMNS = (Column("IF THIS NODE DIES", 0), Column("STATE", 8), Column("RUNS NOW", 40))
 
     def __init__(self, model: Model, node: str) -> None:
-        super().__init__(model, say("tui-whatif"), "tui-whatif-asking", say("tui-whatif-then"))
+        super().__init__(model, format_message("tui-whatif"), "tui-whatif-asking", format_message("tui-whatif-then"))
         self.first = node
         self.marked: set[str] = set()
         self.plan: Plan | None = None
@@ -82,11 +82,11 @@ class WhatIf(ChoicePage):
             return [((self.trouble, "warn"),)]
         plan, width = self.plan, view.width
         if plan is None:
-            return [((say("tui-whatif-asking"), "muted"),)]
+            return [((format_message("tui-whatif-asking"), "muted"),)]
         if plan.refused is not None:
             return [((self.model.shorten(plan.refused.text), "warn"),)]
         lines = [line for effect in plan.effects for line in impact.lines(effect, self.model, width)]
-        lines = lines or [((say("tui-whatif-nothing"), "ok"),)]
+        lines = lines or [((format_message("tui-whatif-nothing"), "ok"),)]
         for warning in plan.warnings:
             lines += wrap(((" ! ", "warn"), (self.model.shorten(warning.text), "warn")), width)
         return lines

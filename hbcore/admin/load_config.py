@@ -9,7 +9,7 @@ from pathlib import Path
 
 from hbcore.api.errors import ControlError
 from hbcore.config.load import load
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.model.config import ClusterConfig, Problem, Severity
 from hbcore.model.keys import Keyring
 
@@ -27,5 +27,7 @@ def readable(path: Path, command: str) -> tuple[ClusterConfig, Keyring, tuple[Pr
         wrong = next(problem for problem in loaded.problems if problem.severity is Severity.ERROR)
         place = path.absolute() / wrong.location.file  # which is the directory itself where that is missing
         where = f"{place}:{wrong.location.line}" if wrong.location.line else place
-        raise ControlError(f"{command}-wrong", where=where, what=say(wrong.code, **dict(wrong.args)), path=path)
+        raise ControlError(
+            f"{command}-wrong", where=where, what=format_message(wrong.code, **dict(wrong.args)), path=path
+        )
     return loaded.config, loaded.keys, loaded.problems

@@ -14,7 +14,7 @@ from msgspec import Struct
 from hbcore.alerts.incidents import TAKEN, UNAVAILABLE, Incident
 from hbcore.api.schema import Group, Status
 from hbcore.messages.coded_text import MessageRef, coded, ref_of, split_first_sentence, with_ref
-from hbcore.messages.time_format import day_clock, span
+from hbcore.messages.time_format import format_datetime, format_duration
 from hbcore.model.config import AlertTarget
 
 MOST_GROUPS = 10
@@ -68,11 +68,11 @@ def cause_of(one: Incident) -> str:
 def written(one: Incident, status: Status) -> Message:
     cause, advice = split_first_sentence(one.alarms[0].coded)
     if one.over:
-        title = coded("alert-over", span=span(one.until - one.since), cause=cause)
-        lines = [coded("alert-between", since=day_clock(one.since), until=day_clock(one.until))]
+        title = coded("alert-over", span=format_duration(one.until - one.since), cause=cause)
+        lines = [coded("alert-between", since=format_datetime(one.since), until=format_datetime(one.until))]
     else:
         title = coded("alert-again", cause=cause) if one.returns else cause
-        lines = [coded("alert-since", at=day_clock(one.since))]
+        lines = [coded("alert-since", at=format_datetime(one.since))]
     lines += _services(one, status)
     if not one.over:
         lines += [coded("full-stop", text=advice)] if advice and not _said(advice, lines) else []

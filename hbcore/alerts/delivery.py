@@ -27,9 +27,9 @@ from hbcore.api.errors import ControlError
 from hbcore.config.load import MAX_FILE, OPTIONAL, load
 from hbcore.config.parsers.alert_targets import in_file
 from hbcore.config.syntax.lines import Findings
-from hbcore.messages import i18n, say
+from hbcore.messages import format_message, i18n
 from hbcore.messages.coded_text import coded, localize, ref_of
-from hbcore.messages.time_format import clock, span
+from hbcore.messages.time_format import format_duration, format_time
 from hbcore.model.config import AlertTarget, Problem, SourceLocation
 
 LIMIT_S = 25.0  # below hbcore.alerts.dispatcher.LIMIT_S
@@ -202,13 +202,17 @@ def joined(messages: Sequence[Message], dropped: int, now: float) -> tuple[str, 
     title, more = localize(messages[0].texts[0]), len(messages) - 1
     parts = []
     for one in messages:
-        late = [say("alert-late", at=clock(one.at), span=span(now - one.at))] if one.late else []
+        late = (
+            [format_message("alert-late", at=format_time(one.at), span=format_duration(now - one.at))]
+            if one.late
+            else []
+        )
         heading, *lines = map(localize, one.texts)
         lines = [line for line in lines if line != "。"]  # the advice is empty if the translation has only one sentence
         parts.append("\n".join([*([heading] if more else []), *late, *lines]))
     if dropped:
-        parts.append(say("alert-dropped", count=dropped))
-    return say("alert-more", cause=title, count=more) if more else str(title), "\n\n".join(parts)
+        parts.append(format_message("alert-dropped", count=dropped))
+    return format_message("alert-more", cause=title, count=more) if more else str(title), "\n\n".join(parts)
 
 
 # -- hbctl -------------------------------------------------------------------------------------------------------------
@@ -222,13 +226,16 @@ def test(args: argparse.Namespace) -> int:
     draft = load(folder).draft
     if draft is None or not draft.alerts:
         raise ControlError("alert-none", path=folder / OPTIONAL)
-    body = say("alert-test-body", node=os.uname().nodename)
-    found = deliver(Errand(draft.alerts, (Message("", say("alert-test"), (body,), time.time()),)))
+    body = format_message("alert-test-body", node=os.uname().nodename)
+    found = deliver(Errand(draft.alerts, (Message("", format_message("alert-test"), (body,), time.time()),)))
     if args.json:
         put_json(found)
     else:
         put_lines(
-            [say(f"alert-test-{'failed' if one.error else 'sent'}", target=one.shown, why=one.error) for one in found]
+            [
+                format_message(f"alert-test-{'failed' if one.error else 'sent'}", target=one.shown, why=one.error)
+                for one in found
+            ]
         )
     return 1 if any(one.error for one in found) else 0
 

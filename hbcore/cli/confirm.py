@@ -17,7 +17,7 @@ from hbcore.admin.change.changeset import Draft
 from hbcore.api.schema import Examined
 from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.host.storage.config_versions import Texts, Versions
-from hbcore.messages import say
+from hbcore.messages import format_message
 
 
 def change(args: argparse.Namespace, versions: Versions, before: Texts, after: Texts) -> int:
@@ -38,18 +38,20 @@ def change(args: argparse.Namespace, versions: Versions, before: Texts, after: T
         found = {node: there.found for node, there in made.found.items()}
         put_json({"files": made.differences(), "found": found, "version": number or None})
     elif made.refused:
-        sys.stderr.write(say("review-refused") + "\n")
+        sys.stderr.write(format_message("review-refused") + "\n")
     elif not made.names:
-        put_lines([say("show-nothing")])
+        put_lines([format_message("show-nothing")])
     elif number:
-        put_lines([say("review-written", version=number, names=", ".join(made.names))])
+        put_lines([format_message("review-written", version=number, names=", ".join(made.names))])
         if made.cluster is None:
-            put_lines([say("review-next")])
+            put_lines([format_message("review-next")])
         else:
-            put_lines([say("review-loaded", nodes=", ".join((*made.cluster.others, made.cluster.me)))])
-            put_lines([say("review-down", node=node) for node in made.down if node in made.found])  # since then
+            put_lines([format_message("review-loaded", nodes=", ".join((*made.cluster.others, made.cluster.me)))])
+            put_lines(
+                [format_message("review-down", node=node) for node in made.down if node in made.found]
+            )  # since then
     elif not args.dry_run:
-        sys.stderr.write(say("act-nothing-done") + "\n")
+        sys.stderr.write(format_message("act-nothing-done") + "\n")
     return 0 if (args.dry_run or number or not made.names) and not made.refused else 1
 
 
@@ -59,9 +61,9 @@ def show(made: Draft, folder: Path) -> None:
         put_lines([f"{folder / name}", *lines])
     put_lines(_problems(made.found))
     if made.cluster is not None:
-        put_lines([say("review-down", node=node) for node in made.down])
-        put_lines([say("review-stops", group=group) for group in made.gone])
-        put_lines([say("review-later", group=group) for group in made.later])
+        put_lines([format_message("review-down", node=node) for node in made.down])
+        put_lines([format_message("review-stops", group=group) for group in made.gone])
+        put_lines([format_message("review-later", group=group) for group in made.later])
 
 
 def _problems(found: Mapping[str, Examined]) -> list[str]:
@@ -69,12 +71,12 @@ def _problems(found: Mapping[str, Examined]) -> list[str]:
     lines: dict[str, list[str]] = {}
     for node, there in found.items():
         for one in there.found:
-            lines.setdefault(f"{one.place}: {say(f'severity-{one.severity}')}: {one.text}", []).append(node)
+            lines.setdefault(f"{one.place}: {format_message(f'severity-{one.severity}')}: {one.text}", []).append(node)
     return [line if len(nodes) == len(found) else f"{', '.join(nodes)}: {line}" for line, nodes in lines.items()]
 
 
 def agreed(args: argparse.Namespace) -> bool:
-    return consents(args, say("review-ask", path=Path(args.config).absolute()))
+    return consents(args, format_message("review-ask", path=Path(args.config).absolute()))
 
 
 def consents(args: argparse.Namespace, question: str) -> bool:

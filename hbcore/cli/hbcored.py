@@ -29,7 +29,7 @@ from hbcore.host.storage.config_versions import Versions
 from hbcore.ipc.protocol import Told, left_behind
 from hbcore.links.sockets import LinkError
 from hbcore.links.udp import UdpLinks
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.model.config import ClusterConfig, Severity
 from hbcore.model.keys import Keyring
 from hbcore.pulse.hot_restart import SUCCESSOR, adopt
@@ -50,7 +50,7 @@ def main(argv: list[str] | None = None) -> NoReturn:
     set_process_name("hbcored")
     options = build().parse_args(argv)
     signal.pthread_sigmask(signal.SIG_BLOCK, SUCCEED)  # Pulse.run takes them; until then they would end this process
-    async_writer.patient_stderr(lambda count: say("lines-lost", count=count))
+    async_writer.patient_stderr(lambda count: format_message("lines-lost", count=count))
     async_writer.leave(_run(options))
 
 
@@ -66,11 +66,14 @@ def _run(options: argparse.Namespace) -> int:
     except Running as running:
         return _elsewhere(running.args[0], options.runtime)
     except LinkError as error:
-        print(say(error.code, **error.details), file=sys.stderr)
+        print(format_message(error.code, **error.details), file=sys.stderr)
     except atomic_file.FileTrouble as error:
-        print(say(error.code, **error.args_), file=sys.stderr)
+        print(format_message(error.code, **error.args_), file=sys.stderr)
     except OSError as error:
-        print(say("hbcored-os-error", error=error.strerror or str(error), path=error.filename or "-"), file=sys.stderr)
+        print(
+            format_message("hbcored-os-error", error=error.strerror or str(error), path=error.filename or "-"),
+            file=sys.stderr,
+        )
     return 1
 
 
@@ -94,7 +97,7 @@ def _read(options: argparse.Namespace) -> Start | None:
     for line in render(found.problems, f"{options.config}/"):
         print(line, file=sys.stderr, flush=True)
     if found.config is None or found.keys is None:
-        refused = say("hbcored-refuses", path=str(options.config))
+        refused = format_message("hbcored-refuses", path=str(options.config))
         print(refused, file=sys.stderr)
         if found.draft is not None and found.draft.logfile:  # where heartbeat's users look
             stamp = time.strftime("%Y-%m-%d %H:%M:%S")
@@ -128,7 +131,7 @@ def _fresh(options: argparse.Namespace) -> Start | None:
     if start is None:
         return None
     if len(str(options.runtime / "hbcore.sock")) > MAX_SOCKET_PATH:
-        print(say("socket-path-long", path=str(options.runtime), most=MAX_SOCKET_PATH), file=sys.stderr)
+        print(format_message("socket-path-long", path=str(options.runtime), most=MAX_SOCKET_PATH), file=sys.stderr)
         return None
     options.runtime.mkdir(mode=0o750, parents=True, exist_ok=True)
     if holder := instance_lock.take(options.runtime):
@@ -158,7 +161,7 @@ def _be_alone(config: ClusterConfig) -> None:
 
 def _elsewhere(pid: int, runtime: Path) -> int:
     """A service manager that lost sight of us (pulse died, and its daemon took its place) is shown whom to watch."""
-    print(say("hbcored-runs", pid=pid, path=runtime), file=sys.stderr, flush=True)
+    print(format_message("hbcored-runs", pid=pid, path=runtime), file=sys.stderr, flush=True)
     return 0 if pid > 0 and Notifier().adopt(pid) else 1
 
 
@@ -169,7 +172,7 @@ def _remembered(folder: Path) -> int:
     incarnation, incarnation_lost = node_state.next_incarnation(folder, now)
     lost = [kept for kept in (stored_lost, incarnation_lost) if kept is not None]
     for kept in lost:
-        print(say(kept.code, **dict(kept.args)), file=sys.stderr, flush=True)
+        print(format_message(kept.code, **dict(kept.args)), file=sys.stderr, flush=True)
     if lost:
         async_writer.drained()  # whatever comes next, it is said
     node_state.tell(lost)
@@ -188,7 +191,7 @@ def _resumed(options: argparse.Namespace) -> Start:
 
 def build() -> argparse.ArgumentParser:
     """The command line; also for the manual."""
-    parser = argparse.ArgumentParser(prog="hbcored", description=say("hbcored-about"))
+    parser = argparse.ArgumentParser(prog="hbcored", description=format_message("hbcored-about"))
     places = (
         ("config", "HBCORE_CONFIG", "/etc/ha.d"),
         ("state", "HBCORE_STATE", "/var/lib/hbcore"),
@@ -196,8 +199,12 @@ def build() -> argparse.ArgumentParser:
     )
     for name, variable, default in places:
         value = Path(os.environ.get(variable, default))
-        parser.add_argument(f"--{name}", type=Path, metavar="DIR", default=value, help=say(f"hbcored-{name}"))
-    parser.add_argument("--node", metavar="NAME", default=os.environ.get("HBCORE_NODE"), help=say("hbcored-node"))
+        parser.add_argument(
+            f"--{name}", type=Path, metavar="DIR", default=value, help=format_message(f"hbcored-{name}")
+        )
+    parser.add_argument(
+        "--node", metavar="NAME", default=os.environ.get("HBCORE_NODE"), help=format_message("hbcored-node")
+    )
     parser.add_argument("--version", action="version", version=f"hbcored {__version__}")
     return parser
 

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING
 
 from hbcore import reopen_closed_streams
 from hbcore.cli import parser
-from hbcore.messages import i18n, say
+from hbcore.messages import format_message, i18n
 
 if TYPE_CHECKING:
     from hbcore.api.errors import ControlError
@@ -92,7 +92,7 @@ def main(argv: Sequence[str] | None = None, tool: str = "hbctl") -> int:
         if error.errno not in (errno.ENOSPC, errno.EIO, errno.EDQUOT, errno.EBADF):
             raise
         _hush()
-        sys.stderr.write(f"{tool}: {say('output-failed', error=error.strerror)}\n")
+        sys.stderr.write(f"{tool}: {format_message('output-failed', error=error.strerror)}\n")
         return FAILED
 
 

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from hbcore import __version__
 from hbcore.config.parsers import ha_cf, ha_cf_directives
-from hbcore.messages import i18n, say
+from hbcore.messages import format_message, i18n
 from hbcore.messages.i18n import _
 
 
@@ -28,7 +28,7 @@ def pages(locale: str = "C") -> dict[str, str]:
 
 
 def _hbctl(parser: argparse.ArgumentParser) -> Iterator[str]:
-    yield _title("hbctl", 8, say("hbctl-about"))
+    yield _title("hbctl", 8, format_message("hbctl-about"))
     yield _section("SYNOPSIS", [f".B hbctl\n{_usage(parser)}\n.I COMMAND\n[\\&...]\n"])
     yield _section("DESCRIPTION", _prose("man-hbctl"))
     yield _section("OPTIONS", _options(parser))
@@ -36,7 +36,9 @@ def _hbctl(parser: argparse.ArgumentParser) -> Iterator[str]:
     yield from _commands(parser, "", {option for action in parser._actions for option in action.option_strings})
     yield _section("EXIT STATUS", _prose("man-exits"))
     yield _section("ENVIRONMENT", _prose("man-environment"))
-    yield _section("EXAMPLES", [".nf\n", _text(say("hbctl-epilog").partition("\n\n")[0].partition("\n")[2]), "\n.fi\n"])
+    yield _section(
+        "EXAMPLES", [".nf\n", _text(format_message("hbctl-epilog").partition("\n\n")[0].partition("\n")[2]), "\n.fi\n"]
+    )
     yield _see("hbcored(8)", "hbcore-ha.cf(5)")
 
 
@@ -57,7 +59,7 @@ def _acts(parser: argparse.ArgumentParser) -> Mapping[str, argparse.ArgumentPars
 
 
 def _hbcored(parser: argparse.ArgumentParser) -> Iterator[str]:
-    yield _title("hbcored", 8, say("hbcored-about"))
+    yield _title("hbcored", 8, format_message("hbcored-about"))
     yield _section("SYNOPSIS", [f".B hbcored\n{_usage(parser)}\n"])
     yield _section("DESCRIPTION", _prose("man-hbcored"))
     yield _section("OPTIONS", _options(parser))
@@ -69,16 +71,17 @@ def _hbcored(parser: argparse.ArgumentParser) -> Iterator[str]:
 
 
 def _ha_cf() -> Iterator[str]:
-    yield _title("hbcore-ha.cf", 5, say("man-ha-cf-about"))
+    yield _title("hbcore-ha.cf", 5, format_message("man-ha-cf-about"))
     yield _section("DESCRIPTION", _prose("man-ha-cf"))
     honoured = sorted(ha_cf_directives.HONOURED)
-    yield _section("DIRECTIVES", (_item(name, say(f"man-cf-{name}")) for name in honoured))
+    yield _section("DIRECTIVES", (_item(name, format_message(f"man-cf-{name}")) for name in honoured))
     examples = [ha_cf.EXAMPLES[name] for name in honoured if name in ha_cf.EXAMPLES]
     yield _section("EXAMPLES", [".nf\n", _text("\n".join(examples)), "\n.fi\n"])
-    idle = (_item(name, say(idle.why, option=name)) for name, idle in sorted(ha_cf_directives.IDLE.items()))
+    idle = (_item(name, format_message(idle.why, option=name)) for name, idle in sorted(ha_cf_directives.IDLE.items()))
     yield _section("WITHOUT EFFECT", idle)
     yield _section(
-        "REFUSED", (_item(name, say(code, option=name)) for name, code in sorted(ha_cf_directives.REFUSED.items()))
+        "REFUSED",
+        (_item(name, format_message(code, option=name)) for name, code in sorted(ha_cf_directives.REFUSED.items())),
     )
     yield _see("hbcored(8)", "hbctl(8)")
 
@@ -96,7 +99,7 @@ def _section(name: str, body: Iterable[str]) -> str:
 
 
 def _prose(code: str) -> Iterator[str]:
-    for paragraph in say(code).split("\n\n"):
+    for paragraph in format_message(code).split("\n\n"):
         yield f".PP\n{_text(paragraph)}\n"
 
 

@@ -15,8 +15,8 @@ from collections.abc import Callable, Sequence
 from typing import NoReturn, cast
 
 from hbcore import __version__
-from hbcore.messages import say
-from hbcore.messages.command_aliases import FORMERLY
+from hbcore.messages import format_message
+from hbcore.messages.command_aliases import COMMAND_EQUIVALENTS
 from hbcore.messages.i18n import _
 
 SCOPES = ("all", "local", "foreign", "failback")
@@ -40,14 +40,16 @@ class Parser(argparse.ArgumentParser):
     def error(self, message: str) -> NoReturn:
         """As argparse, with the nearest word named."""
         if found := _CHOICE.search(message):
-            if now := FORMERLY.get(found[1]):
+            if now := COMMAND_EQUIVALENTS.get(found[1]):
                 remark = f" ({_(now.remark)})" if now.remark else ""
-                said = say("usage-formerly", given=found[1], of=now.of, line=now.line, remark=remark)
+                said = format_message(
+                    "usage-formerly", given=found[1], of=now.software, line=now.replacement, remark=remark
+                )
                 self.exit(2, f"{self.prog}: {said}\n")
             known = re.findall(r"'([^']*)'", found[2])
             near = difflib.get_close_matches(found[1], known, 1)
-            message = say("usage-none", given=found[1], known=", ".join(known))
-            message = say("usage-nearest", given=found[1], nearest=near[0]) if near else message
+            message = format_message("usage-none", given=found[1], known=", ".join(known))
+            message = format_message("usage-nearest", given=found[1], nearest=near[0]) if near else message
         super().error(message)
 
 
@@ -56,14 +58,14 @@ def parse(argv: Sequence[str] | None) -> argparse.Namespace:
     parser = build()
     found, rest = parser.parse_known_args(argv)
     if rest:
-        _command(parser, found.command).error(say("usage-unknown", given=" ".join(rest)))
+        _command(parser, found.command).error(format_message("usage-unknown", given=" ".join(rest)))
     for name, value in _DEFAULTS.items():
         if not hasattr(found, name):
             setattr(found, name, value)
     if found.socket and found.host:
-        parser.error(say("usage-socket-or-host"))
+        parser.error(format_message("usage-socket-or-host"))
     if found.command == "agents" and (found.act is None) != (found.agent is None):
-        _command(parser, "agents").error(say("usage-agents-show"))
+        _command(parser, "agents").error(format_message("usage-agents-show"))
     if found.command in ("standby", "takeover"):
         _split_scope(_command(parser, found.command), found)
     return found
@@ -78,104 +80,114 @@ def _command(parser: Parser, name: str) -> Parser:
 def build() -> Parser:
     """All of it; also for the manual."""
     everywhere = Parser(add_help=False, argument_default=argparse.SUPPRESS)
-    everywhere.add_argument("--socket", metavar="PATH", help=say("help-socket"))
-    everywhere.add_argument("--host", metavar="[USER@]HOST", help=say("help-host"))
-    everywhere.add_argument("--json", action="store_true", help=say("help-json"))
+    everywhere.add_argument("--socket", metavar="PATH", help=format_message("help-socket"))
+    everywhere.add_argument("--host", metavar="[USER@]HOST", help=format_message("help-host"))
+    everywhere.add_argument("--json", action="store_true", help=format_message("help-json"))
 
     parser = Parser(
         prog="hbctl",
-        description=say("hbctl-about"),
-        epilog=say("hbctl-epilog"),
+        description=format_message("hbctl-about"),
+        epilog=format_message("hbctl-epilog"),
         parents=[everywhere],
         allow_abbrev=False,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
-    parser.add_argument("--version", action="version", version=f"hbctl {__version__}", help=say("argparse-version"))
+    parser.add_argument(
+        "--version", action="version", version=f"hbctl {__version__}", help=format_message("argparse-version")
+    )
     commands = parser.add_subparsers(dest="command", metavar="COMMAND", required=True, parser_class=Parser)
 
     config = default_config()
 
     def command(name: str) -> Parser:
-        text = say(f"help-{name}")
+        text = format_message(f"help-{name}")
         return commands.add_parser(name, help=text, description=text, parents=[everywhere], allow_abbrev=False)
 
     command("status")
     events = command("events")
-    events.add_argument("--since", metavar="T", help=say("help-since"))
-    events.add_argument("--limit", metavar="N", type=_whole, default=100, help=say("help-limit"))
+    events.add_argument("--since", metavar="T", help=format_message("help-since"))
+    events.add_argument("--limit", metavar="N", type=_whole, default=100, help=format_message("help-limit"))
     command("watch")
     _monitoring(command)
     report = command("report")
-    report.add_argument("--since", metavar="T", default="2h", help=say("help-report-since"))
-    report.add_argument("--until", metavar="T", help=say("help-report-until"))
-    report.add_argument("--output", metavar="FILE", help=say("help-report-output"))
+    report.add_argument("--since", metavar="T", default="2h", help=format_message("help-report-since"))
+    report.add_argument("--until", metavar="T", help=format_message("help-report-until"))
+    report.add_argument("--output", metavar="FILE", help=format_message("help-report-output"))
     ack = command("ack")
-    ack.add_argument("about", nargs="?", metavar="ALARM", default="", help=say("help-ack-about"))
-    ack.add_argument("--reason", metavar="TEXT", default="", help=say("help-reason"))
+    ack.add_argument("about", nargs="?", metavar="ALARM", default="", help=format_message("help-ack-about"))
+    ack.add_argument("--reason", metavar="TEXT", default="", help=format_message("help-reason"))
     for name in ("standby", "takeover"):
-        _acting(command(name)).add_argument("words", nargs="*", metavar="[NODE] [SCOPE]", help=say("help-scope"))
-    _acting(command("online")).add_argument("node", nargs="?", metavar="NODE", help=say("help-one-node"))
-    command("whatif").add_argument("nodes", nargs="+", metavar="NODE", help=say("help-whatif-node"))
+        _acting(command(name)).add_argument(
+            "words", nargs="*", metavar="[NODE] [SCOPE]", help=format_message("help-scope")
+        )
+    _acting(command("online")).add_argument("node", nargs="?", metavar="NODE", help=format_message("help-one-node"))
+    command("whatif").add_argument("nodes", nargs="+", metavar="NODE", help=format_message("help-whatif-node"))
     maintenance = _acting(command("maintenance"))
-    maintenance.add_argument("act", choices=("on", "off"), metavar="on|off", help=say("help-maintenance-act"))
-    maintenance.add_argument("node", nargs="?", metavar="NODE", help=say("help-maintenance-node"))
+    maintenance.add_argument(
+        "act", choices=("on", "off"), metavar="on|off", help=format_message("help-maintenance-act")
+    )
+    maintenance.add_argument("node", nargs="?", metavar="NODE", help=format_message("help-maintenance-node"))
     _group(command("group"), everywhere, config)
     cleanup = _acting(command("cleanup"))
-    cleanup.add_argument("resource", metavar="RESOURCE", help=say("help-resource"))
-    cleanup.add_argument("--group", metavar="GROUP", help=say("help-resource-group"))
+    cleanup.add_argument("resource", metavar="RESOURCE", help=format_message("help-resource"))
+    cleanup.add_argument("--group", metavar="GROUP", help=format_message("help-resource-group"))
     output = command("output")
-    output.add_argument("resource", metavar="RESOURCE", help=say("help-resource"))
-    output.add_argument("--group", metavar="GROUP", help=say("help-resource-group"))
-    output.add_argument("--operation", choices=OPERATIONS, help=say("help-operation"))
+    output.add_argument("resource", metavar="RESOURCE", help=format_message("help-resource"))
+    output.add_argument("--group", metavar="GROUP", help=format_message("help-resource-group"))
+    output.add_argument("--operation", choices=OPERATIONS, help=format_message("help-operation"))
     agents = command("agents")
-    agents.add_argument("act", nargs="?", choices=("show",), metavar="show", help=say("help-agents-show"))
-    agents.add_argument("agent", nargs="?", metavar="AGENT", help=say("help-agent"))
-    agents.add_argument("--class", choices=CLASSES, dest="kind", help=say("help-class"))
+    agents.add_argument("act", nargs="?", choices=("show",), metavar="show", help=format_message("help-agents-show"))
+    agents.add_argument("agent", nargs="?", metavar="AGENT", help=format_message("help-agent"))
+    agents.add_argument("--class", choices=CLASSES, dest="kind", help=format_message("help-class"))
     fence = _acting(command("fence"))
-    fence.add_argument("node", metavar="NODE", help=say("help-fence-node"))
-    fence.add_argument("--confirm-off", action="store_true", help=say("help-confirm-off"))
+    fence.add_argument("node", metavar="NODE", help=format_message("help-fence-node"))
+    fence.add_argument("--confirm-off", action="store_true", help=format_message("help-confirm-off"))
     _cluster(command("cluster"), everywhere)
     check = command("check")
-    check.add_argument("path", nargs="?", metavar="PATH", default=config, help=say("help-path"))
-    check.add_argument("--node", metavar="N", help=say("help-check-node"))
+    check.add_argument("path", nargs="?", metavar="PATH", default=config, help=format_message("help-path"))
+    check.add_argument("--node", metavar="N", help=format_message("help-check-node"))
     init = _asking(command("init"))
-    init.add_argument("dir", nargs="?", metavar="DIR", default=config, help=say("help-init-dir"))
-    command("explain").add_argument("dir", nargs="?", metavar="DIR", default=config, help=say("help-explain-dir"))
+    init.add_argument("dir", nargs="?", metavar="DIR", default=config, help=format_message("help-init-dir"))
+    command("explain").add_argument(
+        "dir", nargs="?", metavar="DIR", default=config, help=format_message("help-explain-dir")
+    )
     doctor = command("doctor")
-    doctor.add_argument("--peer", nargs="?", const="", metavar="[USER@]HOST", help=say("help-doctor-peer"))
-    doctor.add_argument("--config", metavar="DIR", default=config, help=say("help-drill-config"))
+    doctor.add_argument("--peer", nargs="?", const="", metavar="[USER@]HOST", help=format_message("help-doctor-peer"))
+    doctor.add_argument("--config", metavar="DIR", default=config, help=format_message("help-drill-config"))
     command("facts")
     _history(command("config"), everywhere, config)
     _nodes(command("node"), everywhere, config)
     _lvs(command("lvs"), everywhere, config)
     alert = command("alert")
-    alert.add_argument("act", choices=("test",), metavar="test", help=say("help-alert-test"))
-    alert.add_argument("--config", metavar="DIR", default=config, help=say("help-drill-config"))
+    alert.add_argument("act", choices=("test",), metavar="test", help=format_message("help-alert-test"))
+    alert.add_argument("--config", metavar="DIR", default=config, help=format_message("help-drill-config"))
     key = command("key")
-    key.add_argument("act", choices=("renew",), metavar="renew", help=say("help-key-renew"))
-    key.add_argument("nodes", metavar="[USER@]HOST", nargs="*", help=say("help-key-nodes"))
-    key.add_argument("--config", metavar="DIR", default=config, help=say("help-drill-config"))
+    key.add_argument("act", choices=("renew",), metavar="renew", help=format_message("help-key-renew"))
+    key.add_argument("nodes", metavar="[USER@]HOST", nargs="*", help=format_message("help-key-nodes"))
+    key.add_argument("--config", metavar="DIR", default=config, help=format_message("help-drill-config"))
     drill = command("drill")
-    drill.add_argument("--seeds", metavar="N", type=_runs, default=200, help=say("help-seeds"))
-    drill.add_argument("--config", metavar="DIR", default=config, help=say("help-drill-config"))
+    drill.add_argument("--seeds", metavar="N", type=_runs, default=200, help=format_message("help-seeds"))
+    drill.add_argument("--config", metavar="DIR", default=config, help=format_message("help-drill-config"))
     replay = command("replay")
-    replay.add_argument("file", nargs="?", metavar="FILE", help=say("help-replay-file"))
-    replay.add_argument("--since", metavar="T", help=say("help-replay-since"))
-    command("stdio").add_argument("--role", choices=ROLES, help=say("help-role"))
+    replay.add_argument("file", nargs="?", metavar="FILE", help=format_message("help-replay-file"))
+    replay.add_argument("--since", metavar="T", help=format_message("help-replay-since"))
+    command("stdio").add_argument("--role", choices=ROLES, help=format_message("help-role"))
     command("receive")
-    command("restart").add_argument("--by-systemd", action="store_true", help=say("help-by-systemd"))
+    command("restart").add_argument("--by-systemd", action="store_true", help=format_message("help-by-systemd"))
     stop = command("stop")
-    stop.add_argument("--dry-run", action="store_true", help=say("help-dry-run"))
-    stop.add_argument("--yes", "-y", action="store_true", help=say("help-yes"))
-    stop.add_argument("--force", action="store_true", help=say("help-stop-force"))
-    stop.add_argument("--timeout", metavar="SECONDS", type=_seconds, default=300.0, help=say("help-stop-timeout"))
+    stop.add_argument("--dry-run", action="store_true", help=format_message("help-dry-run"))
+    stop.add_argument("--yes", "-y", action="store_true", help=format_message("help-yes"))
+    stop.add_argument("--force", action="store_true", help=format_message("help-stop-force"))
+    stop.add_argument(
+        "--timeout", metavar="SECONDS", type=_seconds, default=300.0, help=format_message("help-stop-timeout")
+    )
     _installing(command("install-compat"))
     service = _installing(command("install-service"))
-    service.add_argument("--print", action="store_true", help=say("help-print"))
-    service.add_argument("--pacemaker", action="store_true", help=say("help-service-pacemaker"))
+    service.add_argument("--print", action="store_true", help=format_message("help-print"))
+    service.add_argument("--pacemaker", action="store_true", help=format_message("help-service-pacemaker"))
     _installing(command("install-monitoring"))
     firewall = command("firewall")
-    firewall.add_argument("--config", metavar="DIR", default=config, help=say("help-drill-config"))
+    firewall.add_argument("--config", metavar="DIR", default=config, help=format_message("help-drill-config"))
     return parser
 
 
@@ -185,31 +197,33 @@ def default_config() -> str:
 
 def _asking(parser: Parser) -> Parser:
     """What only a person knows; init finds out the rest."""
-    parser.add_argument("--peer", metavar="NAME", action="append", help=say("help-init-peer"))
-    parser.add_argument("--witness", metavar="NAME", action="append", help=say("help-init-witness"))
-    parser.add_argument("--peer-address", metavar="IP", action="append", help=say("help-init-peer-address"))
-    parser.add_argument("--address", metavar="IP[/MASK[/DEVICE]]", help=say("help-init-address"))
-    parser.add_argument("--service", metavar="SCRIPT", action="append", help=say("help-init-service"))
-    parser.add_argument("--device", metavar="DEVICE", action="append", help=say("help-init-device"))
-    parser.add_argument("--ping", metavar="IP", help=say("help-init-ping"))
-    parser.add_argument("--node", metavar="NAME", help=say("help-init-node"))
+    parser.add_argument("--peer", metavar="NAME", action="append", help=format_message("help-init-peer"))
+    parser.add_argument("--witness", metavar="NAME", action="append", help=format_message("help-init-witness"))
+    parser.add_argument("--peer-address", metavar="IP", action="append", help=format_message("help-init-peer-address"))
+    parser.add_argument("--address", metavar="IP[/MASK[/DEVICE]]", help=format_message("help-init-address"))
+    parser.add_argument("--service", metavar="SCRIPT", action="append", help=format_message("help-init-service"))
+    parser.add_argument("--device", metavar="DEVICE", action="append", help=format_message("help-init-device"))
+    parser.add_argument("--ping", metavar="IP", help=format_message("help-init-ping"))
+    parser.add_argument("--node", metavar="NAME", help=format_message("help-init-node"))
     return parser
 
 
 def _acting(parser: Parser) -> Parser:
-    parser.add_argument("--dry-run", action="store_true", help=say("help-dry-run"))
-    parser.add_argument("--wait", action="store_true", default=True, help=say("help-wait"))
-    parser.add_argument("--no-wait", action="store_false", dest="wait", help=say("help-no-wait"))
-    parser.add_argument("--timeout", metavar="SECONDS", type=_seconds, default=60.0, help=say("help-timeout"))
-    parser.add_argument("--reason", metavar="TEXT", default="", help=say("help-reason"))
-    parser.add_argument("--yes", "-y", action="store_true", help=say("help-yes"))
+    parser.add_argument("--dry-run", action="store_true", help=format_message("help-dry-run"))
+    parser.add_argument("--wait", action="store_true", default=True, help=format_message("help-wait"))
+    parser.add_argument("--no-wait", action="store_false", dest="wait", help=format_message("help-no-wait"))
+    parser.add_argument(
+        "--timeout", metavar="SECONDS", type=_seconds, default=60.0, help=format_message("help-timeout")
+    )
+    parser.add_argument("--reason", metavar="TEXT", default="", help=format_message("help-reason"))
+    parser.add_argument("--yes", "-y", action="store_true", help=format_message("help-yes"))
     return parser
 
 
 def _cluster(parser: Parser, everywhere: Parser) -> None:
     """Add the commands that act on the cluster as a whole."""
     acts = parser.add_subparsers(dest="act", metavar="ACT", required=True, parser_class=Parser)
-    text = say("help-cluster-force-quorum")
+    text = format_message("help-cluster-force-quorum")
     _acting(acts.add_parser("force-quorum", help=text, description=text, parents=[everywhere], allow_abbrev=False))
 
 
@@ -218,29 +232,31 @@ def _group(parser: Parser, everywhere: Parser, config: str) -> None:
     acts = parser.add_subparsers(dest="act", metavar="ACT", required=True, parser_class=Parser)
 
     def act(name: str) -> Parser:
-        text = say(f"help-group-{name}")
+        text = format_message(f"help-group-{name}")
         return acts.add_parser(name, help=text, description=text, parents=[everywhere], allow_abbrev=False)
 
     for name in ("start", "stop", "move", "clear", *PACEMAKERS):
         made = _acting(act(name))
-        made.add_argument("group", metavar="GROUP", help=say("help-group-name"))
-        made.add_argument("node", nargs="?", metavar="NODE", help=say("help-group-node"))
+        made.add_argument("group", metavar="GROUP", help=format_message("help-group-name"))
+        made.add_argument("node", nargs="?", metavar="NODE", help=format_message("help-group-node"))
     add, edit, delete, __ = (_writing(act(name), config) for name in EDITS)
-    add.add_argument("resources", nargs="+", metavar="RESOURCE", help=say("help-group-resource"))
+    add.add_argument("resources", nargs="+", metavar="RESOURCE", help=format_message("help-group-resource"))
     for made in (edit, delete):
-        made.add_argument("group", metavar="GROUP", help=say("help-group-name"))
+        made.add_argument("group", metavar="GROUP", help=format_message("help-group-name"))
     for made in (add, edit):
-        made.add_argument("--home", metavar="NODE", help=say("help-group-home"))
-        made.add_argument("--name", metavar="NAME", help=say("help-group-title"))
-        made.add_argument("--note", metavar="TEXT", help=say("help-group-note"))
-        made.add_argument("--weight", choices=("light", "heavy", "auto"), default="", help=say("help-group-weight"))
+        made.add_argument("--home", metavar="NODE", help=format_message("help-group-home"))
+        made.add_argument("--name", metavar="NAME", help=format_message("help-group-title"))
+        made.add_argument("--note", metavar="TEXT", help=format_message("help-group-note"))
+        made.add_argument(
+            "--weight", choices=("light", "heavy", "auto"), default="", help=format_message("help-group-weight")
+        )
         if made is add:
-            made.add_argument("--servers", metavar="SERVER,...", default="", help=say("help-group-servers"))
+            made.add_argument("--servers", metavar="SERVER,...", default="", help=format_message("help-group-servers"))
         for relation in RELATIONS:
-            made.add_argument(f"--{relation}", metavar="GROUP", help=say(f"help-group-{relation}"))
-        made.add_argument("--care", metavar="CARE", action="append", default=[], help=say("help-group-care"))
-    edit.add_argument("--add", metavar="RESOURCE", action=_Adding, default=[], help=say("help-group-more"))
-    edit.add_argument("--after", metavar="RESOURCE", action=_Adding, help=say("help-group-after"))
+            made.add_argument(f"--{relation}", metavar="GROUP", help=format_message(f"help-group-{relation}"))
+        made.add_argument("--care", metavar="CARE", action="append", default=[], help=format_message("help-group-care"))
+    edit.add_argument("--add", metavar="RESOURCE", action=_Adding, default=[], help=format_message("help-group-more"))
+    edit.add_argument("--after", metavar="RESOURCE", action=_Adding, help=format_message("help-group-after"))
     edit.add_argument(
         "--set",
         metavar=("OLD", "NEW"),
@@ -248,10 +264,10 @@ def _group(parser: Parser, everywhere: Parser, config: str) -> None:
         action="append",
         default=[],
         dest="changed",
-        help=say("help-group-set"),
+        help=format_message("help-group-set"),
     )
-    edit.add_argument("--drop", metavar="RESOURCE", action="append", default=[], help=say("help-group-drop"))
-    delete.add_argument("--keep-comments", action="store_true", help=say("help-group-comments"))
+    edit.add_argument("--drop", metavar="RESOURCE", action="append", default=[], help=format_message("help-group-drop"))
+    delete.add_argument("--keep-comments", action="store_true", help=format_message("help-group-comments"))
 
 
 class _Adding(argparse.Action):
@@ -264,15 +280,15 @@ class _Adding(argparse.Action):
         elif added:
             added[-1] = (added[-1][0], value)
         else:
-            parser.error(say("usage-after"))
+            parser.error(format_message("usage-after"))
         found.add = added
 
 
 def _monitoring(command: Callable[[str], Parser]) -> None:
     """What other monitoring asks."""
     way = command("metrics").add_mutually_exclusive_group()
-    way.add_argument("--output", metavar="FILE", help=say("help-metrics-output"))
-    way.add_argument("--listen", metavar="ADDRESS:PORT", type=_door, help=say("help-metrics-listen"))
+    way.add_argument("--output", metavar="FILE", help=format_message("help-metrics-output"))
+    way.add_argument("--listen", metavar="ADDRESS:PORT", type=_door, help=format_message("help-metrics-listen"))
     command("health").misused = 3  # "unknown" for Nagios, to which 2 is "critical"
 
 
@@ -280,19 +296,25 @@ def _nodes(parser: Parser, everywhere: Parser, config: str) -> None:
     """The list of nodes."""
     acts = parser.add_subparsers(dest="act", metavar="ACT", required=True, parser_class=Parser)
     for name in ("add", "remove", "replace", "cancel"):
-        text = say(f"help-node-{name}")
+        text = format_message(f"help-node-{name}")
         made = acts.add_parser(name, help=text, description=text, parents=[everywhere], allow_abbrev=False)
         if name in ("remove", "replace"):
-            made.add_argument("node", metavar="NODE", help=say("help-node-old"))
-            made.add_argument("--old-address", metavar="IP", action="append", help=say("help-node-old-address"))
-        if name in ("add", "replace"):
-            made.add_argument("new", metavar="[USER@]NODE", help=say("help-node-new"))
+            made.add_argument("node", metavar="NODE", help=format_message("help-node-old"))
             made.add_argument(
-                "--ucast", metavar=("DEVICE", "ADDRESS"), nargs=2, action="append", help=say("help-node-ucast")
+                "--old-address", metavar="IP", action="append", help=format_message("help-node-old-address")
             )
-            made.add_argument("--no-copy", action="store_true", help=say("help-node-no-copy"))
+        if name in ("add", "replace"):
+            made.add_argument("new", metavar="[USER@]NODE", help=format_message("help-node-new"))
+            made.add_argument(
+                "--ucast",
+                metavar=("DEVICE", "ADDRESS"),
+                nargs=2,
+                action="append",
+                help=format_message("help-node-ucast"),
+            )
+            made.add_argument("--no-copy", action="store_true", help=format_message("help-node-no-copy"))
         if name == "add":
-            made.add_argument("--witness", action="store_true", help=say("help-node-witness"))
+            made.add_argument("--witness", action="store_true", help=format_message("help-node-witness"))
         _writing(made, config)
 
 
@@ -300,7 +322,7 @@ def _lvs(parser: Parser, everywhere: Parser, config: str) -> None:
     acts = parser.add_subparsers(dest="act", metavar="ACT", required=True, parser_class=Parser)
 
     def act(name: str) -> Parser:
-        text = say(f"help-lvs-{name}")
+        text = format_message(f"help-lvs-{name}")
         return acts.add_parser(name, help=text, description=text, parents=[everywhere], allow_abbrev=False)
 
     act("status")
@@ -309,47 +331,49 @@ def _lvs(parser: Parser, everywhere: Parser, config: str) -> None:
         server, service = (
             ("help-lvs-new", "help-lvs-where") if name == "add" else ("help-lvs-server", "help-lvs-service")
         )
-        made.add_argument("server", metavar="SERVER", help=say(server))
-        made.add_argument("--service", metavar="ADDRESS:PORT", default="", help=say(service))
+        made.add_argument("server", metavar="SERVER", help=format_message(server))
+        made.add_argument("--service", metavar="ADDRESS:PORT", default="", help=format_message(service))
         if name == "add":
-            made.add_argument("--weight", metavar="N", type=_whole, default=0, help=say("help-lvs-weight"))
-            made.add_argument("--forward", choices=("gate", "masq", "ipip"), default="", help=say("help-lvs-forward"))
+            made.add_argument("--weight", metavar="N", type=_whole, default=0, help=format_message("help-lvs-weight"))
+            made.add_argument(
+                "--forward", choices=("gate", "masq", "ipip"), default="", help=format_message("help-lvs-forward")
+            )
     made = act("real-server")
-    made.add_argument("address", metavar="ADDRESS", type=_address, help=say("help-lvs-address"))
-    made.add_argument("--undo", action="store_true", help=say("help-lvs-undo"))
-    made.add_argument("--dry-run", action="store_true", help=say("help-dry-run"))
-    made.add_argument("--yes", "-y", action="store_true", help=say("help-yes"))
+    made.add_argument("address", metavar="ADDRESS", type=_address, help=format_message("help-lvs-address"))
+    made.add_argument("--undo", action="store_true", help=format_message("help-lvs-undo"))
+    made.add_argument("--dry-run", action="store_true", help=format_message("help-dry-run"))
+    made.add_argument("--yes", "-y", action="store_true", help=format_message("help-yes"))
 
 
 def _history(parser: Parser, everywhere: Parser, config: str) -> None:
     acts = parser.add_subparsers(dest="act", metavar="ACT", required=True, parser_class=Parser)
     for name in ("history", "show", "diff", "rollback", "copy"):
-        text = say(f"help-config-{name}")
+        text = format_message(f"help-config-{name}")
         made = acts.add_parser(name, help=text, description=text, parents=[everywhere], allow_abbrev=False)
         if name == "copy":
-            made.add_argument("--yes", "-y", action="store_true", help=say("help-yes"))
-            made.add_argument("nodes", metavar="NODE", nargs="*", help=say("help-config-copy-nodes"))
+            made.add_argument("--yes", "-y", action="store_true", help=format_message("help-yes"))
+            made.add_argument("nodes", metavar="NODE", nargs="*", help=format_message("help-config-copy-nodes"))
         elif name != "history":
-            made.add_argument("version", metavar="N", type=_whole, help=say("help-version"))
+            made.add_argument("version", metavar="N", type=_whole, help=format_message("help-version"))
         if name == "rollback":
             _writing(made, config)
         else:
-            made.add_argument("--config", metavar="DIR", default=config, help=say("help-drill-config"))
+            made.add_argument("--config", metavar="DIR", default=config, help=format_message("help-drill-config"))
 
 
 def _writing(parser: Parser, config: str) -> Parser:
     """What changes the files of a configuration."""
-    parser.add_argument("--config", metavar="DIR", default=config, help=say("help-drill-config"))
-    parser.add_argument("--dry-run", action="store_true", help=say("help-dry-write"))
-    parser.add_argument("--only-here", action="store_true", help=say("help-only-here"))
-    parser.add_argument("--reason", metavar="TEXT", default="", help=say("help-reason-kept"))
-    parser.add_argument("--yes", "-y", action="store_true", help=say("help-yes"))
+    parser.add_argument("--config", metavar="DIR", default=config, help=format_message("help-drill-config"))
+    parser.add_argument("--dry-run", action="store_true", help=format_message("help-dry-write"))
+    parser.add_argument("--only-here", action="store_true", help=format_message("help-only-here"))
+    parser.add_argument("--reason", metavar="TEXT", default="", help=format_message("help-reason-kept"))
+    parser.add_argument("--yes", "-y", action="store_true", help=format_message("help-yes"))
     return parser
 
 
 def _installing(parser: Parser) -> Parser:
-    parser.add_argument("--prefix", metavar="DIR", default="/", help=say("help-prefix"))
-    parser.add_argument("--remove", action="store_true", help=say("help-remove"))
+    parser.add_argument("--prefix", metavar="DIR", default="/", help=format_message("help-prefix"))
+    parser.add_argument("--remove", action="store_true", help=format_message("help-remove"))
     return parser
 
 
@@ -363,20 +387,20 @@ def _split_scope(parser: Parser, found: argparse.Namespace) -> None:
     if words or found.scope not in SCOPES:
         given = words[0] if words else found.scope
         near = difflib.get_close_matches(given, SCOPES, 1, 0.4)
-        parser.error(say("usage-scope", given=given, nearest=near[0] if near else "|".join(SCOPES)))
+        parser.error(format_message("usage-scope", given=given, nearest=near[0] if near else "|".join(SCOPES)))
 
 
 def _whole(text: str) -> int:
     value = int(text) if text.isascii() and text.isdigit() else 0
     if not 1 <= value <= 1000:
-        raise argparse.ArgumentTypeError(say("usage-range", given=text, least=1, most=1000))
+        raise argparse.ArgumentTypeError(format_message("usage-range", given=text, least=1, most=1000))
     return value
 
 
 def _runs(text: str) -> int:
     value = int(text) if text.isascii() and text.isdigit() else 0
     if not 1 <= value <= 1_000_000:
-        raise argparse.ArgumentTypeError(say("usage-range", given=text, least=1, most=1_000_000))
+        raise argparse.ArgumentTypeError(format_message("usage-range", given=text, least=1, most=1_000_000))
     return value
 
 
@@ -389,7 +413,7 @@ def _address(text: str) -> str:
     except ValueError:
         found = ip_address("::")
     if found.is_unspecified or found.is_loopback or found.is_link_local or found.is_multicast:
-        raise argparse.ArgumentTypeError(say("usage-lvs-address", given=text))
+        raise argparse.ArgumentTypeError(format_message("usage-lvs-address", given=text))
     return str(found)
 
 
@@ -404,7 +428,7 @@ def _door(text: str) -> tuple[str, int]:
             return found, int(port)
     except ValueError:
         pass
-    raise argparse.ArgumentTypeError(say("usage-listen", given=text))
+    raise argparse.ArgumentTypeError(format_message("usage-listen", given=text))
 
 
 def _seconds(text: str) -> float:
@@ -413,5 +437,5 @@ def _seconds(text: str) -> float:
     except ValueError:
         value = 0.0
     if not 0 < value <= 3600:
-        raise argparse.ArgumentTypeError(say("usage-range", given=text, least=0, most=3600))
+        raise argparse.ArgumentTypeError(format_message("usage-range", given=text, least=0, most=3600))
     return value

@@ -12,7 +12,7 @@ import sys
 from collections.abc import Sequence
 
 from hbcore.config.parsers.haresources import is_secret
-from hbcore.messages import say
+from hbcore.messages import format_message
 
 _WANTED = re.compile(r"(?<![\w-])([\w-]+)=-(?=::|$)")
 
@@ -28,5 +28,5 @@ def _filled_in(found: re.Match[str]) -> str:
 
 def _asked(name: str) -> str:
     if sys.stdin.isatty():
-        return getpass.getpass(say("ask-password", name=name) + " ")
+        return getpass.getpass(format_message("ask-password", name=name) + " ")
     return sys.stdin.readline().rstrip("\n")

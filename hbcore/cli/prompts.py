@@ -8,7 +8,7 @@ from __future__ import annotations
 import sys
 
 from hbcore.api.client.transport import Ask, Question
-from hbcore.messages import say
+from hbcore.messages import format_message
 
 ANSWERS = {"o": "once", "s": "save"}
 
@@ -20,7 +20,7 @@ def asker() -> Ask | None:
 
 async def trust(question: Question) -> str:
     """ "once", "save" or "abort"."""
-    told = say(
+    told = format_message(
         "ask-host-key", host=question.host, port=question.port, kind=question.kind, fingerprint=question.fingerprint
     )
     sys.stderr.write(told + " ")

@@ -18,11 +18,11 @@ from hbcore.api.analysis.health import MAX_AGE_S, health
 from hbcore.api.analysis.split_brain_advice import acknowledgement, seen_by
 from hbcore.api.sanitize import clean
 from hbcore.api.schema import Actor, Alarm, Effect, Event, Group, Plan, Resource, Said, Status
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.messages.i18n import _
-from hbcore.messages.text_width import fold, pad, width
-from hbcore.messages.time_format import clock, day_clock, day_clock_of
-from hbcore.messages.time_format import span as span  # others take it from here
+from hbcore.messages.text_width import display_width, pad, wrap_text
+from hbcore.messages.time_format import format_datetime, format_iso_datetime, format_time
+from hbcore.messages.time_format import format_duration as format_duration  # others take it from here
 
 MANY = 6  # addresses side by side that have one line together
 MOST_LINES = 400  # of a difference; the files have 64 KiB
@@ -74,7 +74,7 @@ def millis(value: float | None) -> str:
         return "-"
     if 0 < value < 0.1:
         return "<0.1 ms"
-    return f"{value:.1f} ms" if value < 1000 else span(value / 1000)
+    return f"{value:.1f} ms" if value < 1000 else format_duration(value / 1000)
 
 
 def table(rows: Iterable[Row], paint: Paint, indent: str = "  ") -> list[str]:
@@ -85,7 +85,7 @@ def table(rows: Iterable[Row], paint: Paint, indent: str = "  ") -> list[str]:
         for column, cell in enumerate(row):
             if column == len(widths):
                 widths.append(0)
-            widths[column] = max(widths[column], width(_cell(cell)))
+            widths[column] = max(widths[column], display_width(_cell(cell)))
     lines = []
     for row in kept:
         last = max((column for column, cell in enumerate(row) if cell), default=0)
@@ -106,15 +106,22 @@ def read(word: str) -> str:
 
 def status_lines(status: Status, paint: Paint, age_s: float | None) -> list[str]:
     """`age_s`: how old the status is where both clocks are one, else None."""
-    age = say("show-age", age=span(age_s)) if age_s is not None else clock(status.at)
-    lines = [say("show-cluster", cluster=status.cluster, node=status.node, age=age, software=status.software)]
+    age = format_message("show-age", age=format_duration(age_s)) if age_s is not None else format_time(status.at)
+    lines = [
+        format_message("show-cluster", cluster=status.cluster, node=status.node, age=age, software=status.software)
+    ]
     lines += _health_lines(status, paint, age_s)
     quorum, level = status.quorum, status.protection.level
-    lines.append(say("show-quorum", votes=quorum.votes, expected=quorum.expected, level=say(f"level-{level}")))
+    lines.append(
+        format_message(
+            "show-quorum", votes=quorum.votes, expected=quorum.expected, level=format_message(f"level-{level}")
+        )
+    )
     if status.pending:
-        lines.append(say("show-pending", count=status.pending))
+        lines.append(format_message("show-pending", count=status.pending))
     alarms = [
-        (Word(a.severity), span(status.at - a.since), a.about, a.text, _seen(a, status)) for a in status.all_alarms
+        (Word(a.severity), format_duration(status.at - a.since), a.about, a.text, _seen(a, status))
+        for a in status.all_alarms
     ]
     lines += _part("show-alarms", table(alarms, paint))
     nodes = [
@@ -132,7 +139,14 @@ def status_lines(status: Status, paint: Paint, age_s: float | None) -> list[str]
     lines += _part("show-power", table(power, paint))
     lines += _part("show-groups", _groups(status, paint))
     rules = [
-        (r.group, Word(r.kind), r.node, say("show-by", who=r.by) if r.by else "", _until(r.expires), r.reason)
+        (
+            r.group,
+            Word(r.kind),
+            r.node,
+            format_message("show-by", who=r.by) if r.by else "",
+            _until(r.expires),
+            r.reason,
+        )
         for r in status.rules
     ]
     lines += _part("show-rules", table([[cell or "" for cell in row] for row in rules], paint))
@@ -140,8 +154,8 @@ def status_lines(status: Status, paint: Paint, age_s: float | None) -> list[str]
         (
             v.option,
             v.value,
-            say("show-profile", name=v.profile) if v.profile else "",
-            say("show-heartbeats", value=v.heartbeats) if v.heartbeats else "",
+            format_message("show-profile", name=v.profile) if v.profile else "",
+            format_message("show-heartbeats", value=v.heartbeats) if v.heartbeats else "",
         )
         for v in status.values
         if v.source == "ours"
@@ -157,9 +171,9 @@ def _health_lines(status: Status, paint: Paint, age_s: float | None) -> list[str
     alarms = {alarm.text for alarm in status.all_alarms}
     notes = [problem.text for problem in result.problems if problem.text not in alarms]
     if result.manual_failover:
-        notes.append(say("health-manual", groups=", ".join(result.manual_failover)))
-    state = paint(result.state, say(f"tui-health-{result.state}"))
-    return [say("show-health", state=state), *(f"  {note}" for note in notes)]
+        notes.append(format_message("health-manual", groups=", ".join(result.manual_failover)))
+    state = paint(result.state, format_message(f"tui-health-{result.state}"))
+    return [format_message("show-health", state=state), *(f"  {note}" for note in notes)]
 
 
 def _seen(alarm: Alarm, status: Status) -> str:
@@ -168,7 +182,7 @@ def _seen(alarm: Alarm, status: Status) -> str:
 
 
 def _part(code: str, lines: list[str]) -> list[str]:
-    return [say(code), *lines] if lines else []
+    return [format_message(code), *lines] if lines else []
 
 
 def _groups(status: Status, paint: Paint) -> list[str]:
@@ -181,13 +195,13 @@ def _groups(status: Status, paint: Paint) -> list[str]:
     for head, group, own in zip(heads, status.groups, rows, strict=True):
         lines += [head, *itertools.islice(parts, len(own))]
         told = any("stopped-by-operator" in said.code for said in group.why)
-        notes = [say("show-wanted-stopped")] if group.wanted == "stopped" and not told else []
-        notes += [say("show-why", text=said.text) for said in group.why if said.text not in alarms]
+        notes = [format_message("show-wanted-stopped")] if group.wanted == "stopped" and not told else []
+        notes += [format_message("show-why", text=said.text) for said in group.why if said.text not in alarms]
         if group.weight_why is not None:
-            notes.append(say("show-weight", weight=group.weight, text=group.weight_why.text))
+            notes.append(format_message("show-weight", weight=group.weight, text=group.weight_why.text))
         # what endangers the whole cluster was said above
         notes += [
-            say("show-hole", code=hole.code, text=hole.text)
+            format_message("show-hole", code=hole.code, text=hole.text)
             for hole in group.protection.holes if hole not in status.protection.holes
         ]  # fmt: skip
         lines += [f"    {note}" for note in notes]
@@ -195,12 +209,16 @@ def _groups(status: Status, paint: Paint) -> list[str]:
 
 
 def _asked(at: float | None, status: Status) -> str:
-    return say("show-power-unasked") if at is None else say("show-power-asked", age=span(status.at - at))
+    return (
+        format_message("show-power-unasked")
+        if at is None
+        else format_message("show-power-asked", age=format_duration(status.at - at))
+    )
 
 
 def _head(group: Group, status: Status) -> Row:
-    where = say("show-on", node=", ".join(group.nodes)) if group.nodes else ""
-    home = say("show-home", nodes=say("show-else").join(group.prefer)) if group.prefer else ""
+    where = format_message("show-on", node=", ".join(group.nodes)) if group.nodes else ""
+    home = format_message("show-home", nodes=format_message("show-else").join(group.prefer)) if group.prefer else ""
     return group.called, Word(group.state), where, _since(group.since, status), home
 
 
@@ -218,12 +236,12 @@ def _resources(items: Sequence[Resource], status: Status) -> list[Row]:
 
 
 def _addresses(count: int) -> str:
-    return say("show-addresses", count=count)
+    return format_message("show-addresses", count=count)
 
 
 def _first_to_last(names: Iterable[str]) -> str:
     first, *__, last = names
-    return say("show-first-to-last", first=first, last=last)
+    return format_message("show-first-to-last", first=first, last=last)
 
 
 def _resource(item: Resource, status: Status) -> Row:
@@ -232,7 +250,7 @@ def _resource(item: Resource, status: Status) -> Row:
 
 
 def _since(at: float | None, status: Status) -> str:
-    return span(status.at - at) if at else ""
+    return format_duration(status.at - at) if at else ""
 
 
 def _why(said: list[Said]) -> str:
@@ -240,30 +258,30 @@ def _why(said: list[Said]) -> str:
 
 
 def _until(expires: str | None) -> str:
-    return say("show-until", time=day_clock_of(expires)) if expires else ""
+    return format_message("show-until", time=format_iso_datetime(expires)) if expires else ""
 
 
 def _control(control: str) -> str:
-    return say(f"show-control-{control}") if control != "none" else ""
+    return format_message(f"show-control-{control}") if control != "none" else ""
 
 
 def _failures(count: int) -> str:
-    return say("show-failures", count=count) if count else ""
+    return format_message("show-failures", count=count) if count else ""
 
 
 def _beat(age_ms: float | None) -> str:
-    return say("show-beat", age=millis(age_ms)) if age_ms is not None else ""
+    return format_message("show-beat", age=millis(age_ms)) if age_ms is not None else ""
 
 
 def plan_lines(plan: Plan, paint: Paint) -> list[str]:
     if plan.refused is not None:
-        return [say("show-refused", text=plan.refused.text)]
-    lines = [say("show-plan", command=plan.command or plan.action), *effect_lines(plan.effects, paint)]
+        return [format_message("show-refused", text=plan.refused.text)]
+    lines = [format_message("show-plan", command=plan.command or plan.action), *effect_lines(plan.effects, paint)]
     if not plan.effects:
-        lines.append("  " + say("show-nothing"))
-    lines += [say("show-warning", text=warning.text) for warning in plan.warnings]
+        lines.append("  " + format_message("show-nothing"))
+    lines += [format_message("show-warning", text=warning.text) for warning in plan.warnings]
     if plan.undo:
-        lines.append(say("show-undo", command=plan.undo))
+        lines.append(format_message("show-undo", command=plan.undo))
     return lines
 
 
@@ -295,7 +313,7 @@ def _effect(effect: Effect) -> Row:
     stays = effect.kind == "move" and effect.node == effect.to
     ways = (effect.node,) if stays else (effect.node, effect.to)
     place = " -> ".join(name for name in ways if name and name != effect.subject)
-    outage = say("show-outage", time=millis(effect.outage_ms)) if effect.outage_ms is not None else ""
+    outage = format_message("show-outage", time=millis(effect.outage_ms)) if effect.outage_ms is not None else ""
     return (
         Word("restart" if stays else effect.kind),
         effect.subject,
@@ -309,13 +327,13 @@ def fit(lines: Iterable[str], room: int) -> list[str]:
     fitted: list[str] = []
     for line in lines:
         inner = " " * (len(line) - len(line.lstrip()) + 4)
-        fitted += fold(line, room, inner) if room and width(line) > room else [line]
+        fitted += wrap_text(line, room, inner) if room and display_width(line) > room else [line]
     return fitted
 
 
 def event_line(event: Event, node_width: int = 0) -> str:
     mark = {"info": " ", "warning": "!", "error": "x"}[event.severity]
-    return f"{day_clock(event.at)} {mark} {event.node:<{node_width}}  {event.text}{actor_text(event.actor)}"
+    return f"{format_datetime(event.at)} {mark} {event.node:<{node_width}}  {event.text}{actor_text(event.actor)}"
 
 
 def actor_text(actor: Actor | None) -> str:
@@ -324,7 +342,7 @@ def actor_text(actor: Actor | None) -> str:
         return ""
     who = actor.name or (f"uid {actor.uid}" if actor.uid is not None else "?")
     said = ", ".join(part for part in (actor.tool, actor.ssh.partition(" ")[0]) if part)
-    return f"  {say('show-by', who=who)}{f' ({said})' if said else ''}{f': {actor.reason}' if actor.reason else ''}"
+    return f"  {format_message('show-by', who=who)}{f' ({said})' if said else ''}{f': {actor.reason}' if actor.reason else ''}"
 
 
 def difference(before: bytes, after: bytes, old: str, new: str) -> list[str]:

@@ -21,7 +21,7 @@ from msgspec.structs import replace
 
 from hbcore.api.schema import Actor, Event
 from hbcore.host.process import async_writer
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded, remove_subject
 from hbcore.model import events as engine_events
 from hbcore.model.effects import LogEvent
@@ -184,7 +184,7 @@ class Journal:
         return f"{stamp} {self._node} hbcored[{os.getpid()}]: {line}\n".encode()
 
     def _lost(self, count: int) -> bytes:
-        return self._stamped(time.time(), f"warning: lines-lost: {say('lines-lost', count=count)}")
+        return self._stamped(time.time(), f"warning: lines-lost: {format_message('lines-lost', count=count)}")
 
     def _put(self, data: bytes) -> None:
         """In the outlet's thread: all of it may wait for a disk."""

@@ -16,7 +16,7 @@ from hbcore.daemon.loop import Manager
 from hbcore.host.process import async_writer
 from hbcore.host.storage import atomic_file
 from hbcore.ipc import protocol
-from hbcore.messages import say
+from hbcore.messages import format_message
 
 END_S = 1.0  # for what is under way when the daemon ends
 SWITCH_S = 0.0002  # for threads that ask the kernel or the disk, at each answer; Python's own 5 ms add up
@@ -49,12 +49,12 @@ async def _main(sock: socket.socket, argv: list[str]) -> int:
 def run(sock: socket.socket, argv: list[str]) -> NoReturn:
     """The daemon until it ends, and this process with it. asyncio.run would wait for threads that a disk holds."""
     sys.setswitchinterval(SWITCH_S)
-    async_writer.patient_stderr(lambda count: say("lines-lost", count=count))
+    async_writer.patient_stderr(lambda count: format_message("lines-lost", count=count))
     status = 1
     try:
         status = asyncio.new_event_loop().run_until_complete(_main(sock, argv))
     except atomic_file.FileTrouble as trouble:
-        print(say(trouble.code, **trouble.args_), file=sys.stderr)
+        print(format_message(trouble.code, **trouble.args_), file=sys.stderr)
     except Exception:
         traceback.print_exc()
     async_writer.leave(status)

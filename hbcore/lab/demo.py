@@ -13,7 +13,7 @@ from typing import Any
 from msgspec import Struct, field
 
 from hbcore.lab.lab import Lab
-from hbcore.messages import say
+from hbcore.messages import format_message
 
 PATIENCE_S = 60.0  # for each step: initdead is 12 s, and the machine may be slow
 
@@ -26,7 +26,7 @@ class Play(Struct):
 
     def say(self, code: str, **args: object) -> None:
         if not self.as_json:
-            print(say(code, **args), flush=True)
+            print(format_message(code, **args), flush=True)
 
     async def run(self) -> int:
         """The exit code."""

@@ -19,7 +19,7 @@ from hbcore.lvs.control_socket import Door
 from hbcore.lvs.director import Work
 from hbcore.lvs.ipvs_sync import Copying
 from hbcore.lvs.memory_limit import apply_memory_limit
-from hbcore.messages import say
+from hbcore.messages import format_message
 
 
 def main() -> int:
@@ -58,7 +58,7 @@ async def served(source: Source, copying: Copying | None, path: Path) -> None:
 
 def tell(code: str, args: dict[str, str], severity: str) -> None:
     """On standard error."""
-    print(say(code, **args), file=sys.stderr, flush=True)
+    print(format_message(code, **args), file=sys.stderr, flush=True)
 
 
 if __name__ == "__main__":

@@ -33,21 +33,21 @@ from hbcore.messages.en import (
 )
 from hbcore.messages.i18n import translate_template
 
-_PARTS = (
+_CATALOG_MODULES = (
     config, engine, agents, api, cli, init, explain, doctor, lab, links, lvs, compat, pacemaker, service,
     sim, tui, alerts, monitoring, report, split_brain,
 )  # fmt: skip
-CATALOGUE: Mapping[str, str] = {code: text for part in _PARTS for code, text in part.SENTENCES.items()}
+CATALOG: Mapping[str, str] = {code: text for module in _CATALOG_MODULES for code, text in module.SENTENCES.items()}
 
 
-class _Shown(dict[str, object]):
+class _TemplateArgs(dict[str, object]):
     def __missing__(self, key: str) -> str:
         return "{" + key + "}"
 
 
-def say(code: str, /, **args: object) -> str:
+def format_message(code: str, /, **args: object) -> str:
     """The sentence for `code` with `args` filled in; unknown codes come back as themselves."""
-    template = CATALOGUE.get(code)
+    template = CATALOG.get(code)
     if template is None:
         return " ".join([code, *(f"{k}={v}" for k, v in args.items())])
-    return translate_template(code, template, args).format_map(_Shown(args))
+    return translate_template(code, template, args).format_map(_TemplateArgs(args))

@@ -16,7 +16,7 @@ from functools import lru_cache
 from string import Formatter
 from typing import TypedDict
 
-from hbcore.messages import CATALOGUE, i18n, say
+from hbcore.messages import CATALOG, format_message, i18n
 
 MAX_DEPTH = 12  # of nested messages; an alert about a failed load balancer reaches 9
 MAX_SIZE = 8192  # characters in a reference, and in each text that is rendered from one
@@ -42,13 +42,13 @@ def coded(code: str, /, **args: object) -> str:
 
     An argument is kept as a nested message if it is a `CodedText`, or has one as its attribute `coded`.
     """
-    if code not in CATALOGUE:
-        return say(code, **args)
+    if code not in CATALOG:
+        return format_message(code, **args)
     args = {name: getattr(value, "coded", value) for name, value in args.items()}
     used = {
-        name: ref_of(args[name]) or field.format(args[name]) for name, field in _fields(CATALOGUE[code]) if name in args
+        name: ref_of(args[name]) or field.format(args[name]) for name, field in _fields(CATALOG[code]) if name in args
     }
-    text = say(code, **args)
+    text = format_message(code, **args)
     if text in used.values():  # the template adds nothing to translate, as in the status of thousands of addresses
         return text
     return with_ref(text, {"code": code, "args": used})
@@ -151,7 +151,7 @@ def _without_subject(args: Mapping[str, str]) -> str:
 
 # Codes that have no template. They are applied to their arguments after those have been translated.
 _OPERATIONS: dict[str, Callable[[Mapping[str, str]], str]] = {
-    "@reasons": lambda args: say("reason-separator").join(args.values()),
+    "@reasons": lambda args: format_message("reason-separator").join(args.values()),
     "@sentences": lambda args: " ".join(args.values()),
     "@first": lambda args: i18n.first_sentence(args["text"]),
     "@rest": _after_first_sentence,
@@ -173,7 +173,7 @@ def _render(ref: MessageRef) -> str:
     args = {name: value if isinstance(value, str) else _render(value) for name, value in ref["args"].items()}
     if code in _OPERATIONS:
         return _OPERATIONS[code](args)[:MAX_SIZE]
-    template = i18n.translate_template(code, CATALOGUE[code], args)
+    template = i18n.translate_template(code, CATALOG[code], args)
     # The sender has applied the format specifications. The cut is needed because a template may repeat an argument.
     return "".join(text + (args[name] if name else "") for text, name, _, _ in Formatter().parse(template))[:MAX_SIZE]
 

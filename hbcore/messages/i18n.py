@@ -88,18 +88,18 @@ def _patch_argparse() -> None:
     """Make argparse use our catalog, and wrap its help by terminal cells instead of characters."""
     import argparse
 
-    from hbcore.messages.text_width import fold
+    from hbcore.messages.text_width import wrap_text
 
-    codes = {text: code for code, text in cli.SENTENCES.items() if code.startswith("argparse-")}
+    codes = {text: code for code, text in cli.MESSAGES.items() if code.startswith("argparse-")}
 
     def translate(text: str) -> str:
         return translate_template(codes[text], text, {}) if text in codes else text
 
     def split(self: argparse.HelpFormatter, text: str, width: int) -> list[str]:
-        return fold(" ".join(text.split()), width)
+        return wrap_text(" ".join(text.split()), width)
 
     def fill(self: argparse.HelpFormatter, text: str, width: int, indent: str) -> str:
-        return "\n".join(fold(indent + " ".join(text.split()), width, indent))
+        return "\n".join(wrap_text(indent + " ".join(text.split()), width, indent))
 
     argparse._ = translate  # type: ignore[attr-defined]
     argparse.HelpFormatter._split_lines = split  # type: ignore[method-assign]

@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping, Sequence
 
 
-def short_names(names: Sequence[str]) -> dict[str, str]:
+def build_short_names(names: Sequence[str]) -> dict[str, str]:
     """Node names without the domain they all share: node1.example.com -> node1, as long as they stay distinct."""
     short = {name: name.split(".", 1)[0] for name in names}
     domains = {name.partition(".")[2] for name in names}
@@ -16,7 +16,7 @@ def short_names(names: Sequence[str]) -> dict[str, str]:
     return short
 
 
-def shorten(text: str, short: Mapping[str, str]) -> str:
+def shorten_node_names(text: str, short: Mapping[str, str]) -> str:
     """A sentence with the short names of `short_names` in it; commands take them as well."""
     if not text or not any(name in text for name in short):
         return text
@@ -24,4 +24,4 @@ def shorten(text: str, short: Mapping[str, str]) -> str:
     if not names:
         return text
     pattern = r"(?<![\w.-])(" + "|".join(map(re.escape, names)) + r")(?![\w-])"
-    return re.sub(pattern, lambda found: short[found[0]], text)
+    return re.sub(pattern, lambda match: short[match[0]], text)

@@ -9,32 +9,34 @@ from __future__ import annotations
 import re
 from unicodedata import combining, east_asian_width
 
-_WIDE = "\u2e80-\u9fff\uf900-\ufaff\uff00-\uffef"
-_OPEN, _SHUT = "（《“「", "，。；：、）》”」！？…"
-_FIGURE = r"\d[\d.]* (?:us|ms|s|min|h|bit)\b"  # stays with its unit
-PIECES = re.compile(rf"\s+|[{_OPEN}]*(?:[{_WIDE}]|{_FIGURE}[^\s{_WIDE}]*|[^\s{_WIDE}{_OPEN}]+)[{_SHUT}]*|\S")
+_WIDE_CHARS = "\u2e80-\u9fff\uf900-\ufaff\uff00-\uffef"
+_OPENING_MARKS, _CLOSING_MARKS = "（《“「", "，。；：、）》”」！？…"
+_NUMBER_WITH_UNIT = r"\d[\d.]* (?:us|ms|s|min|h|bit)\b"  # stays with its unit
+WRAP_TOKEN = re.compile(
+    rf"\s+|[{_OPENING_MARKS}]*(?:[{_WIDE_CHARS}]|{_NUMBER_WITH_UNIT}[^\s{_WIDE_CHARS}]*|[^\s{_WIDE_CHARS}{_OPENING_MARKS}]+)[{_CLOSING_MARKS}]*|\S"
+)
 
 
-def width(text: str) -> int:
+def display_width(text: str) -> int:
     if text.isascii():
         return len(text)
-    return sum(2 if east_asian_width(letter) in "WF" else not combining(letter) for letter in text)
+    return sum(2 if east_asian_width(char) in "WF" else not combining(char) for char in text)
 
 
 def pad(text: str, cells: int) -> str:
     """At least so wide, with blanks behind it."""
-    return text + " " * (cells - width(text))
+    return text + " " * (cells - display_width(text))
 
 
-def fold(text: str, cells: int, indent: str = "") -> list[str]:
+def wrap_text(text: str, cells: int, indent: str = "") -> list[str]:
     """Lines of at most `cells`, where no single word is longer; those after the first begin with `indent`."""
     lines, line, used = [], "", 0
-    for piece in PIECES.findall(text):
-        size = width(piece)
+    for token in WRAP_TOKEN.findall(text):
+        size = display_width(token)
         if used + size > cells and line.strip():
             lines.append(line.rstrip())
-            line, used = indent, width(indent)
-            if piece.isspace():
+            line, used = indent, display_width(indent)
+            if token.isspace():
                 continue
-        line, used = line + piece, used + size
+        line, used = line + token, used + size
     return [*lines, line.rstrip()]

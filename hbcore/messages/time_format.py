@@ -9,31 +9,31 @@ import re
 import time
 from datetime import datetime, timedelta
 
-_AGO = re.compile(r"(\d+(?:\.\d+)?)\s*(s|min|m|h|d)\Z")
+_RELATIVE_TIME = re.compile(r"(\d+(?:\.\d+)?)\s*(s|min|m|h|d)\Z")
 _UNIT_S = {"s": 1, "m": 60, "min": 60, "h": 3600, "d": 86400}
 
 
-def clock(unix: float) -> str:
+def format_time(timestamp: float) -> str:
     """HH:MM:SS; "?" for what no clock can show."""
-    return _shown("%H:%M:%S", unix)
+    return _format_local("%H:%M:%S", timestamp)
 
 
-def day_clock(unix: float) -> str:
-    return _shown("%Y-%m-%d %H:%M:%S", unix)
+def format_datetime(timestamp: float) -> str:
+    return _format_local("%Y-%m-%d %H:%M:%S", timestamp)
 
 
-def day_clock_of(iso: str) -> str:
+def format_iso_datetime(iso: str) -> str:
     """The same of a moment as the control API writes it, in UTC."""
     try:
-        return day_clock(datetime.fromisoformat(iso).timestamp())
+        return format_datetime(datetime.fromisoformat(iso).timestamp())
     except (OverflowError, ValueError, OSError):
         return "?"
 
 
-def unix_of(text: str, now: float) -> float | None:
+def parse_timestamp(text: str, now: float) -> float | None:
     """A moment as people type it: 10m, 2h, 3d (ago), 14:05[:30] (the last one), an ISO date, or unix seconds."""
     text = text.strip()[:40]
-    if ago := _AGO.match(text):
+    if ago := _RELATIVE_TIME.match(text):
         return now - float(ago[1]) * _UNIT_S[ago[2]]
     try:
         if re.fullmatch(r"\d{9,11}(\.\d+)?", text):
@@ -48,7 +48,7 @@ def unix_of(text: str, now: float) -> float | None:
         return None
 
 
-def span(seconds: float) -> str:
+def format_duration(seconds: float) -> str:
     """A length of time with its unit, two figures at most."""
     if seconds < 10:
         return f"{max(0.0, seconds):.1f} s"
@@ -63,8 +63,8 @@ def span(seconds: float) -> str:
     return f"{hours // 24} d {hours % 24} h"
 
 
-def _shown(form: str, unix: float) -> str:
+def _format_local(pattern: str, timestamp: float) -> str:
     try:
-        return time.strftime(form, time.localtime(unix))
+        return time.strftime(pattern, time.localtime(timestamp))
     except (OverflowError, ValueError, OSError):
         return "?"

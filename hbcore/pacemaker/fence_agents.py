@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from hbcore.agents import metadata
 from hbcore.api.errors import said
 from hbcore.api.schema import Agent, Parameter
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.pacemaker import tools
 
 CLASS = "stonith:"
@@ -44,7 +44,7 @@ async def described(name: str) -> Agent:
         for p in found.parameters if p.name not in OURS and not p.deprecated
     ]  # fmt: skip
     hosts = [
-        Parameter(name=one, required=False, type="string", default=None, short=say(f"pcmk-{one[5:]}"), about="")
+        Parameter(name=one, required=False, type="string", default=None, short=format_message(f"pcmk-{one[5:]}"), about="")
         for one in HOSTS
     ]  # fmt: skip
     needed = sum(one.required for one in own)

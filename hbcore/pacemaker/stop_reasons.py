@@ -15,7 +15,7 @@ from msgspec import Struct
 from hbcore.api.errors import said
 from hbcore.api.schema import Said
 from hbcore.messages.coded_text import coded, join_reasons
-from hbcore.messages.time_format import day_clock_of
+from hbcore.messages.time_format import format_iso_datetime
 from hbcore.pacemaker.cib import constraints
 from hbcore.pacemaker.cib.constraints import Bond, Place
 from hbcore.pacemaker.history import Operation
@@ -88,7 +88,7 @@ def _against(causes: Causes, names: Sequence[str], node: str) -> str:
     found = [place for name in names for place in causes.places.get(name, ()) if place.node == node]
     for place in found:
         if place.score == -inf and not place.role:
-            until = day_clock_of(place.until)[:16] if place.until else ""
+            until = format_iso_datetime(place.until)[:16] if place.until else ""
             return coded("pcmk-not-banned-until" if until else "pcmk-not-banned", node=node, id=place.id, until=until)
     if not causes.symmetric and not any(place.score > 0 for place in found):
         return coded("pcmk-not-allowed", node=node)

@@ -44,7 +44,7 @@ from hbcore.ipc import protocol
 from hbcore.links.codec.envelope import Reject
 from hbcore.links.link_set import Carriers
 from hbcore.links.ping import Pingers
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.model.config import SECOND, ClusterConfig
 from hbcore.model.effects import PublishReport, ReportEvidence, SetLeases
 from hbcore.model.events import DuplicateNodeName, GuardStatus, PingReplied, ProcessStalled, WatchdogStatus
@@ -429,7 +429,7 @@ class Pulse:
                 case RemoveAddresses(groups):
                     self._gates.take_off(groups)
                     if groups:
-                        print(say("pulse-abandons", groups=", ".join(groups)), file=sys.stderr)
+                        print(format_message("pulse-abandons", groups=", ".join(groups)), file=sys.stderr)
 
     def _renewed(self, renews: tuple[LeaseRenewal, ...]) -> RenewalResults:
         """Gates that the daemon lifted meanwhile are not lost, and the rest of their group did not lapse."""

@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from msgspec import Struct, field
 
 from hbcore.api.schema import Action, Outcome, Settled
-from hbcore.messages import say
+from hbcore.messages import format_message
 
 MOST = 500
 FILES = ("undo",)  # words behind `hbctl group` that take back the last change of the files
@@ -98,9 +98,9 @@ def _order(words: Sequence[str]) -> Action | None:
 def ending(one: Ran) -> tuple[str, str]:
     """How it ended, in words, with its tone."""
     if one.refused:
-        return say("tui-ran-refused", why=one.refused), "bad"
+        return format_message("tui-ran-refused", why=one.refused), "bad"
     if one.under_way:
-        return say("tui-ran-under-way"), "busy"
+        return format_message("tui-ran-under-way"), "busy"
     if one.settled is not None and not one.settled.ok:
-        return "; ".join(said.text for said in one.settled.said) or say("tui-ran-not-as-planned"), "warn"
-    return say("tui-ran-done"), "ok"
+        return "; ".join(said.text for said in one.settled.said) or format_message("tui-ran-not-as-planned"), "warn"
+    return format_message("tui-ran-done"), "ok"

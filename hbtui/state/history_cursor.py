@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from hbcore.api.client.public import ControlError, statuses
 from hbcore.api.schema import Event, Past, Status
-from hbcore.messages.time_format import clock
+from hbcore.messages.time_format import format_time
 from hbtui.views import formatting
 from hbtui.views.glyphs import EVENT, SEVERITY, Glyphs
 from hbtui.views.rows import Cell
@@ -132,7 +132,7 @@ def _after(past: Past, at: float) -> Status | None:
 def timeline(moment: Moment, glyphs: Glyphs, width: int) -> list[Cell]:
     """A line for each node with its links, moves and failures, the worst of each cell; `|` is the moment."""
     names = [node.name for node in moment.status.nodes]
-    short = formatting.short_names(names)
+    short = formatting.build_short_names(names)
     head = max(len(name) for name in short.values()) + 2
     cells = max(10, width - head - 1)
     near = sorted(abs(event.at - moment.at) * 2 for event in moment.events)
@@ -149,6 +149,6 @@ def timeline(moment: Moment, glyphs: Glyphs, width: int) -> list[Cell]:
             marks[int((event.at - begin) / span * cells)] = mark
         marks[cells // 2] = (marks[cells // 2][0] if marks[cells // 2][0] != glyphs.dot else glyphs.bar, "alarm")
         lines.append(((f" {short[name]:{head - 1}}", "muted"), *marks))
-    left, right = clock(begin), clock(begin + span)
-    lines.append(((f"{'':{head}}{left}{clock(moment.at):^{max(8, cells - 16)}}{right}", "muted"),))
+    left, right = format_time(begin), format_time(begin + span)
+    lines.append(((f"{'':{head}}{left}{format_time(moment.at):^{max(8, cells - 16)}}{right}", "muted"),))
     return lines

@@ -111,7 +111,7 @@ class Model(Struct):
 
     def short(self, node: str) -> str:
         status = self.status
-        return formatting.short_names([n.name for n in status.nodes]).get(node, node) if status else node
+        return formatting.build_short_names([n.name for n in status.nodes]).get(node, node) if status else node
 
     def other_nodes(self) -> list[str]:
         """Some of them, whoever is on the screen."""
@@ -121,7 +121,7 @@ class Model(Struct):
     def shorten(self, text: str) -> str:
         """A sentence with the nodes' short names."""
         return (
-            formatting.shorten(text, formatting.short_names([n.name for n in self.status.nodes]))
+            formatting.shorten_node_names(text, formatting.build_short_names([n.name for n in self.status.nodes]))
             if self.status
             else text
         )
@@ -147,7 +147,7 @@ class Model(Struct):
         if status is None or not any(one.sure for one in self.opinions.found):
             twice, names = self.opinions.twice, [node.name for node in status.nodes] if status else []
             return (
-                split_brain_banner.over(twice, formatting.short_names(names), self.glyphs, width)
+                split_brain_banner.over(twice, formatting.build_short_names(names), self.glyphs, width)
                 if twice is not None
                 else []
             )

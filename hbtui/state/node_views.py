@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from hbcore.api.client.public import Contradiction, Seen, View, acknowledgement, alarms, judge, view_of
 from hbcore.api.schema import Acknowledged, Alarm, Group
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbtui.state.store import Source, Store, worst_first
 
 
@@ -106,4 +106,4 @@ def _alarms_of_other_nodes(source: Source, views: Mapping[str, View], now: float
             for alarm in view.status.alarms:
                 if (alarm.code, alarm.about) not in shown:
                     shown.add((alarm.code, alarm.about))
-                    yield replace(alarm, text=say("alarm-on-node", node=node.name, text=alarm.text))
+                    yield replace(alarm, text=format_message("alarm-on-node", node=node.name, text=alarm.text))

@@ -11,10 +11,10 @@ from rich.cells import cell_len
 
 from hbcore.api.client.public import Choice, Contradiction, Seen, View, choices, keeper, seen_by, sides
 from hbcore.api.schema import Status
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
-from hbcore.messages.time_format import clock
+from hbcore.messages.time_format import format_time
 from hbtui.state.node_views import Known, RanTwice
 from hbtui.state.store import STALE_S
 from hbtui.views import formatting
@@ -34,7 +34,7 @@ def page(
     *, stale: bool = False,
 ) -> Lines:  # fmt: skip
     """`now`: the reader's clock; `lag`: the age of `status`, in seconds."""
-    short = formatting.short_names([node.name for node in status.nodes])
+    short = formatting.build_short_names([node.name for node in status.nodes])
     wall = status.at + lag
     lines: Lines = []
     for one in known:
@@ -42,11 +42,18 @@ def page(
             lines += _alarm(one, wall, short, glyphs)
     sure = [one for one in found if one.sure]
     if twice is not None and not sure:
-        nodes = say("tui-both").join(short.get(node, node) for node in twice.nodes)
-        since, until = clock(wall - now + twice.since), clock(wall - now + twice.until)
-        lines.append(((say("tui-ran-twice", group=twice.group.called, nodes=nodes, since=since, until=until), "warn"),))
+        nodes = format_message("tui-both").join(short.get(node, node) for node in twice.nodes)
+        since, until = format_time(wall - now + twice.since), format_time(wall - now + twice.until)
+        lines.append(
+            (
+                (
+                    format_message("tui-ran-twice", group=twice.group.called, nodes=nodes, since=since, until=until),
+                    "warn",
+                ),
+            )
+        )
         if twice.group.weight == "heavy":
-            lines.append(((say("tui-past-data"), "text"),))
+            lines.append(((format_message("tui-past-data"), "text"),))
     if sure:
         lines += [_blank(), *matrix(status, views, beside, found, short, now), _blank()]
         lines += _choices(list(views.values()), found, short)
@@ -54,12 +61,20 @@ def page(
     else:
         lines += [*([_blank()] if lines else []), *matrix(status, views, beside, found, short, now), _blank()]
     theirs = [one for one in known if not one.ours]
-    lines += [((say("tui-alarms-of", node=short.get(status.node, status.node)), "title"),)] if theirs and sure else []
+    lines += (
+        [((format_message("tui-alarms-of", node=short.get(status.node, status.node)), "title"),)]
+        if theirs and sure
+        else []
+    )
     for one in theirs:
         lines += _alarm(one, wall, short, glyphs)
     if known or twice is not None:
         return lines
-    return [((say("health-stale"), "warn") if stale else (say("tui-no-alarms"), "ok"),), _blank(), *lines]
+    return [
+        ((format_message("health-stale"), "warn") if stale else (format_message("tui-no-alarms"), "ok"),),
+        _blank(),
+        *lines,
+    ]
 
 
 def _blank() -> Cell:
@@ -71,7 +86,10 @@ def _alarm(one: Known, now: float, short: Mapping[str, str], glyphs: Glyphs) -> 
     tone = "bad" if alarm.severity == "critical" else "warn"
     since = formatting.duration(now - alarm.since)
     mark = glyphs.bad if tone == "bad" else glyphs.warn
-    text, when = formatting.shorten(alarm.text, short), f"  {clock(alarm.since)}  {say('tui-for', age=since)}"
+    text, when = (
+        formatting.shorten_node_names(alarm.text, short),
+        f"  {format_time(alarm.since)}  {format_message('tui-for', age=since)}",
+    )
     lines: Lines = [((f"{mark} ", tone), (text, tone), (when, "muted"))]
     if one.seen is not None:
         lines.append((("  ", "text"), (f"{glyphs.ok} {seen_by(one.seen)}", "calm")))
@@ -86,19 +104,27 @@ def matrix(
     names = [node.name for node in status.nodes]
     parts = sides(list(views.values()), found)
     letter = {node: chr(ord("A") + number) for number, part in enumerate(parts) for node in part.nodes}
-    title = {node: say("tui-belief-says", node=short.get(node, node)) for node in names}
+    title = {node: format_message("tui-belief-says", node=short.get(node, node)) for node in names}
     first = max(cell_len(text) for text in title.values())
     width = {node: max(7, cell_len(short.get(node, node))) for node in names}
     head = [(" " * (first + 2), "muted")]
     head += [(short.get(node, node).ljust(width[node] + 2), "muted") for node in names]
-    lines: Lines = [(*head, (say("tui-belief-head"), "muted"))]
+    lines: Lines = [(*head, (format_message("tui-belief-head"), "muted"))]
     twice = {one.group for one in found if one.sure and one.kind == "owners"}
     for node in names:
         runs = [(pad(title[node], first + 2), "strong")]
         view = views.get(node)
         if view is None:
             reason = beside[node].reason if node in beside else ""
-            lines.append((*runs, (say("tui-belief-none", why=formatting.shorten(reason, short) or "-"), "muted")))
+            lines.append(
+                (
+                    *runs,
+                    (
+                        format_message("tui-belief-none", why=formatting.shorten_node_names(reason, short) or "-"),
+                        "muted",
+                    ),
+                )
+            )
             continue
         old = now - view.received >= STALE_S
         for other in names:
@@ -114,18 +140,18 @@ def matrix(
         lines.append((*runs, *(shown or [("-", "muted")])))
     silent = [node for node in names if node not in views or now - views[node].received >= STALE_S]
     lost = [node for node in silent if any(view.heard.get(node) == "lost" for view in views.values())]
-    return [*lines, *(((say("tui-belief-ask", node=short.get(node, node)), "warn"),) for node in lost)]
+    return [*lines, *(((format_message("tui-belief-ask", node=short.get(node, node)), "warn"),) for node in lost)]
 
 
 def _choices(views: Sequence[View], found: Sequence[Contradiction], short: Mapping[str, str]) -> Lines:
     __, why = keeper(views, found)
     critical = any(one.sure and one.kind in ("owners", "cut") for one in found)
-    lines: Lines = [((say("tui-choices"), "title"),)]
+    lines: Lines = [((format_message("tui-choices"), "title"),)]
     if critical:
-        lines.append(((formatting.shorten(why, short), "strong"),))
+        lines.append(((formatting.shorten_node_names(why, short), "strong"),))
     for number, choice in enumerate(choices(views, found), 1):
-        lines.append(((f" {number} ", "key"), (formatting.shorten(choice.title, short), "strong")))
-        lines.append((("   ", "text"), (formatting.shorten(choice.follows, short), "text")))
+        lines.append(((f" {number} ", "key"), (formatting.shorten_node_names(choice.title, short), "strong")))
+        lines.append((("   ", "text"), (formatting.shorten_node_names(choice.follows, short), "text")))
         if choice.command:
-            lines.append((("   ", "text"), (formatting.shorten(choice.command, short), "calm")))
+            lines.append((("   ", "text"), (formatting.shorten_node_names(choice.command, short), "calm")))
     return lines

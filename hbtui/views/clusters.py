@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from hbcore.api.client.public import health
 from hbcore.api.schema import Status
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.state.store import Source, worst_first
 from hbtui.views import formatting, header
@@ -22,7 +22,7 @@ def row(name: str, source: Source, here: bool, view: View) -> Row:
     title = cell(f"{'*' if here else ' '} {name}", "title" if here else "strong")
     fresh = source.fresh(view.now)
     if status is None:
-        words = source.reason or say("tui-fleet-asking")
+        words = source.reason or format_message("tui-fleet-asking")
         return Row(
             f"cluster:{name}", (title, cell("-", "muted"), (), (), cell(words, "warn" if source.reason else "muted"))
         )
@@ -43,7 +43,7 @@ def row(name: str, source: Source, here: bool, view: View) -> Row:
 
 def worst(status: Status) -> str:
     """What a person should know first, "" where all is well."""
-    short = formatting.short_names([node.name for node in status.nodes])
+    short = formatting.build_short_names([node.name for node in status.nodes])
     said = [alarm.text for alarm in worst_first(status.all_alarms)[:1]]
     said += [
         f"{group.called} {_(group.state)}: {sayings(group.why)}"
@@ -52,4 +52,4 @@ def worst(status: Status) -> str:
     ]
     said += [f"{node.name} {_(node.state)}" for node in status.nodes if node.state != "online"]
     said += [problem.text for problem in health(status).problems]
-    return formatting.shorten(said[0], short) if said else ""
+    return formatting.shorten_node_names(said[0], short) if said else ""

@@ -11,10 +11,10 @@ import math
 from collections.abc import Callable, Sequence
 
 from hbcore.api.schema import Event, Group, Link, Node, Output, Ping, Protection, Resource, Rule, Said, Status
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
-from hbcore.messages.time_format import day_clock, day_clock_of
+from hbcore.messages.time_format import format_datetime, format_iso_datetime
 from hbtui.views import formatting
 from hbtui.views.glyphs import CONTROL, EVENT, GROUP, HEARD, LEVEL, LINK, NODE, PING, SEVERITY, look
 from hbtui.views.header import level_name
@@ -50,7 +50,7 @@ def detail(status: Status, events: Sequence[Event], key: str, view: View) -> Lin
         "protection": lambda: protection(status, view),
     }
     lines = find[kind]() if kind in find else protection(status, view)
-    return [((say("tui-gone", name=name), "muted"),)] if lines is None else lines
+    return [((format_message("tui-gone", name=name), "muted"),)] if lines is None else lines
 
 
 def page(status: Status, events: Sequence[Event], key: str, view: View) -> Lines:
@@ -65,7 +65,7 @@ def page(status: Status, events: Sequence[Event], key: str, view: View) -> Lines
         by = actor_name(event)
         tone = SEVERITY.get(event.severity, "text")
         mark = (view.glyphs[EVENT.get(event.kind, "dot")] + " ", tone)
-        lines.append(((day_clock(event.at) + " ", "muted"), mark, (event.text, tone), (f"  {by}", "calm")))
+        lines.append(((format_datetime(event.at) + " ", "muted"), mark, (event.text, tone), (f"  {by}", "calm")))
     return lines
 
 
@@ -73,20 +73,20 @@ def output(found: Sequence[Output], shorten: Callable[[str], str]) -> Lines:
     """What scripts printed, the newest run first."""
     lines: Lines = []
     for one in sorted(found, key=lambda run: -run.at):
-        ended = say("tui-printed-exit", exit=one.exit) if one.exit is not None else ""
+        ended = format_message("tui-printed-exit", exit=one.exit) if one.exit is not None else ""
         tone = "bad" if one.outcome in ("failed", "unknown") else "strong"
         what, came = f"{one.operation} {one.resource}", _(one.outcome)
-        about = say("tui-printed", what=what, node=shorten(one.node), outcome=came) + ended
+        about = format_message("tui-printed", what=what, node=shorten(one.node), outcome=came) + ended
         took = formatting.latency(one.took_ms)
-        lines.append(((f"{day_clock(one.at)} ", "muted"), (about, tone), (f", {took}", "muted")))
+        lines.append(((f"{format_datetime(one.at)} ", "muted"), (about, tone), (f", {took}", "muted")))
         lines += [((f"  {line}", "text"),) for line in one.lines or [one.said]]
         lines.append((("", "text"),))
-    return lines or [((say("tui-output-none"), "muted"),)]
+    return lines or [((format_message("tui-output-none"), "muted"),)]
 
 
 def _since(status: Status, view: View, since: float | None) -> tuple[str, str]:
     old = since_age(status, view, since)
-    return ("" if old is None else f"  {say('tui-for', age=formatting.duration(old))}", "muted")
+    return ("" if old is None else f"  {format_message('tui-for', age=formatting.duration(old))}", "muted")
 
 
 def _node(status: Status, node: Node, view: View) -> Lines:
@@ -99,7 +99,7 @@ def _node(status: Status, node: Node, view: View) -> Lines:
     lines.append(entry("heard", (_(heard), tone), (f"   {_('control')} ", "muted"), (_(control), control_tone)))
     lines.append(entry("runs", (", ".join(runs) or _("nothing"), "text" if runs else "muted")))
     if _may_go(status, node) and not runs:
-        lines.append(entry("", (say("tui-node-may-go"), "ok")))
+        lines.append(entry("", (format_message("tui-node-may-go"), "ok")))
     links = [link for link in status.links if link.peer == node.name]
     for number, link in enumerate(links):
         mark = look(LINK, link.state)
@@ -136,9 +136,11 @@ def _curve(status: Status, view: View, key: str) -> Lines:
         median = known[len(known) // 2]
         worst = sum(1 for c in cells if c is not None and math.isinf(c))
         best, middle, last = map(formatting.latency, (known[0], median, known[-1]))
-        down = f"  {say('tui-curve-down', count=worst, all=CELLS)}" if worst else ""
-        lines.append(entry("", (say("tui-curve", best=best, median=middle, worst=last), "text"), (down, "bad")))
-    lines.append(entry("scale", (say("tui-curve-scale", dead=formatting.latency(dead)), "muted")))
+        down = f"  {format_message('tui-curve-down', count=worst, all=CELLS)}" if worst else ""
+        lines.append(
+            entry("", (format_message("tui-curve", best=best, median=middle, worst=last), "text"), (down, "bad"))
+        )
+    lines.append(entry("scale", (format_message("tui-curve-scale", dead=formatting.latency(dead)), "muted")))
     return lines
 
 
@@ -147,7 +149,7 @@ def _link(status: Status, link: Link, view: View) -> Lines:
     title = heading(
         view.glyphs[shown.glyph],
         shown.tone,
-        say("tui-link-to", link=link.name, peer=link.peer),
+        format_message("tui-link-to", link=link.name, peer=link.peer),
         (shown.word, shown.tone),
     )
     lines = [title]
@@ -171,26 +173,30 @@ def _link(status: Status, link: Link, view: View) -> Lines:
 def _ping(status: Status, ping: Ping, view: View) -> Lines:
     shown = look(PING, ping.state)
     lines = [heading(view.glyphs[shown.glyph], shown.tone, ping.name, (shown.word, shown.tone))]
-    lines.append(entry("use", (say("tui-ping-use"), "text")))
+    lines.append(entry("use", (format_message("tui-ping-use"), "text")))
     last = (f"   {_('last answer')} ", "muted")
     lines.append(entry("round trip", (formatting.latency(ping.rtt_ms), "text"), last, (_ago(ping.age_ms), "text")))
     return lines + _curve(status, view, f"ping:{ping.name}")
 
 
 def _ago(ms: float | None) -> str:
-    return _("never") if ms is None else say("tui-ago", age=formatting.latency(ms))
+    return _("never") if ms is None else format_message("tui-ago", age=formatting.latency(ms))
 
 
 def pin_line(rule: Rule) -> Cell:
-    until = say("tui-until", time=day_clock_of(rule.expires)) if rule.expires else say("tui-until-cleared")
+    until = (
+        format_message("tui-until", time=format_iso_datetime(rule.expires))
+        if rule.expires
+        else format_message("tui-until-cleared")
+    )
     reason = f' "{rule.reason}"' if rule.reason else ""
-    asked = say("tui-asked", who=rule.by, time=day_clock_of(rule.at)) if rule.by else ""
-    return entry(rule.kind, (say("tui-pinned", node=rule.node, asked=asked, until=until) + reason, "warn"))
+    asked = format_message("tui-asked", who=rule.by, time=format_iso_datetime(rule.at)) if rule.by else ""
+    return entry(rule.kind, (format_message("tui-pinned", node=rule.node, asked=asked, until=until) + reason, "warn"))
 
 
 def _group(status: Status, group: Group, view: View) -> Lines:
     shown = look(GROUP, group.state)
-    place = f" {say('show-on', node=', '.join(group.nodes))}" if group.nodes else ""
+    place = f" {format_message('show-on', node=', '.join(group.nodes))}" if group.nodes else ""
     lines = [
         heading(
             view.glyphs[shown.glyph],
@@ -238,7 +244,7 @@ def _resource(status: Status, name: str, view: View) -> Lines | None:
 
 def _resource_lines(status: Status, group: Group, resource: Resource, view: View) -> Lines:
     shown = look(GROUP, resource.state)
-    place = f" {say('show-on', node=resource.node)}" if resource.node else ""
+    place = f" {format_message('show-on', node=resource.node)}" if resource.node else ""
     lines = [
         heading(
             view.glyphs[shown.glyph],
@@ -258,9 +264,13 @@ def _resource_lines(status: Status, group: Group, resource: Resource, view: View
 def _event(event: Event, view: View) -> Lines:
     tone = SEVERITY.get(event.severity, "text")
     glyph = view.glyphs[EVENT.get(event.kind, "dot")]
-    lines = [heading(glyph, tone, event.text), entry("when", (day_clock(event.at), "text"))]
+    lines = [heading(glyph, tone, event.text), entry("when", (format_datetime(event.at), "text"))]
     lines.append(
-        entry("said by", (event.node, "text"), (f"   {say('tui-event-number', code=event.code, id=event.id)}", "muted"))
+        entry(
+            "said by",
+            (event.node, "text"),
+            (f"   {format_message('tui-event-number', code=event.code, id=event.id)}", "muted"),
+        )
     )
     if event.about:
         lines.append(entry("about", (event.about, "text")))
@@ -274,7 +284,7 @@ def _event(event: Event, view: View) -> Lines:
         if actor.reason:
             lines.append(entry("reason", (actor.reason, "text")))
     else:
-        lines.append(entry("by", (say("tui-by-cluster"), "muted")))
+        lines.append(entry("by", (format_message("tui-by-cluster"), "muted")))
     return lines
 
 
@@ -286,19 +296,19 @@ def _holes(protection: Protection, view: View) -> Lines:
 def protection(status: Status, view: View) -> Lines:
     """Level, every hole in words, then the values that are ours because the files do not say."""
     level = status.protection.level
-    lines: Lines = [((level_name(level), LEVEL.get(level, "warn")), (": " + say(f"level-{level}"), "muted"))]
+    lines: Lines = [((level_name(level), LEVEL.get(level, "warn")), (": " + format_message(f"level-{level}"), "muted"))]
     holes = status.protection.holes
     lines += [((f" {view.glyphs.warn} ", "warn"), (hole.text, "warn")) for hole in holes]
     if not holes:
-        lines.append(((f" {view.glyphs.ok} ", "ok"), (say("tui-no-holes"), "ok")))
+        lines.append(((f" {view.glyphs.ok} ", "ok"), (format_message("tui-no-holes"), "ok")))
     ours = [value for value in status.values if value.source == "ours"]
     written = [value for value in status.values if value.source == "file"]
     if ours:
         profile = ours[0].profile
-        whose = say("tui-values-profile", name=profile) if profile else say("tui-values-ours")
+        whose = format_message("tui-values-profile", name=profile) if profile else format_message("tui-values-ours")
         runs: list[tuple[str, str]] = [(f"{_('ours')}  ", "muted"), (whose + " ", "muted")]
         for number, value in enumerate(ours):
-            theirs = f" {say('tui-heartbeats', value=value.heartbeats)}" if value.heartbeats else ""
+            theirs = f" {format_message('tui-heartbeats', value=value.heartbeats)}" if value.heartbeats else ""
             comma = "" if number == len(ours) - 1 else ", "
             runs += [(f"{value.option} ", "text"), (value.value, "strong"), (theirs + comma, "muted")]
         lines.append(tuple(runs))

@@ -27,7 +27,7 @@ def possible(screen: Screen[None]) -> dict[str, bool]:
 
 
 def _size(key: str, label: str) -> int:
-    return len(key) + text_width.width(label) + 3
+    return len(key) + text_width.display_width(label) + 3
 
 
 def own_keys(screen: Screen[None]) -> list[Key]:

@@ -8,8 +8,8 @@ from __future__ import annotations
 import re
 from functools import lru_cache
 
-from hbcore.messages.short_names import short_names as short_names  # others take them from here
-from hbcore.messages.short_names import shorten as shorten
+from hbcore.messages.short_names import build_short_names as build_short_names  # others take them from here
+from hbcore.messages.short_names import shorten_node_names as shorten_node_names
 
 _UNITS_MS = {"us": 0.001, "ms": 1.0, "s": 1000.0, "m": 60_000.0, "min": 60_000.0, "h": 3_600_000.0}
 

@@ -13,9 +13,9 @@ from msgspec.structs import replace
 
 from hbcore.api.client.public import health
 from hbcore.api.schema import Alarm, Status
-from hbcore.messages import say, text_width
+from hbcore.messages import format_message, text_width
 from hbcore.messages.i18n import _
-from hbcore.messages.time_format import clock, day_clock
+from hbcore.messages.time_format import format_datetime, format_time
 from hbtui.state.store import STALE_S, Source, worst_first
 from hbtui.views import formatting
 from hbtui.views.glyphs import LEVEL, Glyphs
@@ -32,18 +32,18 @@ def judged(source: Source, now: float, contradictions: Sequence[Alarm] = ()) -> 
     status, state = source.status, "unknown"
     if status is not None:
         state = health(replace(status, alarms=[*contradictions, *status.alarms]), stale=not source.fresh(now)).state
-    return _HEALTH[state], say(f"tui-health-{state}")
+    return _HEALTH[state], format_message(f"tui-health-{state}")
 
 
 def width_of(runs: Cell) -> int:
-    return sum(text_width.width(text) for text, __ in runs)
+    return sum(text_width.display_width(text) for text, __ in runs)
 
 
 def freshness(source: Source, now: float) -> Run:
     """ "live" | "live 1.3 s" | "stale 4.2 s" | "reconnecting in 2 s, data 4.2 s old" | "connecting", with its tone."""
     text, tone = _phase(source, now)
     known = source.status is not None and source.phase != "live"
-    return text + (say("tui-data-age", age=formatting.age(source.age(now))) if known else ""), tone
+    return text + (format_message("tui-data-age", age=formatting.age(source.age(now))) if known else ""), tone
 
 
 def _phase(source: Source, now: float) -> Run:
@@ -51,13 +51,13 @@ def _phase(source: Source, now: float) -> Run:
     if source.phase == "live" and source.status is not None:
         old = source.age(now)
         if old < STALE_S:
-            return say("tui-live", age=formatting.age(old) if old >= SPOKEN_S else "").rstrip(), "ok"
-        return say("tui-stale", age=formatting.age(old)), "alarm"
+            return format_message("tui-live", age=formatting.age(old) if old >= SPOKEN_S else "").rstrip(), "ok"
+        return format_message("tui-stale", age=formatting.age(old)), "alarm"
     if source.phase == "lost":
         left = source.retry_at - now
         code = "tui-reconnects-now" if left < 0.5 else "tui-disconnected" if isinf(left) else "tui-reconnects"
-        return say(code, seconds=f"{left:.0f}"), "alarm"
-    return say("tui-connecting"), "warn"
+        return format_message(code, seconds=f"{left:.0f}"), "alarm"
+    return format_message("tui-connecting"), "warn"
 
 
 def top_line(
@@ -75,14 +75,14 @@ def top_line(
     if current.phase == "past" and status is not None:
         return past_line(sources, status, now, wall, width)
     runs: list[Run] = [(f" {status.cluster if status else 'hbtui'} ", "badge")]
-    right: list[Run] = [(say(f"tui-role-{current.role}"), "calm")] if current.phase != "connecting" else []
-    short = formatting.short_names([node.name for node in status.nodes]) if status else {}
+    right: list[Run] = [(format_message(f"tui-role-{current.role}"), "calm")] if current.phase != "connecting" else []
+    short = formatting.build_short_names([node.name for node in status.nodes]) if status else {}
     way = f"{current.transport} {short.get(current.name, current.name)}".strip()
     parts: list[list[Run]] = [right, [(way, "text")], [freshness(current, now)]]
     if status is not None:
         tone, word = judged(current, now, contradictions)
         parts.append([(word, tone)])
-    parts.append([(clock(wall) if width >= 100 else clock(wall)[:5], "muted")])
+    parts.append([(format_time(wall) if width >= 100 else format_time(wall)[:5], "muted")])
     tail: list[Run] = []
     for part in parts:
         tail += [bar, *part] if tail and part else part
@@ -104,12 +104,14 @@ def top_line(
 
 def past_line(sources: list[Source], status: Status, now: float, wall: float, width: int) -> Cell:
     """All of the line says that this is not the present; and how the cluster is now."""
-    present = next((judged(source, now)[1] for source in sources if source.fresh(now)), say("tui-health-unknown"))
-    node = formatting.short_names([one.name for one in status.nodes]).get(status.node, status.node)
+    present = next(
+        (judged(source, now)[1] for source in sources if source.fresh(now)), format_message("tui-health-unknown")
+    )
+    node = formatting.build_short_names([one.name for one in status.nodes]).get(status.node, status.node)
     ago = formatting.duration(wall - status.at)
-    said = say("tui-past-line", at=day_clock(status.at), ago=ago, cluster=status.cluster, node=node)
-    back = say("tui-past-back", health=present)
-    room = width - text_width.width(said) - text_width.width(back)
+    said = format_message("tui-past-line", at=format_datetime(status.at), ago=ago, cluster=status.cluster, node=node)
+    back = format_message("tui-past-back", health=present)
+    room = width - text_width.display_width(said) - text_width.display_width(back)
     return ((said + (" " * room + back if room > 1 else ""), "alarm"),)
 
 
@@ -121,13 +123,13 @@ def tiny_line(source: Source, now: float, contradictions: Sequence[Alarm] = ()) 
     tone, word = judged(source, now, contradictions)
     runs: list[Run] = [(status.cluster + " ", "strong"), (word, tone)]
     if source.phase == "past":
-        runs = [(f"{_('PAST')} {clock(status.at)} ", "alarm"), *runs]
+        runs = [(f"{_('PAST')} {format_time(status.at)} ", "alarm"), *runs]
     if not source.fresh(now):
         runs += [(" ", "text"), freshness(source, now)]
     for group in status.groups:
         if group.state != "started":
             runs.append((f" {group.name} {_(group.state)}", "bad"))
-    return (*runs, (f" {say('tui-help-key')}", "muted"))
+    return (*runs, (f" {format_message('tui-help-key')}", "muted"))
 
 
 def status_line(status: Status, glyphs: Glyphs, width: int) -> Cell:
@@ -154,7 +156,9 @@ def status_line(status: Status, glyphs: Glyphs, width: int) -> Cell:
             [
                 (f"{_('coordinator')} ", "muted"),
                 (
-                    formatting.short_names([n.name for n in status.nodes]).get(status.coordinator, status.coordinator),
+                    formatting.build_short_names([n.name for n in status.nodes]).get(
+                        status.coordinator, status.coordinator
+                    ),
                     "text",
                 ),
             ]
@@ -174,11 +178,11 @@ def status_line(status: Status, glyphs: Glyphs, width: int) -> Cell:
 def protected(status: Status) -> str:
     """The level of protection and how many holes it has: "classic, 2 holes"."""
     holes, level = len(status.protection.holes), level_name(status.protection.level)
-    return say("tui-holes", level=level, count=holes) if holes else level
+    return format_message("tui-holes", level=level, count=holes) if holes else level
 
 
 def level_name(level: str) -> str:
-    return say(f"tui-level-{level}")
+    return format_message(f"tui-level-{level}")
 
 
 def _count(name: str, good: list[bool], glyphs: Glyphs) -> list[Run]:
@@ -195,16 +199,19 @@ def alarm_lines(status: Status, glyphs: Glyphs, lag: float, most: int, width: in
     """Worst first, newest first; the last line says how many more there are. A critical one fills its line."""
     ranked = worst_first(status.all_alarms)
     lines: list[Cell] = []
-    short = formatting.short_names([node.name for node in status.nodes])
+    short = formatting.build_short_names([node.name for node in status.nodes])
     for alarm in ranked[:most]:
         tone = "alarm" if alarm.severity == "critical" else "warn"
         since = formatting.duration(status.at + lag - alarm.since)
         lines.append(
             (
                 (f" {glyphs.band} ", "bad" if tone == "alarm" else tone),
-                (f" {say('tui-alarm', text=formatting.shorten(alarm.text, short), since=since)} ", tone),
+                (
+                    f" {format_message('tui-alarm', text=formatting.shorten_node_names(alarm.text, short), since=since)} ",
+                    tone,
+                ),
             )
         )
     if len(ranked) > most and lines:
-        lines[-1] = (*lines[-1], (f" {say('tui-alarms-more', count=len(ranked) - most)} ", lines[-1][-1][1]))
+        lines[-1] = (*lines[-1], (f" {format_message('tui-alarms-more', count=len(ranked) - most)} ", lines[-1][-1][1]))
     return [(*line, (" " * (width - width_of(line)), line[-1][1])) for line in lines]

@@ -6,7 +6,7 @@ Owns their look, in the plan of an order and in that of a changed group. Must no
 from __future__ import annotations
 
 from hbcore.api.schema import Effect
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
 from hbtui.state.model import Model
@@ -34,9 +34,11 @@ def lines(effect: Effect, model: Model, width: int, mark: tuple[str, str] = ("  
     if effect.to and effect.to != effect.node:
         to = _(effect.to) if effect.kind == "mode" else model.short(effect.to)
         place = f"{place} > {to}".removeprefix(" > ")
-    outage = "" if effect.outage_ms is None else say("show-outage", time=formatting.latency(effect.outage_ms))
+    outage = (
+        "" if effect.outage_ms is None else format_message("show-outage", time=formatting.latency(effect.outage_ms))
+    )
     if effect.kind == "move" and effect.outage_ms is None:
-        outage = say("show-outage-unknown")
+        outage = format_message("show-outage-unknown")
     subject = (f"{model.short(effect.subject):<16} ", "strong")
     line: Cell = (mark, (f"{pad(_(word), 8)} ", tone), subject, (place, "text"), (f"  {outage}", "warn"))
     if effect.said is None:

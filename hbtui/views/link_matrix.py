@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from hbcore.api.schema import Link, Status
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.messages.text_width import pad
 from hbtui.state.latency_history import Curves
 from hbtui.views import formatting
@@ -25,7 +25,9 @@ NAME = 14
 
 def names(views: Views) -> dict[str, str]:
     """All nodes that any of them knows, with their short names."""
-    return formatting.short_names(list(dict.fromkeys(one.name for status in views.values() for one in status.nodes)))
+    return formatting.build_short_names(
+        list(dict.fromkeys(one.name for status in views.values() for one in status.nodes))
+    )
 
 
 def columns(views: Views, width: int) -> tuple[Column, ...]:
@@ -86,7 +88,7 @@ def of_node(views: Views, node: str, curves: Curves, view: View) -> Lines:
     """Each link of `node` with its latencies, and what the other end says where that is something else."""
     status = views.get(node)
     if status is None:
-        return [((say("tui-links-unasked", node=node), "muted"),)]
+        return [((format_message("tui-links-unasked", node=node), "muted"),)]
     short, times, mine = names(views), times_of(status), curves.of(node)
     cells = max(8, min(CELLS, view.width - 44))
 
@@ -101,11 +103,11 @@ def of_node(views: Views, node: str, curves: Curves, view: View) -> Lines:
         name = f"{short[link.peer]:<10} {link.name}"
         lines.append(line(look(LINK, link.state), name, link.rtt_ms, link_key(link)))
         if link.reason:
-            lines.append(((f"    {formatting.shorten(link.reason, short)}", "warn"),))
+            lines.append(((f"    {formatting.shorten_node_names(link.reason, short)}", "warn"),))
         there = views.get(link.peer)
         other = next((one for one in there.links if (one.peer, one.name) == (node, link.name)), None) if there else None
         if other is not None and other.state != link.state:
-            said = say("tui-links-other", node=short[link.peer], word=look(LINK, other.state).word)
+            said = format_message("tui-links-other", node=short[link.peer], word=look(LINK, other.state).word)
             lines.append(((f"    {said}", "warn"),))
     lines += [line(look(PING, ping.state), ping.name, ping.rtt_ms, f"ping:{ping.name}") for ping in status.pings]
     return lines

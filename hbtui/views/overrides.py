@@ -11,8 +11,8 @@ from collections.abc import Iterator
 from msgspec import Struct
 
 from hbcore.api.schema import Action, Rule, Standing, Status
-from hbcore.messages import say
-from hbcore.messages.time_format import day_clock_of, unix_of
+from hbcore.messages import format_message
+from hbcore.messages.time_format import format_iso_datetime, parse_timestamp
 from hbtui.views import formatting
 from hbtui.views.rows import Cell, Column, Row, View, cell, note_rows
 
@@ -38,7 +38,7 @@ def overrides(status: Status) -> list[Override]:
 
 def _rules(status: Status) -> Iterator[Override]:
     for rule in status.rules:
-        text = say(f"tui-override-{rule.kind}", group=_called(status, rule), node=rule.node)
+        text = format_message(f"tui-override-{rule.kind}", group=_called(status, rule), node=rule.node)
         clear = Action(verb="group-clear", group=rule.group)
         key = f"rule:{rule.kind}/{rule.group}/{rule.node}"
         yield Override(key, text, rule.by, rule.at, rule.expires or "", rule.reason or "", clear)
@@ -55,7 +55,7 @@ def _others(status: Status) -> Iterator[Override]:
     def made(kind: str, name: str, called: str, clear: Action) -> Override:
         one = said.get((kind, name)) or Standing(kind=kind, subject=name)
         return Override(
-            f"{kind}:{name}", say(f"tui-override-{kind}", name=called), one.by, one.at, "", one.reason, clear
+            f"{kind}:{name}", format_message(f"tui-override-{kind}", name=called), one.by, one.at, "", one.reason, clear
         )
 
     for node in status.nodes:
@@ -77,17 +77,17 @@ def columns(width: int) -> tuple[Column, ...]:
 
 def rows(status: Status, view: View) -> list[Row]:
     found: list[Row] = []
-    short = formatting.short_names([node.name for node in status.nodes])
+    short = formatting.build_short_names([node.name for node in status.nodes])
     now = status.at + view.lag
     for one in overrides(status):
-        since = unix_of(one.at, now)
+        since = parse_timestamp(one.at, now)
         cells: tuple[Cell, ...] = (
-            cell(formatting.shorten(one.text, short), "strong"),
+            cell(formatting.shorten_node_names(one.text, short), "strong"),
             cell(one.by or "?", "text" if one.by else "muted"),
             cell(formatting.duration(None if since is None else now - since), "warn"),
         )
         if view.width >= WITH_UNTIL:
-            until = day_clock_of(one.expires)[:16] if one.expires else say("tui-override-for-ever")
+            until = format_iso_datetime(one.expires)[:16] if one.expires else format_message("tui-override-for-ever")
             cells = (*cells, cell(until, "muted" if one.expires else "warn"))
         found.append(Row(one.key, cells))
         found += note_rows(f"why:{one.key}", one.reason, False, view)

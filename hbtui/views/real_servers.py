@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 
 from hbcore.api.schema import LvsDirector, LvsServer, LvsService
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbtui.views import formatting
 from hbtui.views.glyphs import SERVER, look
 from hbtui.views.rows import EMPTY, Cell, Column, Row, View, cell, note_rows
@@ -48,7 +48,7 @@ def leading(directors: Sequence[LvsDirector]) -> list[LvsDirector]:
 def _of(
     one: LvsDirector, all_: Sequence[LvsDirector], view: View, curves: Mapping[str, History], now: float
 ) -> Iterator[Row]:
-    said = say("tui-lvs-serves" if one.serving else "tui-lvs-waits", node=one.node)
+    said = format_message("tui-lvs-serves" if one.serving else "tui-lvs-waits", node=one.node)
     for trouble in one.troubles:
         yield from note_rows(f"why:{one.file}/{trouble.code}", trouble.text, True, view)
     for service in one.services:
@@ -82,5 +82,5 @@ def _doubts(
         servers = [one for two in other.services if two.place == service.place for one in two.servers]
         found = [one for one in servers if one.place == server.place and one.state != "fallback"]
         if found and {found[0].state, server.state} == {"up", "down"}:
-            said = say(f"tui-lvs-{found[0].state}-there", node=other.node, said=found[0].said)
+            said = format_message(f"tui-lvs-{found[0].state}-there", node=other.node, said=found[0].said)
             yield from note_rows(f"why:{key}/{other.node}", said, True, view)

@@ -12,9 +12,9 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from msgspec import Struct, field
 
 from hbcore.api.schema import Event, Group, Link, Node, Ping, Resource, Rule, Said, Status
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.messages.i18n import _
-from hbcore.messages.time_format import clock, day_clock_of
+from hbcore.messages.time_format import format_iso_datetime, format_time
 from hbtui.state.filter import Filter
 from hbtui.views import formatting
 from hbtui.views.glyphs import EVENT, GROUP, HEARD, LINK, NODE, PING, SEVERITY, Glyphs, look
@@ -123,7 +123,7 @@ def node_columns(width: int) -> tuple[Column, ...]:
 
 def node_rows(status: Status, view: View) -> list[Row]:
     """Each node followed by the links to it, then the ping nodes."""
-    short = formatting.short_names([node.name for node in status.nodes])
+    short = formatting.build_short_names([node.name for node in status.nodes])
     rows: list[Row] = []
     times = times_of(status)
     links_to: dict[str, list[Link]] = {}
@@ -135,7 +135,7 @@ def node_rows(status: Status, view: View) -> list[Row]:
             rows.append(_node_row(status, view, node, links, short, times))
             rows += note_rows(
                 f"why:node:{node.name}",
-                formatting.shorten(sayings(node.why), short),
+                formatting.shorten_node_names(sayings(node.why), short),
                 node.state not in ("online", "standby"),
                 view,
             )
@@ -172,7 +172,7 @@ def _node_row(
 def _link_row(view: View, link: Link, times: Times) -> Row:
     shown = look(LINK, link.state)
     name: Cell = (("  " + view.glyphs[shown.glyph] + " ", shown.tone), (link.name, "text"), (" " + link.media, "muted"))
-    late = cell(say("tui-late", count=link.late), "warn") if link.late else EMPTY
+    late = cell(format_message("tui-late", count=link.late), "warn") if link.late else EMPTY
     latency = _spark(view, times, link_key(link))
     last = cell(formatting.latency(link.rtt_ms), _latency_tone(link, times))
     cells = (name, cell(shown.word, shown.tone), late, latency, last)
@@ -234,7 +234,7 @@ def group_columns(width: int, names: Iterable[str]) -> tuple[Column, ...]:
 
 
 def group_rows(status: Status, view: View) -> list[Row]:
-    short = formatting.short_names([node.name for node in status.nodes])
+    short = formatting.build_short_names([node.name for node in status.nodes])
     rules = {rule.group: rule for rule in status.rules}
     rows: list[Row] = []
     now = status.at + view.lag
@@ -318,7 +318,13 @@ def _group_row(status: Status, view: View, group: Group, short: Mapping[str, str
 
 def _places(group: Group, short: Mapping[str, str]) -> str:
     nodes = [group.node] if group.node else group.nodes
-    return short.get(nodes[0], nodes[0]) if len(nodes) == 1 else say("tui-nodes", count=len(nodes)) if nodes else "-"
+    return (
+        short.get(nodes[0], nodes[0])
+        if len(nodes) == 1
+        else format_message("tui-nodes", count=len(nodes))
+        if nodes
+        else "-"
+    )
 
 
 def _resource_row(status: Status, view: View, group: Group, resource: Resource, short: Mapping[str, str]) -> Row:
@@ -345,13 +351,15 @@ def _why_rows(group: Group, rule: Rule | None, short: Mapping[str, str], view: V
     parts += [said.text for resource in group.resources for said in resource.why]
     if view.folded(group.name) and not grave(group):
         return []
-    return note_rows(f"why:group:{group.name}", formatting.shorten("; ".join(parts), short), grave(group), view)
+    return note_rows(
+        f"why:group:{group.name}", formatting.shorten_node_names("; ".join(parts), short), grave(group), view
+    )
 
 
 def pin_sentence(rule: Rule, short: Mapping[str, str]) -> str:
     node = short.get(rule.node, rule.node)
     code = f"tui-{rule.kind}{'' if rule.by else '-by-somebody'}-until-{'time' if rule.expires else 'clear'}"
-    return say(code, node=node, by=rule.by, until=day_clock_of(rule.expires or "")[:16])
+    return format_message(code, node=node, by=rule.by, until=format_iso_datetime(rule.expires or "")[:16])
 
 
 # --- events ---------------------------------------------------------------------------------------------------------
@@ -375,8 +383,8 @@ def event_row(event: Event, view: View, short: Mapping[str, str]) -> Row:
     glyph = view.glyphs[EVENT.get(event.kind, "dot")]
     tone = SEVERITY.get(event.severity, "text")
     reason = f' "{event.actor.reason}"' if event.actor and event.actor.reason else ""
-    when = cell(clock(event.at), "muted")
-    text: Cell = ((glyph + " ", tone), (formatting.shorten(event.text, short), tone), (reason, "muted"))
+    when = cell(format_time(event.at), "muted")
+    text: Cell = ((glyph + " ", tone), (formatting.shorten_node_names(event.text, short), tone), (reason, "muted"))
     by = actor_name(event)
     if view.width >= 100:
         node = cell(short.get(event.node, event.node), "muted")
@@ -399,7 +407,7 @@ def event_fields(event: Event) -> dict[str, str]:
 
 def event_rows(events: Iterable[Event], view: View, names: Sequence[str], about: str | None = None) -> list[Row]:
     """Newest first. `about`: only what names this node, group, link or resource."""
-    short = formatting.short_names(names)
+    short = formatting.build_short_names(names)
     kept = (e for e in events if view.keep is None or view.keep(event_fields(e)))
     return [event_row(e, view, short) for e in kept if about is None or concerns(e, about)]
 

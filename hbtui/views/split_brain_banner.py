@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from rich.cells import cell_len, set_cell_size
 
 from hbcore.api.client.public import Contradiction, View, sides
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.messages.i18n import first_sentence
 from hbtui.state.node_views import Known, RanTwice
 from hbtui.views import formatting
@@ -33,25 +33,25 @@ def lines(
         return []
     worst = ours[0]
     tone = "alarm" if worst.alarm.severity == "critical" else "warn"
-    short = formatting.short_names([view.node for view in views])
+    short = formatting.build_short_names([view.node for view in views])
     more = f" +{len(ours) - 1}" if len(ours) > 1 else ""
-    end = f"{more}  {formatting.duration(now - worst.alarm.since)}  {say('tui-band-key')} "
-    text = formatting.shorten(worst.alarm.text, short)
+    end = f"{more}  {formatting.duration(now - worst.alarm.since)}  {format_message('tui-band-key')} "
+    text = formatting.shorten_node_names(worst.alarm.text, short)
     room = width - cell_len(end) - 4
     text = text if cell_len(text) <= room else first_sentence(text)
     text = text if cell_len(text) <= room else set_cell_size(text, max(0, room))
     out = [_line(text + end, tone, glyphs, width)]
     if height >= TALL and tone == "alarm":
-        seen = [say("tui-band-seen", by=worst.seen.by)] if worst.seen is not None else []
+        seen = [format_message("tui-band-seen", by=worst.seen.by)] if worst.seen is not None else []
         out.append(_line(" | ".join([*_sides(views, found, short), *seen]), tone, glyphs, width))
     return out
 
 
 def over(twice: RanTwice, short: Mapping[str, str], glyphs: Glyphs, width: int) -> list[Cell]:
     """Once the nodes agree again: nobody may overlook that data was written twice."""
-    nodes = say("tui-both").join(short.get(node, node) for node in twice.nodes)
+    nodes = format_message("tui-both").join(short.get(node, node) for node in twice.nodes)
     span = formatting.duration(twice.until - twice.since)
-    text = say("tui-band-over", group=twice.group.called, nodes=nodes, span=span)
+    text = format_message("tui-band-over", group=twice.group.called, nodes=nodes, span=span)
     return [_line(text, "warn", glyphs, width)]
 
 
@@ -62,10 +62,10 @@ def _sides(views: Sequence[View], found: Sequence[Contradiction], short: Mapping
         groups = {g.name: g.called for view in views for g in view.status.groups}
         names = sorted({groups[name] for one in held for name in one})
         rest = f", +{len(names) - MOST}" if len(names) > MOST else ""
-        yield say(
+        yield format_message(
             "tui-band-runs", nodes=", ".join(short.get(node, node) for node in part.nodes),
-            votes=say("tui-band-votes", votes=part.votes, expected=part.expected) if part.votes else "",
-            groups=", ".join(names[:MOST]) + rest or say("tui-band-nothing"),
+            votes=format_message("tui-band-votes", votes=part.votes, expected=part.expected) if part.votes else "",
+            groups=", ".join(names[:MOST]) + rest or format_message("tui-band-nothing"),
         )  # fmt: skip
 
 

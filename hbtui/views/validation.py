@@ -6,7 +6,7 @@ Owns the order, the worst first, and the names before what not all nodes say. Mu
 from __future__ import annotations
 
 from hbcore.api.schema import Drafted
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbtui.views.glyphs import Tone
 
 TONE: dict[str, Tone] = {"error": "bad", "warning": "warn", "note": "muted"}  # the worst first
@@ -20,10 +20,10 @@ def to_read(drafted: Drafted) -> bool:
 def sentences(drafted: Drafted) -> list[tuple[str, Tone]]:
     """What the change does to groups and nodes, then what the nodes found."""
     if drafted.refused is not None:
-        return [(say("tui-plan-refused", why=drafted.refused.text), "bad")]
-    out = [(say("review-stops", group=group), "warn") for group in drafted.stops]
-    out += [(say("review-later", group=group), "warn") for group in drafted.later]
-    out += [(say("review-down", node=node), "warn") for node in drafted.down]
+        return [(format_message("tui-plan-refused", why=drafted.refused.text), "bad")]
+    out = [(format_message("review-stops", group=group), "warn") for group in drafted.stops]
+    out += [(format_message("review-later", group=group), "warn") for group in drafted.later]
+    out += [(format_message("review-down", node=node), "warn") for node in drafted.down]
     said: dict[tuple[str, str], list[str]] = {}
     for severity in TONE:
         for node, there in drafted.found.items():

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from rich.cells import cell_len, chop_cells
 
-from hbcore.messages.text_width import PIECES
+from hbcore.messages.text_width import WRAP_TOKEN
 from hbtui.views.sparkline import Run
 
 MOST_INDENT = 12
@@ -21,7 +21,7 @@ def wrap(runs: tuple[Run, ...], width: int) -> list[tuple[Run, ...]]:
     line: list[Run] = []
     used = 0
     for number, (text, tone) in enumerate(runs):
-        for token in [text] if number == 0 and indent else PIECES.findall(text):
+        for token in [text] if number == 0 and indent else WRAP_TOKEN.findall(text):
             size = cell_len(token)
             if used + size > width and used > indent:
                 lines.append(tuple(line))

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from collections.abc import Set as AbstractSet
 
 from hbcore.api.schema import Disk, Service, Status, Surveyed
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.views import formatting
 
@@ -49,7 +49,12 @@ def _listed(there: dict[str, dict[str, str]]) -> list[tuple[str, str]]:
     every = {value: line for lines in there.values() for value, line in lines.items()}
     on = {value: [node for node, lines in there.items() if value in lines] for value in every}
     return [
-        (value, line if len(on[value]) == len(there) else f"{line}   {say('tui-only-on', nodes=', '.join(on[value]))}")
+        (
+            value,
+            line
+            if len(on[value]) == len(there)
+            else f"{line}   {format_message('tui-only-on', nodes=', '.join(on[value]))}",
+        )
         for value, line in every.items()
     ]
 

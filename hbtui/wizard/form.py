@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from msgspec import Struct, field
 
 from hbcore.api.schema import Written
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.wizard import templates
 from hbtui.wizard.templates import Field, Part, Template
@@ -42,14 +42,16 @@ class Sheet(Struct):
 
     @classmethod
     def new(cls, template: Template) -> Sheet:
-        return cls(say("tui-form-new", what=_(template.title)), [templates.new(kind) for kind in template.kinds])
+        return cls(
+            format_message("tui-form-new", what=_(template.title)), [templates.new(kind) for kind in template.kinds]
+        )
 
     @classmethod
     def of(cls, group: str, written: Written) -> Sheet:
         """A group that is there."""
         about = {"home": written.home, "name": written.title, "note": written.note, **written.relations}
         parts = [templates.read(one) for one in written.resources]
-        title = say("tui-form-edit", group=written.title or group)
+        title = format_message("tui-form-edit", group=written.title or group)
         return cls(title, parts, dict(about), group, written.resources, about)
 
     @property

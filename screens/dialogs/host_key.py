@@ -14,7 +14,7 @@ from textual.screen import ModalScreen
 from textual.widgets import Button
 
 from hbcore.api.client.public import Question
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.terminal.typeahead import unseen
 from hbtui.widgets.bar import Bar
@@ -37,7 +37,7 @@ class HostKey(ModalScreen[str]):
 
     def compose(self) -> ComposeResult:
         with Vertical(id="dialog") as dialog:
-            dialog.border_title = Content(say("tui-host-title"))
+            dialog.border_title = Content(format_message("tui-host-title"))
             yield Bar(id="question")
             with Horizontal(id="buttons"):
                 yield Button(_("Cancel"), id="abort", compact=True)
@@ -47,9 +47,9 @@ class HostKey(ModalScreen[str]):
     def on_mount(self) -> None:
         asked = self.question
         where = f"[{asked.host}]:{asked.port}"
-        text = say("tui-host-unknown", where=where)
+        text = format_message("tui-host-unknown", where=where)
         key = ((asked.kind + " ", "muted"), (asked.fingerprint, "strong"))
-        compare = say("tui-host-compare")
+        compare = format_message("tui-host-compare")
         self.query_one("#question", Bar).show([((text, "text"),), (), key, (), ((compare, "muted"),)])
         self.query_one("#abort").focus()
         unseen(self)

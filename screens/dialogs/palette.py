@@ -15,9 +15,9 @@ from textual.command import DiscoveryHit, Hit, Hits, Provider
 from textual.content import Content
 
 from hbcore.api.schema import Action, Status
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.messages.i18n import _
-from hbcore.messages.time_format import day_clock, unix_of
+from hbcore.messages.time_format import format_datetime, parse_timestamp
 from hbtui.keymap import KEYS, keys_of
 from hbtui.state.model import Model
 
@@ -95,10 +95,12 @@ class Commands(Provider):
             yield DiscoveryHit(Content(name), run, text=name, help=text)
 
     async def search(self, query: str) -> Hits:
-        at = unix_of(query, time.time())
+        at = parse_timestamp(query, time.time())
         if at is not None and self._acting.possible("past"):
-            name = say("tui-past-to", at=day_clock(at))
-            yield Hit(1.0, Content(name), partial(self._acting.show_past, at), text=name, help=say("tui-past-help"))
+            name = format_message("tui-past-to", at=format_datetime(at))
+            yield Hit(
+                1.0, Content(name), partial(self._acting.show_past, at), text=name, help=format_message("tui-past-help")
+            )
         matcher = self.matcher(query)
         for name, text, run in commands(self._acting):
             score = matcher.match(name)

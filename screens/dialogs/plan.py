@@ -18,7 +18,7 @@ from textual.widgets import Button, Input
 
 from hbcore.api.client.public import ControlError
 from hbcore.api.schema import Action, Effect, Plan, Scope, Settled, Status
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
 from hbtui.keymap import BY_ID, keys_of
@@ -92,7 +92,7 @@ class PlanScreen(ModalScreen[bool]):
         names = {"node": self.model.short(self.action.node or ""), "group": self.action.group or ""}
         cluster = self.model.status.cluster if self.model.status else ""
         verb = "fence-off" if self.action.verb == "fence" and self.action.confirm_off else self.action.verb
-        return f"{say(f'tui-title-{verb}', **names)}  ({cluster})"
+        return f"{format_message(f'tui-title-{verb}', **names)}  ({cluster})"
 
     @property
     def refused(self) -> bool:
@@ -125,9 +125,11 @@ class PlanScreen(ModalScreen[bool]):
 
     def compose(self) -> ComposeResult:
         self.about, self.said, self.hints = Bar(id="plan-lines"), Bar(id="plan-note"), Bar(id="plan-keys")
-        self.typed = Input(id="typed", placeholder=say("tui-plan-name"), max_length=100, select_on_focus=False)
+        self.typed = Input(
+            id="typed", placeholder=format_message("tui-plan-name"), max_length=100, select_on_focus=False
+        )
         self.reason = Input(
-            id="reason", placeholder=say("tui-plan-reason"), max_length=REASON_LENGTH, select_on_focus=False
+            id="reason", placeholder=format_message("tui-plan-reason"), max_length=REASON_LENGTH, select_on_focus=False
         )
         self.cancel = Button(_("Cancel"), id="cancel", compact=True)
         self.go = Button(_("y Apply"), id="apply", compact=True, disabled=True)
@@ -154,7 +156,7 @@ class PlanScreen(ModalScreen[bool]):
     async def ask(self, note: Cell = ()) -> None:
         """Fetch the plan for the action as it stands now."""
         self.plan = None
-        self.note = ((say("tui-plan-asking", node=self.model.source.name), "muted"),)
+        self.note = ((format_message("tui-plan-asking", node=self.model.source.name), "muted"),)
         self.paint()
         try:
             self.plan = await self.model.plan(self.target, msgspec.structs.replace(self.action, generation=None))
@@ -162,7 +164,7 @@ class PlanScreen(ModalScreen[bool]):
             if self.must_type:
                 self.call_after_refresh(self.typed.focus)  # it can have the cursor only once it is shown
         except ControlError as error:
-            self.note = ((say("tui-plan-failed", why=str(error)), "bad"),)
+            self.note = ((format_message("tui-plan-failed", why=str(error)), "bad"),)
         self.paint()
         unseen(self)
 
@@ -210,18 +212,18 @@ class PlanScreen(ModalScreen[bool]):
         if plan is None:
             return [((" ", "text"),)]
         if plan.refused is not None:
-            said = say("tui-plan-refused", why=self.model.shorten(plan.refused.text))
+            said = format_message("tui-plan-refused", why=self.model.shorten(plan.refused.text))
             return [*wrap(((said, "bad"),), self.about.size.width), *self.command_lines(plan)]
         most = max(4, self.size.height - 18)
         lines = [line for effect in plan.effects for line in self.effect_lines(effect)]
         if len(lines) > most:
-            lines = [*lines[:most], (("  " + say("tui-plan-more", lines=len(lines) - most), "muted"),)]
-        lines = lines or [((say("tui-plan-nothing"), "muted"),)]
+            lines = [*lines[:most], (("  " + format_message("tui-plan-more", lines=len(lines) - most), "muted"),)]
+        lines = lines or [((format_message("tui-plan-nothing"), "muted"),)]
         if self.running_since is not None:
             return [*lines, (), *self.progress_lines()]
         warnings = [warning.text for warning in plan.warnings]
         if self.action.confirm_off:
-            warnings.insert(0, say("tui-fence-why", node=self.model.short(self.action.node or "")))
+            warnings.insert(0, format_message("tui-fence-why", node=self.model.short(self.action.node or "")))
         lines.append(())
         for warning in warnings:
             lines += wrap(((" ! ", "warn"), (self.model.shorten(warning), "warn")), self.about.size.width)
@@ -238,7 +240,7 @@ class PlanScreen(ModalScreen[bool]):
         for scope in self.scopes:
             chosen = scope == self.action.scope
             runs.append((f"({'*' if chosen else ' '}) {scope}   ", "strong" if chosen else "muted"))
-        return (*runs, (say(f"tui-scope-{self.action.scope}"), "muted"))
+        return (*runs, (format_message(f"tui-scope-{self.action.scope}"), "muted"))
 
     def effect_lines(self, effect: Effect) -> list[Cell]:
         mark = self.progress_mark(effect) if self.running_since is not None else ("  ", "text")
@@ -261,15 +263,15 @@ class PlanScreen(ModalScreen[bool]):
         settled = self.settled
         if settled is None:
             elapsed = formatting.age(self.model.clock() - self.running_since)
-            return [] if self.over else [((say("tui-plan-running", elapsed=elapsed), "busy"),)]
+            return [] if self.over else [((format_message("tui-plan-running", elapsed=elapsed), "busy"),)]
         elapsed = formatting.latency(max(1.0, settled.elapsed_ms))
         code, tone = ("tui-plan-timeout", "warn") if not settled.done else ("tui-plan-not-ok", "bad")
         if settled.done and settled.ok:
             code, tone = "tui-plan-done", "ok"
-        ended: Cell = ((say(code, elapsed=elapsed), tone),)
+        ended: Cell = ((format_message(code, elapsed=elapsed), tone),)
         if self.undoable:
             key = keys_of(BY_ID["ui.undo"], self.model.keymap)[0]
-            ended = (*ended, (f"  {say('tui-undo-key', key=key)}", "muted"))
+            ended = (*ended, (f"  {format_message('tui-undo-key', key=key)}", "muted"))
         return [ended, *(((f"  {s.text}", tone),) for s in settled.said)]
 
     # --- confirming ---
@@ -279,15 +281,15 @@ class PlanScreen(ModalScreen[bool]):
         if self.plan is None or self.plan.refused is not None or self.running_since is not None or not self.plan.level:
             return ""
         if self.plan.level >= 4 and self.model.source.age(self.model.clock()) > MOST_AGE_S:
-            return say("tui-plan-stale", age=formatting.age(self.model.source.age(self.model.clock())))
+            return format_message("tui-plan-stale", age=formatting.age(self.model.source.age(self.model.clock())))
         if self.name_missing:
             self.armed_at = None
-            return say("tui-plan-type", name=self.must_type)
+            return format_message("tui-plan-type", name=self.must_type)
         if self.plan.level >= 4:
             now = self.model.clock()
             self.armed_at = self.armed_at or now + ARM_S
             if now < self.armed_at:
-                return say("tui-plan-armed", seconds=f"{self.armed_at - now:.0f}")
+                return format_message("tui-plan-armed", seconds=f"{self.armed_at - now:.0f}")
         return None
 
     def action_apply(self) -> None:
@@ -332,7 +334,7 @@ class PlanScreen(ModalScreen[bool]):
 
     def action_leave(self) -> None:
         if self.running_since is not None and not self.over:
-            self.notify(say("tui-settling"))
+            self.notify(format_message("tui-settling"))
         self.dismiss(self.running_since is not None)
 
     @work(exclusive=True, group="apply", exit_on_error=False)
@@ -342,14 +344,14 @@ class PlanScreen(ModalScreen[bool]):
         reason = self.reason.value.strip()
         action = msgspec.structs.replace(self.action, generation=self.plan.generation, reason=reason)
         self.running_since = self.model.clock()
-        self.note = ((say("tui-plan-sent"), "muted"),)
+        self.note = ((format_message("tui-plan-sent"), "muted"),)
         self.paint()
         unseen(self)
         try:
             outcome = await self.model.act(self.target, action)
         except ControlError as error:
             self.running_since = None
-            self.note = ((say("tui-plan-failed", why=str(error)), "bad"),)
+            self.note = ((format_message("tui-plan-failed", why=str(error)), "bad"),)
             self.paint()
             return
         if not outcome.accepted:
@@ -357,7 +359,7 @@ class PlanScreen(ModalScreen[bool]):
             refused = outcome.plan.refused
             if refused is not None and refused.code == "state-changed":
                 self.typed.value = ""
-                self.ask(((say("tui-plan-changed"), "warn"),))
+                self.ask(((format_message("tui-plan-changed"), "warn"),))
             else:
                 self.plan, self.note = outcome.plan, ()
                 self.paint()
@@ -372,6 +374,6 @@ class PlanScreen(ModalScreen[bool]):
         try:
             self.settled = await self.model.client(self.target).settled(ticket, SETTLE_S)
         except ControlError as error:
-            self.note = ((say("tui-plan-unknown", why=str(error)), "warn"),)
+            self.note = ((format_message("tui-plan-unknown", why=str(error)), "warn"),)
         self.over = True
         self.paint()

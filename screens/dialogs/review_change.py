@@ -18,7 +18,7 @@ from textual.widgets import Button, Input
 
 from hbcore.api.client.public import LOAD_S, ControlError
 from hbcore.api.schema import Drafted
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
 from hbtui.state.model import Model
@@ -76,7 +76,9 @@ class Change(ModalScreen[bool]):
 
     def compose(self) -> ComposeResult:
         self.about, self.said, self.hints = Bar(id="plan-lines"), Bar(id="plan-note"), Bar(id="plan-keys")
-        self.typed = Input(id="typed", placeholder=say("tui-plan-name"), max_length=100, select_on_focus=False)
+        self.typed = Input(
+            id="typed", placeholder=format_message("tui-plan-name"), max_length=100, select_on_focus=False
+        )
         self.cancel = Button(_("Back"), id="cancel", compact=True)
         self.go = Button(_("y Apply"), id="apply", compact=True, disabled=True)
         with Vertical(id="dialog") as dialog:
@@ -100,14 +102,14 @@ class Change(ModalScreen[bool]):
     @work(exclusive=True, group="draft", exit_on_error=False)
     async def ask(self, note: Cell = ()) -> None:
         """What the change does, as things stand now. `note`: to be read beside it."""
-        self.note = ((say("tui-change-asking"), "muted"),)
+        self.note = ((format_message("tui-change-asking"), "muted"),)
         self.unanswered = False
         self.paint()
         try:
             self.drafted = await self.model.draft(self.target, self.words)
             self.note = note
         except ControlError as error:
-            self.note = ((say("tui-plan-failed", why=str(error)), "bad"),)
+            self.note = ((format_message("tui-plan-failed", why=str(error)), "bad"),)
             self.unanswered = True
         self.paint()
         if not self.typed.display:
@@ -124,9 +126,9 @@ class Change(ModalScreen[bool]):
         if drafted is None or drafted.refused is not None or self.since is not None or not drafted.files:
             return ""
         if any(one.severity == "error" for there in drafted.found.values() for one in there):
-            return say("tui-change-errors")
+            return format_message("tui-change-errors")
         if self.name_missing:
-            return say("tui-plan-type", name=self.must_type)
+            return format_message("tui-plan-type", name=self.must_type)
         return None
 
     # --- painting ---
@@ -135,7 +137,7 @@ class Change(ModalScreen[bool]):
         if self.since is not None and self.took is None:
             if self.made and not self.definition:
                 elapsed = formatting.age(self.model.clock() - self.since)
-                self.note = ((say("tui-plan-running", elapsed=elapsed), "busy"),)
+                self.note = ((format_message("tui-plan-running", elapsed=elapsed), "busy"),)
             self.check_loaded()
             self.paint()
 
@@ -148,10 +150,10 @@ class Change(ModalScreen[bool]):
         up = [node for node in status.nodes if node.state != "offline"]
         if not self.model.stale and all(node.definition == self.definition for node in up):
             self.took = now - self.since
-            self.note = ((say("tui-change-done", elapsed=formatting.latency(self.took * 1000)), "ok"),)
+            self.note = ((format_message("tui-change-done", elapsed=formatting.latency(self.took * 1000)), "ok"),)
         elif now - self.since > LOAD_S:
             self.took = now - self.since
-            self.note = ((say("tui-change-late", elapsed=formatting.age(self.took)), "warn"),)
+            self.note = ((format_message("tui-change-late", elapsed=formatting.age(self.took)), "warn"),)
 
     def paint(self) -> None:
         if not self.built:
@@ -186,18 +188,21 @@ class Change(ModalScreen[bool]):
         ]
         command = wrap(((pad(_("command"), 9), "muted"), (drafted.command, "text")), width)
         if len(command) > COMMAND_LINES:
-            command = [*command[: COMMAND_LINES - 1], ((f"  {say('tui-change-command')}", "muted"),)]
+            command = [*command[: COMMAND_LINES - 1], ((f"  {format_message('tui-change-command')}", "muted"),)]
         changes: list[Cell] = []
         for name, texts in drafted.files.items():
             changes.append(((name, "strong"),))
             for text in texts:
                 if not text.startswith("@@"):
                     changes += wrap(((f" {text}", _DIFF.get(text[:1], "muted")),), width)
-        changes = changes or [((say("tui-plan-nothing"), "muted"),)]
+        changes = changes or [((format_message("tui-plan-nothing"), "muted"),)]
         told = [*(line for one in drafted.effects for line in impact.lines(one, self.model, width)), *told]
         room = max(3, self.size.height - (OTHER_LINES if self.short else OTHER_LINES_TALL) - len(told) - len(command))
         if len(changes) > room:
-            changes = [*changes[: room - 1], ((f"  {say('tui-plan-more', lines=len(changes) - room + 1)}", "muted"),)]
+            changes = [
+                *changes[: room - 1],
+                ((f"  {format_message('tui-plan-more', lines=len(changes) - room + 1)}", "muted"),),
+            ]
         return [*changes, *told, *command]
 
     @property
@@ -247,12 +252,12 @@ class Change(ModalScreen[bool]):
         try:
             settled = await self.model.client(self.target).settled(ticket, LOAD_S)
         except ControlError as error:
-            self.note = ((say("tui-plan-unknown", why=str(error)), "warn"),)
+            self.note = ((format_message("tui-plan-unknown", why=str(error)), "warn"),)
             self.took = self.model.clock() - self.since
             return
         self.took = self.model.clock() - self.since
         if settled.ok and not settled.said:
-            self.note = ((say("tui-plan-done", elapsed=formatting.latency(self.took * 1000)), "ok"),)
+            self.note = ((format_message("tui-plan-done", elapsed=formatting.latency(self.took * 1000)), "ok"),)
         else:
             said = " ".join(one.text for one in settled.said)
             self.note = ((said, "bad" if settled.done and not settled.ok else "warn"),)
@@ -261,7 +266,7 @@ class Change(ModalScreen[bool]):
     async def send(self) -> None:
         assert self.drafted is not None
         self.since = self.model.clock()
-        self.note = ((say("tui-change-sent"), "busy"),)
+        self.note = ((format_message("tui-change-sent"), "busy"),)
         self.paint()
         try:
             applied = await self.model.apply(self.target, self.words, self.drafted)
@@ -271,7 +276,7 @@ class Change(ModalScreen[bool]):
         if refused is None:
             self.made = True
             self.definition = applied.definition
-            self.note = ((say("tui-change-loading"), "busy"),)
+            self.note = ((format_message("tui-change-loading"), "busy"),)
             self.cancel.focus()
             if applied.ticket:
                 await self.follow(applied.ticket)

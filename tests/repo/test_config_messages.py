@@ -9,7 +9,7 @@ from collections.abc import Iterator
 import hbcore.messages
 from hbcore.config.lvs import ldirectord
 from hbcore.config.parsers import ha_cf_directives
-from hbcore.messages.en.config import SENTENCES
+from hbcore.messages.en.config import MESSAGES
 from tests.support.paths import ROOT
 
 SOURCES = [path for package in ("config", "admin/check") for path in sorted((ROOT / "hbcore" / package).rglob("*.py"))]
@@ -95,21 +95,21 @@ def test_every_code_has_its_sentence_and_arguments() -> None:
     seen = 0
     for code, given, is_fault in calls():
         seen += 1
-        assert code in SENTENCES, code
-        assert asked(SENTENCES[code]) <= given | (FAULT_OPTION if is_fault else set()), code
+        assert code in MESSAGES, code
+        assert asked(MESSAGES[code]) <= given | (FAULT_OPTION if is_fault else set()), code
     assert seen > 120
     for code, given in BUILT.items():
-        assert asked(SENTENCES[code]) <= given, code
+        assert asked(MESSAGES[code]) <= given, code
 
 
 def test_no_sentence_is_without_a_code() -> None:
     used = {code for code, _, _ in calls()} | BUILT.keys()
-    assert sorted(SENTENCES.keys() - used) == []
+    assert sorted(MESSAGES.keys() - used) == []
 
 
 def test_sentences_are_one_line_each_and_stand_in_one_place() -> None:
-    for code, sentence in SENTENCES.items():
+    for code, sentence in MESSAGES.items():
         assert "\n" not in sentence
         assert not sentence.endswith("."), code
         assert len(sentence) < 220, code
-        assert hbcore.messages.CATALOGUE[code] == sentence
+        assert hbcore.messages.CATALOG[code] == sentence

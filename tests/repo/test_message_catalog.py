@@ -9,7 +9,7 @@ import string
 from hbcore.engine.engine import PEER_LOG_CODES
 from hbcore.engine.groups.lifecycle import OwnershipLoss
 from hbcore.engine.operator import planner
-from hbcore.messages import _PARTS, CATALOGUE, say
+from hbcore.messages import _CATALOG_MODULES, CATALOG, format_message
 from hbcore.model.commands import PREVIEW_ONLY
 from tests.support.paths import ROOT
 
@@ -56,22 +56,22 @@ def codes() -> set[str]:
 
 
 def test_every_code_in_the_source_has_a_sentence() -> None:
-    unknown = {c for c in codes() if re.fullmatch(r"[a-zA-Z][a-z0-9-]*", c)} - set(CATALOGUE)
+    unknown = {c for c in codes() if re.fullmatch(r"[a-zA-Z][a-z0-9-]*", c)} - set(CATALOG)
     assert not unknown
 
 
 def test_a_code_stands_in_one_part_only() -> None:
     seen: dict[str, str] = {}
-    for part in _PARTS:
+    for part in _CATALOG_MODULES:
         for code in part.SENTENCES:
             assert code not in seen, f"{code} in {part.__name__} and {seen[code]}"
             seen[code] = part.__name__
 
 
 def test_templates_can_be_filled() -> None:
-    for code, template in CATALOGUE.items():
+    for code, template in CATALOG.items():
         names = {field for _, field, _, _ in string.Formatter().parse(template) if field}
-        text = say(code, **dict.fromkeys(names, Anything()))
+        text = format_message(code, **dict.fromkeys(names, Anything()))
         assert not names or "some" in text, code
 
 
@@ -85,14 +85,14 @@ def test_what_the_engine_gives_as_reasons_has_words() -> None:
     reasons |= set(re.findall(r'"([a-z][a-z-]+)"', text[text.index("def explain_not_running") :]))
     reasons |= set(re.findall(r'begin_stop\(now_ns, [\w.]+, "([a-z-]+)"', text))
     reasons -= {"why-not"}
-    assert reasons and not {r for r in reasons if f"why-{r}" not in CATALOGUE}
+    assert reasons and not {r for r in reasons if f"why-{r}" not in CATALOG}
     stops = {r for r in reasons if re.search(rf'begin_stop\([^)]*"{r}"', ENGINE)} | set(OwnershipLoss)
-    assert stops and not {r for r in stops if f"cause-{r}" not in CATALOGUE}
-    assert {code for code, _ in PEER_LOG_CODES.values()} <= set(CATALOGUE)
-    assert {f"asked-{verb}" for verb in planner.PLANNERS if verb not in PREVIEW_ONLY} <= set(CATALOGUE)
-    assert {f"why-{code}" for code in OwnershipLoss} <= set(CATALOGUE)
+    assert stops and not {r for r in stops if f"cause-{r}" not in CATALOG}
+    assert {code for code, _ in PEER_LOG_CODES.values()} <= set(CATALOG)
+    assert {f"asked-{verb}" for verb in planner.PLANNERS if verb not in PREVIEW_ONLY} <= set(CATALOG)
+    assert {f"why-{code}" for code in OwnershipLoss} <= set(CATALOG)
 
 
 def test_say_never_raises() -> None:
-    assert say("no-such-code", a="b") == "no-such-code a=b"
-    assert "{node}" in say("peer-lost")
+    assert format_message("no-such-code", a="b") == "no-such-code a=b"
+    assert "{node}" in format_message("peer-lost")

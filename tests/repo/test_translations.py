@@ -14,7 +14,7 @@ from unicodedata import east_asian_width
 
 import pytest
 
-from hbcore.messages import CATALOGUE, i18n, say, text_width
+from hbcore.messages import CATALOG, format_message, i18n, text_width
 from hbcore.messages.coded_text import coded, localize
 from hbcore.messages.plural import Plural
 from tests.tools import translations
@@ -52,7 +52,7 @@ def test_translation_has_the_same_placeholders() -> None:
 
 
 def test_plural_is_selected_by_one_of_its_arguments() -> None:
-    for code, template in CATALOGUE.items():
+    for code, template in CATALOG.items():
         if isinstance(template, Plural):
             assert template.by in {name for name, _, _ in translations.placeholders(template)}, code
 
@@ -99,9 +99,9 @@ def test_english_elsewhere(env: dict[str, str]) -> None:
 
 
 def test_what_has_no_chinese_text_is_english(reader: None, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setitem(CATALOGUE, "mode-online", "{node} was changed since")
-    assert say("mode-online", node="node1") == "node1 was changed since"
-    assert say("mode-standby", node="node1").startswith("在运行")
+    monkeypatch.setitem(CATALOG, "mode-online", "{node} was changed since")
+    assert format_message("mode-online", node="node1") == "node1 was changed since"
+    assert format_message("mode-standby", node="node1").startswith("在运行")
     assert i18n._("no word of ours") == "no word of ours"
     assert i18n._("") == ""
 
@@ -109,11 +109,11 @@ def test_what_has_no_chinese_text_is_english(reader: None, monkeypatch: pytest.M
 def test_every_message_from_a_node_reads_like_a_local_one() -> None:
     arguments = {
         code: {name: 2 if spec else f"<{name}>" for name, spec, _ in translations.placeholders(template)}
-        for code, template in CATALOGUE.items()
+        for code, template in CATALOG.items()
     }
     sent = {code: coded(code, **args) for code, args in arguments.items()}
     with i18n.use_language(ZH):
-        assert [code for code, args in arguments.items() if localize(sent[code]) != say(code, **args)] == []
+        assert [code for code, args in arguments.items() if localize(sent[code]) != format_message(code, **args)] == []
 
 
 def test_cause_closes_an_event_in_half_width_brackets() -> None:
@@ -126,9 +126,9 @@ def test_cause_closes_an_event_in_half_width_brackets() -> None:
 def test_lines_break_where_chinese_lines_may(room: int) -> None:
     for code, (_, zh, _) in ENTRIES.items():
         text = " ".join(zh.split())
-        lines = text_width.fold(text, room, "  ")
-        longest = max(map(text_width.width, text_width.PIECES.findall(text)), default=0)
-        assert all(text_width.width(line) <= max(room, longest + 2) for line in lines), code
+        lines = text_width.wrap_text(text, room, "  ")
+        longest = max(map(text_width.display_width, text_width.WRAP_TOKEN.findall(text)), default=0)
+        assert all(text_width.display_width(line) <= max(room, longest + 2) for line in lines), code
         assert "".join("".join(lines).split()) == "".join(text.split()), code
         assert not any(line.strip()[:1] in "，。；：、）" for line in lines[1:]), (code, lines)
 

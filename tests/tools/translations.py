@@ -23,7 +23,7 @@ from typing import NamedTuple
 
 from babel.messages import Catalog, mofile, pofile
 
-from hbcore.messages import CATALOGUE, i18n
+from hbcore.messages import CATALOG, i18n
 from hbcore.messages.plural import Plural
 from tests.support.paths import ROOT
 
@@ -70,7 +70,7 @@ def extract_labels() -> dict[str, str]:
                 if word.arg == "hint":
                     found |= {f"={text}": text for text in _texts(word.value) if EXAMPLE.search(text) is None}
     assert not unused, f"LABELS names functions that were renamed or removed: {sorted(unused)}"
-    return {code: text for code, text in found.items() if code not in CATALOGUE}
+    return {code: text for code, text in found.items() if code not in CATALOG}
 
 
 def _texts(node: ast.expr) -> Iterator[str]:
@@ -94,7 +94,7 @@ def extract(translated: Container[str]) -> dict[str, tuple[str, ...]]:
     """Return the English forms of each text by code. One in ONLY_ENGLISH is left out unless it is `translated`."""
     return {
         code: (text.singular, str(text)) if isinstance(text, Plural) else (text,)
-        for code, text in {**CATALOGUE, **dict(sorted(extract_labels().items()))}.items()
+        for code, text in {**CATALOG, **dict(sorted(extract_labels().items()))}.items()
         if code in translated or not code.startswith(ONLY_ENGLISH)
     }
 

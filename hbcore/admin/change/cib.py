@@ -36,7 +36,7 @@ from hbcore.cli.configure.group import line, parsed
 from hbcore.cli.render import difference
 from hbcore.config.parsers.haresources import UNITS, without_secrets
 from hbcore.config.syntax.lines import Findings
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import Problem, Resource
 from hbcore.pacemaker import fence_agents, history, planner, snapshot, tools
@@ -324,7 +324,7 @@ async def _interrupted(cib: Element, stops: Mapping[str, Sequence[str]], folder:
     found = [one for one in actions or () if one.get("action") == "stop" and bare(one.get("resource", "")) not in gone]
     for one in found:
         one.set("action", "restart")
-        one.set("reason", say("pcmk-interrupted"))
+        one.set("reason", format_message("pcmk-interrupted"))
     return found
 
 

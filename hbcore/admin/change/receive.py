@@ -28,7 +28,7 @@ from hbcore.api.sanitize import MalformedError, decode
 from hbcore.cli.operate.restart import service_started
 from hbcore.config.load import PARTS, largest
 from hbcore.host.storage import atomic_file
-from hbcore.messages import say
+from hbcore.messages import format_message
 
 SECRET = "authkeys"
 KEPT = ".before"
@@ -105,9 +105,9 @@ def run() -> int:
 def _offered(offer: Offer) -> dict[str, bytes]:
     for file in offer.files:
         if file.name not in PARTS:
-            raise Wrong(say("receive-name", name=file.name[:64]))
+            raise Wrong(format_message("receive-name", name=file.name[:64]))
         if len(file.data) > largest(file.name):
-            raise Wrong(say("receive-large", name=file.name, most=largest(file.name)))
+            raise Wrong(format_message("receive-large", name=file.name, most=largest(file.name)))
     return {file.name: file.data for file in offer.files}
 
 
@@ -134,7 +134,7 @@ def _take(folder: Path, offered: Mapping[str, bytes], before: Mapping[str, bytes
         folder.mkdir(mode=0o755, exist_ok=True)
         for name in offered:
             if content(folder / name) != before[name]:
-                raise Wrong(say("receive-changed", name=name))
+                raise Wrong(format_message("receive-changed", name=name))
         for name, data in offered.items():
             path, was = folder / name, before[name]
             if was == data:
@@ -175,7 +175,7 @@ def _parsed(line: bytes, kind: type[T]) -> T:
     try:
         return decode(line, kind)
     except MalformedError as error:
-        raise Wrong(say("receive-wrong", error=error)) from None
+        raise Wrong(format_message("receive-wrong", error=error)) from None
 
 
 def _write(message: Seen | Taken) -> None:
@@ -185,5 +185,5 @@ def _write(message: Seen | Taken) -> None:
 
 def _sentence(error: Exception) -> str:
     if isinstance(error, OSError):
-        return say("receive-failed", path=error.filename or "-", error=error.strerror or error)
+        return format_message("receive-failed", path=error.filename or "-", error=error.strerror or error)
     return str(error)

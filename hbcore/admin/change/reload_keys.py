@@ -14,7 +14,7 @@ from pathlib import Path
 from hbcore.api.client.public import ControlError, Target, connect
 from hbcore.api.server.listener import NAME
 from hbcore.host.process import instance_lock
-from hbcore.messages import say
+from hbcore.messages import format_message
 
 ANSWER_S = 20.0
 STEP_S = 0.05
@@ -37,6 +37,6 @@ async def reread() -> str:
                             return "" if event.code == _CODES[0] else event.text
                     await asyncio.sleep(STEP_S)
     except TimeoutError:
-        return say("reread-late", seconds=f"{ANSWER_S:g}")
+        return format_message("reread-late", seconds=f"{ANSWER_S:g}")
     except (ControlError, OSError) as error:
         return str(error)

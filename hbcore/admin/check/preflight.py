@@ -49,7 +49,7 @@ from hbcore.host.net.procfs_net import (
 )
 from hbcore.host.net.real_server import SILENT
 from hbcore.host.process import realtime
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.model.config import (
     DEFAULT_RESOURCE_POLICY,
     SECOND,
@@ -148,7 +148,9 @@ def render(problems: Iterable[Problem], prefix: str = "") -> list[str]:
         place = (file if file.startswith("/") else prefix + file) + (
             f":{problem.location.line}" if problem.location.line else ""
         )
-        lines.append(f"{place}: {say(f'severity-{problem.severity}')}: {say(problem.code, **dict(problem.args))}")
+        lines.append(
+            f"{place}: {format_message(f'severity-{problem.severity}')}: {format_message(problem.code, **dict(problem.args))}"
+        )
     return lines
 
 
@@ -160,7 +162,7 @@ def as_json(problems: Iterable[Problem]) -> list[dict[str, str | int]]:
             "line": p.location.line,
             "severity": str(p.severity),
             "code": p.code,
-            "text": say(p.code, **dict(p.args)),
+            "text": format_message(p.code, **dict(p.args)),
         }
         for p in problems
     ]
@@ -186,7 +188,7 @@ def _told(config: ClusterConfig) -> list[Problem]:
         ha.warning(0, "log-no-folder", path=config.logfile, folder=os.path.dirname(config.logfile))
     res = Findings("haresources")
     for group in config.groups:
-        why = say(group.weight_why, of=group.weight_of)
+        why = format_message(group.weight_why, of=group.weight_of)
         if group.weight_why == "weight-unknown-agent":
             res.note(group.location.line, "group-weight-unknown", group=group.name, weight=group.weight, why=why)
         else:

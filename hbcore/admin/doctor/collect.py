@@ -43,7 +43,7 @@ from hbcore.config.mounts import mounts
 from hbcore.host.firewall import inspect_nftables
 from hbcore.host.net import procfs_net
 from hbcore.host.procfs import ROOT, children, programs, read, taken
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.model.config import ClusterConfig, Problem, Resource, Severity
 
 ASK_S = 3.0  # for getent, nft and the daemon each
@@ -117,7 +117,7 @@ def checked(folder: Path, problems: Iterable[Problem]) -> list[Checked]:
         place = f"{folder / one.location.file}" + (f":{one.location.line}" if one.location.line else "")
         args = dict(one.args)
         severity: Literal["error", "warning"] = "error" if one.severity is Severity.ERROR else "warning"
-        text, kind = say(one.code, **args), args.get("kind", "")
+        text, kind = format_message(one.code, **args), args.get("kind", "")
         found.append(Checked(place[:LONGEST], severity, one.code, text[:LONGEST], kind[:LONGEST]))
     return found[:MOST]
 

@@ -17,7 +17,7 @@ from hbcore.admin.check.preflight import examine, guard_trouble
 from hbcore.admin.load_config import readable
 from hbcore.api.errors import ControlError
 from hbcore.host.net.procfs_net import Subnets, own_subnets
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.model.config import ClusterConfig, GroupDef, GuardMode, Severity
 from hbcore.sim.cluster.network import service_of
 
@@ -51,7 +51,7 @@ def scene(path: Path) -> Scene:
 def _read(path: Path) -> ClusterConfig:
     config, _, _ = readable(path, "drill")
     if not config.groups:
-        raise ControlError("drill-no-group", where=path.absolute() / "haresources", what=say("no-group"))
+        raise ControlError("drill-no-group", where=path.absolute() / "haresources", what=format_message("no-group"))
     return config
 
 
@@ -61,7 +61,9 @@ def _unfit(path: Path) -> tuple[Said, ...]:
     first = next((problem for problem in found if problem.severity is Severity.ERROR), None)
     if first is None:
         return ()
-    return (("drill-would-not-start", (("first", say(first.code, **dict(first.args))), ("path", str(path)))),)
+    return (
+        ("drill-would-not-start", (("first", format_message(first.code, **dict(first.args))), ("path", str(path)))),
+    )
 
 
 def _guard(config: ClusterConfig, *, here: bool) -> tuple[bool, tuple[Said, ...]]:

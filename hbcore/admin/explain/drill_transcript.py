@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.model.config import SECOND
 from hbcore.sim.cluster.world import BEGUN_NS, Happened
 from hbcore.sim.scenario import Plan
@@ -24,11 +24,11 @@ def lines(happened: Iterable[Happened]) -> Iterator[str]:
 def sentence(one: Happened) -> str:
     named = dict(one.args)
     if "what" in named and one.code == "fault-ends":
-        named["what"] = say(named["what"], **named)
+        named["what"] = format_message(named["what"], **named)
     if "why" in named:
-        cause = say(f"cause-{named['why']}")
+        cause = format_message(f"cause-{named['why']}")
         named["why"] = named["why"] if cause.startswith("cause-") else cause
-    return say(one.code, **named)
+    return format_message(one.code, **named)
 
 
 def faults(plan: Plan) -> Iterator[str]:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 
 from hbcore.config.syntax.values import show
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.model.config import DEFAULT_RESOURCE_POLICY, GroupDef, OnFail, ResourcePolicy
 
 Said = tuple[str, Mapping[str, object]]  # a code of words with its arguments
@@ -47,11 +47,15 @@ def _alike(groups: Sequence[GroupDef], by: Callable[[ResourcePolicy], Hashable])
     found: dict[Hashable, tuple[ResourcePolicy, list[str]]] = {}
     for group in groups:
         for resource in (r for r in group.resources if r.address is None):
-            name = resource.name if len(groups) == 1 else say("explain-of", resource=resource.name, group=group.name)
+            name = (
+                resource.name
+                if len(groups) == 1
+                else format_message("explain-of", resource=resource.name, group=group.name)
+            )
             found.setdefault(by(resource.policy), (resource.policy, []))[1].append(name)
     if len(found) == 1:
         return [(care, "") for care, _ in found.values()]
-    return [(care, say("explain-who", names=", ".join(names))) for care, names in found.values()]
+    return [(care, format_message("explain-who", names=", ".join(names))) for care, names in found.values()]
 
 
 def own(group: GroupDef) -> Iterator[tuple[str, str]]:

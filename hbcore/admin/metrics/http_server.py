@@ -15,7 +15,7 @@ from ipaddress import ip_address
 
 from hbcore.admin.metrics.prometheus import CONTENT_TYPE, Metric, text
 from hbcore.api.errors import ControlError
-from hbcore.messages import say
+from hbcore.messages import format_message
 
 FRESH_S = 5.0  # Prometheus asks every 15 s or less often
 VISIT_S = 15.0  # the daemon has metrics.LIMIT_S of it
@@ -42,8 +42,8 @@ async def _serve(host: str, port: int, ask: Ask) -> None:
     shown = f"[{host}]" if ":" in host else host
     at = server.sockets[0].getsockname()[1]
     if not ip_address(host).is_loopback:
-        sys.stderr.write(say("metrics-open", address=shown) + "\n")
-    sys.stderr.write(say("metrics-served", url=f"http://{shown}:{at}/metrics") + "\n")
+        sys.stderr.write(format_message("metrics-open", address=shown) + "\n")
+    sys.stderr.write(format_message("metrics-served", url=f"http://{shown}:{at}/metrics") + "\n")
     sys.stderr.flush()
     async with server:
         await server.serve_forever()

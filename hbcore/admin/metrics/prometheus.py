@@ -16,7 +16,7 @@ from msgspec import Struct
 from hbcore.api.analysis.health import State, health
 from hbcore.api.schema import Group, GroupState, Level, LinkState, LvsDirector, NodeState, Status
 from hbcore.config.parsers.ha_cf import DEFAULT_CLUSTER
-from hbcore.messages import say
+from hbcore.messages import format_message
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 UNNAMED = (DEFAULT_CLUSTER, "debian", "hacluster", "")  # what many clusters are called: nobody chose it
@@ -72,7 +72,7 @@ def text(found: Iterable[Metric]) -> str:
     for metric in found:
         # The library appends the suffix to a counter's family name.
         name = metric.name.removesuffix("_total") if metric.kind == "counter" else metric.name
-        family = prometheus_client.Metric(name, say(f"metric-{metric.name}"), metric.kind)
+        family = prometheus_client.Metric(name, format_message(f"metric-{metric.name}"), metric.kind)
         series: dict[tuple[tuple[str, str], ...], float] = {}
         for sample in metric.samples:
             series.setdefault(tuple((key, value[:LONGEST]) for key, value in sample.labels.items()), sample.value)

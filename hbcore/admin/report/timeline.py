@@ -16,7 +16,7 @@ from msgspec import Struct, field
 
 from hbcore.alerts.incidents import FOLLOWS, LOST, PATIENCE_S, QUIET
 from hbcore.api.schema import Alarm, Event, Group, Link, Status
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.messages.coded_text import get_argument, ref_of, remove_subject
 
 Kind = Literal["node", "service", "link", "alarm"]
@@ -194,11 +194,11 @@ def _reasons(
         for (at, status), (end, _) in pairwise([*view.steps, *((at + 1, last) for at, last in view.steps[-1:])]):
             if since <= at < (until or float("inf")):
                 for link in status.links:
-                    if link.reason and link.reason != say(f"link-is-{link.state}") and which(status, link):
+                    if link.reason and link.reason != format_message(f"link-is-{link.state}") and which(status, link):
                         key = view.node, link.name, link.reason
                         lasted[key] = lasted.get(key, 0.0) + end - at
     longest = {(node, link): text for node, link, text in sorted(lasted, key=lambda key: lasted[key])}
-    said = [say("report-says", node=node, text=text) for (node, _), text in sorted(longest.items())]
+    said = [format_message("report-says", node=node, text=text) for (node, _), text in sorted(longest.items())]
     return list(dict.fromkeys(said))
 
 

@@ -15,7 +15,7 @@ from typing import Literal
 from msgspec import Struct
 
 from hbcore.api.schema import Alarm, Group, Status
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
 
 State = Literal["ok", "warning", "critical", "unknown"]
@@ -71,7 +71,7 @@ class Health(Struct, frozen=True):
 def health(status: Status, *, stale: bool = False) -> Health:
     """Evaluate a status. If the caller knows that it is `stale`, the result is "unknown" whatever it says."""
     if stale:
-        return Health("unknown", [Problem("unknown", "health-stale", status.node, say("health-stale"))])
+        return Health("unknown", [Problem("unknown", "health-stale", status.node, format_message("health-stale"))])
     problems = [Problem(alarm_state(alarm), alarm.code, alarm.about, alarm.text) for alarm in status.all_alarms]
     explained = {(problem.about, problem.state) for problem in problems}
     problems += [
@@ -116,20 +116,20 @@ def _cluster_problems(status: Status) -> Iterator[Problem]:
     """Yield the problems of quorum, nodes, heartbeat links and ping nodes."""
     quorum = status.quorum
     if not quorum.quorate:
-        text = say("health-quorum", votes=quorum.votes, expected=quorum.expected)
+        text = format_message("health-quorum", votes=quorum.votes, expected=quorum.expected)
         yield Problem("critical", "health-quorum", "", text)
     for node in status.nodes:
         if node.state != "online":
             code = "health-standby" if node.state == "standby" else "health-node"
-            yield Problem("warning", code, node.name, say(code, node=node.name, state=node.state))
+            yield Problem("warning", code, node.name, format_message(code, node=node.name, state=node.state))
     offline = {node.name for node in status.nodes if node.state == "offline"}
     for link in status.links:
         if link.state != "up" and link.peer not in offline:
-            text = say("health-link", link=link.name, node=link.peer, state=link.state)
+            text = format_message("health-link", link=link.name, node=link.peer, state=link.state)
             yield Problem("warning", "health-link", link.name, text)
     for ping in status.pings:
         if ping.state == "down":
-            yield Problem("warning", "health-ping", ping.name, say("health-ping", ping=ping.name))
+            yield Problem("warning", "health-ping", ping.name, format_message("health-ping", ping=ping.name))
 
 
 def _failover_problems(status: Status) -> Iterator[Problem]:
@@ -137,7 +137,7 @@ def _failover_problems(status: Status) -> Iterator[Problem]:
     for group in status.groups:
         if group.kind == "fencing":
             if group.state != "started":
-                text = say("health-fence-device", device=group.called, state=group.state)
+                text = format_message("health-fence-device", device=group.called, state=group.state)
                 yield Problem("warning", "health-fence-device", group.name, text)
         elif blocker := group.failover_blocker:
             yield Problem("warning", blocker.code, group.name, blocker.text)

@@ -12,8 +12,8 @@ from msgspec import Struct
 
 from hbcore.api.analysis.split_brain import Contradiction, View
 from hbcore.api.schema import Acknowledged, Action, Alarm, Group, Status
-from hbcore.messages import say
-from hbcore.messages.time_format import clock
+from hbcore.messages import format_message
+from hbcore.messages.time_format import format_time
 
 CLOCKS_S = 2.0  # nodes' clocks may differ by so much
 AHEAD_S = 60.0  # what was acknowledged by a clock that was further ahead does not count: it would for ever
@@ -77,7 +77,7 @@ def alarms(views: Sequence[View], found: Sequence[Contradiction], to: View) -> l
         since = to.status.at - max(0.0, to.received - one.since) if one.since > float("-inf") else to.status.at
         old = out.get((code, about))
         out[code, about] = Alarm(
-            code=code, text=say(code, **args), about=about, severity="critical" if one.kind in APART else "warning",
+            code=code, text=format_message(code, **args), about=about, severity="critical" if one.kind in APART else "warning",
             since=min(since, old.since) if old is not None else since,
         )  # fmt: skip
     return list(out.values())
@@ -91,7 +91,7 @@ def _told(one: Contradiction, parts: Sequence[Side], views: Sequence[View]) -> t
         code = "split-owners-heavy" if _heavy(one.group, views) else "split-owners-light"
         return code, one.group, {**names, "group": called(one.group, views)}
     if one.kind == "cut" and len(parts) > 1:
-        told = say("split-and").join(", ".join(part.nodes) for part in parts)
+        told = format_message("split-and").join(", ".join(part.nodes) for part in parts)
         return "split-cut", " | ".join(part.nodes[0] for part in parts), {"sides": told}
     code = {"cut": "split-apart", "deaf": "split-deaf", "places": "split-places"}[one.kind]
     return code, one.group or " - ".join(one.nodes), names
@@ -123,7 +123,7 @@ def acknowledgement(alarm: Alarm, statuses: Iterable[Status]) -> Acknowledged | 
 
 def seen_by(one: Acknowledged) -> str:
     reason = f": {one.reason}" if one.reason else ""
-    return say("alarm-seen-by", by=one.by, at=clock(one.at), reason=reason)
+    return format_message("alarm-seen-by", by=one.by, at=format_time(one.at), reason=reason)
 
 
 # -- what can be done --------------------------------------------------------------------------------------------------
@@ -133,14 +133,14 @@ def keeper(views: Sequence[View], found: Sequence[Contradiction]) -> tuple[str, 
     """The node that should go on, and why, as a sentence."""
     parts = sides(views, found)
     if parts and parts[0].majority:
-        return parts[0].nodes[0], say("split-keep-majority", node=", ".join(parts[0].nodes))
+        return parts[0].nodes[0], format_message("split-keep-majority", node=", ".join(parts[0].nodes))
     if parts and parts[0].votes:
-        return parts[0].nodes[0], say("split-keep-nobody")
+        return parts[0].nodes[0], format_message("split-keep-nobody")
     nodes = {node for one in found if one.sure and one.kind in APART for node in one.nodes}
     control = {view.node: own.control for view in views for own in view.status.nodes if own.name == view.node}
     reach = sorted(node for node in nodes if control.get(node) == "ok")
     if reach and any(control.get(node) == "no" for node in nodes):
-        return reach[0], say("split-keep-control", node=reach[0])
+        return reach[0], format_message("split-keep-control", node=reach[0])
     twice = [one for one in found if one.sure and one.kind == "owners"]
     if twice:
         held = {
@@ -148,10 +148,10 @@ def keeper(views: Sequence[View], found: Sequence[Contradiction]) -> tuple[str, 
         }
         first = min(held, key=lambda node: held[node])
         code = "split-keep-first" if any(_heavy(one.group, views) for one in twice) else "split-keep-light"
-        return first, say(code, node=first, group=called(twice[0].group, views))
+        return first, format_message(code, node=first, group=called(twice[0].group, views))
     runs = {view.node: len(view.holds) for view in views if view.node in nodes}
     most = max(runs, key=lambda node: (runs[node], node), default="")
-    return most, say("split-keep-runs" if runs.get(most) else "split-keep-none", node=most)
+    return most, format_message("split-keep-runs" if runs.get(most) else "split-keep-none", node=most)
 
 
 def choices(views: Sequence[View], found: Sequence[Contradiction]) -> list[Choice]:
@@ -177,7 +177,7 @@ def choices(views: Sequence[View], found: Sequence[Contradiction]) -> list[Choic
     by_votes = "-votes" if side.votes else ""  # then a minority has stopped what it ran
 
     def choice(title: str, follows: str, command: str = "", action: Action | None = None) -> Choice:
-        return Choice(say(title, **names), say(follows, **names), command, action, stays)
+        return Choice(format_message(title, **names), format_message(follows, **names), command, action, stays)
 
     if by_votes and not side.majority:
         return [choice("split-mend", "split-mend-starts"), choice("split-wait", "split-wait-nobody")]
@@ -211,8 +211,14 @@ def _small(one: Contradiction, views: Sequence[View]) -> Iterator[Choice]:
     names = {"one": deaf, "other": heard, "group": called(one.group, views)}
     if one.kind == "deaf":
         yield Choice(
-            say("split-firewall", **names), say("split-firewall-follows", **names), f"ssh {deaf} hbctl firewall"
+            format_message("split-firewall", **names),
+            format_message("split-firewall-follows", **names),
+            f"ssh {deaf} hbctl firewall",
         )
     else:
-        yield Choice(say("split-restart", **names), say("split-restart-follows", **names), f"ssh {deaf} hbctl restart")
-    yield Choice(say("split-wait"), say("split-wait-small", **names))
+        yield Choice(
+            format_message("split-restart", **names),
+            format_message("split-restart-follows", **names),
+            f"ssh {deaf} hbctl restart",
+        )
+    yield Choice(format_message("split-wait"), format_message("split-wait-small", **names))

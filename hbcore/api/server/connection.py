@@ -46,7 +46,7 @@ from hbcore.api.schema import (
 )
 from hbcore.api.server.auth import Caller
 from hbcore.api.server.fair_queue import Turns
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
 from hbcore.model.heartbeat import MAX_NAME, MAX_REASON
 from hbcore.redact import redact_secrets
@@ -350,7 +350,7 @@ class Peer:
         return await work
 
     def _internal(self, method: str) -> _FaultError:
-        _log.exception(say("control-internal", method=method))
+        _log.exception(format_message("control-internal", method=method))
         return _FaultError(_INTERNAL, "control-internal", method=method)
 
     # -- who

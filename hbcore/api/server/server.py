@@ -31,7 +31,7 @@ from hbcore.api.server.auth import Caller
 from hbcore.api.server.connection import Latest, Peer
 from hbcore.api.server.fair_queue import Turns
 from hbcore.api.server.listener import accept
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
 
 MAX_CLIENTS = 64
@@ -183,7 +183,7 @@ class Server:
                 self._peers.remove(peer)
             if peer.too_slow:
                 self.dropped += 1
-                _log.warning(say("control-dropped", pid=peer.who.pid, uid=peer.who.uid))
+                _log.warning(format_message("control-dropped", pid=peer.who.pid, uid=peer.who.uid))
 
 
 def _note(method: str, params: Status | Event) -> bytes:

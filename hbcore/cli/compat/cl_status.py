@@ -18,7 +18,7 @@ from msgspec import Struct
 
 from hbcore.api.errors import ControlError
 from hbcore.api.schema import Group, Status
-from hbcore.messages import say
+from hbcore.messages import format_message
 
 DONE, FAILED, BAD_PARAMETER, TIMEOUT, UNKNOWN = 0, 1, 11, 12, 13
 ANSWER_S = 5.0  # heartbeat's own patience
@@ -82,8 +82,8 @@ def without(asked: Asked, error: ControlError) -> Answer:
     if asked.command != "hbstatus":
         return Answer(FAILED, note=error.text)
     if error.code in REFUSALS:
-        return Answer(DONE, (say("cl-refuses"),))
-    return Answer(FAILED, (say("cl-stopped"),))
+        return Answer(DONE, (format_message("cl-refuses"),))
+    return Answer(FAILED, (format_message("cl-stopped"),))
 
 
 def answer(asked: Asked, status: Status) -> Answer:
@@ -95,9 +95,9 @@ def answer(asked: Asked, status: Status) -> Answer:
 
 
 def _hbstatus(asked: Asked, status: Status) -> Answer:
-    lines = [say("cl-running")]
+    lines = [format_message("cl-running")]
     if asked.verbose:
-        lines += ["", say("cl-version", version=status.version), say("cl-managed"), ""]
+        lines += ["", format_message("cl-version", version=status.version), format_message("cl-managed"), ""]
         lines += _described(_nodes(status) + _pings(status), status)
     return Answer(DONE, tuple(lines))
 
@@ -106,7 +106,7 @@ def _listnodes(asked: Asked, status: Status) -> Answer:
     names = ([] if asked.ping else _nodes(status)) + ([] if asked.normal else _pings(status))
     if asked.verbose:
         return Answer(DONE, tuple(_described(names, status)))
-    return Answer(DONE, (say("cl-nodes"), *(f"\t{name}" for name in names)) if asked.human else tuple(names))
+    return Answer(DONE, (format_message("cl-nodes"), *(f"\t{name}" for name in names)) if asked.human else tuple(names))
 
 
 def _described(names: Sequence[str], status: Status) -> list[str]:
@@ -143,29 +143,31 @@ def _nodesite(asked: Asked, status: Status) -> Answer:
 def _listhblinks(asked: Asked, status: Status) -> Answer:
     name = _known(asked.words[0], status)
     lines = [f"\t{link}" + (f"\t{_link(name, link, status)}" if asked.verbose else "") for link in _links(name, status)]
-    return Answer(DONE, (say("cl-listed", name=name), *lines) if asked.human else tuple(lines))
+    return Answer(DONE, (format_message("cl-listed", name=name), *lines) if asked.human else tuple(lines))
 
 
 def _hblinkstatus(asked: Asked, status: Status) -> Answer:
     name, link = _known(asked.words[0], status), asked.words[1]
     links = _links(name, status)
     if link not in links:
-        raise Wrong(say("cl-no-link", link=link, name=name, known=", ".join(links) or "-"))
+        raise Wrong(format_message("cl-no-link", link=link, name=name, known=", ".join(links) or "-"))
     state = _link(name, link, status)
     note = ""
     if name == status.node:
         other = next((n for n in _nodes(status) if n != name), "-")
-        note = say("cl-own-link", name=name, other=other)
+        note = format_message("cl-own-link", name=name, other=other)
     elif any(known.name == link and known.state == "one-way" for known in status.links):
-        note = say("cl-one-way", link=link, name=name)
+        note = format_message("cl-one-way", link=link, name=name)
     code = DONE if state == "up" else FAILED
-    return Answer(code, (say("cl-is-link", link=link, name=name, state=state) if asked.human else state,), note)
+    return Answer(
+        code, (format_message("cl-is-link", link=link, name=name, state=state) if asked.human else state,), note
+    )
 
 
 def _clientstatus(asked: Asked, status: Status) -> Answer:
     name, client = _known(asked.words[0], status), asked.words[1]
-    line = say("cl-is-client", client=client, name=name, state="offline") if asked.human else "offline"
-    return Answer(FAILED, (line,), say("cl-no-clients", client=client))
+    line = format_message("cl-is-client", client=client, name=name, state="offline") if asked.human else "offline"
+    return Answer(FAILED, (line,), format_message("cl-no-clients", client=client))
 
 
 def _rscstatus(asked: Asked, status: Status) -> Answer:
@@ -173,8 +175,8 @@ def _rscstatus(asked: Asked, status: Status) -> Answer:
     note = ""
     if partly:
         here = [group for group in status.groups if _here(group, status)]
-        note = say("cl-partly", held=len(here), all=len(status.groups))
-    return Answer(DONE, (say("cl-is-holding", state=held) if asked.human else held,), note)
+        note = format_message("cl-partly", held=len(here), all=len(status.groups))
+    return Answer(DONE, (format_message("cl-is-holding", state=held) if asked.human else held,), note)
 
 
 def holding(status: Status) -> tuple[str, bool]:
@@ -202,10 +204,10 @@ def holding(status: Status) -> tuple[str, bool]:
 def _hbparameter(asked: Asked, status: Status) -> Answer:
     told = _parameters(status)
     if not asked.name:
-        raise Wrong(say("cl-no-name", known=", ".join(told)))
+        raise Wrong(format_message("cl-no-name", known=", ".join(told)))
     value = told.get(asked.name)
     if value is None:
-        return Answer(FAILED, note=say("cl-no-parameter", name=asked.name, known=", ".join(told)))
+        return Answer(FAILED, note=format_message("cl-no-parameter", name=asked.name, known=", ".join(told)))
     return _said(asked, DONE, value, "cl-is-parameter", name=asked.name, value=value)
 
 
@@ -231,7 +233,7 @@ def _known(given: str, status: Status) -> str:
     if given.lower() in names:
         return given.lower()
     near = difflib.get_close_matches(given[:64].lower(), names, 1, 0.0)
-    raise Wrong(say("cl-no-node", name=given[:64], near=near[0] if near else "-"))
+    raise Wrong(format_message("cl-no-node", name=given[:64], near=near[0] if near else "-"))
 
 
 def _kind(name: str, status: Status) -> str:
@@ -270,7 +272,7 @@ def _here(group: Group, status: Status) -> bool:
 
 
 def _said(asked: Asked, code: int, value: str, sentence: str, /, **args: str) -> Answer:
-    return Answer(code, (say(sentence, **args) if asked.human else value,))
+    return Answer(code, (format_message(sentence, **args) if asked.human else value,))
 
 
 class Command(Struct, frozen=True):
@@ -308,31 +310,33 @@ def _parse(argv: Sequence[str]) -> Asked:
     """Options stand before, between and after the words, as getopt had them. Exits with 11 on a wrong line."""
     parser = _Parser(
         prog="cl_status",
-        description=say("cl-about"),
-        epilog=say("cl-epilog"),
+        description=format_message("cl-about"),
+        epilog=format_message("cl-epilog"),
         formatter_class=argparse.RawDescriptionHelpFormatter,
         allow_abbrev=False,
     )
     known = [*COMMANDS, *ALIASES]
     parser.add_argument("command", metavar="SUB-COMMAND")
     parser.add_argument("words", nargs="*", metavar="PARAMETER", default=[])
-    parser.add_argument("-m", dest="human", action="store_true", help=say("cl-help-m"))
-    parser.add_argument("-n", dest="normal", action="store_true", help=say("cl-help-n"))
-    parser.add_argument("-p", dest="ping", action="store_true", help=say("cl-help-p"))
-    parser.add_argument("-v", dest="verbose", action="store_true", help=say("cl-help-v"))
+    parser.add_argument("-m", dest="human", action="store_true", help=format_message("cl-help-m"))
+    parser.add_argument("-n", dest="normal", action="store_true", help=format_message("cl-help-n"))
+    parser.add_argument("-p", dest="ping", action="store_true", help=format_message("cl-help-p"))
+    parser.add_argument("-v", dest="verbose", action="store_true", help=format_message("cl-help-v"))
     found = parser.parse_intermixed_args(list(argv))
     name = ALIASES.get(found.command, found.command)
     if name not in COMMANDS:
         near = difflib.get_close_matches(found.command, known, 1, 0.0)
-        parser.error(say("usage-nearest", given=found.command[:64], nearest=near[0]))
+        parser.error(format_message("usage-nearest", given=found.command[:64], nearest=near[0]))
     words = tuple(found.words)
     parameter = ""
     if name == "hbparameter" and found.ping:
         parameter, words = (words[0], words[1:]) if words else ("", ())
     elif name == "hbparameter" and words:
-        raise Wrong(say("usage-nearest", given=f"hbparameter {words[0]}"[:64], nearest=f"hbparameter -p {words[0]}"))
+        raise Wrong(
+            format_message("usage-nearest", given=f"hbparameter {words[0]}"[:64], nearest=f"hbparameter -p {words[0]}")
+        )
     if not COMMANDS[name].least <= len(words) <= COMMANDS[name].most:
-        parser.error(say("cl-words", command=name, least=COMMANDS[name].least, given=len(words)))
+        parser.error(format_message("cl-words", command=name, least=COMMANDS[name].least, given=len(words)))
     return Asked(name, words, found.human, found.verbose, found.normal, found.ping, parameter)
 
 

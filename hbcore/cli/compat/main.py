@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from hbcore import reopen_closed_streams
-from hbcore.messages import i18n, say
+from hbcore.messages import format_message, i18n
 
 if TYPE_CHECKING:
     from hbcore.api.schema import Status
@@ -33,7 +33,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     if name not in NAMES and words:
         name = words.pop(0)
     if name not in NAMES:
-        sys.stderr.write(say("old-which", names=", ".join(NAMES)) + "\n")
+        sys.stderr.write(format_message("old-which", names=", ".join(NAMES)) + "\n")
         return FAILED
     if name not in FOR_SCRIPTS:
         i18n.set_language(os.environ)
@@ -51,13 +51,13 @@ def _takeover(words: Sequence[str]) -> int:
 
 def _moved(name: str, command: str, words: Sequence[str], *, serve: bool = False) -> int:
     """Return 0 once the groups have moved, otherwise 1. Unlike heartbeat's commands, this waits for the result."""
-    usage = say(f"{command}-usage")
+    usage = format_message(f"{command}-usage")
     if list(words) in (["--help"], ["-h"]):
         sys.stdout.write(usage + "\n")
         return DONE
     if len(words) > 1 or (words and words[0] not in SCOPES):
         code = "old-many" if len(words) > 1 else "old-scope"
-        sys.stderr.write(f"{name}: {say(code, given=' '.join(words)[:64])}\n{usage}\n")
+        sys.stderr.write(f"{name}: {format_message(code, given=' '.join(words)[:64])}\n{usage}\n")
         return FAILED
     from hbcore.cli import hbctl
 
@@ -102,7 +102,7 @@ def _send_arp(words: Sequence[str]) -> int:
 
 def _window(words: Sequence[str]) -> int:
     """hbtui, which lies beside this Python."""
-    sys.stderr.write(say("old-window") + "\n")
+    sys.stderr.write(format_message("old-window") + "\n")
     program = str(Path(sys.executable).with_name("hbtui"))
     os.execv(program, [program, *words])
 

@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import NoReturn
 
 from hbcore.host.neighbor import arp_frames
-from hbcore.messages import say
+from hbcore.messages import format_message
 
 MOST_TIMES, MOST_MS = 10_000, 3_600_000
 
@@ -34,7 +34,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     """0: all was sent. 1: not, and standard error says why."""
     words = list(sys.argv[1:] if argv is None else argv)
     if words in (["--help"], ["-h"]):
-        sys.stdout.write(say("send-arp-usage") + "\n")
+        sys.stdout.write(format_message("send-arp-usage") + "\n")
         return 0
     signal.signal(signal.SIGTERM, _ended)
     try:
@@ -66,7 +66,7 @@ def _send(args: argparse.Namespace) -> None:
                     time.sleep(args.interval / 2000)
     except (OSError, OverflowError) as error:
         why = os.strerror(error.errno) if isinstance(error, OSError) and error.errno else str(error)
-        raise Wrong(say("send-arp-device", device=args.device[:64], error=why)) from None
+        raise Wrong(format_message("send-arp-device", device=args.device[:64], error=why)) from None
 
 
 @contextmanager
@@ -84,7 +84,7 @@ def _named(path: Path | None) -> Iterator[None]:
         with os.fdopen(fd, "w") as file:
             file.write(f"{os.getpid()}\n")
     except OSError as error:
-        raise Wrong(say("send-arp-pidfile", path=path, error=error.strerror)) from None
+        raise Wrong(format_message("send-arp-pidfile", path=path, error=error.strerror)) from None
     try:
         yield
     finally:
@@ -109,7 +109,7 @@ def _words(pid: int) -> list[str]:
 
 class _Parser(argparse.ArgumentParser):
     def error(self, message: str) -> NoReturn:
-        raise Wrong(f"{message}\n{say('send-arp-usage')}")
+        raise Wrong(f"{message}\n{format_message('send-arp-usage')}")
 
 
 def _parse(argv: Sequence[str]) -> argparse.Namespace:
@@ -122,11 +122,11 @@ def _parse(argv: Sequence[str]) -> argparse.Namespace:
     found = parser.parse_args(list(argv))
     for given, least, most in ((found.interval, 0, MOST_MS), (found.times, 1, MOST_TIMES)):
         if not least <= given <= most:
-            raise Wrong(say("send-arp-number", given=given, least=least, most=most))
+            raise Wrong(format_message("send-arp-number", given=given, least=least, most=most))
     try:
         socket.inet_pton(socket.AF_INET, found.ip)
     except OSError:
-        raise Wrong(say("send-arp-address", given=found.ip[:64])) from None
+        raise Wrong(format_message("send-arp-address", given=found.ip[:64])) from None
     found.mac = _mac(found.mac)
     return found
 
@@ -136,7 +136,7 @@ def _mac(text: str) -> bytes:
     if text.lower() == "auto":
         return b""
     if not re.fullmatch(r"([0-9A-Fa-f]{2}:?){5}[0-9A-Fa-f]{2}", text):
-        raise Wrong(say("send-arp-mac", given=text[:64]))
+        raise Wrong(format_message("send-arp-mac", given=text[:64]))
     return bytes.fromhex(text.replace(":", ""))
 
 

@@ -15,8 +15,8 @@ from hbcore.cli.configure import config_copy
 from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.config.load import PARTS
 from hbcore.host.storage.config_versions import NAMES, SHARED, Texts, Version, Versions, digest
-from hbcore.messages import say
-from hbcore.messages.time_format import day_clock
+from hbcore.messages import format_message
+from hbcore.messages.time_format import format_datetime
 
 
 def history(args: argparse.Namespace) -> int:
@@ -41,7 +41,7 @@ def history(args: argparse.Namespace) -> int:
     changed = {name: _difference(name, before, version) for name in NAMES}
     changed = {name: lines for name, lines in changed.items() if lines}
     put_json({"version": version.number, "files": changed}) if args.json else put_lines(
-        [line for lines in changed.values() for line in lines] or [say("show-nothing")]
+        [line for lines in changed.values() for line in lines] or [format_message("show-nothing")]
     )
     return 0
 
@@ -78,12 +78,18 @@ def _list(args: argparse.Namespace, known: list[Version], versions: Versions) ->
         put_json([{name: getattr(one, name) for name in fields} for one in known])
         return
     rows = [
-        (str(one.number), day_clock(one.at), one.by or "-", one.what or say("version-found"), one.reason)
+        (
+            str(one.number),
+            format_datetime(one.at),
+            one.by or "-",
+            one.what or format_message("version-found"),
+            one.reason,
+        )
         for one in known
     ]
     put_lines(render.table(rows, render.Paint(sys.stdout), ""))
     if not known or known[0].files != versions.present():
-        put_lines([say("version-by-hand" if known else "version-none", path=args.config)])
+        put_lines([format_message("version-by-hand" if known else "version-none", path=args.config)])
 
 
 def _whole(texts: dict[str, str]) -> list[str]:

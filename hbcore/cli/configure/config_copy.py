@@ -22,7 +22,7 @@ from hbcore.api.client.public import ControlError, Target, parse_host
 from hbcore.api.sanitize import clean
 from hbcore.cli.render import difference
 from hbcore.config.load import FILES, PARTS
-from hbcore.messages import say
+from hbcore.messages import format_message
 
 ALWAYS = ("ha.cf", SECRET)  # as heartbeat's did; haresources stayed out
 DONE, FAILED = 0, 1
@@ -39,13 +39,13 @@ def bring(args: argparse.Namespace, config: Path, names: Sequence[str]) -> int:
     found = examine(config, node if os.environ.get("HBCORE_NODE") else None)
     if failed(found.problems) or found.config is None:
         _tell(render(found.problems, f"{config}/"))
-        return _complain(say("propagate-wrong-here"))
+        return _complain(format_message("propagate-wrong-here"))
     try:
         targets = [parse_host(name) for name in args.nodes or [n for n in found.config.nodes if n != node]]
     except ControlError as error:
         return _complain(error.text)
     if not targets:
-        return _complain(say("propagate-nobody", node=node))
+        return _complain(format_message("propagate-nobody", node=node))
     paths = [config / name for name in names]
     files = [File(path.name, path.read_bytes()) for path in paths if path.name in FILES or path.exists()]
 
@@ -63,9 +63,9 @@ def bring(args: argparse.Namespace, config: Path, names: Sequence[str]) -> int:
             good = False
             _complain(taken.error)
     if SECRET in replaced:
-        print(say("propagate-keys-next"))
+        print(format_message("propagate-keys-next"))
     if replaced - {SECRET}:
-        print(say("propagate-files-next"))
+        print(format_message("propagate-files-next"))
     return DONE if good else FAILED
 
 
@@ -88,22 +88,22 @@ async def propagate(
             return Taken(error=f"{target}: {clean(seen.error, 500)}")
         changed = show(str(target), files, seen)
         if seen.refused:
-            print(say("propagate-wrong", node=target))
+            print(format_message("propagate-wrong", node=target))
             _tell(clean(line, 500) for line in seen.wrong)
-            return Taken(error=say("propagate-kept", node=target))
+            return Taken(error=format_message("propagate-kept", node=target))
         if not changed:
-            print(say("propagate-nothing", node=target))
+            print(format_message("propagate-nothing", node=target))
             # authkeys may still be open to others there: the node closes it
         elif not args.yes and ask is None:
-            return Taken(error=say("propagate-no-terminal", node=target))
+            return Taken(error=format_message("propagate-no-terminal", node=target))
         elif not args.yes and not _agreed(target, changed, seen):
-            return Taken(error=say("propagate-kept", node=target))
+            return Taken(error=format_message("propagate-kept", node=target))
         taken = await link.call(Take(True, start=start), Taken)
         names, where = ", ".join(taken.replaced), clean(seen.dir, 300)
         if taken.replaced:
-            print(say("propagate-done", node=target, names=names, dir=where))
+            print(format_message("propagate-done", node=target, names=names, dir=where))
         if taken.kept:
-            print(say("propagate-copies", node=target, names=", ".join(taken.kept)))
+            print(format_message("propagate-copies", node=target, names=", ".join(taken.kept)))
         return replace(taken, error=f"{target}: {clean(taken.error, 500)}" if taken.error else "")
     finally:
         wire.close()
@@ -117,13 +117,13 @@ def show(node: str, files: Sequence[File], seen: Seen) -> list[str]:
     for file in files:
         there = looked.get(file.name, Looked(file.name, "absent"))
         if there.state == "same":
-            print(say("propagate-same", node=node, name=file.name))
+            print(format_message("propagate-same", node=node, name=file.name))
             continue
         changed.append(file.name)
         if there.state == "absent":
-            print(say("propagate-absent", node=node, name=file.name))
+            print(format_message("propagate-absent", node=node, name=file.name))
         elif file.name == SECRET:
-            print(say("propagate-differs", node=node, name=file.name))
+            print(format_message("propagate-differs", node=node, name=file.name))
         else:
             _tell(difference(there.now or b"", file.data, f"{node}:{file.name}", file.name))
     return changed
@@ -132,7 +132,7 @@ def show(node: str, files: Sequence[File], seen: Seen) -> list[str]:
 def _agreed(target: Target, names: Sequence[str], seen: Seen) -> bool:
     where = clean(seen.dir, 300)
     sys.stdout.flush()
-    sys.stderr.write(say("propagate-ask", node=target, names=", ".join(names), dir=where) + " ")
+    sys.stderr.write(format_message("propagate-ask", node=target, names=", ".join(names), dir=where) + " ")
     sys.stderr.flush()
     return sys.stdin.readline().strip().lower() in ("y", "yes")
 
@@ -151,16 +151,16 @@ def _complain(sentence: str) -> int:
 def _parse(argv: Sequence[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="ha_propagate",
-        description=say("propagate-about"),
-        epilog=say("propagate-epilog"),
+        description=format_message("propagate-about"),
+        epilog=format_message("propagate-epilog"),
         formatter_class=argparse.RawDescriptionHelpFormatter,
         allow_abbrev=False,
     )
-    parser.add_argument("--all", action="store_true", help=say("propagate-all"))
-    parser.add_argument("--yes", "-y", action="store_true", help=say("propagate-yes"))
+    parser.add_argument("--all", action="store_true", help=format_message("propagate-all"))
+    parser.add_argument("--yes", "-y", action="store_true", help=format_message("propagate-yes"))
     default = Path(os.environ.get("HBCORE_CONFIG") or "/etc/ha.d")
-    parser.add_argument("--config", metavar="DIR", type=Path, default=default, help=say("propagate-config"))
-    parser.add_argument("nodes", metavar="NODE", nargs="*", help=say("propagate-nodes"))
+    parser.add_argument("--config", metavar="DIR", type=Path, default=default, help=format_message("propagate-config"))
+    parser.add_argument("nodes", metavar="NODE", nargs="*", help=format_message("propagate-nodes"))
     return parser.parse_args(list(argv))
 
 

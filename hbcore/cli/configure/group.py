@@ -30,7 +30,7 @@ from hbcore.config.parsers.haresources import GroupLine
 from hbcore.config.parsers.hbcore_yaml import Tag
 from hbcore.config.syntax import address
 from hbcore.host.storage.config_versions import LDIRECTORD_CF, Texts, Versions
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.model.config import DEFAULT_RESOURCE_POLICY, SECOND, Problem, Resource, Severity
 from hbcore.redact import MASK
 
@@ -138,7 +138,7 @@ def _readable(folder: Path, files: Files) -> None:
     for one in problems:
         if one.severity is Severity.ERROR:
             where = f"{folder / one.location.file}:{one.location.line}"
-            raise ControlError("group-wrong", where=where, what=say(one.code, **dict(one.args)))
+            raise ControlError("group-wrong", where=where, what=format_message(one.code, **dict(one.args)))
 
 
 def _added(args: argparse.Namespace, old: Files, nodes: Sequence[str], folder: Path) -> Files:

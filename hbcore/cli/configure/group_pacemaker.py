@@ -18,7 +18,7 @@ from hbcore.api.schema import Applied, Drafted, Settled
 from hbcore.cli import render
 from hbcore.cli.operate.actions import told
 from hbcore.cli.operate.status import put_json, put_lines
-from hbcore.messages import say
+from hbcore.messages import format_message
 
 SETTLED_S = 120.0
 
@@ -43,13 +43,13 @@ async def change(args: argparse.Namespace, target: Target, ask: Ask | None) -> i
     if args.json:
         put_json({**msgspec.to_builtins(drafted), "refused": refused, "settled": settled})
     elif refused is not None:
-        sys.stderr.write(say("show-refused", text=refused.text) + "\n")
+        sys.stderr.write(format_message("show-refused", text=refused.text) + "\n")
     elif wrong:
-        sys.stderr.write(say("pcmk-wrong") + "\n")
+        sys.stderr.write(format_message("pcmk-wrong") + "\n")
     elif settled is not None:
         put_lines(told(settled))
     elif drafted.files and not args.dry_run:
-        sys.stderr.write(say("act-nothing-done") + "\n")
+        sys.stderr.write(format_message("act-nothing-done") + "\n")
     return _exit(args, drafted, settled, wrong or refused is not None)
 
 
@@ -60,15 +60,15 @@ def lines(drafted: Drafted) -> Iterator[str]:
     yield from render.effect_lines(drafted.effects, render.Paint(sys.stdout))
     for there in drafted.found.values():
         yield from (f"{one.severity}: {one.text}" for one in there)
-    yield from (say("review-stops", group=name) for name in drafted.stops)
+    yield from (format_message("review-stops", group=name) for name in drafted.stops)
     if not drafted.files and drafted.refused is None:
-        yield say("show-nothing")
+        yield format_message("show-nothing")
 
 
 def _agreed(args: argparse.Namespace) -> bool:
     if args.yes or args.json or not (sys.stdin.isatty() and sys.stderr.isatty()):
         return True
-    sys.stderr.write(say("act-ask", action=f"group {args.act}") + " ")
+    sys.stderr.write(format_message("act-ask", action=f"group {args.act}") + " ")
     sys.stderr.flush()
     return sys.stdin.readline().strip().lower() in ("y", "yes")
 

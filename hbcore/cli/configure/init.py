@@ -28,8 +28,8 @@ from hbcore.config.parsers.ha_cf_links import MCAST_EXAMPLE
 from hbcore.config.syntax import address, paste_artifacts, values
 from hbcore.config.syntax.values import Fault
 from hbcore.host.net import procfs_net
-from hbcore.messages import say
-from hbcore.messages.text_width import fold
+from hbcore.messages import format_message
+from hbcore.messages.text_width import wrap_text
 from hbcore.model.config import Address, Problem, Severity
 from hbcore.model.timing import STANDARD
 
@@ -65,17 +65,17 @@ def init(args: argparse.Namespace) -> int:
     hosts = " ".join(f"root@{peer}" for peer in wish.peers)
     units = [word.removeprefix("systemd:") for word in wish.services if word.startswith("systemd:")]
     steps = [
-        say("init-next-read"),
-        say(
+        format_message("init-next-read"),
+        format_message(
             "init-next-copy" if len(wish.peers) == 1 else "init-next-copy-all",
             paths=shlex.join(map(str, paths)),
             hosts=hosts,
             dir=shlex.quote(str(directory)),
         ),
-        *([say("init-next-boot", units=" ".join(units))] if units else []),
-        say("init-next-start", number=4 if units else 3, dir=directory),
-        say("init-next-doctor"),
-        say("init-next-explain", dir=directory),
+        *([format_message("init-next-boot", units=" ".join(units))] if units else []),
+        format_message("init-next-start", number=4 if units else 3, dir=directory),
+        format_message("init-next-doctor"),
+        format_message("init-next-explain", dir=directory),
     ]
     if args.json:
         found = {
@@ -85,8 +85,10 @@ def init(args: argparse.Namespace) -> int:
         }  # fmt: skip
         put_json({"files": [str(p) for p in paths], **found, "problems": preflight.as_json(problems), "next": steps})
     else:
-        unknown = [say("init-peer-unknown", peer=peer) for peer in wish.peers if not resolved(peer)]
-        put_lines([say("init-wrote", path=path) for path in paths] + preflight.render(problems) + unknown + steps)
+        unknown = [format_message("init-peer-unknown", peer=peer) for peer in wish.peers if not resolved(peer)]
+        put_lines(
+            [format_message("init-wrote", path=path) for path in paths] + preflight.render(problems) + unknown + steps
+        )
     return 0
 
 
@@ -109,17 +111,19 @@ def wished(args: argparse.Namespace, proc: Path = procfs_net.PROC) -> Wish:
     spec = "/".join(str(part) for part in (vip.ip, vip.prefix, vip.device, vip.broadcast) if part) if vip else None
     for service in args.service or ():
         if set(service) & set(" \t\r\n#\\"):
-            raise ControlError("init-option", option="--service", what=say("kind-bad", word=service))
+            raise ControlError("init-option", option="--service", what=format_message("kind-bad", word=service))
     return Wish(node, peers, witness, wires, ping, spec, tuple(args.service or ()))
 
 
 def _read(option: str, word: str, read: Callable[[str], str | Fault]) -> str:
     if (found := paste_artifacts.trace(word)) is not None:
-        what = say(found.code, column=found.column, write=found.line, **found.args)
+        what = format_message(found.code, column=found.column, write=found.line, **found.args)
         raise ControlError("init-option", option=option, what=what)
     value = read(word)
     if isinstance(value, Fault):
-        raise ControlError("init-option", option=option, what=say(value.code, option=option, **dict(value.args)))
+        raise ControlError(
+            "init-option", option=option, what=format_message(value.code, option=option, **dict(value.args))
+        )
     return value
 
 
@@ -128,7 +132,7 @@ def _vip(spec: str, subnets: procfs_net.Subnets) -> Address:
     read = address.parse(spec)
     if isinstance(read, Fault):
         raise ControlError(
-            "init-option", option="--address", what=say(read.code, option="--address", **dict(read.args))
+            "init-option", option="--address", what=format_message(read.code, option="--address", **dict(read.args))
         )
     if read.prefix is not None and read.device is not None:
         return read
@@ -207,7 +211,7 @@ def compose(wish: Wish, key: str) -> dict[str, str]:
 
 
 def _comment(code: str, **args: object) -> list[str]:
-    return [f"# {line}" for line in fold(say(code, **args), WIDTH - 2)]
+    return [f"# {line}" for line in wrap_text(format_message(code, **args), WIDTH - 2)]
 
 
 # -- writing -----------------------------------------------------------------------------------------------------------
@@ -237,7 +241,7 @@ def _keep(directory: Path, texts: dict[str, str], node: str) -> Sequence[Problem
                     path.rmdir()
     if not kept:
         first = next(p for p in problems if p.severity is Severity.ERROR)
-        raise ControlError("init-refused", what=say(first.code, **dict(first.args)))
+        raise ControlError("init-refused", what=format_message(first.code, **dict(first.args)))
     return problems
 
 

@@ -24,7 +24,7 @@ from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.config.load import load
 from hbcore.config.parsers import authkeys
 from hbcore.host.storage import atomic_file
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.model.keys import Keyring
 
 BYTES = 32  # of the new key, as `hbctl init` makes it
@@ -53,7 +53,7 @@ def renew(args: argparse.Namespace) -> int:
                 asyncio.run(_put(node, step, before[node]))
             before[node] = digest(step.encode())
         if not args.json:
-            put_lines([say(f"key-step-{number}", nodes=", ".join(nodes))])
+            put_lines([format_message(f"key-step-{number}", nodes=", ".join(nodes))])
     if args.json:
         put_json({"nodes": nodes})
     return 0
@@ -61,7 +61,7 @@ def renew(args: argparse.Namespace) -> int:
 
 def _put_here(path: Path, text: str, before: str, me: str) -> None:
     if digest(path.read_bytes()) != before:
-        raise ControlError("key-kept", node=me, why=say("review-changed", name=SECRET))
+        raise ControlError("key-kept", node=me, why=format_message("review-changed", name=SECRET))
     atomic_file.put(path, text.encode(), 0o600)
     if why := asyncio.run(reread()):
         raise ControlError("key-kept", node=me, why=why)
@@ -96,7 +96,7 @@ async def _put(node: str, text: str, before: str = "") -> str:
         if not before:
             return seen.files[0].digest
         if seen.files[0].digest != before:
-            raise ControlError("key-kept", node=node, why=say("review-changed", name=SECRET))
+            raise ControlError("key-kept", node=node, why=format_message("review-changed", name=SECRET))
         taken = await link.call(Take(True, reread=True), Taken)
         if taken.error:
             raise ControlError("key-kept", node=node, why=clean(taken.error, 500))

@@ -31,7 +31,7 @@ from hbcore.config.load import PARTS, load
 from hbcore.config.parsers import ha_cf, haresources
 from hbcore.config.syntax import values
 from hbcore.host.storage.config_versions import Texts, Versions
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.model.config import SECOND
 
 SETTLED_S = 30.0  # until all hear each other again
@@ -121,7 +121,7 @@ def _name(given: str) -> str:
     """The node that an SSH target means. Raises ControlError for what cannot be a node's name."""
     name = values.node(parse_host(given).host)
     if isinstance(name, values.Fault):
-        raise ControlError("node-name", text=say(name.code, option="NODE", **dict(name.args)))
+        raise ControlError("node-name", text=format_message(name.code, option="NODE", **dict(name.args)))
     return name
 
 
@@ -268,10 +268,10 @@ def _hearing() -> set[str]:
 
 
 def _told(args: argparse.Namespace, nodes: list[str], wanted: Change, *, heard: bool) -> Iterator[str]:
-    yield say("node-listed", nodes=", ".join(nodes))
+    yield format_message("node-listed", nodes=", ".join(nodes))
     if args.only_here:
-        yield say("node-only-here")
+        yield format_message("node-only-here")
     elif wanted.add and not heard:
-        yield say("node-start", node=wanted.add)
+        yield format_message("node-start", node=wanted.add)
     if wanted.drop:
-        yield say("node-dropped", node=wanted.drop)
+        yield format_message("node-dropped", node=wanted.drop)

@@ -22,7 +22,7 @@ from hbcore.api.client.target import Target, parse_host
 from hbcore.api.errors import ControlError
 from hbcore.api.sanitize import MalformedError, decode
 from hbcore.cli.operate.status import put_json, put_lines
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.model.config import Severity
 
 MAX_LINE = 4096
@@ -115,20 +115,22 @@ async def _talk(target: Target) -> tuple[Facts, int, int]:
 def _good(here: Facts, looked: list[Facts]) -> list[str]:
     """What was looked at, and what was not."""
     if looked:
-        return [say("doctor-all-good", nodes=", ".join(one.node for one in (here, *looked)))]
+        return [format_message("doctor-all-good", nodes=", ".join(one.node for one in (here, *looked)))]
     others = ", ".join(name for name in here.nodes if name != here.node)
-    good = say("doctor-good" if here.daemon else "doctor-good-off", node=here.node)
-    return [good, *([say("doctor-alone", others=others)] if others else [])]
+    good = format_message("doctor-good" if here.daemon else "doctor-good-off", node=here.node)
+    return [good, *([format_message("doctor-alone", others=others)] if others else [])]
 
 
 def _lines(one: Finding) -> list[str]:
-    first = say("doctor-line", node=one.node, severity=say(f"severity-{one.severity}"), text=_text(one))
-    return [first, *([say("doctor-fix", text=say(one.fix, **one.args))] if one.fix else [])]
+    first = format_message(
+        "doctor-line", node=one.node, severity=format_message(f"severity-{one.severity}"), text=_text(one)
+    )
+    return [first, *([format_message("doctor-fix", text=format_message(one.fix, **one.args))] if one.fix else [])]
 
 
 def _text(one: Finding) -> str:
-    args = {name: say(str(value)) if name == "word" else value for name, value in one.args.items()}
-    return one.text or say(one.code, **args)
+    args = {name: format_message(str(value)) if name == "word" else value for name, value in one.args.items()}
+    return one.text or format_message(one.code, **args)
 
 
 def _as_json(one: Finding) -> dict[str, Any]:
@@ -137,5 +139,5 @@ def _as_json(one: Finding) -> dict[str, Any]:
         "severity": str(one.severity),
         "code": one.code.removeprefix("dr-"),
         "text": _text(one),
-        "fix": say(one.fix, **one.args) if one.fix else "",
+        "fix": format_message(one.fix, **one.args) if one.fix else "",
     }

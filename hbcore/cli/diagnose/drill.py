@@ -27,8 +27,8 @@ from hbcore.admin.explain.drill_scenario import Scene, scene
 from hbcore.api.errors import ControlError
 from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.lab.machines.syscalls import die_with_parent
-from hbcore.messages import say
-from hbcore.messages.text_width import width
+from hbcore.messages import format_message
+from hbcore.messages.text_width import display_width
 from hbcore.model.config import MS, SECOND
 from hbcore.sim.cluster.world import BEGUN_NS
 from hbcore.sim.majority_scenario import Played, trial
@@ -140,13 +140,17 @@ def _shorter(result: Result | Played) -> Result | Played:
     if isinstance(result, Played):
         return result
     seed = result.seed
-    short = shrink(result.plan, told=lambda tried: _show(say("drill-shrinks", seed=seed, tried=tried, most=MOST)))
+    short = shrink(
+        result.plan, told=lambda tried: _show(format_message("drill-shrinks", seed=seed, tried=tried, most=MOST))
+    )
     return result if short == result.plan else run(short)
 
 
 def _progress(total: Sum, seeds: int, passed: float) -> str:
     left = f"{passed / total.runs * (seeds - total.runs):.0f}" if total.runs else "?"
-    return say("drill-progress", done=total.runs, total=seeds, speed=f"{_speed(total, passed):.0f}", left=left)
+    return format_message(
+        "drill-progress", done=total.runs, total=seeds, speed=f"{_speed(total, passed):.0f}", left=left
+    )
 
 
 def _speed(total: Sum, passed: float) -> float:
@@ -167,31 +171,37 @@ def _text(played: Scene, total: Sum, shown: Sequence[Result | Played], speed: fl
     config = played.config
     timing = config.timing
     groups = ", ".join(f"{g.name} ({g.weight.value})" for g in config.groups)
-    yield say(
+    yield format_message(
         "drill-cluster", cluster=config.cluster, nodes=", ".join(config.nodes), groups=groups,
         keepalive=_span(timing.keepalive_ns / MS), deadtime=_span(timing.deadtime_ns / MS),
     )  # fmt: skip
     for code, args in played.assumed:
-        yield say(code, **dict(args))
+        yield format_message(code, **dict(args))
     faults = {name.removeprefix("fault "): n for name, n in total.counts.items() if name.startswith("fault ")}
-    yield say(
+    yield format_message(
         "drill-tried", runs=total.runs, simulated=_long(total.simulated_ns // SECOND), speed=f"{speed:.0f}",
         faults=sum(faults.values()),
     )  # fmt: skip
     for name, n in sorted(faults.items(), key=lambda item: (-item[1], item[0])):
-        yield f"  {n:6} x  {say(f'kind-{name}')}"
+        yield f"  {n:6} x  {format_message(f'kind-{name}')}"
     yield ""
     if not total.counts["takeovers"]:
-        yield say("drill-none-taken")
+        yield format_message("drill-none-taken")
     if not total.broken:
-        yield say("drill-held", bound=_span(total.bound_ns / MS))
+        yield format_message("drill-held", bound=_span(total.bound_ns / MS))
     else:
-        yield say("drill-broke", count=len(total.broken), runs=total.runs)
+        yield format_message("drill-broke", count=len(total.broken), runs=total.runs)
     yield from _recoveries(played, total)
     for hole, lengths in sorted(total.holes.items()):
-        yield say("drill-hole", hole=hole, count=len(lengths), longest=_span(max(lengths)), text=say(f"drill-{hole}"))
+        yield format_message(
+            "drill-hole",
+            hole=hole,
+            count=len(lengths),
+            longest=_span(max(lengths)),
+            text=format_message(f"drill-{hole}"),
+        )
     if not total.holes:
-        yield say("drill-no-holes")
+        yield format_message("drill-no-holes")
     for one in shown:
         yield from _broken(one)
 
@@ -200,14 +210,16 @@ def _recoveries(played: Scene, total: Sum) -> Iterator[str]:
     for group in played.config.groups:
         lengths = sorted(total.outages_ms.get(group.name, ()))
         if not lengths:
-            yield say("drill-no-recovery", group=group.name)
+            yield format_message("drill-no-recovery", group=group.name)
             continue
-        yield say(
+        yield format_message(
             "drill-recovery", group=group.name, count=len(lengths), median=_span(_rank(lengths, 0.5)),
             p99=_span(_rank(lengths, 0.99)), longest=_span(lengths[-1]),
         )  # fmt: skip
         if total.open[group.name]:
-            yield say("drill-open", group=group.name, count=total.open[group.name], after=_span(total.heal_ns / MS))
+            yield format_message(
+                "drill-open", group=group.name, count=total.open[group.name], after=_span(total.heal_ns / MS)
+            )
         yield from _bars(lengths)
 
 
@@ -221,15 +233,17 @@ def _bars(lengths: Sequence[float]) -> Iterator[str]:
         n = sum(1 for ms in lengths if low <= ms < high)
         if n:
             code = "drill-from-to" if high != math.inf else "drill-over"
-            label = say(code, low=_span(low), high=_span(high) if high != math.inf else "")
-            yield f"  {' ' * (20 - width(label))}{label}  {n:5} x  {'█' * max(1, round(40 * n / len(lengths)))}"
+            label = format_message(code, low=_span(low), high=_span(high) if high != math.inf else "")
+            yield f"  {' ' * (20 - display_width(label))}{label}  {n:5} x  {'█' * max(1, round(40 * n / len(lengths)))}"
         low = int(high) if high != math.inf else low
 
 
 def _broken(one: Result | Played) -> Iterator[str]:
     """The faults of a run, and the last events before a promise was broken."""
     yield ""
-    yield say("drill-seed", seed=one.seed, count=sum(n for name, n in one.counts.items() if name.startswith("fault ")))
+    yield format_message(
+        "drill-seed", seed=one.seed, count=sum(n for name, n in one.counts.items() if name.startswith("fault "))
+    )
     happened = [h for h in one.happened if h.at_ns <= one.broken[0].at_ns and h.code != "rules-changed"]
     late = happened[-TALE_LINES:]
     yield from drill_transcript.lines([h for h in happened[:-TALE_LINES] if h.code.startswith("fault-")] + late)
@@ -250,7 +264,7 @@ def _long(seconds: int) -> str:
 def _as_json(played: Scene, total: Sum, shown: Sequence[Result | Played], speed: float) -> dict[str, Any]:
     return {
         "cluster": played.config.cluster,
-        "assumed": [{"code": code, "text": say(code, **dict(args))} for code, args in played.assumed],
+        "assumed": [{"code": code, "text": format_message(code, **dict(args))} for code, args in played.assumed],
         "runs": total.runs,
         "simulated_s": total.simulated_ns // SECOND,
         "speed": round(speed),

@@ -20,7 +20,7 @@ from hbcore.admin.load_config import readable
 from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.config.parsers.haresources import written
 from hbcore.config.syntax.values import show
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.model.config import GroupDef, LinkConfig, Media, Problem
 from hbcore.model.keys import MIN_STRONG_KEY_BITS
 from hbcore.model.serial_timing import frame_bytes, send_interval_ns
@@ -80,23 +80,27 @@ def _cluster(view: View) -> list[Said]:
 def _link(view: View, link: LinkConfig) -> str:
     if not link.is_network:  # slower than the others, where it must be
         pace = send_interval_ns(frame_bytes(len(view.config.groups)), link.baud, view.lease.keepalive_ns)
-        return say("explain-line", device=link.device, baud=link.baud, pace=show(pace))
+        return format_message("explain-line", device=link.device, baud=link.baud, pace=show(pace))
     if link.media is Media.BCAST:
-        return say("explain-link-all", device=link.device)
-    return say("explain-link", device=link.device, target=link.target)
+        return format_message("explain-link-all", device=link.device)
+    return format_message("explain-link", device=link.device, target=link.target)
 
 
 def _group(group: GroupDef) -> tuple[str, ...]:
-    why = say(group.weight_why, of=group.weight_of)
+    why = format_message(group.weight_why, of=group.weight_of)
     home, *others = group.prefer
     if len(others) > 1:
-        home = say("explain-else", home=home, others=", ".join(others))
-    first = say("explain-group", group=group.name, home=home, weight=group.weight, why=why)
-    return first, say("explain-resources", resources="  ".join(_resource(r) for r in group.resources)), *_own(group)
+        home = format_message("explain-else", home=home, others=", ".join(others))
+    first = format_message("explain-group", group=group.name, home=home, weight=group.weight, why=why)
+    return (
+        first,
+        format_message("explain-resources", resources="  ".join(_resource(r) for r in group.resources)),
+        *_own(group),
+    )
 
 
 def _own(group: GroupDef) -> list[str]:
-    return [say("explain-care", resource=name, listed=listed) for name, listed in monitoring.own(group)]
+    return [format_message("explain-care", resource=name, listed=listed) for name, listed in monitoring.own(group)]
 
 
 def _resource(resource: Any) -> str:
@@ -108,29 +112,29 @@ def _resource(resource: Any) -> str:
 
 def _tell(said: Said) -> str:
     code, args = said
-    text = say(code, **args)
+    text = format_message(code, **args)
     if not code.startswith("hole-"):
         return text
-    whose = say("explain-who", names=args["groups"]) if args["groups"] else ""
-    return say("explain-hole", hole=code.removeprefix("hole-"), whose=whose, text=text)
+    whose = format_message("explain-who", names=args["groups"]) if args["groups"] else ""
+    return format_message("explain-hole", hole=code.removeprefix("hole-"), whose=whose, text=text)
 
 
 def _text(view: View, faults: list[Fault]) -> Iterator[str]:
     for said in _cluster(view):
         yield _tell(said)
     yield ""
-    yield say("explain-groups" if view.config.groups else "explain-no-groups")
+    yield format_message("explain-groups" if view.config.groups else "explain-no-groups")
     for group in view.config.groups:
         first, *more = _group(group)
         yield f"  {first}"
         yield from (f"    {line}" for line in more)
     for fault in faults:
         yield ""
-        yield say(fault.code)
+        yield format_message(fault.code)
         for said in (*fault.here, *fault.holes):
             yield f"  {_tell(said)}"
         for said in fault.heartbeat:
-            yield f"  {say('explain-heartbeat', text=_tell(said))}"
+            yield f"  {format_message('explain-heartbeat', text=_tell(said))}"
 
 
 def _as_json(view: View, faults: list[Fault]) -> dict[str, Any]:
@@ -144,7 +148,7 @@ def _as_json(view: View, faults: list[Fault]) -> dict[str, Any]:
             for g in view.config.groups
         ],
         "faults": [
-            {"code": fault.code, "text": say(fault.code), "here": [_coded(said) for said in fault.here],
+            {"code": fault.code, "text": format_message(fault.code), "here": [_coded(said) for said in fault.here],
              "heartbeat": [_coded(said) for said in fault.heartbeat], "holes": [_coded(said) for said in fault.holes]}
             for fault in faults
         ],
@@ -152,4 +156,4 @@ def _as_json(view: View, faults: list[Fault]) -> dict[str, Any]:
 
 
 def _coded(said: Said) -> dict[str, Any]:
-    return {"code": said[0], "text": say(said[0], **said[1])}
+    return {"code": said[0], "text": format_message(said[0], **said[1])}

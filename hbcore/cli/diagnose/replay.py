@@ -23,8 +23,8 @@ from hbcore.engine.engine import Engine
 from hbcore.history import recording_retention
 from hbcore.history.quota import RECORDINGS
 from hbcore.history.recording_format import Beginning, NoRecording, Step, has_begun, read
-from hbcore.messages import say
-from hbcore.messages.time_format import day_clock
+from hbcore.messages import format_message
+from hbcore.messages.time_format import format_datetime
 from hbcore.model.config import SECOND
 from hbcore.model.effects import Effect, FenceNode, LogEvent, RunOperation, Shutdown
 
@@ -124,13 +124,13 @@ def _play(engine: Engine, beginning: Beginning, step: Step, played: Played, sinc
     if at >= since:
         played.decisions += [Decision(at, code, text) for code, text in _decisions(beginning.node, effects)]
         if failure:
-            played.decisions.append(Decision(at, "replay-failure", say("replay-failure", error=failure)))
+            played.decisions.append(Decision(at, "replay-failure", format_message("replay-failure", error=failure)))
     if list(effects) == list(step.effects) and failure == step.failure:
         return
     played.differing += 1
     if played.first is None:
         then, now = [one for one in step.effects if one not in effects], [e for e in effects if e not in step.effects]
-        failures = [[say("replay-failure", error=one)] if one else [] for one in (step.failure, failure)]
+        failures = [[format_message("replay-failure", error=one)] if one else [] for one in (step.failure, failure)]
         node = beginning.node
         played.first = Difference(at, failures[0] + _all(node, then), failures[1] + _all(node, now))
 
@@ -147,19 +147,19 @@ def _decisions(node: str, effects: Sequence[Effect]) -> Iterator[tuple[str, str]
             case LogEvent(code, args):
                 yield code, _sentence(node, code, dict(args))
             case RunOperation(group=group, resource=resource, operation="start" | "stop" as operation):
-                yield f"replay-{operation}", say(f"replay-{operation}", group=group, resource=resource.name)
+                yield f"replay-{operation}", format_message(f"replay-{operation}", group=group, resource=resource.name)
             case FenceNode(name, status_only=False):
-                yield "replay-fence", say("replay-fence", node=name)
+                yield "replay-fence", format_message("replay-fence", node=name)
             case Shutdown():
-                yield "replay-gone", say("replay-gone")
+                yield "replay-gone", format_message("replay-gone")
             case _:
                 pass
 
 
 def _sentence(node: str, code: str, args: dict[str, str]) -> str:
     if "why" in args:
-        args["why"] = say(f"cause-{args['why']}")
-    return say(code, **{"node": node, **args})
+        args["why"] = format_message(f"cause-{args['why']}")
+    return format_message(code, **{"node": node, **args})
 
 
 def _all(node: str, effects: Sequence[Effect]) -> list[str]:
@@ -168,23 +168,23 @@ def _all(node: str, effects: Sequence[Effect]) -> list[str]:
 
 
 def _lines(played: Played) -> Iterator[str]:
-    yield say("replay-file", path=played.path, node=played.node, release=played.release)
+    yield format_message("replay-file", path=played.path, node=played.node, release=played.release)
     if played.release != __version__:
-        yield say("replay-other-release", then=played.release, now=__version__)
+        yield format_message("replay-other-release", then=played.release, now=__version__)
     for one in played.decisions:
         yield f"  {_clock(one.at)}  {one.text}"
     if played.first is not None:
-        yield say("replay-differs", steps=played.steps, count=played.differing, at=_clock(played.first.at))
+        yield format_message("replay-differs", steps=played.steps, count=played.differing, at=_clock(played.first.at))
         for code, texts in (("replay-then", played.first.then), ("replay-now", played.first.now)):
-            for text in texts or [say("replay-nothing")]:
-                yield say(code, what=text)
+            for text in texts or [format_message("replay-nothing")]:
+                yield format_message(code, what=text)
     if played.broke:
-        yield say("replay-broke", why=played.broke)
+        yield format_message("replay-broke", why=played.broke)
     elif played.same:
         code = "replay-same" if played.decisions else "replay-quiet"
-        yield say(code, steps=played.steps, decisions=len(played.decisions))
+        yield format_message(code, steps=played.steps, decisions=len(played.decisions))
 
 
 def _clock(at: float) -> str:
     """To the millisecond: decisions follow each other fast."""
-    return f"{day_clock(at)}.{int(at * 1000) % 1000:03}"
+    return f"{format_datetime(at)}.{int(at * 1000) % 1000:03}"

@@ -22,10 +22,10 @@ from hbcore.api.client.transport import Ask
 from hbcore.api.schema import Status
 from hbcore.cli import render
 from hbcore.cli.operate.status import moment, put_json, put_lines
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.messages.i18n import first_sentence, is_translating
-from hbcore.messages.short_names import short_names, shorten
-from hbcore.messages.time_format import clock, day_clock, span
+from hbcore.messages.short_names import build_short_names, shorten_node_names
+from hbcore.messages.time_format import format_datetime, format_duration, format_time
 from hbcore.redact import redact_secrets
 
 WIDTH = 100
@@ -43,17 +43,17 @@ async def report(args: argparse.Namespace, target: Target, ask: Ask | None) -> i
     if not told.views:
         raise ControlError("report-nothing", next(iter(told.missing.values()), ""))
     story = tell(told.views, told.events, since, until)
-    names = short_names([node.name for node in status.nodes])
+    names = build_short_names([node.name for node in status.nodes])
     if args.json:
         events = [event for event in told.events if since <= event.at <= until]
         found = {"since": since, "until": until, "faults": story.faults, "ordered": story.ordered,
                  "twice": story.twice, "missing": told.missing, "events": events}  # fmt: skip
         put_json(_without(msgspec.to_builtins(found)))
         return 0
-    lines = [redact_secrets(shorten(line, names)) for line in page(story, told, status, since, until)]
+    lines = [redact_secrets(shorten_node_names(line, names)) for line in page(story, told, status, since, until)]
     if args.output:
         _write(Path(args.output), render.fit(lines, WIDTH))
-        sys.stderr.write(f"{args.tool}: {say('report-written', path=args.output)}\n")
+        sys.stderr.write(f"{args.tool}: {format_message('report-written', path=args.output)}\n")
     else:
         put_lines(render.fit(lines, WIDTH))
     return 0
@@ -81,18 +81,24 @@ def _without(value: Any) -> Any:
 
 def page(story: Story, told: Told, status: Status, since: float, until: float) -> Iterator[str]:
     called = {group.name: group.called for group in status.groups}
-    yield say("report-head", cluster=status.cluster, since=day_clock(since), until=day_clock(until), node=status.node)
+    yield format_message(
+        "report-head",
+        cluster=status.cluster,
+        since=format_datetime(since),
+        until=format_datetime(until),
+        node=status.node,
+    )
     yield ""
     yield _verdict(story, status)
     yield ""
     code = {0: "report-none", 1: "report-one"}.get(len(story.faults), "report-many")
-    yield say(code, count=len(story.faults))
+    yield format_message(code, count=len(story.faults))
     older = max(0, len(story.faults) - MOST_FAULTS)
     if older:
-        yield say("report-older", count=older)
+        yield format_message("report-older", count=older)
     for number, fault in enumerate(story.faults[older:], older + 1):
         yield ""
-        yield f"{number}. {clock(fault.since)}  {_title(fault, called)}"
+        yield f"{number}. {format_time(fault.since)}  {_title(fault, called)}"
         yield from (f"   {line}" for line in _about(fault, status, called, until))
     yield from _part("report-lost", _lost(story, status, called, until))
     yield from _part("report-now", _now(status))
@@ -104,7 +110,7 @@ def page(story: Story, told: Told, status: Status, since: float, until: float) -
 def _part(code: str, lines: Sequence[str]) -> Iterator[str]:
     if lines:
         yield ""
-        yield say(code)
+        yield format_message(code)
         yield from (f"  {line}" for line in lines)
 
 
@@ -114,11 +120,13 @@ def _verdict(story: Story, status: Status) -> str:
     kinds = {"unknown": "unsure", "starting": "moving", "stopping": "moving"}
     for kind in ("down", "unsure", "moving"):
         if groups := [group.called for group in missing if kinds.get(group.state, "down") == kind]:
-            return say(f"report-verdict-{kind}", groups=", ".join(groups))
+            return format_message(f"report-verdict-{kind}", groups=", ".join(groups))
     if any(fault.until is None for fault in story.faults):
-        return say("report-verdict-open")
+        return format_message("report-verdict-open")
     away = [node.name for node in status.nodes if node.state != "online"]
-    return say("report-verdict-away", node=", ".join(away)) if away else say("report-verdict-well")
+    return (
+        format_message("report-verdict-away", node=", ".join(away)) if away else format_message("report-verdict-well")
+    )
 
 
 def _now(status: Status) -> list[str]:
@@ -132,9 +140,9 @@ def _now(status: Status) -> list[str]:
         }.get(group.state)
         stopped = "report-stopped" if group.wanted == "stopped" else "report-down"
         name = f"{group.title} ({group.name})" if group.title else group.name
-        lines.append(say(code or stopped, group=name, node=group.node or "-"))
+        lines.append(format_message(code or stopped, group=name, node=group.node or "-"))
     away = [node.name for node in status.nodes if node.state == "offline"]
-    lines += [say("report-away", node=", ".join(away))] if away else []
+    lines += [format_message("report-away", node=", ".join(away))] if away else []
     return lines
 
 
@@ -143,8 +151,8 @@ def _to_do(story: Story, status: Status, called: Mapping[str, str]) -> Iterator[
     for group in status.groups:
         if group.state != "started" and group.wanted == "started":
             code = "report-do-unsure" if group.state == "unknown" else "report-do-down"
-            why = group.why[0].text if group.why else say("report-no-reason")
-            yield say(code, group=group.called, node=group.node or "-", why=why)
+            why = group.why[0].text if group.why else format_message("report-no-reason")
+            yield format_message(code, group=group.called, node=group.node or "-", why=why)
     open_ = [fault for fault in story.faults if fault.until is None]
     for kind in ("node", "service", "link", "alarm"):
         for fault in open_:
@@ -152,9 +160,9 @@ def _to_do(story: Story, status: Status, called: Mapping[str, str]) -> Iterator[
                 yield _advice(fault, called)
     for node in status.nodes:
         if node.heard == "left":
-            yield say("report-do-left", node=node.name)
+            yield format_message("report-do-left", node=node.name)
         elif node.state == "standby":
-            yield say("report-do-standby", node=node.name)
+            yield format_message("report-do-standby", node=node.name)
     for fault in story.faults:
         if fault.until is not None and fault.kind in ("node", "service"):
             yield _look_back(fault, called)
@@ -164,12 +172,14 @@ def _advice(fault: Fault, called: Mapping[str, str]) -> str:
     if fault.kind == "alarm":
         return _sentence(fault.said[0])
     code = f"report-do-{fault.kind}" + (f"-{fault.fate}" if fault.fate in ("cut", "stuck") else "")
-    return say(code, about=called.get(fault.about, fault.about), node=fault.node)
+    return format_message(code, about=called.get(fault.about, fault.about), node=fault.node)
 
 
 def _look_back(fault: Fault, called: Mapping[str, str]) -> str:
     code = f"report-why-{fault.fate if fault.kind == 'node' else fault.kind}"
-    return say(code, about=called.get(fault.about, fault.about), node=fault.node, at=clock(fault.since))
+    return format_message(
+        code, about=called.get(fault.about, fault.about), node=fault.node, at=format_time(fault.since)
+    )
 
 
 def _lost(story: Story, status: Status, called: Mapping[str, str], until: float) -> list[str]:
@@ -180,45 +190,51 @@ def _lost(story: Story, status: Status, called: Mapping[str, str], until: float)
         own = [one for one in outages if one.group == group]
         seconds = sum((one.until or until) - one.since for one in own)
         code = "report-gone-still" if any(one.until is None for one in own) else "report-gone"
-        lines.append(say(code, group=called.get(group, group), span=span(seconds), count=len(own)))
-    lines = lines or ([say("report-gone-none")] if story.faults else [])
+        lines.append(
+            format_message(code, group=called.get(group, group), span=format_duration(seconds), count=len(own))
+        )
+    lines = lines or ([format_message("report-gone-none")] if story.faults else [])
     twice = {event.about: event for event in story.twice}  # each node says it
     for group, event in twice.items():
         light = any(one.name == group and one.weight == "light" for one in status.groups)
         code = "report-twice-light" if light else "report-twice"
-        lines.append(say(code, group=called.get(group, group), at=clock(event.at)))
-    return lines if twice or not story.faults else [*lines, say("report-never-twice")]
+        lines.append(format_message(code, group=called.get(group, group), at=format_time(event.at)))
+    return lines if twice or not story.faults else [*lines, format_message("report-never-twice")]
 
 
 def _title(fault: Fault, called: Mapping[str, str]) -> str:
     if fault.kind == "alarm":
         return _sentence(first_sentence(fault.said[0]))
     code = f"report-{fault.kind}" + (f"-{fault.fate}" if fault.fate else "")
-    return say(code, about=called.get(fault.about, fault.about), node=fault.node)
+    return format_message(code, about=called.get(fault.about, fault.about), node=fault.node)
 
 
 def _about(fault: Fault, status: Status, called: Mapping[str, str], until: float) -> Iterator[str]:
     there = "-service" if fault.kind == "service" else ""
     if fault.until is None:
-        yield say(f"report-lasts{there}", span=span(until - fault.since))
+        yield format_message(f"report-lasts{there}", span=format_duration(until - fault.since))
     elif fault.until - fault.since >= 1:
-        yield say(f"report-over{there}", at=clock(fault.until), span=span(fault.until - fault.since))
+        yield format_message(
+            f"report-over{there}", at=format_time(fault.until), span=format_duration(fault.until - fault.since)
+        )
     if fault.kind != "alarm":
         yield from (_sentence(text) for text in fault.said)
     noticed = "report-noticed" if fault.kind == "service" else "report-outage"
     yield from (_outage(one, called, noticed) for one in fault.outages)
     lasts = fault.kind == "node" and fault.until is None
     unsure = [one.called for one in status.groups if lasts and one.state == "unknown" and one.node == fault.about]
-    yield from (say("report-waits", group=group, node=fault.about) for group in unsure)
+    yield from (format_message("report-waits", group=group, node=fault.about) for group in unsure)
     if not fault.outages and not unsure:
-        yield say("report-harmless")
+        yield format_message("report-harmless")
 
 
 def _outage(one: Outage, called: Mapping[str, str], code: str = "report-outage") -> str:
     group = called.get(one.group, one.group)
     if one.until is None:
-        return say("report-outage-still", group=group, at=clock(one.since))
-    return say(code, group=group, at=clock(one.since), span=span(one.until - one.since), node=one.node)
+        return format_message("report-outage-still", group=group, at=format_time(one.since))
+    return format_message(
+        code, group=group, at=format_time(one.since), span=format_duration(one.until - one.since), node=one.node
+    )
 
 
 def _sentence(text: str) -> str:
@@ -226,14 +242,16 @@ def _sentence(text: str) -> str:
 
 
 def _evidence(told: Told, since: float, until: float) -> list[str]:
-    lines = [say("report-missing", node=node, why=why) for node, why in told.missing.items()]
+    lines = [format_message("report-missing", node=node, why=why) for node, why in told.missing.items()]
     for node, by in told.ahead.items():
-        lines.append(say("report-ahead" if by > 0 else "report-behind", node=node, span=span(abs(by))))
+        lines.append(
+            format_message("report-ahead" if by > 0 else "report-behind", node=node, span=format_duration(abs(by)))
+        )
     events = [event for event in told.events if since <= event.at <= until and event.code not in QUIET]
     if len(events) > MOST_EVENTS:
-        lines.append(say("report-left-out", count=len(events) - MOST_EVENTS))
+        lines.append(format_message("report-left-out", count=len(events) - MOST_EVENTS))
     width = max((len(event.node) for event in events), default=0)
     return lines + [
-        f"{clock(event.at)}  {event.node:{width}}  {event.text}{render.actor_text(event.actor)}"
+        f"{format_time(event.at)}  {event.node:{width}}  {event.text}{render.actor_text(event.actor)}"
         for event in events[-MOST_EVENTS:]
     ]

@@ -18,7 +18,7 @@ from msgspec import Struct
 from hbcore.api.errors import ControlError
 from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.host.storage import atomic_file
-from hbcore.messages import say
+from hbcore.messages import format_message
 
 MARK = "made by hbctl install"  # stands in every file we put somewhere
 MARK_WITHIN = 4096
@@ -78,7 +78,7 @@ def carry_out(args: argparse.Namespace, pieces: Sequence[Piece]) -> int:
         put_json({"removed" if args.remove else "installed": [str(path) for path in done]})
     else:
         code = "install-removed" if args.remove else "install-made"
-        put_lines([say(code, path=path) for path in done] or [say("install-nothing")])
+        put_lines([format_message(code, path=path) for path in done] or [format_message("install-nothing")])
     return 0
 
 

@@ -20,7 +20,7 @@ from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.host.firewall.inspect_nftables import Packet
 from hbcore.host.net.procfs_net import own_addresses
 from hbcore.links.sockets import broadcast_of
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.model.config import ClusterConfig, Media
 
 SIX = (Media.MCAST6, Media.UCAST6)
@@ -37,8 +37,8 @@ def firewall(args: argparse.Namespace) -> int:
         return 0
     lines = []
     for name, commands in KINDS.items():
-        lines += [f"# {say(f'firewall-{name}')}", *commands(wanted), ""]
-    put_lines(lines[:-1] if wanted else [f"# {say('firewall-nothing')}"])
+        lines += [f"# {format_message(f'firewall-{name}')}", *commands(wanted), ""]
+    put_lines(lines[:-1] if wanted else [f"# {format_message('firewall-nothing')}"])
     return 0
 
 

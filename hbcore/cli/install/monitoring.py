@@ -12,7 +12,7 @@ from hbcore import python_argv
 from hbcore.cli.install import files
 from hbcore.cli.install.files import MARK, SHARE, Piece
 from hbcore.cli.operate.status import put_lines
-from hbcore.messages import say
+from hbcore.messages import format_message
 
 UNITS = ("hbtui-metrics.service", "hbtui-metrics.timer", "hbtui-exporter.service")
 READY = ("prometheus-rules.yml", "grafana-dashboard.json", "zabbix-template.yaml")
@@ -23,7 +23,7 @@ def monitoring(args: argparse.Namespace) -> int:
     pieces += [Piece(f"{SHARE}/{name}", _file(name)) for name in READY]
     done = files.carry_out(args, pieces)
     if not args.remove and not args.json:
-        put_lines(say("monitoring-next").splitlines())
+        put_lines(format_message("monitoring-next").splitlines())
     return done
 
 

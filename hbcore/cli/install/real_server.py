@@ -20,7 +20,7 @@ from hbcore.host.net import real_server as real
 from hbcore.host.net.interface_table import Tables
 from hbcore.host.net.real_server import Steps
 from hbcore.host.netlink.dump import Dumps
-from hbcore.messages import say
+from hbcore.messages import format_message
 
 
 def real_server(args: argparse.Namespace) -> int:
@@ -36,11 +36,11 @@ def real_server(args: argparse.Namespace) -> int:
         remarks = list(_remarks(host, ip, first=not old.addresses))
     if not args.json:
         nothing = "lvs-not-here" if args.undo else "lvs-here"
-        put_lines([*(_lines(todo) if todo else [say(nothing, ip=ip)]), *remarks])
+        put_lines([*(_lines(todo) if todo else [format_message(nothing, ip=ip)]), *remarks])
     wanted = bool(todo) and not args.dry_run
     if wanted and os.geteuid() != 0:
-        raise ControlError("not-permitted", say("lvs-root-only"))
-    agreed = wanted and confirm.consents(args, say("act-ask"))
+        raise ControlError("not-permitted", format_message("lvs-root-only"))
+    agreed = wanted and confirm.consents(args, format_message("act-ask"))
     if agreed:
         said = real.carry_out(todo)
         if left := real.steps(old, new, asyncio.run(_host())):
@@ -48,9 +48,9 @@ def real_server(args: argparse.Namespace) -> int:
     if args.json:
         put_json({**_plain(todo), "done": agreed})
     elif agreed:
-        put_lines([say("lvs-undone" if args.undo else "lvs-done", ip=ip)])
+        put_lines([format_message("lvs-undone" if args.undo else "lvs-done", ip=ip)])
     elif wanted:
-        sys.stderr.write(say("act-nothing-done") + "\n")
+        sys.stderr.write(format_message("act-nothing-done") + "\n")
     return 1 if wanted and not agreed else 0
 
 
@@ -60,9 +60,9 @@ def _remarks(host: Tables, ip: str, *, first: bool) -> Iterator[str]:
         device = host.device(there.ifindex)
         if real.is_own(host, there):
             raise ControlError("lvs-own-address", ip=ip, device=device)
-        yield say("lvs-elsewhere", ip=ip, device=device, address=f"{ip}/{there.prefix}")
+        yield format_message("lvs-elsewhere", ip=ip, device=device, address=f"{ip}/{there.prefix}")
     if first and not Path(real.BOOTED).is_dir():
-        yield say("lvs-no-systemd", path=real.SCRIPT)
+        yield format_message("lvs-no-systemd", path=real.SCRIPT)
 
 
 async def _host() -> Tables:
@@ -75,13 +75,13 @@ async def _host() -> Tables:
 
 def _lines(todo: Steps) -> Iterator[str]:
     """Every value and file, in the order in which they change."""
-    yield from (say("lvs-off", address=real.shown(ip)) for ip in todo.off)
-    yield from (say("lvs-set", key=key, value=value) for key, value in todo.back.items())
+    yield from (format_message("lvs-off", address=real.shown(ip)) for ip in todo.off)
+    yield from (format_message("lvs-set", key=key, value=value) for key, value in todo.back.items())
     for path, text in todo.files.items():
-        yield say("lvs-write" if text else "lvs-delete", path=path)
+        yield format_message("lvs-write" if text else "lvs-delete", path=path)
         yield from (f"    {line}" for line in text.splitlines())
-    yield from (say("lvs-set", key=key, value=value) for key, value in todo.settings.items())
-    yield from (say("lvs-on", address=real.shown(ip)) for ip in todo.on)
+    yield from (format_message("lvs-set", key=key, value=value) for key, value in todo.settings.items())
+    yield from (format_message("lvs-on", address=real.shown(ip)) for ip in todo.on)
 
 
 def _plain(todo: Steps) -> dict[str, object]:

@@ -19,7 +19,7 @@ from hbcore.cli.install import files
 from hbcore.cli.install.files import MARK, UNIT, Piece
 from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.cli.parser import default_config
-from hbcore.messages import say
+from hbcore.messages import format_message
 
 PACEMAKER = "/etc/systemd/system/hbtui-pacemaker.service"
 MANUAL = "/usr/local/share/man"
@@ -57,16 +57,16 @@ def service(args: argparse.Namespace) -> int:
 
 def _next(args: argparse.Namespace) -> list[str]:
     if args.pacemaker:
-        return [say("service-pacemaker-next")]
+        return [format_message("service-pacemaker-next")]
     there = Path(default_config(), "ha.cf").exists()
-    return [*([] if there else [say("service-files-first")]), say("service-next")]
+    return [*([] if there else [format_message("service-files-first")]), format_message("service-next")]
 
 
 def _there(args: argparse.Namespace) -> int:
     if args.json:
         put_json({"installed": []})
     else:
-        put_lines([say("service-packaged"), *_next(args)])
+        put_lines([format_message("service-packaged"), *_next(args)])
     return 0
 
 

@@ -11,7 +11,7 @@ from hbcore.api.client.public import Target, acknowledgement, compared, connect
 from hbcore.api.client.transport import Ask
 from hbcore.api.schema import Action
 from hbcore.cli.operate.status import put_json, put_lines
-from hbcore.messages import say
+from hbcore.messages import format_message
 
 
 async def ack(args: argparse.Namespace, target: Target, ask: Ask | None) -> int:
@@ -27,5 +27,5 @@ async def ack(args: argparse.Namespace, target: Target, ask: Ask | None) -> int:
     if args.json:
         put_json(meant)
     else:
-        put_lines([say("alarm-seen", alarm=alarm.text) for alarm in meant] or [say("ack-none")])
+        put_lines([format_message("alarm-seen", alarm=alarm.text) for alarm in meant] or [format_message("ack-none")])
     return 0

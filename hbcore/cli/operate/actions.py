@@ -19,7 +19,7 @@ from hbcore.api.client.transport import Ask
 from hbcore.api.schema import Action, Outcome, Plan, Settled, Status
 from hbcore.cli import render
 from hbcore.cli.operate.status import put_json, put_lines
-from hbcore.messages import say
+from hbcore.messages import format_message
 
 
 def build(args: argparse.Namespace, status: Status) -> Action:
@@ -100,7 +100,7 @@ def confirm(plan: Plan, action: Action) -> bool:
     put_lines(render.plan_lines(plan, render.Paint(sys.stdout)))
     if _agreed(plan, action):
         return True
-    sys.stderr.write(say("act-nothing-done") + "\n")
+    sys.stderr.write(format_message("act-nothing-done") + "\n")
     return False
 
 
@@ -109,14 +109,18 @@ def show_plan(args: argparse.Namespace, plan: Plan) -> int:
     if args.json:
         put_json(plan)
     else:
-        put_lines([*render.plan_lines(plan, render.Paint(sys.stdout)), *([] if plan.refused else [say("act-dry")])])
+        put_lines(
+            [*render.plan_lines(plan, render.Paint(sys.stdout)), *([] if plan.refused else [format_message("act-dry")])]
+        )
     return 0 if plan.refused is None else 1
 
 
 def _agreed(plan: Plan, action: Action) -> bool:
     """Level 2: y. Level 3 and 4: the name of what is meant, typed."""
     name = action.group or action.node or ""
-    question = say("act-ask", action=plan.action) if plan.level == 2 else say("act-type-name", name=name)
+    question = (
+        format_message("act-ask", action=plan.action) if plan.level == 2 else format_message("act-type-name", name=name)
+    )
     sys.stderr.write(question + " ")
     sys.stderr.flush()
     answer = sys.stdin.readline().strip()
@@ -130,11 +134,11 @@ def _report(args: argparse.Namespace, outcome: Outcome, settled: Settled | None)
         return 0 if good else 1
     if not outcome.accepted:
         refused = outcome.plan.refused
-        sys.stderr.write(say("show-refused", text=refused.text if refused else "-") + "\n")
+        sys.stderr.write(format_message("show-refused", text=refused.text if refused else "-") + "\n")
         return 1
     lines = render.plan_lines(outcome.plan, render.Paint(sys.stdout))
     if settled is None:
-        lines.append(say("act-begun"))
+        lines.append(format_message("act-begun"))
     else:
         lines += told(settled)
     put_lines(lines)
@@ -144,4 +148,4 @@ def _report(args: argparse.Namespace, outcome: Outcome, settled: Settled | None)
 def told(settled: Settled) -> list[str]:
     """What came of an order, and after how long."""
     code = "act-settled" if settled.done and settled.ok else "act-failed" if settled.done else "act-waiting"
-    return [say(code, time=render.millis(settled.elapsed_ms)), *(f"  {said.text}" for said in settled.said)]
+    return [format_message(code, time=render.millis(settled.elapsed_ms)), *(f"  {said.text}" for said in settled.said)]

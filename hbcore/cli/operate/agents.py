@@ -17,9 +17,9 @@ from hbcore.api.client.transport import Ask
 from hbcore.api.schema import Agent, Output, Parameter
 from hbcore.cli import render
 from hbcore.cli.operate.status import put_json, put_lines
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.messages.i18n import _
-from hbcore.messages.time_format import day_clock
+from hbcore.messages.time_format import format_datetime
 
 
 async def output(args: argparse.Namespace, target: Target, ask: Ask | None) -> int:
@@ -39,8 +39,8 @@ async def output(args: argparse.Namespace, target: Target, ask: Ask | None) -> i
 
 def output_lines(one: Output, node: str) -> Iterator[str]:
     code = "output-head" if one.exit is None else "output-head-exit"
-    yield say(
-        code, at=day_clock(one.at), operation=one.operation, resource=one.resource, node=node,
+    yield format_message(
+        code, at=format_datetime(one.at), operation=one.operation, resource=one.resource, node=node,
         outcome=_(one.outcome), exit=one.exit, took=render.millis(one.took_ms),
     )  # fmt: skip
     yield from (f"  {line}" for line in one.lines or [one.said])
@@ -58,7 +58,7 @@ async def agents(args: argparse.Namespace, target: Target, ask: Ask | None) -> i
             raise
     from hbcore.admin import offline_agents  # slow, and seldom needed
 
-    sys.stderr.write(f"{args.tool}: {say('agents-here')}\n")
+    sys.stderr.write(f"{args.tool}: {format_message('agents-here')}\n")
     if args.act is None:
         return _listed(args, await offline_agents.names(args.kind))
     return _described(args, await offline_agents.show(args.agent))
@@ -81,19 +81,19 @@ def _described(args: argparse.Namespace, found: Agent) -> int:
 
 def agent_lines(found: Agent) -> Iterator[str]:
     if found.path:
-        yield say("agent-at", name=found.name, kind=found.kind or "-", path=found.path)
+        yield format_message("agent-at", name=found.name, kind=found.kind or "-", path=found.path)
     if found.short:
         yield f"  {found.short}"
     yield from ["", *(f"  {line}".rstrip() for line in found.about)] if found.about else ()
     for required in (True, False):
         chosen = [p for p in found.parameters if p.required is required]
-        yield from ["", say("agent-required" if required else "agent-optional")] if chosen else ()
+        yield from ["", format_message("agent-required" if required else "agent-optional")] if chosen else ()
         for parameter in chosen:
             yield from _parameter(parameter)
 
 
 def _parameter(one: Parameter) -> Iterator[str]:
     code = "agent-parameter" if one.default is None else "agent-parameter-default"
-    yield say(code, name=one.name, type=one.type, default=one.default)
+    yield format_message(code, name=one.name, type=one.type, default=one.default)
     if text := one.about or one.short:
         yield f"      {text}"

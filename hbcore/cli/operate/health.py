@@ -22,7 +22,7 @@ from hbcore.api.schema import Status
 from hbcore.cli.hbctl import EXITS, NO_DAEMON
 from hbcore.cli.operate.metrics import question
 from hbcore.cli.operate.status import put_json
-from hbcore.messages import say
+from hbcore.messages import format_message
 
 OK, WARNING, CRITICAL, UNKNOWN = range(4)
 NAMES = ("OK", "WARNING", "CRITICAL", "UNKNOWN")
@@ -78,11 +78,13 @@ def judged(status: Status, age_s: float | None) -> Health:
     ]
     texts = [problem.text for problem in result.problems]
     if not texts:
-        text = say("health-ok", online=online, nodes=len(status.nodes), started=started, groups=len(status.groups))
+        text = format_message(
+            "health-ok", online=online, nodes=len(status.nodes), started=started, groups=len(status.groups)
+        )
         if result.manual_failover:
-            text += "; " + say("health-manual", groups=", ".join(result.manual_failover))
+            text += "; " + format_message("health-manual", groups=", ".join(result.manual_failover))
     else:
-        text = say("health-more", first=texts[0], count=len(texts) - 1) if texts[1:] else texts[0]
+        text = format_message("health-more", first=texts[0], count=len(texts) - 1) if texts[1:] else texts[0]
     return Health(NAMES.index(result.state.upper()), text, texts, figures, result.manual_failover)
 
 

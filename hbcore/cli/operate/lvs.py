@@ -11,8 +11,8 @@ from hbcore.api.client.public import Target, connect
 from hbcore.api.client.transport import Ask
 from hbcore.api.schema import LvsDirector, LvsServer, LvsService
 from hbcore.cli.operate.status import put_json, put_lines
-from hbcore.cli.render import Paint, span, table
-from hbcore.messages import say
+from hbcore.cli.render import Paint, format_duration, table
+from hbcore.messages import format_message
 
 
 async def status(args: argparse.Namespace, target: Target, ask: Ask | None) -> int:
@@ -22,13 +22,16 @@ async def status(args: argparse.Namespace, target: Target, ask: Ask | None) -> i
     if args.json:
         put_json(found)
     else:
-        put_lines([line for one in found for line in lines(one, Paint(sys.stdout), time.time())] or [say("lvs-none")])
+        put_lines(
+            [line for one in found for line in lines(one, Paint(sys.stdout), time.time())]
+            or [format_message("lvs-none")]
+        )
     return 0 if found else 1
 
 
 def lines(director: LvsDirector, paint: Paint, now: float) -> Iterator[str]:
     """`now`: unix seconds."""
-    yield say("lvs-serves" if director.serving else "lvs-waits", node=director.node, file=director.file)
+    yield format_message("lvs-serves" if director.serving else "lvs-waits", node=director.node, file=director.file)
     yield from (f"  {one.text}" for one in director.troubles)
     for service in director.services:
         yield f"  {_title(service)}"
@@ -40,6 +43,14 @@ def _title(service: LvsService) -> str:
 
 
 def _row(server: LvsServer, now: float) -> Sequence[str]:
-    since = say("lvs-since", age=span(now - server.since)) if server.since else ""
-    open_ = "" if server.connections is None else say("lvs-connections", count=server.connections)
-    return server.place, server.name, server.state, say("lvs-weight", weight=server.weight), open_, since, server.said
+    since = format_message("lvs-since", age=format_duration(now - server.since)) if server.since else ""
+    open_ = "" if server.connections is None else format_message("lvs-connections", count=server.connections)
+    return (
+        server.place,
+        server.name,
+        server.state,
+        format_message("lvs-weight", weight=server.weight),
+        open_,
+        since,
+        server.said,
+    )

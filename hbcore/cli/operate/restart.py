@@ -19,7 +19,7 @@ from hbcore.api.client.public import ControlError
 from hbcore.api.schema import Event
 from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.host.process import instance_lock
-from hbcore.messages import say
+from hbcore.messages import format_message
 
 WAIT_S = 120.0  # a start or stop that is under way comes to its end first
 GONE_S = 2.0  # without a successor, before it is given up
@@ -40,7 +40,7 @@ def restart(args: argparse.Namespace) -> int:
     if args.json:
         put_json({"old": old, "new": new, "took_ms": took_ms, "later": later})
     else:
-        put_lines([say("restart-done", old=old, new=new, took=took_ms), *later])
+        put_lines([format_message("restart-done", old=old, new=new, took=took_ms), *later])
     return 0
 
 
@@ -59,7 +59,7 @@ def again(runtime: Path, *, managed: bool = False) -> tuple[int, int]:
     try:
         old = instance_lock.signal_holder(runtime, signal.SIGUSR1 if managed else signal.SIGUSR2)
     except PermissionError:
-        raise ControlError("not-permitted", say("root-only")) from None
+        raise ControlError("not-permitted", format_message("root-only")) from None
     if not old:
         raise ControlError("no-daemon", path=runtime / instance_lock.NAME)
     if not (new := _successor(runtime, old, until)):
@@ -88,7 +88,7 @@ def _why(since_s: float) -> str:
         return told[-1].text
     folder = Path(os.environ.get("HBCORE_CONFIG", "/etc/ha.d"))
     wrong = [one for one in examine(folder, own_name()).problems if failed([one])]
-    return "\n".join(render(wrong, f"{folder}/")) or say("restart-log")
+    return "\n".join(render(wrong, f"{folder}/")) or format_message("restart-log")
 
 
 def _successor(runtime: Path, old: int, until: float) -> int:

@@ -21,8 +21,8 @@ from hbcore.api.client.public import Connected, ControlError, EventSeen, Lost, S
 from hbcore.api.client.transport import Ask
 from hbcore.api.schema import Status
 from hbcore.cli import render
-from hbcore.messages import say
-from hbcore.messages.time_format import day_clock, unix_of
+from hbcore.messages import format_message
+from hbcore.messages.time_format import format_datetime, parse_timestamp
 
 
 def put_json(value: Any) -> None:
@@ -72,13 +72,15 @@ async def events(args: argparse.Namespace, target: Target, ask: Ask | None) -> i
             put_lines([render.event_line(event, width)])
     for node in known.nodes:
         if node.unreachable is not None and node.state != "offline":
-            sys.stderr.write(f"{args.tool}: {say('events-lack', node=node.name, why=node.unreachable.text)}\n")
+            sys.stderr.write(
+                f"{args.tool}: {format_message('events-lack', node=node.name, why=node.unreachable.text)}\n"
+            )
     return 0
 
 
 def moment(text: str, now: float) -> float:
     """T of --since as unix seconds (moments.unix_of). Raises ControlError bad-time."""
-    found = unix_of(text, now)
+    found = parse_timestamp(text, now)
     if found is None:
         raise ControlError("bad-time", given=text.strip()[:40])
     return found
@@ -91,12 +93,17 @@ async def watch(args: argparse.Namespace, target: Target, ask: Ask | None) -> in
     async for item in session.news():
         match item:
             case Connected(hello):
-                _line(args, "connected", time.time(), say("watch-connected", node=hello.node, cluster=hello.cluster))
+                _line(
+                    args,
+                    "connected",
+                    time.time(),
+                    format_message("watch-connected", node=hello.node, cluster=hello.cluster),
+                )
             case Lost(code, text, retry, _):
                 if before is None or retry is None:
                     await session.close()
                     raise ControlError(code, text)
-                _line(args, "lost", time.time(), f"{text} {say('watch-retry', seconds=f'{retry:.1f}')}")
+                _line(args, "lost", time.time(), f"{text} {format_message('watch-retry', seconds=f'{retry:.1f}')}")
             case EventSeen(event):
                 put_json({"event": event}) if args.json else put_lines([render.event_line(event)])
             case Snapshot(now, _):
@@ -104,8 +111,10 @@ async def watch(args: argparse.Namespace, target: Target, ask: Ask | None) -> in
                     if args.json:
                         put_json({"change": {"at": now.at, "what": what, "name": name, "old": old, "new": new}})
                     else:
-                        text = say("watch-change", what=render.read(what), name=name, old=_shown(old), new=_shown(new))
-                        put_lines([f"{day_clock(now.at)}   {now.node}  {text}"])
+                        text = format_message(
+                            "watch-change", what=render.read(what), name=name, old=_shown(old), new=_shown(new)
+                        )
+                        put_lines([f"{format_datetime(now.at)}   {now.node}  {text}"])
                 before = now
     return 0
 
@@ -117,7 +126,7 @@ def _shown(state: str) -> str:
 
 
 def _line(args: argparse.Namespace, kind: str, at: float, text: str) -> None:
-    put_json({kind: {"at": at, "text": text}}) if args.json else put_lines([f"{day_clock(at)}   {text}"])
+    put_json({kind: {"at": at, "text": text}}) if args.json else put_lines([f"{format_datetime(at)}   {text}"])
 
 
 def changes(before: Status, after: Status) -> Iterator[tuple[str, str, str, str]]:
@@ -174,5 +183,5 @@ def check(args: argparse.Namespace) -> int:
         for item in as_json(found):
             put_json(item)
     else:
-        put_lines(render(found) or [say("check-good", path=path)])
+        put_lines(render(found) or [format_message("check-good", path=path)])
     return 1 if failed(found) else 0

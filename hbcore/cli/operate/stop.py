@@ -23,7 +23,7 @@ from hbcore.cli.operate import actions
 from hbcore.cli.operate.restart import UNIT
 from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.host.process import instance_lock
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.tunnel.protocol import path_to
 
 POLL_S = 0.05  # interval of checks for hbcored's exit
@@ -46,7 +46,7 @@ def stop(args: argparse.Namespace) -> int:
     try:
         pid = instance_lock.holder(runtime)
     except PermissionError:
-        raise ControlError("not-permitted", say("root-only")) from None
+        raise ControlError("not-permitted", format_message("root-only")) from None
     if not pid:
         raise ControlError("no-daemon", path=runtime / instance_lock.NAME)
     before, plan = _preview(args)
@@ -68,7 +68,7 @@ def stop(args: argparse.Namespace) -> int:
         put_json({"pid": pid, "took_ms": took_ms, "groups": states})
     else:
         lines = [_describe(name, group) for name, group in groups.items()]
-        put_lines([say("stop-done", took=round(took_ms / 1000, 1)), *lines])
+        put_lines([format_message("stop-done", took=round(took_ms / 1000, 1)), *lines])
     return 0 if args.force or before is None or _survived(before, found) else 1
 
 
@@ -97,10 +97,10 @@ def _preview(args: argparse.Namespace) -> tuple[Status | None, Plan | None]:
             return status, plan
         reason = plan.refused.text
     except ControlError as error:
-        reason = say("stop-no-preview", error=error)
+        reason = format_message("stop-no-preview", error=error)
     if not args.force:
         raise ControlError("stop-refused", text=reason)
-    print(say("stop-warns", text=reason), file=sys.stderr, flush=True)
+    print(format_message("stop-warns", text=reason), file=sys.stderr, flush=True)
     return status, None
 
 
@@ -153,7 +153,7 @@ async def _terminate(runtime: Path, timeout_s: float) -> None:
             raise ControlError("stop-late", pid=pid, seconds=round(timeout_s))
         if now - reported > PROGRESS_S:
             reported = now
-            print(say("stop-waits", seconds=round(now - begun)), file=sys.stderr, flush=True)
+            print(format_message("stop-waits", seconds=round(now - begun)), file=sys.stderr, flush=True)
         await asyncio.sleep(POLL_S)
 
 
@@ -166,7 +166,7 @@ def _signal(runtime: Path) -> int:
         if subprocess.run(["systemctl", "stop", "--no-block", UNIT], check=False, capture_output=True).returncode:
             raise PermissionError  # signalling it directly would only make systemd restart it
     except PermissionError:
-        raise ControlError("not-permitted", say("root-only")) from None
+        raise ControlError("not-permitted", format_message("root-only")) from None
     return pid
 
 
@@ -195,7 +195,7 @@ def _running(status: Status) -> set[str]:
 
 def _describe(name: str, group: Group | None) -> str:
     if group is None or group.state == "unknown":
-        return say("stop-group-unknown", group=name)
+        return format_message("stop-group-unknown", group=name)
     if group.state == "started":
-        return say("stop-group-running", group=group.called, node=group.node)
-    return say("stop-group-not-running", group=group.called, state=group.state)
+        return format_message("stop-group-running", group=group.called, node=group.node)
+    return format_message("stop-group-not-running", group=group.called, state=group.state)

@@ -41,7 +41,7 @@ from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
 from hbcore.host.storage.atomic_file import Kept
 from hbcore.messages.coded_text import coded, join_reasons
-from hbcore.messages.time_format import clock
+from hbcore.messages.time_format import format_time
 from hbcore.model.config import MANUAL_TAKEOVER, MS, RELATIONS, SECOND, FenceDevice
 from hbcore.model.heartbeat import AlarmFlag, Connectivity, GroupRunState, NodeMode
 
@@ -401,7 +401,7 @@ def group_message_args(
         "unprobed": abbreviate_names(state.unprobed_nodes(group, now_ns)) or "-",
         "home": state.preferred_node(group),
         **{kind: abbreviate_names(getattr(group.definition, kind)) or "-" for kind in RELATIONS},
-        "later": clock(delayed_takeover.reservation_end_s(state, group)),
+        "later": format_time(delayed_takeover.reservation_end_s(state, group)),
         "control": group.environment.ping_target or "-",
         "ip": abbreviate_names(group.address_probe.ips) or "-",
         "mac": _macs(group.address_probe.foreign_macs) or "-",

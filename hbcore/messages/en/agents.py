@@ -2,7 +2,7 @@
 
 from hbcore.messages.plural import Plural
 
-SENTENCES: dict[str, str] = {
+MESSAGES: dict[str, str] = {
     "address-up": "{address}",
     "address-adopted": "{address}, which was on this node already",
     "address-down": "{ip} was removed",

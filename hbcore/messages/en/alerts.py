@@ -2,7 +2,7 @@
 
 from hbcore.messages.plural import Plural
 
-SENTENCES: dict[str, str] = {
+MESSAGES: dict[str, str] = {
     # a message
     "alert-over": "It is over after {span}: {cause}",
     "alert-again": "Again: {cause}",

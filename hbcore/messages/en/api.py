@@ -1,6 +1,6 @@
 """Sentences of the control part of the house."""
 
-SENTENCES: dict[str, str] = {
+MESSAGES: dict[str, str] = {
     # punctuation around other messages
     "reason-separator": "; ",
     "full-stop": "{text}.",
@@ -81,4 +81,4 @@ pin ban
 info warning error critical
 node link ping group resource alarm alarms event output servers protection
 """
-SENTENCES |= {f"={word}": word for word in STATES.split()}
+MESSAGES |= {f"={word}": word for word in STATES.split()}

@@ -2,7 +2,7 @@
 
 from hbcore.messages.plural import Plural
 
-SENTENCES: dict[str, str] = {
+MESSAGES: dict[str, str] = {
     # hbctl --help
     "hbctl-about": "Look at a heartbeat cluster and steer it.",
     "hbctl-epilog": """examples:

@@ -1,6 +1,6 @@
 """Sentences of the old commands: cl_status, hb_standby, hb_takeover, send_arp, ha_propagate, and their links."""
 
-SENTENCES: dict[str, str] = {
+MESSAGES: dict[str, str] = {
     "old-which": "this program is called by one of these names: {names}",
     # hb_standby, hb_takeover
     "standby-usage": """usage: hb_standby [all|local|foreign|failback]

@@ -5,7 +5,7 @@ The codes are those of `hbcore.config` and `hbcore.admin.check.preflight`; file 
 
 from hbcore.messages.plural import Plural
 
-LINES = {
+SYNTAX = {
     "byte-order-mark": "the file begins with a byte order mark: save it as UTF-8 without BOM",
     "utf16": "the file is saved as UTF-16: save it as UTF-8",
     "not-utf8": "the line has bytes that are not UTF-8: save the file as UTF-8, or write the line in plain ASCII",
@@ -211,7 +211,7 @@ HA_CF = {
     "{option} no, and the groups into haresources, one line each: NODE ADDRESS SERVICE",
 }
 
-IDLE = {
+IGNORED_OPTIONS = {
     "idle-apiauth": "apiauth has no effect: root and the members of the group haclient may use the control socket",
     "idle-apphbd": "use_apphbd has no effect: hbcored watches its own processes",
     "idle-badpack": "log_badpack has no effect: invalid packets are counted, see `hbctl status --json`",
@@ -447,7 +447,7 @@ YAML = {
     "guard-nothing": "no group is light and has an address, so there is nothing to guard: write `guard: auto`",
 }
 
-HERE = {
+HOST_CHECKS = {
     "script-missing": "there is no script {kind} in {dir} or /etc/init.d: put one there that knows start, stop and "
     "status",
     "script-missing-near": "there is no script {kind} in {dir} or /etc/init.d; did you mean {near}?",
@@ -592,6 +592,6 @@ LDIRECTORD = {
     "lvs-idle-execute": "execute has no effect: write ldirectord::FILE for each file into haresources",
 }
 
-SENTENCES: dict[str, str] = {
-    **LINES, **FILES, **VALUES, **HA_CF, **IDLE, **TIMING, **AUTHKEYS, **HARESOURCES, **YAML, **HERE, **LDIRECTORD,
+MESSAGES: dict[str, str] = {
+    **SYNTAX, **FILES, **VALUES, **HA_CF, **IGNORED_OPTIONS, **TIMING, **AUTHKEYS, **HARESOURCES, **YAML, **HOST_CHECKS, **LDIRECTORD,
 }  # fmt: skip

@@ -1,6 +1,6 @@
 """Sentences of doctor: "dr-" says what is wrong, "fix-" how to correct it."""
 
-SENTENCES: dict[str, str] = {
+MESSAGES: dict[str, str] = {
     "help-doctor": "look for what keeps this node, or both together, from working; each finding comes with the line "
     "that corrects it",
     "help-doctor-peer": "look at the other nodes too, over SSH (default: all that ha.cf names)",

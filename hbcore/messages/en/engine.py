@@ -5,7 +5,7 @@ Codes beginning "why-" say why a group is where it is (or is not), "hole-" what 
 
 from hbcore.messages.plural import Plural
 
-SENTENCES: dict[str, str] = {
+MESSAGES: dict[str, str] = {
     # -- the peer and the wire
     "peer-two-way": "{node} and this node hear each other",
     "peer-one-way": "heartbeats from {node} arrive here, but {node} does not receive ours: check the firewall there "

@@ -6,7 +6,7 @@ what heartbeat 3 does with the same files.
 
 from hbcore.messages.plural import Plural
 
-WHEN = {
+FAULTS = {
     "when-power": "A node that runs groups loses its power",
     "when-frozen": "All processes of hbcored on such a node freeze or are killed (no processor time, SIGSTOP, kill -9)",
     "when-process": "One of the two processes of hbcored there dies, or hangs",
@@ -28,7 +28,7 @@ WHEN = {
     "when-stop": "A service does not stop",
 }
 
-HERE = {
+TWO_NODE = {
     "x-power-light": "{groups}: the other node takes over about {takeover} after the last heartbeat. It waits "
     "{deadtime}, announces that it takes over, and asks on the network whether anybody has the address. The time of "
     "the scripts comes on top",
@@ -169,7 +169,7 @@ HEARTBEAT = {
     "the service runs",
 }
 
-SAID = {
+COMMAND_OUTPUT = {
     "help-explain": "say in plain words what this cluster does on each fault, and what heartbeat did",
     "help-explain-dir": "directory of the configuration (default /etc/ha.d)",
     "explain-wrong": "{where}: {what} (correct that, then explain again; `hbctl check {path}` shows all mistakes)",
@@ -196,4 +196,4 @@ SAID = {
     "explain-hole": "not protected ({hole}): {whose}{text}",
 }
 
-SENTENCES: dict[str, str] = WHEN | HERE | MAJORITY | HEARTBEAT | SAID
+MESSAGES: dict[str, str] = FAULTS | TWO_NODE | MAJORITY | HEARTBEAT | COMMAND_OUTPUT

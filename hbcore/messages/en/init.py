@@ -3,7 +3,7 @@
 Codes "file-..." are comments in the three files; they are wrapped when written.
 """
 
-FILES = {
+FILE_COMMENTS = {
     "file-ha-head": "ha.cf of the cluster {nodes}, written by `hbctl init` on {node}. The same file belongs on every "
     "node. `hbctl check` finds mistakes in it. docs/reference/ha.cf.md explains every word.",
     "file-ha-log": "The log.",
@@ -34,7 +34,7 @@ FILES = {
     "file-res-none": "There is no group yet. Write one like this, with an address that no machine has:",
 }
 
-SAID = {
+COMMAND_OUTPUT = {
     "help-init": "write a first configuration: ha.cf, authkeys with a new key, haresources",
     "help-init-dir": "where to (default /etc/ha.d); no file there is overwritten",
     "help-init-peer": "the other node, as `uname -n` prints it there; may be given several times",
@@ -75,4 +75,4 @@ SAID = {
     "init-next-explain": "What this cluster does when something fails: hbctl explain {dir}",
 }
 
-SENTENCES: dict[str, str] = FILES | SAID
+MESSAGES: dict[str, str] = FILE_COMMENTS | COMMAND_OUTPUT

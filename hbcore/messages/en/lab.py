@@ -1,6 +1,6 @@
 """Sentences of the lab part of the house."""
 
-SENTENCES: dict[str, str] = {
+MESSAGES: dict[str, str] = {
     "lab-no-namespaces": "The lab cannot be built: the kernel refuses namespaces ({why}). Run it as root, or allow "
     "user namespaces: sysctl user.max_user_namespaces, kernel.unprivileged_userns_clone=1, "
     "kernel.apparmor_restrict_unprivileged_userns=0.",

@@ -1,6 +1,6 @@
 """Sentences of the links part of the house."""
 
-SENTENCES: dict[str, str] = {
+MESSAGES: dict[str, str] = {
     "link-closed": "it is not open",
     "link-no-device": "there is no network device {device} here yet: it is used as soon as it appears",
     "link-port-denied": "port {port} on {device} cannot be opened: {error}; ports below 1024 need root",

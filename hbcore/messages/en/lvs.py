@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-SENTENCES: dict[str, str] = {
+MESSAGES: dict[str, str] = {
     "help-lvs": "load balancers of the kernel (LVS), and the machines behind them",
     "help-lvs-real-server": "make this machine a real server for a load balancer's address, by direct routing: the "
     "address on lo, without an answer to who asks for it, now and after each boot. It needs no hbcored here",

@@ -1,6 +1,6 @@
 """Sentences of what other monitoring gets from us: `hbctl metrics`, `hbctl health` and `hbctl install-monitoring`."""
 
-SENTENCES: dict[str, str] = {
+MESSAGES: dict[str, str] = {
     "help-metrics": "the status as metrics for Prometheus: printed, written for node_exporter, or served",
     "help-metrics-output": "write them into FILE, for node_exporter's textfile collector (its name ends in .prom)",
     "help-metrics-listen": "serve them at http://ADDRESS:PORT/metrics until ended. 127.0.0.1:9694 is for "

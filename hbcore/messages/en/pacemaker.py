@@ -2,7 +2,7 @@
 
 from hbcore.messages.plural import Plural
 
-SENTENCES: dict[str, str] = {
+MESSAGES: dict[str, str] = {
     # the way to it
     "pcmk-stopped": "Pacemaker does not run on this machine ({said}). Start it: systemctl start pacemaker, or pcs "
     "cluster start.",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hbcore.messages.plural import Plural
 
-SENTENCES: dict[str, str] = {
+MESSAGES: dict[str, str] = {
     "past-unread": "What this node wrote down in {path} cannot be read now: {why}.",
     "past-none": "Pacemaker keeps no such record: `crm_report` collects what it has.",
     "past-unheard": "It cannot be asked now.",

@@ -1,6 +1,6 @@
 """Sentences of what belongs to the machine around us: installed files, the service, its manual, the firewall."""
 
-SENTENCES: dict[str, str] = {
+MESSAGES: dict[str, str] = {
     "help-install-compat": "install heartbeat's old commands (hb_standby, cl_status, ...), for scripts that call them",
     "help-prefix": "below this directory instead of / (for packages)",
     "help-remove": "take away what was installed",

@@ -105,7 +105,7 @@ DRILL = {
 }
 
 # what a kind of fault is called in a list
-KINDS = {
+FAULT_KINDS = {
     "kind-beats": "heartbeats cut on one link, one way or both",
     "kind-all-beats": "heartbeats cut on every link",
     "kind-card": "a network card dead, deaf, mute or unplugged",
@@ -136,7 +136,7 @@ KINDS = {
     "kind-order": "operators' orders",
 }
 
-HOLES = {
+PROTECTION_GAPS = {
     "drill-H1": "A paused or cut-off node goes on with a group that must not run twice: only fencing ends that.",
     "drill-H2": "Every direct path was cut while both nodes reached the ping node: add a path that fails by itself.",
     "drill-H3": "No ping node is configured and every path was cut: add a `ping` line.",
@@ -145,4 +145,4 @@ HOLES = {
     "drill-H6": "The kernel's guard was missing while a node was frozen.",
 }
 
-SENTENCES: dict[str, str] = FAULTS | DRILL | KINDS | HOLES
+MESSAGES: dict[str, str] = FAULTS | DRILL | FAULT_KINDS | PROTECTION_GAPS

@@ -1,6 +1,6 @@
 """Sentences about nodes that contradict each other, and what to do about it."""
 
-SENTENCES: dict[str, str] = {
+MESSAGES: dict[str, str] = {
     # acknowledged alarms
     "alarm-seen": "alarm acknowledged: {alarm}",
     "alarm-of-all": "the nodes contradict each other ({about})",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hbcore.messages.plural import Plural
 
-SENTENCES: dict[str, str] = {
+MESSAGES: dict[str, str] = {
     # what an object says
     "tui-gone": "{name} is no longer part of the status.",
     "tui-ping-use": "a third machine that both nodes can reach: a node that does not reach it takes nothing over",

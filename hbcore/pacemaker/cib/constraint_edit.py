@@ -12,7 +12,7 @@ from xml.etree.ElementTree import Element, SubElement
 
 from msgspec import Struct
 
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.pacemaker.cib.constraints import MOVED, number
 
 CONSTRAINTS = "configuration/constraints"
@@ -83,16 +83,16 @@ def sentences(cib: Element) -> dict[str, list[str]]:
         name = _kind_of(one)
         if name:
             group, other = one.get(KINDS[name].mine, ""), one.get(KINDS[name].other, "")
-            found.setdefault(group, []).append(say(f"pcmk-rule-{name}", group=group, other=other))
+            found.setdefault(group, []).append(format_message(f"pcmk-rule-{name}", group=group, other=other))
         elif _is_home(one):
-            text = say("pcmk-rule-home", group=one.get("rsc"), other=one.get("node"))
+            text = format_message("pcmk-rule-home", group=one.get("rsc"), other=one.get("node"))
             found.setdefault(one.get("rsc", ""), []).append(text)
         elif about := list(_about(one)):
-            text = say("pcmk-rule-other", id=one.get("id"), names=", ".join(dict.fromkeys(about)))
+            text = format_message("pcmk-rule-other", id=one.get("id"), names=", ".join(dict.fromkeys(about)))
             found.setdefault(about[0], []).append(text)
     for level in cib.iterfind("configuration/fencing-topology/fencing-level"):
         for device in level.get("devices", "").split(","):
-            found.setdefault(device, []).append(say("pcmk-rule-level", id=level.get("id"), device=device))
+            found.setdefault(device, []).append(format_message("pcmk-rule-level", id=level.get("id"), device=device))
     return found
 
 

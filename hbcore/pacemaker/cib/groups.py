@@ -14,7 +14,7 @@ from xml.etree.ElementTree import Element, SubElement
 from msgspec import Struct, field
 
 from hbcore.api.errors import ControlError
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.pacemaker.cib import constraint_edit, primitives
 from hbcore.pacemaker.cib.constraints import ITEMS
 from hbcore.pacemaker.cib.primitives import ADDRESS, Wanted
@@ -169,7 +169,7 @@ def _lines(item: Element, rules: Mapping[str, Sequence[str]]) -> Iterator[str]:
         operations = [op for op in one.iterfind("operations/op") if op.get("timeout", USUAL) != USUAL]
         times = [f"{op.get('name')} {op.get('timeout')}" for op in operations]
         if times:
-            yield "    " + say("pcmk-times", times=", ".join(times))
+            yield "    " + format_message("pcmk-times", times=", ".join(times))
     for one in item.iter():
         if one.tag in ITEMS:
             yield from rules.get(one.get("id", ""), ())

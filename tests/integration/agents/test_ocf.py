@@ -15,7 +15,7 @@ from hbcore.agents.runner import Runner
 from hbcore.host import clock
 from hbcore.host.net.vip import Addresses
 from hbcore.host.netlink.client import Netlink
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.model.config import SECOND, Resource
 from hbcore.model.events import OperationOutcome
 
@@ -50,7 +50,7 @@ class Site:
     def runner(self, root: Path | None = None) -> Runner:
         return Runner(
             node="node1", places=self.places(root), output_dir=self.folder / "output",
-            addresses=Addresses(self.netlink, []), now_ns=clock.now_ns, say=say,
+            addresses=Addresses(self.netlink, []), now_ns=clock.now_ns, say=format_message,
         )  # fmt: skip
 
 

@@ -14,7 +14,7 @@ import pytest
 
 from hbcore.admin.doctor import rules
 from hbcore.admin.doctor.facts import Checked, Facts
-from hbcore.messages import say
+from hbcore.messages import format_message
 from tests.support.config.invalid_configs import BASE, write
 from tests.support.paths import ROOT
 
@@ -140,7 +140,7 @@ def test_agents_are_listed_and_described_without_a_daemon(tmp_path: Path) -> Non
 
     done = alone("agents", "--class", "script")
     assert done.returncode == 0 and "mine" in done.stdout.splitlines()
-    assert done.stderr == f"hbctl: {say('agents-here')}\n"
+    assert done.stderr == f"hbctl: {format_message('agents-here')}\n"
     found = json.loads(alone("agents", "show", "mine", "--json").stdout)
     assert (found["path"], found["problem"]) == (str(place / "resource.d/mine"), None)
     none = alone("agents", "show", "other")
@@ -153,7 +153,7 @@ def test_agents_are_listed_and_described_without_a_daemon(tmp_path: Path) -> Non
 
 def fix(facts: Facts, code: str) -> str:
     (found,) = [one for one in rules.alone(facts) if one.code == code]
-    return say(found.fix, **found.args)
+    return format_message(found.fix, **found.args)
 
 
 def facts(**changed: object) -> Facts:

@@ -374,7 +374,9 @@ def test_a_word_of_other_software_leads_to_ours() -> None:
     done = subprocess.run([*HBCTL, "crm_mon"], capture_output=True, text=True, timeout=60, check=False)
     assert (done.returncode, done.stdout) == (2, "") and done.stderr.count("\n") == 1
     assert done.stderr.startswith("hbctl: crm_mon is a word of Pacemaker. Here it is: hbctl status ")
-    assert command_aliases.table() in (ROOT / "docs/reference/hbctl.md").read_text(), "the guide has the same table"
+    assert command_aliases.render_markdown_table() in (ROOT / "docs/reference/hbctl.md").read_text(), (
+        "the guide has the same table"
+    )
 
 
 def test_the_report_is_a_page_a_file_or_json(served: Served, tmp_path: Path) -> None:

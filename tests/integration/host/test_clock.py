@@ -125,8 +125,8 @@ def test_locked_memory_where_allowed_and_it_can_still_grow() -> None:
 
 
 def test_the_name_of_every_code_has_a_sentence() -> None:
-    from hbcore.messages import CATALOGUE
+    from hbcore.messages import CATALOG
 
     for code in ("realtime-refused", "memlock-limit", "memlock-refused", "oom-refused"):
-        assert code in CATALOGUE
+        assert code in CATALOG
     assert realtime.protect(0) in ("", "oom-refused")

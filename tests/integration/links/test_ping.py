@@ -13,7 +13,7 @@ import pytest
 from hbcore.host import clock
 from hbcore.links.ping import COOKIE, OUTSTANDING, Answer, Pinger, Pingers
 from hbcore.links.sockets import LinkError
-from hbcore.messages.en.links import SENTENCES
+from hbcore.messages.en.links import MESSAGES
 from hbcore.model.config import MS
 from tests.support.net.netns import Net, drop_capabilities, in_namespace, ip, two_nodes
 from tests.support.wait import until
@@ -206,7 +206,7 @@ def test_without_any_right() -> None:
     with pytest.raises(LinkError) as caught:
         Pinger(clock).open()
     assert caught.value.code == "ping-denied"
-    assert caught.value.code in SENTENCES
+    assert caught.value.code in MESSAGES
 
 
 # -- IPv6, and several asked as one ------------------------------------------------------------------------------------

@@ -11,7 +11,7 @@ import time
 from hbcore.host import clock
 from hbcore.links.codec.envelope import Reject, decode, encode
 from hbcore.links.sockets import IP_MULTICAST_ALL, SO_RCVBUFFORCE, LinkError
-from hbcore.messages.en.links import SENTENCES
+from hbcore.messages.en.links import MESSAGES
 from hbcore.model.config import MS, SECOND, LinkConfig, Media, Timing
 from hbcore.model.heartbeat import MAX_BYTES, Heartbeat, HeartbeatHeader, NodeReport
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
@@ -377,7 +377,7 @@ def refused(net: Net | contextlib.nullcontext[None], *links: LinkConfig) -> Link
     try:
         opened(net, *links)
     except LinkError as error:
-        assert error.code in SENTENCES
+        assert error.code in MESSAGES
         return error
     raise AssertionError("it was opened")
 

@@ -9,7 +9,7 @@ from hbcore.agents.runner import Runner
 from hbcore.host import clock
 from hbcore.host.net.vip import Addresses
 from hbcore.host.netlink.client import Netlink
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.model.config import Resource
 
 
@@ -32,7 +32,7 @@ class Place:
             output_dir=self.output,
             addresses=self._addresses,
             now_ns=clock.now_ns,
-            say=say,
+            say=format_message,
         )
 
     def script(self, kind: str, body: str, where: str = "resource.d") -> Resource:

@@ -9,7 +9,7 @@ import re
 import string
 
 from hbcore.engine.policy.two_node_table import NON_OWNER_ROWS, OWNER_ROWS
-from hbcore.messages import CATALOGUE
+from hbcore.messages import CATALOG
 from hbcore.model.config import ClusterConfig
 from hbcore.model.effects import LogEvent
 
@@ -100,7 +100,7 @@ def assert_fit(note: LogEvent, me: str, config: ClusterConfig) -> None:
         "row": {row.name for row in (*OWNER_ROWS, *NON_OWNER_ROWS)}, "verb": {note.code.removeprefix("asked-")},
         "scope": {"all", "foreign", "local", "failback", ""}, "about": {*groups, *config.nodes},
         "resource": {resource.name for group in config.groups for resource in group.resources},
-        "why": {code.removeprefix("cause-") for code in CATALOGUE if code.startswith("cause-")},
+        "why": {code.removeprefix("cause-") for code in CATALOG if code.startswith("cause-")},
     }  # fmt: skip
     for name, value in args.items():
         assert isinstance(value, str) and (value or name in MAY_BE_EMPTY), note
@@ -111,5 +111,5 @@ def assert_fit(note: LogEvent, me: str, config: ClusterConfig) -> None:
     assert about in (None, note.about), note
     assert note.about in {*groups, *config.nodes, *devices, ""}, note
     assert (note.actor is None) == (note.code[:6] != "asked-"), note
-    named = {field for _, field, _, _ in string.Formatter().parse(CATALOGUE[note.code]) if field} - {"node"}
+    named = {field for _, field, _, _ in string.Formatter().parse(CATALOG[note.code]) if field} - {"node"}
     assert named <= set(args), note

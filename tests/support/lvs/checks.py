@@ -9,7 +9,7 @@ from hbcore.config.lvs.ldirectord import parse
 from hbcore.lvs.checks.base import Answer, Check
 from hbcore.lvs.checks.runner import Asker
 from hbcore.lvs.desired_table import check_of
-from hbcore.messages import CATALOGUE, say
+from hbcore.messages import CATALOG, format_message
 
 
 def check(text: str, port: int = 0, timeout: int = 60) -> Check:
@@ -23,6 +23,6 @@ def check(text: str, port: int = 0, timeout: int = 60) -> Check:
 async def ask(asked: Check) -> Answer:
     async with Asker() as asker:
         answer = await asker.ask(asked)
-    assert answer.code in CATALOGUE
-    assert "hunter2" not in say(answer.code, **dict(answer.args))
+    assert answer.code in CATALOG
+    assert "hunter2" not in format_message(answer.code, **dict(answer.args))
     return answer

@@ -33,7 +33,7 @@ from hbcore.host.net.vip import Addresses, Finding
 from hbcore.host.netlink import rtnetlink
 from hbcore.host.netlink.client import Netlink
 from hbcore.host.process.run import end
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.model.config import MS, Address
 from hbcore.model.events import AddressObserved
 from tests.support.paths import ROOT, module_name
@@ -148,7 +148,7 @@ class Host:
             output_dir=runtime / "output",
             addresses=self.addresses,
             now_ns=clock.now_ns,
-            say=say,
+            say=format_message,
         )
 
     async def outcome(self, address: Address, operation: str = "up") -> tuple[str, str]:

@@ -45,7 +45,7 @@ def test_no_moments(text: str) -> None:
      (7200, "2 h 00 min"), (172800, "2 d 0 h"), (274000, "3 d 4 h")],
 )  # fmt: skip
 def test_spans_have_units(seconds: float, want: str) -> None:
-    assert render.span(seconds) == want
+    assert render.format_duration(seconds) == want
 
 
 def test_names() -> None:

@@ -85,18 +85,20 @@ def test_a_timing_in_a_status_is_read_back() -> None:
 
 
 def test_short_names_only_where_they_stay_distinct() -> None:
-    assert formatting.short_names([ONE, TWO]) == {ONE: "node1", TWO: "node2"}
-    assert formatting.short_names(["a.x", "a.y"]) == {"a.x": "a.x", "a.y": "a.y"}
-    assert formatting.short_names(["10.0.0.1", "10.0.0.2"]) == {"10.0.0.1": "10.0.0.1", "10.0.0.2": "10.0.0.2"}
-    assert formatting.short_names(["n1", "n2"]) == {"n1": "n1", "n2": "n2"}
+    assert formatting.build_short_names([ONE, TWO]) == {ONE: "node1", TWO: "node2"}
+    assert formatting.build_short_names(["a.x", "a.y"]) == {"a.x": "a.x", "a.y": "a.y"}
+    assert formatting.build_short_names(["10.0.0.1", "10.0.0.2"]) == {"10.0.0.1": "10.0.0.1", "10.0.0.2": "10.0.0.2"}
+    assert formatting.build_short_names(["n1", "n2"]) == {"n1": "n1", "n2": "n2"}
 
 
 def test_sentences_take_short_names_only_for_whole_names() -> None:
-    short = formatting.short_names([ONE, TWO])
-    assert formatting.shorten(f"{ONE}: run `hbctl online {TWO}`.", short) == "node1: run `hbctl online node2`."
+    short = formatting.build_short_names([ONE, TWO])
+    assert (
+        formatting.shorten_node_names(f"{ONE}: run `hbctl online {TWO}`.", short) == "node1: run `hbctl online node2`."
+    )
     for kept in (f"my{ONE}", f"www.{ONE}", f"{ONE}-old", f"x-{ONE}", "node1"):
-        assert formatting.shorten(kept, short) == kept
-    assert formatting.shorten("a.x and a.y", formatting.short_names(["a.x", "a.y"])) == "a.x and a.y"
+        assert formatting.shorten_node_names(kept, short) == kept
+    assert formatting.shorten_node_names("a.x and a.y", formatting.build_short_names(["a.x", "a.y"])) == "a.x and a.y"
 
 
 # --- filter ---

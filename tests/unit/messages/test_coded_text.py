@@ -17,7 +17,7 @@ from hbcore.api.client.translate import translate
 from hbcore.api.errors import ControlError, said
 from hbcore.api.sanitize import MAX_TEXT, MalformedError, decode
 from hbcore.daemon.event_log import Journal
-from hbcore.messages import CATALOGUE, i18n, say
+from hbcore.messages import CATALOG, format_message, i18n
 from hbcore.messages.coded_text import MAX_DEPTH, MAX_SIZE, MessageRef, coded, join_reasons, ref_of, render
 from hbcore.model.effects import LogEvent
 from tests.support.api.memory_backend import status
@@ -42,12 +42,12 @@ def nest(depth: int) -> MessageRef:
 
 def test_translation_does_not_depend_on_the_senders_wording(monkeypatch: pytest.MonkeyPatch) -> None:
     with monkeypatch.context() as sender:
-        sender.setitem(CATALOGUE, "alarm-unheard", "{reason}: nothing from {node} on {link}")
-        sender.setitem(CATALOGUE, "link-is-down", "dead")
+        sender.setitem(CATALOG, "alarm-unheard", "{reason}: nothing from {node} on {link}")
+        sender.setitem(CATALOG, "link-is-down", "dead")
         sent = said("alarm-unheard", node="node2", link="eth0", reason=coded("link-is-down"))
     assert sent.text == "dead: nothing from node2 on eth0"
     with i18n.use_language(ZH):
-        expected = say("alarm-unheard", node="node2", link="eth0", reason=say("link-is-down"))
+        expected = format_message("alarm-unheard", node="node2", link="eth0", reason=format_message("link-is-down"))
     assert receive(sent).text == expected and not expected.isascii()
 
 
@@ -58,12 +58,12 @@ def test_only_messages_are_translated() -> None:
 
 
 def test_free_text_stays_even_if_it_reads_like_a_message() -> None:
-    assert say("link-is-down") in receive(said("alert-also", text=say("link-is-down"))).text
+    assert format_message("link-is-down") in receive(said("alert-also", text=format_message("link-is-down"))).text
 
 
 def test_joined_reasons_are_translated() -> None:
     sent = schema.Said(code="x", text=join_reasons([coded("link-is-late"), "exit 1"]))
-    assert sent.text == f"{say('link-is-late')}; exit 1"
+    assert sent.text == f"{format_message('link-is-late')}; exit 1"
     assert receive(sent).text == "最近一次心跳已晚于 warntime；exit 1"
 
 

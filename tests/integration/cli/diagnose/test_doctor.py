@@ -38,7 +38,7 @@ from hbcore.cli.diagnose.doctor import _text
 from hbcore.config.load import load
 from hbcore.host import procfs
 from hbcore.host.firewall.inspect_nftables import Packet
-from hbcore.messages import CATALOGUE, say
+from hbcore.messages import CATALOG, format_message
 from hbcore.model.config import SECOND, Severity
 from tests.support.config.invalid_configs import BASE, write
 from tests.support.forking import run_module
@@ -233,7 +233,7 @@ def test_of_two_that_are_well_nothing_is_said() -> None:
 def test_one_thing_wrong_on_a_node(changed: dict[str, Any], code: str, fix: str) -> None:
     (one,) = alone(but(PEER, **changed), WELL)
     assert (one.node, one.code.removeprefix("dr-")) == ("node2", code) and wrong([one])
-    assert fix in say(one.fix, **one.args)
+    assert fix in format_message(one.fix, **one.args)
 
 
 def test_what_hbcored_reports_is_repeated() -> None:
@@ -287,9 +287,9 @@ def test_what_only_both_show() -> None:
 def test_a_script_that_is_missing_on_one_node_only() -> None:
     lost = [Checked("/etc/ha.d/haresources:1", "error", "script-missing-near", "there is no script httpd", "httpd")]
     (one,) = alone(but(PEER, problems=lost), WELL)
-    assert one.code == "script-missing-near" and "node1 has it" in say(one.fix, **one.args)
+    assert one.code == "script-missing-near" and "node1 has it" in format_message(one.fix, **one.args)
     (one,) = alone(but(PEER, problems=lost), but(WELL, problems=lost))
-    assert "edit /etc/ha.d/haresources:1" in say(one.fix, **one.args)
+    assert "edit /etc/ha.d/haresources:1" in format_message(one.fix, **one.args)
 
 
 def test_the_worst_comes_first_and_what_is_only_a_note_is_nothing_wrong() -> None:
@@ -300,7 +300,7 @@ def test_the_worst_comes_first_and_what_is_only_a_note_is_nothing_wrong() -> Non
 
 def test_every_finding_has_both_sentences_and_fills_them() -> None:
     source = (ROOT / "hbcore/admin/doctor/rules.py").read_text() + (ROOT / "hbcore/cli/diagnose/doctor.py").read_text()
-    known = [code for code in CATALOGUE if code.startswith(("dr-", "fix-"))]
+    known = [code for code in CATALOG if code.startswith(("dr-", "fix-"))]
     assert len(known) > 40
     for code in known:
         assert f'"{code.partition("-")[2]}"' in source or f'"{code}"' in source or "-unseen-" in code, code
@@ -314,8 +314,8 @@ def test_every_finding_has_both_sentences_and_fills_them() -> None:
     )  # fmt: skip
     there = but(PEER, users=[User("u", 2, 2)], node="node3", files=[FileSeen("ha.cf", "2")])
     for one in [*alone(here), *alone(here, there), *together(here, there, 9 * SECOND, 0)]:
-        assert one.code in CATALOGUE and one.fix in CATALOGUE
-        for text in (_text(one), say(one.fix, **one.args)):
+        assert one.code in CATALOG and one.fix in CATALOG
+        for text in (_text(one), format_message(one.fix, **one.args)):
             assert not [name for _, name, _, _ in string.Formatter().parse(text) if name], text
 
 

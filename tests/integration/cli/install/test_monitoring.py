@@ -12,12 +12,12 @@ import pytest
 import yaml
 
 from hbcore.cli.install import monitoring
-from hbcore.messages import CATALOGUE
+from hbcore.messages import CATALOG
 from tests.support.api.hbctl import hbctl
 from tests.support.paths import ROOT
 
 SHARE, UNITS = Path("usr/local/share/hbtui"), Path("etc/systemd/system")
-METRICS = {code.removeprefix("metric-") for code in CATALOGUE if code.startswith("metric-")}
+METRICS = {code.removeprefix("metric-") for code in CATALOG if code.startswith("metric-")}
 
 
 @pytest.fixture(scope="module")

@@ -33,7 +33,7 @@ from hbcore.api.schema import (
     Rule,
     Status,
 )
-from hbcore.messages import CATALOGUE
+from hbcore.messages import CATALOG
 from tests.support.api.hbctl import HBCTL, NODE1, NODE2, Served, runtime, served
 from tests.support.api.memory_backend import status
 
@@ -131,7 +131,7 @@ def test_all_that_a_status_has_is_there() -> None:
 
 def test_each_metric_is_explained_and_each_explanation_used() -> None:
     told = {metric.name for metric in prometheus.metrics(full(), [balancer()])}
-    assert {f"metric-{name}" for name in told} == {code for code in CATALOGUE if code.startswith("metric-")}
+    assert {f"metric-{name}" for name in told} == {code for code in CATALOG if code.startswith("metric-")}
 
 
 def test_names_from_outside_break_no_line_and_no_series_comes_twice() -> None:

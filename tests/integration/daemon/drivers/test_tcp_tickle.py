@@ -22,7 +22,7 @@ from hbcore.daemon.drivers.guard import Gatekeeper
 from hbcore.host.firewall.guard import Guard
 from hbcore.host.net import tcp_tickle
 from hbcore.ipc.protocol import Clients
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.model.config import MS, Address, GroupDef, Resource, Timing, Weight
 from hbcore.model.tcp_flows import Flow, FlowsByAddress
 from tests.support.net.guard_testbed import swap, ticket
@@ -104,7 +104,7 @@ async def nothing_is_sent_before_the_gate_is_open() -> None:
     assert await ended(theirs, 30)
     print(f"reset {(time.monotonic() - begun) * 1000:.0f} ms after the gate opened")
     await async_until(lambda: [code for code, *_ in host.told] == ["clients-told"])
-    assert "1" in say(*host.told[0][:1], **host.told[0][1])
+    assert "1" in format_message(*host.told[0][:1], **host.told[0][1])
 
 
 async def it_is_repeated_for_who_is_away_and_forgotten_afterwards() -> None:
@@ -190,7 +190,7 @@ async def a_kernel_that_lists_nothing_is_told_of_once() -> None:
     assert [(code, args["error"], severity) for code, args, severity in host.told] == [
         ("clients-unseen", "EPROTONOSUPPORT", "warning")
     ]
-    assert say(*host.told[0][:1], **host.told[0][1]) and host.sent == []
+    assert format_message(*host.told[0][:1], **host.told[0][1]) and host.sent == []
 
 
 CASES: list[Callable[[], Coroutine[None, None, None]]] = [

@@ -30,7 +30,7 @@ from hbcore.host.net.vip import Addresses, gateway
 from hbcore.host.net.vip_placement import HostAddress, Refused, Resolved
 from hbcore.host.netlink import rtnetlink
 from hbcore.host.netlink.client import AddressEvent, LinkEvent, Netlink, Overrun, Put, Report
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.model.config import MS, SECOND, Address, GroupDef, Resource, Timing, Weight
 from hbcore.model.effects import RunOperation
 from hbcore.model.events import OperationFinished, OperationOutcome
@@ -624,7 +624,7 @@ async def nothing_is_put_on_whose_gate_the_kernel_refuses() -> None:
         with owned_by_another():
             for (outcome, code, args), ip in zip(await addresses.up(both), (VIP, OTHER), strict=True):
                 assert (outcome, code, args["ip"]) == (OperationOutcome.FAILED, "address-ungated", ip)
-                assert say(code, **args)
+                assert format_message(code, **args)
             assert not await addresses.present({VIP: "", OTHER: ""})
         assert {found[0] for found in await addresses.up(both)} == {OperationOutcome.OK} and gates.silenced(VIP)
         gates.close()

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.messages import say
+from hbcore.messages import format_message
 from tests.support.lvs.checks import ask, check
 from tests.support.lvs.servers import Manner, leaving, listening, reciting
 
@@ -48,7 +48,7 @@ async def test_a_server_is_healthy_if_it_says_so(
     async with listening(reciting(greeting, replies)) as port:
         answer = await ask(check(text, port))
     assert answer.ok is healthy, answer
-    assert "hun ter" not in say(answer.code, **dict(answer.args))
+    assert "hun ter" not in format_message(answer.code, **dict(answer.args))
 
 
 @pytest.fixture

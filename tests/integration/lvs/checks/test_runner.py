@@ -11,7 +11,7 @@ import pytest
 from hbcore.config.lvs.ldirectord import CHECKS, STRANGE
 from hbcore.config.syntax.values import SERVICE_BY_PORT
 from hbcore.lvs.checks.runner import Asker
-from hbcore.messages import CATALOGUE, say
+from hbcore.messages import CATALOG, format_message
 from tests.support.lvs.checks import ask, check
 from tests.support.lvs.servers import Manner, flooding, leaving, listening, saying, silent
 
@@ -41,8 +41,8 @@ async def test_whatever_a_server_does_becomes_an_answer_in_time(manner: str) -> 
         answers = await asyncio.gather(*(asker.ask(check(text, port, timeout=1)) for text in texts))
     for text, answer in zip(texts, answers, strict=True):
         assert not answer.ok, text
-        assert answer.code in CATALOGUE, (text, answer)
-        assert "hunter2" not in say(answer.code, **dict(answer.args))
+        assert answer.code in CATALOG, (text, answer)
+        assert "hunter2" not in format_message(answer.code, **dict(answer.args))
 
 
 @pytest.mark.parametrize("kind", CHECKS)
@@ -51,7 +51,7 @@ async def test_what_the_parser_lets_through_is_known(kind: str) -> None:
         for service in (*ASKED, "none"):
             async with listening(leaving) as port:
                 answer = await asker.ask(check(f"checktype={kind}\n service={service}\n {WORDS}", port))
-            assert answer.code in CATALOGUE
+            assert answer.code in CATALOG
 
 
 async def test_servers_that_hang_hold_up_no_other() -> None:

@@ -6,7 +6,7 @@ import pytest
 
 from hbcore.config.parsers import ha_cf, hbcore_yaml
 from hbcore.daemon.drivers.fencing import sets
-from hbcore.messages import say
+from hbcore.messages import format_message
 from hbcore.model.config import SECOND, FenceDevice
 
 HEAD = "schema: 1\nfencing:\n"
@@ -91,4 +91,4 @@ def test_what_is_wrong_is_told_with_its_line(line: str, code: str) -> None:
 )
 def test_heartbeats_lines_are_answered_with_what_replaces_them(line: str, says: str) -> None:
     (problem,) = ha_cf.parse(f"{line}\n")[1]
-    assert says in say(problem.code, **dict(problem.args))
+    assert says in format_message(problem.code, **dict(problem.args))

@@ -17,7 +17,7 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from hbcore.host.storage import atomic_file, node_state
-from hbcore.messages import CATALOGUE, say
+from hbcore.messages import CATALOG, format_message
 from hbcore.model.config import Address, GroupDef, GuardMode, Resource, SourceLocation
 from hbcore.model.effects import StoredGroup, StoredState
 from hbcore.model.heartbeat import Override
@@ -81,7 +81,7 @@ def test_a_damaged_file_is_kept_aside_and_the_node_knows_nothing(tmp_path: Path,
     assert (kept.path, kept.kept) == (str(tmp_path / "state.json"), f"{tmp_path}/state.json.damaged-{UTC}")
     assert Path(kept.kept).read_bytes() == DAMAGED[name]
     assert [path.name for path in tmp_path.iterdir()] == [f"state.json.damaged-{UTC}"]
-    sentence = say(kept.code, **dict(kept.args))
+    sentence = format_message(kept.code, **dict(kept.args))
     assert kept.path in sentence and kept.kept in sentence and "{" not in sentence.replace(kept.trouble, "")
     for lost in ("which groups it may run", "settings last agreed", "failbacks"):
         assert lost in sentence
@@ -144,7 +144,7 @@ def test_the_incarnation_counts_up_and_from_the_clock_where_it_is_lost(tmp_path:
     (tmp_path / "incarnation.json").write_bytes(b"\x00" * 90)
     again, kept = node_state.next_incarnation(tmp_path, NOW + 60)
     assert again == NOW + 60
-    assert kept is not None and kept.code == "incarnation-damaged" and kept.code in CATALOGUE
+    assert kept is not None and kept.code == "incarnation-damaged" and kept.code in CATALOG
     assert kept.kept == f"{tmp_path}/incarnation.json.damaged-20261126T131515Z"
     assert node_state.next_incarnation(tmp_path, NOW + 60) == (NOW + 61, None)
 
