@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from hbcore.daemon.state_writer import Disk
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.log_buffer import abbreviate_names
-from hbcore.engine.policy.reconfiguration import check_membership_change, find_lost_exclusion, orphaned
+from hbcore.engine.policy.reconfiguration import check_membership_change, find_lost_exclusion, find_orphaned_resources
 from hbcore.ipc.protocol import Retire
 from hbcore.model.config import SECOND
 from hbcore.model.effects import LogEvent
@@ -76,7 +76,9 @@ class HandOver:
 
     def _gone(self, wanted: Retire) -> set[str]:
         """Groups that run here, and are not in the new files."""
-        return set(dict(orphaned(self._engine.state.groups.values(), wanted.groups))) - {g.name for g in wanted.groups}
+        return set(dict(find_orphaned_resources(self._engine.state.groups.values(), wanted.groups))) - {
+            g.name for g in wanted.groups
+        }
 
     async def agreed(self, wanted: Retire, acting: Callable[[], int], refused: LogEvent | None = None) -> bool | None:
         """Whether this daemon ends now. None: something was begun meanwhile, so ask again when that is done."""
@@ -92,7 +94,7 @@ class HandOver:
         next start; a group that is gone from them has to be stopped first.
         """
         named = {group.name for group in wanted.groups}
-        lost = dict(orphaned(self._engine.state.groups.values(), wanted.groups))
+        lost = dict(find_orphaned_resources(self._engine.state.groups.values(), wanted.groups))
         if lost and named.issuperset(lost) and await self._keep_definitions(lost):
             for name in lost:
                 self._note(LogEvent("successor-later", (("group", name),), "info", "config", name))

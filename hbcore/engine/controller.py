@@ -362,7 +362,7 @@ def on_lease_expired(state: EngineState, group: Group, at_ns: int, now_ns: int, 
     lifecycle = group.lifecycle
     if at_ns < lifecycle.opened_ns:
         return  # the expiry refers to an earlier lease
-    group.ballot.forget_majority_before(at_ns)
+    group.election.forget_majority_before(at_ns)
     code = "lapsed-late" if refused else "lapsed"
     if group.phase is GroupPhase.PROBING:
         lifecycle.set_lease_expiry(at_ns)  # handled once the probe has finished

@@ -186,7 +186,7 @@ class Engine:
         self._last_leases = SetLeases(())
         self._shutdown_emitted = False
         for group in groups.values():
-            group.ballot.withdraw_if_unlisted(config.nodes)
+            group.election.withdraw_if_unlisted(config.nodes)
         self._logged_peer_states = {name: peer.state(now_ns) for name, peer in peers.items()}
         if config.uses_majority:
             self._restore_votes(votes or {}, now_ns, resumed=resumed)
@@ -256,9 +256,9 @@ class Engine:
         for group in state.groups.values():
             if vote := votes.get(group.wire_id):
                 # Backdated, because the vote predates every event of this engine.
-                group.ballot.vote_for(state.config.name_of(vote - 1), now_ns - 1)
+                group.election.vote_for(state.config.name_of(vote - 1), now_ns - 1)
             # A server that was reconfigured as a witness may still run the groups that it held.
-            if state.is_witness and not group.ownership.assigned and group.ballot.vote != state.node_name:
+            if state.is_witness and not group.ownership.assigned and group.election.vote != state.node_name:
                 group.lifecycle.skip_probe()
             if not resumed and not group.light:  # ownership ends with hbcored: the node may have been fenced since
                 group.ownership.lose(group.ownership.epoch)
@@ -399,7 +399,7 @@ class Engine:
         state, stored = self.state, self.state.to_stored()
         ownerships = [group.ownership for group in state.groups.values()]
         awaited_seqs = [max(ownership.start_after_seq, ownership.release_after_seq) for ownership in ownerships] + [
-            group.ballot.after_seq for group in state.groups.values()
+            group.election.after_seq for group in state.groups.values()
         ]
         # Votes and claims for exclusive groups need a working disk, so a failed write is repeated with each report.
         retry = (
@@ -502,12 +502,12 @@ class Engine:
         due_ns = address_probe.round_start_ns + interval_ns
         if now_ns < due_ns:
             return due_ns
-        facts = group.environment
+        environment = group.environment
         if probe := address_probe.request_round(
             now_ns,
             self._probe_seq + 1,
-            facts.device,
-            facts.source,
+            environment.device,
+            environment.source,
             tuple(ip for peer in lost_peers for ip in peer.base_ips),
             state.cluster_macs,
             neighbours=False,
@@ -685,8 +685,8 @@ def _progress_fingerprint(groups: list[Group]) -> object:
             group.ownership.release_after_seq,
             group.ownership.start_after_seq,
             group.ownership.released,
-            group.ballot.vote,
-            group.ballot.since_ns,
+            group.election.vote,
+            group.election.since_ns,
             [(resource.op, resource.state) for resource in group.lifecycle.resources],
         )
         for group in groups

@@ -76,8 +76,8 @@ def apply_event(state: EngineState, event: ObservedEvent, now_ns: int) -> list[E
                 controller.on_lease_expired(state, expired_group, at_ns, now_ns, refused=refused)
         case ElectionWon(wire_id, at_ns):
             for group in state.groups.values():
-                if group.wire_id == wire_id and group.ballot.vote == state.node_name:
-                    group.ballot.record_majority(at_ns)
+                if group.wire_id == wire_id and group.election.vote == state.node_name:
+                    group.election.record_majority(at_ns)
         case GuardStatus(error):
             _on_guard_status(state, error)
         case DuplicateNodeName(at_ns, refused):
@@ -319,13 +319,13 @@ def _on_carrier_changed(state: EngineState, event: CarrierChanged, now_ns: int) 
 
 def _on_interfaces_read(state: EngineState, event: InterfacesRead, now_ns: int) -> None:
     state.interfaces = event.interfaces
-    for facts in event.groups:
-        if group := state.groups.get(facts.group):
-            group.environment = facts
-            group.stray_address = facts.has_address and group.lifecycle.stopped
-            group.carrier_lost_ns = (group.carrier_lost_ns or now_ns) if facts.no_carrier else 0
-            if facts.ping_target and facts.ping_target not in state.connectivity:
-                state.add_connectivity_check(facts.ping_target, now_ns)
+    for environment in event.groups:
+        if group := state.groups.get(environment.group):
+            group.environment = environment
+            group.stray_address = environment.has_address and group.lifecycle.stopped
+            group.carrier_lost_ns = (group.carrier_lost_ns or now_ns) if environment.no_carrier else 0
+            if environment.ping_target and environment.ping_target not in state.connectivity:
+                state.add_connectivity_check(environment.ping_target, now_ns)
     targets = {*state.config.pings, *(group.environment.ping_target for group in state.groups.values())}
     # Drop checks that are no longer used, for example after the gateway has changed.
     state.connectivity = {name: check for name, check in state.connectivity.items() if name in targets}

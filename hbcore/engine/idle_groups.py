@@ -55,25 +55,25 @@ def idle_until_ns(state: EngineState, group: Group, now_ns: int, probe_due_ns: i
 
 
 def _is_idle_with_majority(state: EngineState, group: Group, now_ns: int) -> bool:
-    ballot, lifecycle, membership = group.ballot, group.lifecycle, state.membership
+    election, lifecycle, membership = group.election, group.lifecycle, state.membership
     if membership.leaving or lifecycle.busy or lifecycle.needs_recovery:
         return False
-    if now_ns < max(membership.abstain_until_ns, ballot.hold_off_until_ns):
+    if now_ns < max(membership.abstain_until_ns, election.hold_off_until_ns):
         return False
-    if ballot.after_seq > state.durable_seq:
+    if election.after_seq > state.durable_seq:
         return False  # the vote is not on disk yet, so it has not been announced
     two_way_peers = [peer for peer in state.peers.values() if peer.state(now_ns) is PeerState.TWO_WAY]
     if any(peer.report.overrides_digest != state.overrides.digest() for peer in two_way_peers):
         return False
-    if ballot.vote == state.node_name:
+    if election.vote == state.node_name:
         if state.group_connectivity(group, now_ns) is Connectivity.FAILED:
             return False  # another node may have connectivity and should take over
         running_here = group.is_owner and lifecycle.phase is GroupPhase.RUNNING
         return running_here and choose_placement(state, group, now_ns).code != "failback-waits"
     return (
-        bool(ballot.vote)
+        bool(election.vote)
         and lifecycle.phase is GroupPhase.IDLE
-        and state.peers[ballot.vote].state(now_ns) is PeerState.TWO_WAY
+        and state.peers[election.vote].state(now_ns) is PeerState.TWO_WAY
     )
 
 

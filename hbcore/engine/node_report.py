@@ -117,9 +117,9 @@ def _build_group_report(state: EngineState, group: Group, now_ns: int) -> GroupR
         and not cannot_claim
         and not state.find_local_blocker(group, now_ns, ignore=CONSTRAINT_BLOCKERS),
         connectivity=state.group_connectivity(group, now_ns),
-        vote=state.encode_vote(group.ballot.vote if group.ballot.after_seq <= state.durable_seq else ""),
+        vote=state.encode_vote(group.election.vote if group.election.after_seq <= state.durable_seq else ""),
         armed=_is_armed(state, group),
-        located=state.can_vouch(group, now_ns),
+        located=state.can_report_located(group, now_ns),
     )
 
 

@@ -308,7 +308,7 @@ class EngineState:
         if holders:
             return holders if all(peer.state(now_ns) is PeerState.LOST for peer in holders) else []
         lost = [peer for peer in self.peers.values() if peer.state(now_ns) is PeerState.LOST]
-        suspects = {group.ballot.vote, *self.unprobed_nodes(group, now_ns)} if lost else set()
+        suspects = {group.election.vote, *self.unprobed_nodes(group, now_ns)} if lost else set()
         return [peer for peer in lost if peer.name in suspects]
 
     def active_nodes(self, group: Group, now_ns: int) -> list[str]:
@@ -342,9 +342,11 @@ class EngineState:
             return False
         return peer.state(now_ns) in REACHABLE_STATES or not group.is_located(group.definition)
 
-    def can_vouch(self, group: Group, now_ns: int) -> bool:
+    def can_report_located(self, group: Group, now_ns: int) -> bool:
         """True if this node knows that no peer runs the configured exclusive group, except the one it votes for."""
-        return group.is_located(group.configured) and set(self.nodes_not_stopped(group, now_ns)) <= {group.ballot.vote}
+        return group.is_located(group.configured) and set(self.nodes_not_stopped(group, now_ns)) <= {
+            group.election.vote
+        }
 
     def find_resource_holder(self, group: Group, *, active_only: bool = False) -> Group | None:
         """Return another local group that may be running a resource that an edit has moved to or from `group`.
@@ -397,7 +399,7 @@ class EngineState:
         time then stands in, because incarnations are numbered by their start time.
         """
         voted_incarnations = [
-            group.ballot.incarnation for group in self.groups.values() if group.ballot.vote == peer.name
+            group.election.incarnation for group in self.groups.values() if group.election.vote == peer.name
         ]
         return max(peer.incarnation or self.unix_s(now_ns), *voted_incarnations, 1)
 
@@ -634,7 +636,7 @@ class EngineState:
             yield Blocker.NO_CARRIER
         if group.takeover_delayed:
             yield Blocker.TAKEOVER_DELAYED
-        if group.ballot.unlisted_node:
+        if group.election.unlisted_node:
             yield Blocker.UNLISTED
         if self.has_definition_mismatch(group) and group.last_shared is None:
             yield Blocker.CONFIG_DIFFERS
@@ -643,7 +645,7 @@ class EngineState:
         if self.uses_majority and not group.light and not group.is_owner:
             if self.unfenced_nodes(now_ns):
                 yield Blocker.UNFENCED
-            vote = group.ballot.vote  # that node is the expected owner, which stops the group before a move
+            vote = group.election.vote  # that node is the expected owner, which stops the group before a move
             if any(node != vote for node in self.unprobed_nodes(group, now_ns)):
                 yield Blocker.UNPROBED
             if vote and any(node != vote for node in self.active_nodes(group, now_ns)):

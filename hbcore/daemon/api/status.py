@@ -299,7 +299,7 @@ def _find_possible_holder(state: EngineState, group: Group, now_ns: int) -> str:
     """Return a lost server that may run an exclusive group although it has not reported that; "" if there is none."""
     holders = state.silent_holders(group, now_ns) if state.uses_majority else []
     names = [peer.name for peer in holders if not state.is_down(peer, group, now_ns)]
-    return next((node for node in (group.ballot.vote, *state.rank_nodes(group)) if node in names), "")
+    return next((node for node in (group.election.vote, *state.rank_nodes(group)) if node in names), "")
 
 
 def _needs_operator(state: EngineState, group: Group, owner: str) -> bool:
@@ -395,8 +395,8 @@ def group_message_args(
         "group": group.name,
         "peer": peer,
         "node": state.node_name,
-        "vote": group.ballot.vote or group.ballot.unlisted_node,
-        "active": abbreviate_names([node for node in state.active_nodes(group, now_ns) if node != group.ballot.vote])
+        "vote": group.election.vote or group.election.unlisted_node,
+        "active": abbreviate_names([node for node in state.active_nodes(group, now_ns) if node != group.election.vote])
         or "-",
         "unprobed": abbreviate_names(state.unprobed_nodes(group, now_ns)) or "-",
         "home": state.preferred_node(group),

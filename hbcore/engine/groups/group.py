@@ -14,7 +14,7 @@ from hbcore.engine.groups.failback import FailbackLimiter
 from hbcore.engine.groups.lifecycle import GroupLifecycle, GroupPhase
 from hbcore.engine.groups.log_buffer import GroupLog, abbreviate_names
 from hbcore.engine.groups.ownership import Ownership, TakeoverClaim
-from hbcore.engine.groups.vote import Ballot
+from hbcore.engine.groups.vote import ElectionState
 from hbcore.model.config import RELATIONS, SECOND, GroupDef, Weight
 from hbcore.model.effects import StoredGroup
 from hbcore.model.events import GroupEnvironment, OperationFinished, OperationOutcome
@@ -45,7 +45,7 @@ class Group:
     ownership: Ownership = field(default_factory=Ownership)
     failback: FailbackLimiter = field(default_factory=FailbackLimiter)
     claim: TakeoverClaim = field(default_factory=TakeoverClaim)
-    ballot: Ballot = field(default_factory=Ballot)  # used only where a majority decides ownership
+    election: ElectionState = field(default_factory=ElectionState)  # used only where a majority decides ownership
     conflict: AddressConflict = field(default_factory=AddressConflict)
     environment: GroupEnvironment = field(
         default_factory=lambda: GroupEnvironment("", problem=Blocker.HOST_NOT_INSPECTED)
@@ -172,8 +172,8 @@ class Group:
             failback.manual,
             self.last_shared,
             active_definition,
-            "" if self.light else self.ballot.vote or self.ballot.unlisted_node,
-            0 if self.light else self.ballot.incarnation,
+            "" if self.light else self.election.vote or self.election.unlisted_node,
+            0 if self.light else self.election.incarnation,
             self.lifecycle.failed_earlier,
             self.located_resources,
         )
@@ -190,7 +190,7 @@ class Group:
         self.failback = FailbackLimiter(stored.failbacks, stored.manual_failback)
         self.last_shared = stored.last_shared and self._without_removed_names(stored.last_shared)
         if not self.light:
-            self.ballot.vote, self.ballot.incarnation = stored.vote, stored.vote_incarnation
+            self.election.vote, self.election.incarnation = stored.vote, stored.vote_incarnation
         self.lifecycle.failed_earlier = stored.failed_earlier or (stored.failed and not resumed)
         if resumed:
             self.lifecycle.resume(failed=stored.failed)

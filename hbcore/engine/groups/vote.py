@@ -13,7 +13,7 @@ from msgspec import Struct
 NOBODY = ""
 
 
-class Ballot(Struct):
+class ElectionState(Struct):
     """This node's vote and the election state for one group. Timestamps are 0 when not set."""
 
     vote: str = NOBODY  # name of the node voted for

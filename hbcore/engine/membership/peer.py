@@ -134,7 +134,7 @@ class PeerView(Struct):
     base_ips: tuple[str, ...] = ()  # the permanent IP addresses of those interfaces
     left: bool = False  # the peer announced a clean shutdown
     left_ns: int = 0
-    frame: HeartbeatHeader | None = None  # header of the latest heartbeat
+    last_header: HeartbeatHeader | None = None  # header of the latest heartbeat
     stall_end_ns: int = 0  # end of a local stall since the latest heartbeat; 0 if there was none
     first_stall_end_ns: int = 0  # end of the first stall in the current series
     fenced_incarnation: int = -1  # the incarnation confirmed to be powered off; -1 if none
@@ -172,7 +172,7 @@ class PeerView(Struct):
         restarted = header.incarnation != self.incarnation and self.incarnation != 0
         self.incarnation = header.incarnation
         self.heard_ns = max(self.heard_ns, event.at_ns)
-        self.frame = header
+        self.last_header = header
         # A heartbeat that was queued during a local stall does not cancel the extension for that stall.
         if event.at_ns >= self.stall_end_ns:
             self.stall_end_ns = self.first_stall_end_ns = 0
@@ -238,7 +238,7 @@ class PeerView(Struct):
 
         The result is INFINITE_AGE_NS if that heartbeat has no echo for the node.
         """
-        echo = self.frame.find_echo(node) if self.frame is not None else None
+        echo = self.last_header.find_echo(node) if self.last_header is not None else None
         return INFINITE_AGE_NS if echo is None else echo.age_us * 1000
 
     def is_late(self, now_ns: int) -> bool:

@@ -113,7 +113,7 @@ def _clear_failures(group: Group, now_ns: int) -> None:
     if group.phase is GroupPhase.BLOCKED:
         group.ownership.revoke_confirmation()
     group.failback.reset()
-    group.ballot.unlisted_node = ""
+    group.election.unlisted_node = ""
     group.lifecycle.clear_failures(now_ns)
 
 
@@ -538,17 +538,17 @@ def _plan_clear(state: EngineState, command: Command, now_ns: int) -> CommandPla
     if pinned_node and not keep_pin:
         steps.append(PlanStep("rule", group.name, pinned_node, "", -1, "pin-goes", (("node", pinned_node),)))
     reports = state.peer_reports(group)
-    if _has_failed_locally(group) or any(m.failures for m in group.lifecycle.resources):
+    if _has_failed_locally(group) or any(entry.failures for entry in group.lifecycle.resources):
         steps.append(PlanStep("rule", group.name, state.node_name, "", -1, "failures-go"))
     for node, report in reports.items():
         if report.failed or report.state is GroupRunState.BLOCKED:
             steps.append(PlanStep("rule", group.name, node, "", -1, "failures-go"))
     if group.failback.manual:
         steps.append(PlanStep("rule", group.name, state.node_name, "", -1, "failback-again"))
-    if group.ballot.unlisted_node:
+    if group.election.unlisted_node:
         steps.append(
             PlanStep(
-                "rule", group.name, state.node_name, "", -1, "unlisted-goes", (("node", group.ballot.unlisted_node),)
+                "rule", group.name, state.node_name, "", -1, "unlisted-goes", (("node", group.election.unlisted_node),)
             )
         )
     preferred_node = state.preferred_node(group)

@@ -164,9 +164,9 @@ def _check_group_recovered(state: EngineState, pending: PendingCommand, now_ns: 
     group = state.groups[pending.plan.command.group]
     states = _current_states(state, group, now_ns)
     yield from _find_failed_stops(state, group, states)
-    at_rest = (*STOPPED_STATES, GroupRunState.STARTED) if state.is_enabled(group.name) else STOPPED_STATES
+    stable_states = (*STOPPED_STATES, GroupRunState.STARTED) if state.is_enabled(group.name) else STOPPED_STATES
     for node, run_state in states.items():
-        if run_state not in at_rest:
+        if run_state not in stable_states:
             yield _unmet("group-in-transition", group=group.name, node=node, state=run_state.name.lower())
 
 

@@ -82,8 +82,8 @@ def _is_loss_confirmed(state: EngineState, group: Group, owner: str, now_ns: int
     """True if no node has run the group for `RESERVE_AFTER_DEADTIMES` deadtimes."""
     peer = state.peers[owner]
     # A vote for an exclusive group does not expire, so such a group never counts as unclaimed.
-    votes_for_owner = state.uses_majority and group.ballot.vote == owner
-    since_ns = group.ballot.unclaimed_since_ns if state.uses_majority and not votes_for_owner else peer.lost_at_ns()
+    votes_for_owner = state.uses_majority and group.election.vote == owner
+    since_ns = group.election.unclaimed_since_ns if state.uses_majority and not votes_for_owner else peer.lost_at_ns()
     if votes_for_owner and not state.is_lost_to_majority(peer, now_ns):
         return False
     return since_ns > 0 and now_ns - since_ns >= RESERVE_AFTER_DEADTIMES * state.lease.deadtime_ns

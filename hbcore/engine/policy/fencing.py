@@ -231,7 +231,7 @@ def _may_be_running_on(state: EngineState, peer: PeerView, group: Group, now_ns:
     if contact is not PeerState.LOST and (report is None or report.state not in ACTIVE_STATES):
         return False  # it is heard, and says that the group has stopped
     if state.uses_majority:
-        suspects = {group.ballot.vote, *state.nodes_not_stopped(group, now_ns)} & state.peers.keys()
+        suspects = {group.election.vote, *state.nodes_not_stopped(group, now_ns)} & state.peers.keys()
         return peer.name in suspects and all(
             state.peers[node].left or (node in state.config.fenceable_nodes and state.peers[node].unreachable_since_ns)
             for node in suspects

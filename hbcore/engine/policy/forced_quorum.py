@@ -53,7 +53,7 @@ def find_refusal(state: EngineState, now_ns: int) -> tuple[str, dict[str, str]] 
 
 def nodes_to_probe(state: EngineState, group: Group, now_ns: int) -> list[PeerView]:
     """Return the lost nodes to probe on a group's network, so that `find_refusal` knows if one answers."""
-    if group.ballot.vote or quorum.can_accept_commands(state, now_ns):
+    if group.election.vote or quorum.can_accept_commands(state, now_ns):
         return []
     return [peer for peer in state.peers.values() if peer.state(now_ns) is PeerState.LOST]
 
@@ -80,14 +80,14 @@ def elect_self(state: EngineState, group: Group, now_ns: int) -> None:
 
     Once a real majority is in reach, only groups that this node already owns are confirmed in this way.
     """
-    ballot = group.ballot
-    if not state.quorum_forced or ballot.vote != state.node_name or ballot.after_seq > state.durable_seq:
+    election = group.election
+    if not state.quorum_forced or election.vote != state.node_name or election.after_seq > state.durable_seq:
         return
     if group.is_owner or (
         (group.light or not state.unfenced_nodes(now_ns))
         and not quorum.is_real_majority(state, quorum.two_way_peers(state, now_ns))
     ):
-        ballot.record_majority(now_ns)
+        election.record_majority(now_ns)
 
 
 # -- End ---------------------------------------------------------------------------------------------------------------

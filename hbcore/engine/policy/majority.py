@@ -37,27 +37,27 @@ def observe(state: EngineState, group: Group, now_ns: int) -> None:
     _compare_connectivity(state, group, now_ns)
     for peer in state.peers.values():
         peer.group_history(group.wire_id).set_eligible(not state.find_blocker(peer.name, group, now_ns), now_ns)
-    ballot = group.ballot
-    if ballot.vote not in (NOBODY, state.node_name):
-        if _is_candidate(state, group, ballot.vote, now_ns):
-            _track_candidate(state.peers[ballot.vote], group)
+    election = group.election
+    if election.vote not in (NOBODY, state.node_name):
+        if _is_candidate(state, group, election.vote, now_ns):
+            _track_candidate(state.peers[election.vote], group)
         elif _can_withdraw_vote(state, group, now_ns):
-            ballot.withdraw()
+            election.withdraw()
     _update_located_resources(state, group, now_ns)
 
 
 def decide(state: EngineState, group: Group, now_ns: int) -> Verdict:
-    ballot = group.ballot
+    election = group.election
     elect_self(state, group, now_ns)
-    if ballot.vote == state.node_name and not group.is_owner:
+    if election.vote == state.node_name and not group.is_owner:
         _advance_claim(state, group, now_ns)
-    if not ballot.vote:
+    if not election.vote:
         _choose_vote(state, group, now_ns)
     if group.is_owner:
         return _decide_as_owner(state, group, now_ns)
     if group.phase is GroupPhase.FOUND:
-        voted_for_peer = ballot.vote not in (NOBODY, state.node_name)
-        if winner := ballot.vote if voted_for_peer else _find_stronger_holder(state, group, now_ns):
+        voted_for_peer = election.vote not in (NOBODY, state.node_name)
+        if winner := election.vote if voted_for_peer else _find_stronger_holder(state, group, now_ns):
             return Yield(winner)
     return Wait()
 
@@ -70,13 +70,13 @@ def on_found_running(state: EngineState, group: Group, now_ns: int) -> None:
     daemon of the same hbcored (the engine drops older ownership at startup), and every resource is still running.
     """
     was_owner = group.light or (group.ownership.assigned and group.lifecycle.fully_running)
-    if group.ballot.vote == state.node_name and was_owner:
+    if group.election.vote == state.node_name and was_owner:
         group.ownership.confirm(group.ownership.epoch, "found")
 
 
 def withdraw_claim(state: EngineState, group: Group, now_ns: int) -> None:
-    if group.ballot.vote == state.node_name:
-        group.ballot.withdraw()
+    if group.election.vote == state.node_name:
+        group.election.withdraw()
     if group.phase is GroupPhase.CLAIMING:
         group.lifecycle.return_to_idle_or_found(now_ns)
 
@@ -84,13 +84,13 @@ def withdraw_claim(state: EngineState, group: Group, now_ns: int) -> None:
 def release(state: EngineState, group: Group, now_ns: int) -> None:
     group.ownership.lose(group.ownership.epoch)
     withdraw_claim(state, group, now_ns)
-    group.ballot.hold_off_until_ns = now_ns + HOLD_OFF_DEADTIMES * state.lease.deadtime_ns
+    group.election.hold_off_until_ns = now_ns + HOLD_OFF_DEADTIMES * state.lease.deadtime_ns
 
 
 def forfeit(state: EngineState, group: Group, epoch: int, now_ns: int) -> None:
-    if group.ballot.vote == state.node_name:
+    if group.election.vote == state.node_name:
         group.ownership.lose(max(group.ownership.epoch, epoch))
-        group.ballot.withdraw()
+        group.election.withdraw()
 
 
 # -- Observations ------------------------------------------------------------------------------------------------------
@@ -112,11 +112,11 @@ def _update_located_resources(state: EngineState, group: Group, now_ns: int) -> 
     elif not group.is_located(group.configured):
         reports = _live_reports(state, group, now_ns).values()
         heard_votes = {state.encode_vote(node) for node in (NOBODY, state.node_name, *live_peers)}
-        vouched = any(
+        located_by_peer = any(
             report.located and report.digest == group.digest and report.vote in heard_votes for report in reports
         )
         servers = (peer for name, peer in state.peers.items() if name not in state.config.witnesses)
-        if vouched or all(_is_accounted_for(state, group, peer, now_ns) for peer in servers):
+        if located_by_peer or all(_is_accounted_for(state, group, peer, now_ns) for peer in servers):
             group.located_resources = tuple(resource.name for resource in group.configured.resources)
 
 
@@ -130,7 +130,7 @@ def _is_accounted_for(state: EngineState, group: Group, peer: PeerView, now_ns: 
 
 def _track_candidate(peer: PeerView, group: Group) -> None:
     """Record the incarnation and epoch of the node that has this node's vote."""
-    group.ballot.incarnation = max(group.ballot.incarnation, peer.incarnation)
+    group.election.incarnation = max(group.election.incarnation, peer.incarnation)
     report = peer.group_report(group.wire_id)
     if report is not None and not group.light and not group.is_owner:
         # The next owner needs a higher epoch than this peer, even if it takes over after a reboot.
@@ -208,12 +208,14 @@ def _can_withdraw_vote(state: EngineState, group: Group, now_ns: int) -> bool:
     with a higher epoch is heard. A vote for a non-exclusive group stays only until any address that the kernel guard
     does not protect has expired.
     """
-    peer = state.peers[group.ballot.vote]
+    peer = state.peers[group.election.vote]
     silent = peer.state(now_ns) in (PeerState.LOST, PeerState.NEVER_SEEN)
-    if not silent or state.is_confirmed_off(peer, group.ballot.incarnation):
+    if not silent or state.is_confirmed_off(peer, group.election.incarnation):
         return True
     if not group.light:
-        return state.is_down(peer, group, now_ns, group.ballot.incarnation) or _is_vote_superseded(state, group, now_ns)
+        return state.is_down(peer, group, now_ns, group.election.incarnation) or _is_vote_superseded(
+            state, group, now_ns
+        )
     report = peer.group_report(group.wire_id)
     expired = now_ns - peer.lost_at_ns() >= address_lifetime_s(state.lease) * SECOND
     return report is None or report.armed or not group.definition.addresses or expired
@@ -265,8 +267,8 @@ def _count_fresh_votes(state: EngineState, group: Group, node: str, now_ns: int)
 
 def _choose_vote(state: EngineState, group: Group, now_ns: int) -> None:
     """Vote for the best candidate, or for this node if there is none and it can run the group (rules 5, 6 and 9)."""
-    ballot = group.ballot
-    if now_ns < state.membership.abstain_until_ns or ballot.unlisted_node:
+    election = group.election
+    if now_ns < state.membership.abstain_until_ns or election.unlisted_node:
         group.decision = "mute"
         return
     if not group.light and not group.lifecycle.stopped:  # vote for a peer only once the group has stopped here
@@ -283,19 +285,19 @@ def _choose_vote(state: EngineState, group: Group, now_ns: int) -> None:
         return
     group.decision = "free"
     if _count_fresh_votes(state, group, NOBODY, now_ns) < state.majority:
-        ballot.unclaimed_since_ns = 0
+        election.unclaimed_since_ns = 0
         group.decision = "no-majority"
         return
-    ballot.unclaimed_since_ns = ballot.unclaimed_since_ns or now_ns
+    election.unclaimed_since_ns = election.unclaimed_since_ns or now_ns
     if (
         state.find_local_blocker(group, now_ns)
         or state.nodes_not_stopped(group, now_ns)
-        or now_ns < ballot.hold_off_until_ns
+        or now_ns < election.hold_off_until_ns
         or is_reservation_unknown(state, group, now_ns)
         or group.phase not in (GroupPhase.IDLE, GroupPhase.FOUND)
     ):
         return
-    if now_ns - ballot.unclaimed_since_ns < _claim_delay_ns(state, group, now_ns):
+    if now_ns - election.unclaimed_since_ns < _claim_delay_ns(state, group, now_ns):
         return
     _cast_vote(state, group, state.node_name, now_ns)
     group.decision = "claims"
@@ -318,16 +320,16 @@ def _claim_delay_ns(state: EngineState, group: Group, now_ns: int) -> int:
 
 def _cast_vote(state: EngineState, group: Group, node: str, now_ns: int) -> None:
     """Vote for `node`. A vote for an exclusive group is announced only once it is on disk (rule 11)."""
-    group.ballot.vote_for(node, now_ns, 0 if group.light else state.next_persist_seq)
-    group.ballot.incarnation = state.peers[node].incarnation if node in state.peers else 0
+    group.election.vote_for(node, now_ns, 0 if group.light else state.next_persist_seq)
+    group.election.incarnation = state.peers[node].incarnation if node in state.peers else 0
 
 
 def _advance_claim(state: EngineState, group: Group, now_ns: int) -> None:
     """Become the owner once elected, or withdraw a claim that is outranked, blocked or timed out (rules 7 and 8)."""
-    ballot = group.ballot
+    election = group.election
     # Adopting a group that runs completely starts nothing, so it need not wait for the other nodes.
     may_own = group.lifecycle.fully_running or not state.nodes_not_stopped(group, now_ns)
-    if ballot.elected_ns and may_own and (group.light or not group.takeover_delayed):
+    if election.elected_ns and may_own and (group.light or not group.takeover_delayed):
         if lost_owner := find_lost_owner(state, group, now_ns):
             group.record_takeover(lost_owner)
         group.ownership.confirm(state.next_epoch(group), "votes")
@@ -341,7 +343,7 @@ def _advance_claim(state: EngineState, group: Group, now_ns: int) -> None:
         (node for node in _peer_candidates(state, group, now_ns) if state.is_ranked_higher(group, node)), ""
     )
     if higher_ranked or _has_claim_timed_out(state, group, now_ns) or state.find_local_blocker(group, now_ns):
-        ballot.withdraw()
+        election.withdraw()
         group.lifecycle.return_to_idle_or_found(now_ns)
 
 
@@ -351,7 +353,7 @@ def _has_claim_timed_out(state: EngineState, group: Group, now_ns: int) -> bool:
     A vote for an exclusive group appears only once it is on disk. Such a claim therefore stands for as long as the
     nodes that have not voted could still complete its majority: a retry would only queue more writes on a slow disk.
     """
-    waited_ns = now_ns - group.ballot.since_ns
+    waited_ns = now_ns - group.election.since_ns
     if waited_ns < CLAIM_TIMEOUT_HEARTBEATS * state.lease.keepalive_ns:
         return False
     if group.light or waited_ns >= DURABLE_CLAIM_TIMEOUT_NS:
@@ -364,7 +366,7 @@ def _has_claim_timed_out(state: EngineState, group: Group, now_ns: int) -> bool:
 
 
 def _decide_as_owner(state: EngineState, group: Group, now_ns: int) -> Verdict:
-    if group.ballot.vote != state.node_name:  # the lease of found resources expired before this node could claim them
+    if group.election.vote != state.node_name:  # the lease of found resources expired before this node could claim them
         return Lose(OwnershipLoss.NO_QUORUM)
     if group.phase in (*ACTIVE_PHASES, GroupPhase.SUSPENDED):
         for node, report in _live_reports(state, group, now_ns).items():
@@ -381,7 +383,7 @@ def _is_ownership_verified(state: EngineState, group: Group, now_ns: int) -> boo
     keep running a group that a restarted daemon has found complete.
     """
     lifecycle, lease_ns = group.lifecycle, state.lease.lease_ns
-    elected_ns = group.ballot.elected_ns
+    elected_ns = group.election.elected_ns
     if group.phase is GroupPhase.SUSPENDED:
         if not elected_ns:  # pulse has not counted a majority since the expiry
             return False
@@ -399,7 +401,7 @@ def _is_ownership_verified(state: EngineState, group: Group, now_ns: int) -> boo
 
 def explain_not_running(state: EngineState, group: Group, now_ns: int) -> str:
     """Return the message code of the reason why this node does not run the group, or "" if none applies."""
-    vote = group.ballot.vote
+    vote = group.election.vote
     if vote and vote != state.node_name:
         peer = state.peers[vote]
         if group.light or peer.state(now_ns) is not PeerState.LOST:
@@ -407,7 +409,7 @@ def explain_not_running(state: EngineState, group: Group, now_ns: int) -> str:
         if peer.unreachable_since_ns and vote in state.config.fenceable_nodes and not peer.fence_attempt.error:
             return "fencing" if grace.has_expired(state, peer, group, now_ns) else "grace-period"
         return "waits-for-proof"
-    if group.ballot.unlisted_node:
+    if group.election.unlisted_node:
         return Blocker.UNLISTED
     if quorum.count_voters(state, now_ns) < state.majority:
         return "no-majority"

@@ -67,7 +67,9 @@ def _nodes_in_unknown_state(state: EngineState, group: Group, now_ns: int) -> se
     }
 
 
-def orphaned(groups: Iterable[Group], definitions: Iterable[GroupDef]) -> list[tuple[str, tuple[str, ...]]]:
+def find_orphaned_resources(
+    groups: Iterable[Group], definitions: Iterable[GroupDef]
+) -> list[tuple[str, tuple[str, ...]]]:
     """Return each group's name with its resources that may be running, but that its new definition no longer has."""
     known = {definition.name: set(map(_identify, definition.resources)) for definition in definitions}
     result = []
@@ -146,6 +148,6 @@ def _find_vote_disagreement(state: EngineState, peer: PeerView) -> str:
     """
     for group in state.groups.values():
         report = peer.group_report(group.wire_id)
-        if not group.light and (report is None or report.vote != state.encode_vote(group.ballot.vote)):
+        if not group.light and (report is None or report.vote != state.encode_vote(group.election.vote)):
             return group.name
     return ""

@@ -111,7 +111,7 @@ class PulseCore:
         self._last_renewal_ns, self._next_renewal_ns = 0, NEVER  # used in majority mode only
         self._timing = timing
         # The header of the latest heartbeat sent.
-        self._frame = HeartbeatHeader(cluster, node_index, incarnation, generation, 0, nonce)
+        self._last_header = HeartbeatHeader(cluster, node_index, incarnation, generation, 0, nonce)
         self._send_times: OrderedDict[int, int] = OrderedDict()  # keyed by seq & ECHO_SEQ_MASK
         self._stall_detector = StallDetector()
         self._last_sent_ns = 0  # when the latest heartbeat was sent
@@ -125,7 +125,7 @@ class PulseCore:
         If this node refused to join because of a duplicate name, the successor listens for its name again, as after a
         boot.
         """
-        header, detector, daemon = self._frame, self.duplicate_detector, self.daemon
+        header, detector, daemon = self._last_header, self.duplicate_detector, self.daemon
         report, send_from_ns, first_echoed_ns = daemon.report, detector.send_from_ns, detector.first_echoed_ns
         if detector.refused:
             report, send_from_ns, first_echoed_ns = None, 0, 0
@@ -148,7 +148,9 @@ class PulseCore:
 
     def _group_owners(self) -> dict[int, int]:
         """Map each group's wire ID to the index of the node that reports owning it."""
-        reports = {node: peer.report for node, peer in self.peers.items()} | {self._frame.node: self.daemon.report}
+        reports = {node: peer.report for node, peer in self.peers.items()} | {
+            self._last_header.node: self.daemon.report
+        }
         return {
             group.group: node
             for node, report in reports.items()
@@ -162,8 +164,8 @@ class PulseCore:
 
         The predecessor's daemon is treated as having just exited, so the usual grace period starts at `now_ns`.
         """
-        self._frame = replace(
-            self._frame,
+        self._last_header = replace(
+            self._last_header,
             incarnation=state.incarnation,
             generation=state.generation,
             seq=state.seq,
@@ -197,12 +199,12 @@ class PulseCore:
             routine and arrives in steady state.
         """
         header = heartbeat.header
-        if header.node == self._frame.node:
+        if header.node == self._last_header.node:
             return self._receive_own_name(at_ns, heartbeat)
         peer = self.peers.get(header.node)
         if peer is None or self.duplicate_detector.refused:
             return HeartbeatClass.UNPROVEN, None  # unknown node, or this node has refused to join
-        echo = header.find_echo(self._frame.node)
+        echo = header.find_echo(self._last_header.node)
         if echo is None or echo.nonce != self.nonce:
             peer.receive_unproven(heartbeat, at_ns)
             return HeartbeatClass.UNPROVEN, None
@@ -243,16 +245,16 @@ class PulseCore:
 
     @property
     def nonce(self) -> int:
-        return self._frame.nonce
+        return self._last_header.nonce
 
     @property
     def incarnation_key(self) -> IncarnationKey:
         """The incarnation, generation and nonce in the headers of this node's heartbeats."""
-        return self._frame.incarnation_key
+        return self._last_header.incarnation_key
 
     def classify_flow_page(self, page: FlowPage) -> HeartbeatClass:
         """Classify a page by its sender. Only a page from a peer's current incarnation is a FLOW_PAGE."""
-        if page.node == self._frame.node:
+        if page.node == self._last_header.node:
             return HeartbeatClass.OWN
         peer = self.peers.get(page.node)
         return HeartbeatClass.UNPROVEN if peer is None else peer.classify_flow_page(page.incarnation_key)
@@ -409,7 +411,7 @@ class PulseCore:
         peer_owns_group = peer.report is not None and any(
             group.ownership is OwnershipState.HOLDS for group in peer.report.groups
         )
-        return (peer_owns_group, self._frame.node) > (bool(self.leases.by_group), peer_index)
+        return (peer_owns_group, self._last_header.node) > (bool(self.leases.by_group), peer_index)
 
     def _send_ahead_ns(self, now_ns: int) -> int:
         """Return how early a heartbeat may be sent: half an interval if a follower has just heard its peer, else 0."""
@@ -429,7 +431,7 @@ class PulseCore:
         # own offset: containers on one machine share a clock and would otherwise all send at once. Each heartbeat would
         # then echo the peers' second-latest one, and a lease would survive one loss fewer.
         node_count = len(self.peers) + 1
-        offset_ns = keepalive_ns * self._frame.node // node_count if node_count > 2 else 0
+        offset_ns = keepalive_ns * self._last_header.node // node_count if node_count > 2 else 0
         return due_ns - min((due_ns - offset_ns) % keepalive_ns, keepalive_ns // 8)
 
     def _next_ping_time(self, now_ns: int) -> int:
@@ -526,7 +528,7 @@ class PulseCore:
         """
         report = self.daemon.report
         assert report is not None
-        refused, seq = self.duplicate_detector.refused, self._frame.seq + 1
+        refused, seq = self.duplicate_detector.refused, self._last_header.seq + 1
         if not refused and not self.duplicate_detector.can_send(now_ns):
             return []
         # Send times increase strictly, so that the start of a claim separates earlier heartbeats from later ones.
@@ -541,12 +543,12 @@ class PulseCore:
                 echo for node, peer in self.peers.items() if (echo := peer.build_echo(node, now_ns, seq)) is not None
             )
         )
-        self._frame = replace(self._frame, seq=seq, echoes=echoes)
+        self._last_header = replace(self._last_header, seq=seq, echoes=echoes)
         if refused:
             report = replace(report, mode=NodeMode.REFUSED, groups=(), overrides=())
         ping_targets = (*self.daemon.ping_targets, *[""] * len(report.groups))[: len(report.groups)]
         heartbeat = Heartbeat(
-            self._frame, report, self.pings.reply_ages_ms(ping_targets, now_ns, self.lease_timing.lease_ns)
+            self._last_header, report, self.pings.reply_ages_ms(ping_targets, now_ns, self.lease_timing.lease_ns)
         )
         return [SendHeartbeat(heartbeat)]
 

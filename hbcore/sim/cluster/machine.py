@@ -16,7 +16,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.engine.engine import Engine
-from hbcore.engine.policy.reconfiguration import check_membership_change, find_lost_exclusion, orphaned
+from hbcore.engine.policy.reconfiguration import check_membership_change, find_lost_exclusion, find_orphaned_resources
 from hbcore.engine.pulse.core import PulseCore
 from hbcore.engine.pulse.daemon_liveness import RestartThrottle
 from hbcore.engine.pulse.renumbering import renumber_state
@@ -195,7 +195,10 @@ class Machine:
     def _keep_running_definitions(self, engine: Engine, config: ClusterConfig) -> None:
         """Store the definition of each group that loses an active resource, as the daemon does before a reload."""
         groups_by_name = engine.state.groups
-        edited = {name: groups_by_name[name].definition for name, _ in orphaned(groups_by_name.values(), config.groups)}
+        edited = {
+            name: groups_by_name[name].definition
+            for name, _ in find_orphaned_resources(groups_by_name.values(), config.groups)
+        }
         groups = tuple(
             replace(stored, active_definition=edited[stored.name]) if stored.name in edited else stored
             for stored in self.kernel.stored.groups

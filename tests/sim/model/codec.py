@@ -134,7 +134,7 @@ class Codec:
             None if other.current is None else _put_life(other.current, other.incarnations[other.current], now),
             tuple(_put_life(key, life, now) for key, life in other.candidates.items()),
             tuple(seq - tick * SEQS for seq in heart._send_times if tick - INBOX - DEAD < tick_of(seq) > newest - DEAD),
-            max(0, heart._frame.seq - (tick + 1) * SEQS),
+            max(0, heart._last_header.seq - (tick + 1) * SEQS),
             age(heart._stall_detector.expected_ns, now, DEAD + 2),
             max(heart.daemon.last_alive_ns - now, -(DEAD + 2) * TICK),
         )
@@ -164,7 +164,7 @@ class Codec:
             life.seq_by_link[settings.link] = life.seq
         other.candidates = OrderedDict(self._get_life(number, candidate) for candidate in candidates)
         heart._send_times = OrderedDict((tick * SEQS + s, tick_of(tick * SEQS + s) * TICK) for s in sent)
-        heart._frame = replace(like._frame, seq=(tick + 1) * SEQS + seq, echoes=())
+        heart._last_header = replace(like._last_header, seq=(tick + 1) * SEQS + seq, echoes=())
         heart._next_heartbeat_ns = due
         return heart
 

@@ -254,8 +254,8 @@ class Node:
         heart = self.heart
         if heart is None:
             return
-        seq = max(heart._frame.seq, now // TICK * SEQS)  # a number says in which tick it was sent
-        heart._frame = replace(heart._frame, seq=seq)
+        seq = max(heart._last_header.seq, now // TICK * SEQS)  # a number says in which tick it was sent
+        heart._last_header = replace(heart._last_header, seq=seq)
         self._scripts_end()
         self._probe_ends(given)
         if given.asked:

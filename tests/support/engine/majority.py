@@ -42,7 +42,7 @@ class Play:
         return [self.world.machines[n].name for n in self.world.owners(group)]
 
     def votes(self, group: str = "httpd0") -> list[str]:
-        return [m.engine.state.groups[group].ballot.vote if m.engine else "off" for m in self.world.machines]
+        return [m.engine.state.groups[group].election.vote if m.engine else "off" for m in self.world.machines]
 
     def part(self, *side: int) -> None:
         """These nodes and the others do not hear each other."""

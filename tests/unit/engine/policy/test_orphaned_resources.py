@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.resource_state import ResourcePhase
-from hbcore.engine.policy.reconfiguration import orphaned
+from hbcore.engine.policy.reconfiguration import find_orphaned_resources
 from hbcore.model.config import SECOND, Address, GroupDef, Resource, ResourcePolicy
 from tests.support.engine.two_nodes import NAMES
 
@@ -41,7 +41,7 @@ def running(**states: ResourcePhase) -> Group:
 )
 def test_what_runs_and_is_not_named_any_more(resources: tuple[Resource, ...], lost: tuple[str, ...]) -> None:
     named = [GroupDef("10.0.0.1", NAMES, resources), GroupDef("other", NAMES, (HTTPD,))]
-    assert orphaned([running()], named) == ([("10.0.0.1", lost)] if lost else [])
+    assert find_orphaned_resources([running()], named) == ([("10.0.0.1", lost)] if lost else [])
 
 
 @pytest.mark.parametrize(
@@ -49,9 +49,9 @@ def test_what_runs_and_is_not_named_any_more(resources: tuple[Resource, ...], lo
 )
 def test_what_is_not_known_to_be_stopped_counts_as_running(state: ResourcePhase) -> None:
     one = running(httpd=state, IPaddr=ResourcePhase.STOPPED, Filesystem=ResourcePhase.STOPPED)
-    assert orphaned([one], []) == [("10.0.0.1", ("httpd",))]
+    assert find_orphaned_resources([one], []) == [("10.0.0.1", ("httpd",))]
 
 
 def test_a_group_at_rest_may_go() -> None:
-    assert orphaned([running(**{r.kind: ResourcePhase.STOPPED for r in WEB.resources})], []) == []
-    assert orphaned([running()], []) == [("10.0.0.1", ("10.0.0.1", "Filesystem", "httpd"))]
+    assert find_orphaned_resources([running(**{r.kind: ResourcePhase.STOPPED for r in WEB.resources})], []) == []
+    assert find_orphaned_resources([running()], []) == [("10.0.0.1", ("10.0.0.1", "Filesystem", "httpd"))]
