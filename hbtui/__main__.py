@@ -101,7 +101,7 @@ def main(argv: Sequence[str] | None = None) -> int:
         print(format_message("tui-background"), file=sys.stderr)
         return 2
     logging.getLogger().addHandler(logging.NullHandler())  # a library's complaint must not land on the screen
-    from hbcore.api.client.public import ControlError, parse
+    from hbcore.api.client.public import ControlError, parse_target
     from hbcore.api.schema import Role
     from hbtui import settings
     from hbtui.app import run
@@ -112,7 +112,7 @@ def main(argv: Sequence[str] | None = None) -> int:
         role: Role | None = "viewer" if arguments.viewer else None
         demo = "" if arguments.demo is None else str(arguments.engine)
         nodes = names(arguments.nodes) if arguments.nodes > 2 else ""
-        here = parse(None).socket
+        here = parse_target(None).socket
         welcome = not demo and not arguments.targets and not (here is not None and here.exists())
         liked = settings.load(settings.place())
         if len(targets) == 1:

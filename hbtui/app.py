@@ -19,7 +19,7 @@ from textual.binding import BindingType
 from textual.command import CommandPalette
 from textual.screen import Screen
 
-from hbcore.api.client.public import ControlError, Question, hosts
+from hbcore.api.client.public import ControlError, UnknownHostKey, list_ssh_hosts
 from hbcore.api.schema import Action, Role
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
@@ -94,7 +94,7 @@ class HbApp(TypedApp):
         self.feed = Feed(self.model, self.changed, self.ask_host_key, role)
         self.feed.add(targets)
         self._travel = Travel(
-            lambda at, node: self.model.client(self.model.source.target).past(at, node), self.model.other_nodes
+            lambda at, node: self.model.client(self.model.source.target).get_history(at, node), self.model.other_nodes
         )
         self._travelling = asyncio.Lock()
         self.left: Sheet | None = None  # a group's form that was left, or is open
@@ -134,7 +134,7 @@ class HbApp(TypedApp):
         else:
             self.feed.start()
             if self.welcome:
-                self.push_screen(Welcome(self.model, hosts()))
+                self.push_screen(Welcome(self.model, list_ssh_hosts()))
         self.set_interval(IDLE_S / 3, self.repaint_if_idle)
         self.set_timer(COMPARE_S, self.compare)
 
@@ -201,7 +201,7 @@ class HbApp(TypedApp):
         opinions = self.model.opinions
         if opinions.weigh(self.model.store, self.model.clock()) and opinions.found:
             self.bell()
-        pending = any(one.again and not one.sure for one in opinions.found)
+        pending = any(one.repeated_at and not one.confirmed for one in opinions.found)
         self.set_timer(FRAME_S if pending else COMPARE_S, self.compare)
         lines = self.model.band(self.size.width, self.size.height)
         for screen in self.screen_stack:
@@ -409,7 +409,7 @@ class HbApp(TypedApp):
 
     async def edit_group(self, name: str) -> None:
         try:
-            found = await self.model.client(self.model.source.target).written(name)
+            found = await self.model.client(self.model.source.target).get_group_config(name)
         except ControlError as error:
             self.notify(str(error), severity="warning", markup=False)
             return
@@ -658,7 +658,7 @@ class HbApp(TypedApp):
 
     # --- questions ---
 
-    async def ask_host_key(self, question: Question) -> str:
+    async def ask_host_key(self, question: UnknownHostKey) -> str:
         """Asked from a connection's own task, which is in no screen's context: the app's loop opens the question."""
         answer: asyncio.Future[str] = asyncio.get_running_loop().create_future()
 

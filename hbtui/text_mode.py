@@ -15,8 +15,8 @@ from collections.abc import Sequence
 import msgspec
 
 from hbcore import python_argv
-from hbcore.api.client.public import ControlError, compared, connect, health
-from hbcore.api.schema import Event, Status
+from hbcore.api.client.public import ControlError, add_split_brain_alarms, connect, evaluate_health
+from hbcore.api.schema import ClusterEvent, ClusterStatus
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.state.model import TOOL
@@ -25,21 +25,21 @@ EXIT = {"ok": 0, "warning": 1, "critical": 2, "unknown": 3}
 EVENTS = 8
 
 
-def report(status: Status, events: Sequence[Event]) -> str:
+def report(status: ClusterStatus, events: Sequence[ClusterEvent]) -> str:
     """Format the status and events as `hbctl` does, in a helper process because the TUI may not import the CLI."""
     request = msgspec.json.encode((status, events))
     argv = python_argv("hbcore.cli.format_status")
     return subprocess.run(argv, input=request, stdout=subprocess.PIPE, check=True).stdout.decode()
 
 
-async def _look(targets: Sequence[str]) -> tuple[Status, list[Event]]:
+async def _look(targets: Sequence[str]) -> tuple[ClusterStatus, list[ClusterEvent]]:
     """Of the first target that answers. Raises the first one's ControlError where none does."""
     failure: ControlError | None = None
     for target in targets:
         try:
             async with connect(target or None, tool=TOOL) as client:
-                status, events = await client.status(), await client.events(limit=EVENTS)
-                return await compared(client, status, target, TOOL), events
+                status, events = await client.get_status(), await client.get_events(limit=EVENTS)
+                return await add_split_brain_alarms(client, status, target, TOOL), events
         except ControlError as error:
             failure = failure or error
             print(format_message("tui-unreachable", target=target or _("local"), why=error), file=sys.stderr)
@@ -54,4 +54,4 @@ def run(targets: Sequence[str], as_json: bool) -> int:
         return EXIT["critical"]
     text = msgspec.json.format(msgspec.json.encode(status), indent=2).decode() if as_json else report(status, events)
     sys.stdout.write(text + "\n")
-    return EXIT[health(status).state]
+    return EXIT[evaluate_health(status).state]

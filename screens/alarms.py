@@ -60,7 +60,7 @@ class AlarmsPage(FieldPage, TextPage):
         choice = found[number - 1]
         if not choice.command:
             return
-        target = next((s.target for s in self.model.store.sources.values() if s.node == choice.at), None)
+        target = next((s.target for s in self.model.store.sources.values() if s.node == choice.via_node), None)
         if choice.action is None or target is None or self.model.forbidden():
             copy(self.app, choice.command)
             return

@@ -19,7 +19,7 @@ from textual.app import ComposeResult
 from textual.screen import Screen
 from textual.widgets import Input
 
-from hbcore.api.client.public import Client, ControlError
+from hbcore.api.client.public import ApiClient, ControlError
 from hbcore.messages import format_message
 from hbtui.state.model import Model
 from hbtui.terminal.typeahead import unseen
@@ -91,7 +91,7 @@ class Page(Screen[None]):
             self.paint()
             await asyncio.sleep(self.REFRESH_S)
 
-    async def ask(self, client: Client) -> None:
+    async def ask(self, client: ApiClient) -> None:
         """What the status does not have. Raises ControlError."""
 
     # --- painting ---

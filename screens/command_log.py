@@ -5,7 +5,7 @@ Must not know how a command is logged, nor what takes it back (hbtui.state.comma
 
 from __future__ import annotations
 
-from hbcore.api.client.public import Client
+from hbcore.api.client.public import ApiClient
 from hbcore.messages import format_message
 from hbcore.messages.time_format import format_time
 from hbtui.state import command_log
@@ -21,11 +21,11 @@ class RanPage(TablePage):
     def __init__(self, model: Model) -> None:
         super().__init__(model, format_message("tui-ran"), "tui-ran-none")
 
-    async def ask(self, client: Client) -> None:
+    async def ask(self, client: ApiClient) -> None:
         """How those ended whose dialog was left before their end. Each node knows its own."""
         for one in self.model.log.entries:
             if one.under_way and one.target in self.model.store.sources:
-                one.settled = await self.model.client(one.target).settled(one.ticket, 0.0)
+                one.settled = await self.model.client(one.target).wait_settled(one.ticket, 0.0)
 
     def rows(self, view: View) -> list[Row]:
         """The newest first."""

@@ -22,7 +22,7 @@ from textual.timer import Timer
 from textual.widgets import Input
 
 from hbcore.api.client.public import ControlError
-from hbcore.api.schema import Drafted, Surveyed
+from hbcore.api.schema import DraftResult, NodeInventory
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.state.model import Model
@@ -62,9 +62,9 @@ class GroupForm(ModalScreen[bool]):
         super().__init__()
         self.model = model
         self.sheet = sheet
-        self.surveyed: list[Surveyed] = []
+        self.surveyed: list[NodeInventory] = []
         self.surveying: asyncio.Task[None] | None = None
-        self.drafted: Drafted | None = None  # what the nodes said of the words as they are now
+        self.drafted: DraftResult | None = None  # what the nodes said of the words as they are now
         self.pause: Timer | None = None
         self.validating = False  # a draft request is in flight
 
@@ -114,7 +114,7 @@ class GroupForm(ModalScreen[bool]):
     async def look_around(self) -> None:
         """What the nodes have. The web server that all of them have, and no group uses, is filled in."""
         with contextlib.suppress(ControlError):
-            self.surveyed = await self.model.client(self.model.source.target).survey()
+            self.surveyed = await self.model.client(self.model.source.target).get_inventory()
         self.fill_in()
 
     def fill_in(self) -> None:
@@ -266,7 +266,7 @@ class GroupForm(ModalScreen[bool]):
         if row.spec.choices in ("agents", "fence-agents"):
             fencing = row.spec.choices == "fence-agents"
             with contextlib.suppress(ControlError):
-                agents = await self.model.client(self.model.source.target).agents("ocf", fencing=fencing)
+                agents = await self.model.client(self.model.source.target).list_agents("ocf", fencing=fencing)
         offered = choices.offered(row.spec.choices, self.surveyed, self.model.status, agents)
 
         def chosen(name: str | None) -> None:
@@ -305,7 +305,7 @@ class GroupForm(ModalScreen[bool]):
             self.notify(format_message("tui-form-no-more", resource=text or _(row.spec.label)), markup=False)
             return
         try:
-            agent = await self.model.client(self.model.source.target).agent(text.partition("::")[0])
+            agent = await self.model.client(self.model.source.target).describe_agent(text.partition("::")[0])
         except ControlError as error:
             self.notify(str(error), severity="warning", markup=False)
             return

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from hbcore.api.client.public import Client
+from hbcore.api.client.public import ApiClient
 from hbcore.messages import format_message
 from hbtui.state.model import Model
 from hbtui.views import detail
@@ -24,8 +24,8 @@ class OutputPage(TextPage):
         self.group, self.resources = group, resources
         self.printed: detail.Lines = [((format_message("tui-output-asking"), "muted"),)]
 
-    async def ask(self, client: Client) -> None:
-        found = [one for resource in self.resources for one in await client.output(self.group, resource)]
+    async def ask(self, client: ApiClient) -> None:
+        found = [one for resource in self.resources for one in await client.get_output(self.group, resource)]
         self.printed = detail.output(found, self.model.shorten)
 
     def lines(self, view: View) -> detail.Lines:

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from textual.binding import Binding
 from textual.widgets import Input
 
-from hbcore.api.client.public import Client
+from hbcore.api.client.public import ApiClient
 from hbcore.api.schema import LvsDirector, LvsServer, LvsService
 from hbcore.messages import format_message
 from hbtui.state.model import Model
@@ -38,8 +38,8 @@ class Servers(FieldPage, TablePage):
         self.directors: list[LvsDirector] = []
         self.curves: dict[str, History] = {}
 
-    async def ask(self, client: Client) -> None:
-        found = await client.directors()
+    async def ask(self, client: ApiClient) -> None:
+        found = await client.get_directors()
         self.directors = [replace(one, node=self.model.short(one.node)) for one in found]
         self.empty = "lvs-none"
         now = self.model.clock()

@@ -11,7 +11,7 @@ from typing import Protocol, cast
 
 from textual.widgets import Input
 
-from hbcore.api.client.public import parse
+from hbcore.api.client.public import parse_target
 from hbcore.messages import format_message
 from hbtui.state.model import Model
 from hbtui.terminal.clipboard import copy
@@ -43,7 +43,7 @@ class Welcome(FieldPage, TablePage):
     def rows(self, view: View) -> list[Row]:
         def notes(code: str) -> list[Row]:
             gap = Row(f"gap:{code}", (((" ", "text"),),), note=True)
-            return [gap, *paragraph(code, format_message(code, socket=parse(None)), view, "text")]
+            return [gap, *paragraph(code, format_message(code, socket=parse_target(None)), view, "text")]
 
         def line(key: str, title: str, command: str) -> Row:
             return Row(key, (cell(f"  {title}", "strong"), cell(command, "key")))

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from textual.binding import Binding
 
-from hbcore.api.client.public import Client
-from hbcore.api.schema import Action, Plan
+from hbcore.api.client.public import ApiClient
+from hbcore.api.schema import Action, ActionPlan
 from hbcore.messages import format_message
 from hbtui.state.model import Model
 from hbtui.views import impact
@@ -28,7 +28,7 @@ class WhatIf(ChoicePage):
         super().__init__(model, format_message("tui-whatif"), "tui-whatif-asking", format_message("tui-whatif-then"))
         self.first = node
         self.marked: set[str] = set()
-        self.plan: Plan | None = None
+        self.plan: ActionPlan | None = None
 
     # --- which ---
 
@@ -48,9 +48,9 @@ class WhatIf(ChoicePage):
         self.plan = None
         self.keep_asking()
 
-    async def ask(self, client: Client) -> None:
+    async def ask(self, client: ApiClient) -> None:
         node, *also = self.lost
-        self.plan = await client.plan(Action(verb="if-off", node=node, also=also))
+        self.plan = await client.plan_action(Action(verb="if-off", node=node, also=also))
 
     # --- what then ---
 

@@ -13,7 +13,7 @@ from typing import Any
 from hbcore.admin.doctor.collect import at_boot, output
 from hbcore.agents.lookup import INIT_DIR, UNIT_DIRS
 from hbcore.agents.search_path import MAX_LISTING, listing
-from hbcore.api.schema import Disk, Service, Surveyed
+from hbcore.api.schema import DiskInfo, NodeInventory, ServiceInfo
 from hbcore.host.procfs import ROOT, children
 
 COLUMNS = ("path", "fstype", "label", "uuid", "size", "mountpoint")  # of lsblk(8)
@@ -22,15 +22,15 @@ BY_UUID = "/dev/disk/by-uuid"  # sdb1 may be sdc1 after a boot
 NO_FILES = ("swap", "LVM2_member", "crypto_LUKS", "linux_raid_member", "drbd", "mpath_member")  # as blkid calls them
 
 
-def here(node: str, folder: Path, root: Path = ROOT) -> Surveyed:
+def here(node: str, folder: Path, root: Path = ROOT) -> NodeInventory:
     """`folder`: the configuration directory."""
-    return Surveyed(node=node, services=list(services(folder, root)), disks=list(disks(root)))
+    return NodeInventory(node=node, services=list(services(folder, root)), disks=list(disks(root)))
 
 
-def services(folder: Path, root: Path = ROOT) -> Iterator[Service]:
+def services(folder: Path, root: Path = ROOT) -> Iterator[ServiceInfo]:
     """As haresources has them: scripts of resource.d, then systemd's units, or init scripts where it does not run."""
     for name in filter(_writable, listing(folder / "resource.d")):
-        yield Service(word=name)
+        yield ServiceInfo(word=name)
     booted = (root / "run/systemd/system").is_dir()  # sd_booted(3)
     if booted:
         found = {path.name for place in UNIT_DIRS for path in children(root / str(place).lstrip("/"))}
@@ -39,7 +39,7 @@ def services(folder: Path, root: Path = ROOT) -> Iterator[Service]:
         names = list(listing(root / str(INIT_DIR).lstrip("/")))
     for name in sorted(filter(_writable, names))[:MAX_LISTING]:
         word = f"systemd:{name.removesuffix('.service')}" if booted else name
-        yield Service(word=word, at_boot=at_boot(name, root, booted))
+        yield ServiceInfo(word=word, at_boot=at_boot(name, root, booted))
 
 
 def _writable(name: str) -> bool:
@@ -47,7 +47,7 @@ def _writable(name: str) -> bool:
     return name.isascii() and name.isprintable() and " " not in name
 
 
-def disks(root: Path = ROOT) -> Iterator[Disk]:
+def disks(root: Path = ROOT) -> Iterator[DiskInfo]:
     """Those with a file system."""
     said = output(["lsblk", "--json", "--bytes", "--list", "--output", ",".join(COLUMNS)])
     try:
@@ -57,7 +57,7 @@ def disks(root: Path = ROOT) -> Iterator[Disk]:
     for one in found[:MOST_DISKS]:
         if one["fstype"] and one["fstype"] not in NO_FILES:
             name = f"{BY_UUID}/{one['uuid']}"
-            yield Disk(
+            yield DiskInfo(
                 path=name if (root / name.lstrip("/")).exists() else one["path"], device=one["path"], fs=one["fstype"],
                 label=one["label"] or "", size=int(one["size"] or 0), mounted=one["mountpoint"] or "",
             )  # fmt: skip

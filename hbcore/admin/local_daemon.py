@@ -9,14 +9,14 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
-from hbcore.api.client.public import Client, ControlError, connect
-from hbcore.api.schema import Status
+from hbcore.api.client.public import ApiClient, ControlError, connect
+from hbcore.api.schema import ClusterStatus
 
 T = TypeVar("T")
 ANSWER_S = 10.0
 
 
-def ask(question: Callable[[Client], Awaitable[T]], *, tool: str = "hbctl", seconds: float = ANSWER_S) -> T:
+def ask(question: Callable[[ApiClient], Awaitable[T]], *, tool: str = "hbctl", seconds: float = ANSWER_S) -> T:
     """Raises ControlError, also where the answer takes longer than `seconds`."""
 
     async def asked() -> T:
@@ -29,6 +29,6 @@ def ask(question: Callable[[Client], Awaitable[T]], *, tool: str = "hbctl", seco
         raise ControlError("no-answer", where="hbcored", seconds=seconds) from None
 
 
-def status(*, tool: str = "hbctl", seconds: float = ANSWER_S) -> Status:
+def status(*, tool: str = "hbctl", seconds: float = ANSWER_S) -> ClusterStatus:
     """Raises ControlError."""
-    return ask(Client.status, tool=tool, seconds=seconds)
+    return ask(ApiClient.get_status, tool=tool, seconds=seconds)

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from ipaddress import ip_address
 
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import Status
+from hbcore.api.schema import ClusterStatus
 
 
 def resolve(kind: str, given: str, known: Sequence[str], *, prefix: bool = True) -> str:
@@ -45,7 +45,7 @@ def _is_address(name: str) -> bool:
         return False
 
 
-def group_of(given: str, status: Status) -> str:
+def group_of(given: str, status: ClusterStatus) -> str:
     """The group of a running cluster that `given` names. Raises ControlError as `group`, or names the group that has a
     resource of that name.
     """
@@ -72,7 +72,7 @@ def group(given: str, titles: Mapping[str, str], *, prefix: bool = True) -> str:
     return found if found in titles else by_title[found]
 
 
-def resource(given: str, of: str | None, status: Status) -> tuple[str, str]:
+def resource(given: str, of: str | None, status: ClusterStatus) -> tuple[str, str]:
     """The group and the full name of the resource that `given` names, in the group `of` or, with None, in the only one
     that has it. Raises ControlError as `resolve`, or resource-in-groups.
     """

@@ -14,7 +14,7 @@ from pathlib import Path
 from hbcore.agents.catalog import Catalogue
 from hbcore.agents.lookup import Places
 from hbcore.agents.script import environment
-from hbcore.api.schema import Agent
+from hbcore.api.schema import AgentDetails
 from hbcore.cli.parser import default_config
 from hbcore.config.parsers.haresources import UNITS
 from hbcore.daemon.api.agent_info import described
@@ -25,7 +25,7 @@ async def names(kind: str | None) -> list[str]:
         return await catalogue.names(kind or "")
 
 
-async def show(word: str) -> Agent:
+async def show(word: str) -> AgentDetails:
     with _catalogue() as catalogue:
         return described(word, await catalogue.show(word))
 

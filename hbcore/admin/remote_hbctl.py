@@ -11,9 +11,9 @@ from typing import TypeVar
 
 import msgspec
 
-from hbcore.api.client.transport import Wire
+from hbcore.api.client.transport import ApiTransport
 from hbcore.api.errors import ControlError
-from hbcore.api.sanitize import MalformedError, decode
+from hbcore.api.sanitize import MalformedMessageError, decode
 
 ANSWER_S = 30.0
 MAX_ANSWER = 4 << 20
@@ -24,7 +24,7 @@ T = TypeVar("T")
 class Conversation:
     """`where`: for sentences. `unlike`: code for an answer that is not of ours."""
 
-    def __init__(self, wire: Wire, where: str, unlike: str) -> None:
+    def __init__(self, wire: ApiTransport, where: str, unlike: str) -> None:
         self._wire, self._where, self._unlike = wire, where, unlike
 
     async def open(self) -> None:
@@ -43,8 +43,8 @@ class Conversation:
             line = b""
         if not line:
             await asyncio.sleep(0)
-            raise self._wire.complaint() or ControlError("lost", where=self._where)
+            raise self._wire.get_exit_error() or ControlError("lost", where=self._where)
         try:
             return decode(line[:MAX_ANSWER], kind)
-        except MalformedError:
+        except MalformedMessageError:
             raise ControlError(self._unlike, where=self._where) from None

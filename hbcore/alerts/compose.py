@@ -12,7 +12,7 @@ from itertools import chain, repeat
 from msgspec import Struct
 
 from hbcore.alerts.incidents import TAKEN, UNAVAILABLE, Incident
-from hbcore.api.schema import Group, Status
+from hbcore.api.schema import ClusterStatus, GroupStatus
 from hbcore.messages.coded_text import MessageRef, coded, ref_of, split_first_sentence, with_ref
 from hbcore.messages.time_format import format_datetime, format_duration
 from hbcore.model.config import AlertTarget
@@ -65,7 +65,7 @@ def cause_of(one: Incident) -> str:
     return split_first_sentence(one.alarms[0].coded)[0]
 
 
-def written(one: Incident, status: Status) -> Message:
+def written(one: Incident, status: ClusterStatus) -> Message:
     cause, advice = split_first_sentence(one.alarms[0].coded)
     if one.over:
         title = coded("alert-over", span=format_duration(one.until - one.since), cause=cause)
@@ -88,7 +88,7 @@ def _said(text: str, lines: list[str]) -> bool:
     return any(text in line for line in lines)
 
 
-def _services(one: Incident, status: Status) -> Iterator[str]:
+def _services(one: Incident, status: ClusterStatus) -> Iterator[str]:
     """Those that do not run come first."""
     concerned = [group for group in status.groups if group.name == one.about] or status.groups
     ranked = sorted(concerned, key=lambda group: group.state in ("started", "starting"))
@@ -97,7 +97,7 @@ def _services(one: Incident, status: Status) -> Iterator[str]:
         yield coded("alert-rest", count=len(ranked) - MOST_GROUPS)
 
 
-def _service(group: Group) -> str:
+def _service(group: GroupStatus) -> str:
     why = group.why[0].coded if group.why else coded("alert-no-reason")
     if group.wanted == "stopped":
         code = "alert-stopped"

@@ -22,7 +22,7 @@ from msgspec.structs import replace
 from hbcore import low_priority_argv
 from hbcore.alerts.compose import Errand, Message, Reached, cause_of, written
 from hbcore.alerts.incidents import TAKEN, Incident, heard, judge
-from hbcore.api.schema import Alarm, Event, Status
+from hbcore.api.schema import Alarm, ClusterEvent, ClusterStatus
 from hbcore.host.process.run import told
 from hbcore.host.storage import atomic_file
 from hbcore.messages.coded_text import coded, get_argument, with_ref
@@ -57,18 +57,18 @@ class Alerts:
     """
 
     def __init__(
-        self, targets: tuple[AlertTarget, ...], path: Path, *, status: Callable[[], Status],
+        self, targets: tuple[AlertTarget, ...], path: Path, *, status: Callable[[], ClusterStatus],
         generation: Callable[[], int], standby: Callable[[str], bool], note: Callable[[LogEvent], None],
     ) -> None:  # fmt: skip
         self._targets, self._path = targets, path
         self._status, self._generation, self._standby, self._note = status, generation, standby, note
-        self._events: deque[Event] = deque(maxlen=1000)
+        self._events: deque[ClusterEvent] = deque(maxlen=1000)
         self._errors: dict[str, str] = {}  # by place of an address: why it was not reached the last time
         self._wanted = asyncio.Event()
         self._kept = Kept()
         self._saved = b""
 
-    def hear(self, event: Event) -> None:
+    def hear(self, event: ClusterEvent) -> None:
         """Of this node, or of another one."""
         if event.code in OF_INTEREST:
             self._events.append(event)
@@ -101,7 +101,7 @@ class Alerts:
                 before = now
                 self._look(self._status())
 
-    def _look(self, status: Status) -> None:
+    def _look(self, status: ClusterStatus) -> None:
         now, kept = time.monotonic(), self._kept
         taken = [alarm for event in self._drained() if (alarm := self._learn(event, status, now)) is not None]
         lives = {node.name: node.incarnation for node in status.nodes}
@@ -119,12 +119,12 @@ class Alerts:
             self._wanted.set()
         self._save()
 
-    def _drained(self) -> list[Event]:
+    def _drained(self) -> list[ClusterEvent]:
         events = list(self._events)
         self._events.clear()
         return events
 
-    def _learn(self, event: Event, status: Status, now: float) -> Alarm | None:
+    def _learn(self, event: ClusterEvent, status: ClusterStatus, now: float) -> Alarm | None:
         """An event that says what was told, or ordered. That of a takeover here is returned as an alarm."""
         if event.code in ORDERED_OFF:
             self._kept.ordered |= {node.name: node.incarnation for node in status.nodes if node.name == event.about}

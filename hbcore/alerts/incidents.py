@@ -19,10 +19,10 @@ from hbcore.api.analysis.health import (
     GROUP_OWNER_LOST,
     GROUP_PENDING,
     describe_group_problem,
-    group_problems,
+    find_group_problems,
 )
-from hbcore.api.analysis.split_brain_advice import acknowledgement
-from hbcore.api.schema import Alarm, Status
+from hbcore.api.analysis.split_brain_advice import find_acknowledgment
+from hbcore.api.schema import Alarm, ClusterStatus
 
 TAKEN = "taken-over"  # the event of that name, as an alarm
 # Contact with another node is lost; the code that says why comes first.
@@ -80,7 +80,7 @@ WARNING, CRITICAL, DOWN = range(3)  # grades; DOWN: the group runs nowhere
 
 
 def judge(
-    book: Book, status: Status, planned: Collection[str], taken: Collection[Alarm], now: float
+    book: Book, status: ClusterStatus, planned: Collection[str], taken: Collection[Alarm], now: float
 ) -> tuple[Book, list[Incident]]:
     """The incidents as they are now, and those whose beginning or end this node has to tell. `planned`: nodes that
     somebody took out of service; `taken`: takeovers since the last call; `now`: monotonic seconds.
@@ -119,7 +119,7 @@ def heard(book: Book, about: str, alarm: Alarm, node: str, now: float, *, over: 
     return {**book, about: replace(known, told=told, over=over, told_grade=known.grade)}
 
 
-def _grade(about: str, alarms: Collection[Alarm], status: Status) -> int:
+def _grade(about: str, alarms: Collection[Alarm], status: ClusterStatus) -> int:
     if all(alarm.code == GROUP_PENDING for alarm in alarms):
         return WARNING
     if any(g.name == about and g.down for g in status.groups):
@@ -157,11 +157,11 @@ def _sure(one: Incident) -> bool:
     return any(alarm.code == TAKEN for alarm in one.alarms)
 
 
-def _heard(status: Status) -> list[str]:
+def _heard(status: ClusterStatus) -> list[str]:
     return [node.name for node in status.nodes if node.heard in ("self", "two-way")]
 
 
-def _is_over(one: Incident, status: Status, now: float) -> bool:
+def _is_over(one: Incident, status: ClusterStatus, now: float) -> bool:
     """This node has to tell its end: it told the beginning, or who did is dead."""
     names = _heard(status)
     if one.over or not one.told or not one.calm:
@@ -172,12 +172,12 @@ def _is_over(one: Incident, status: Status, now: float) -> bool:
     return now - one.calm >= min(CALM_S * 4.0**one.returns, MOST_CALM_S) + TURN_S * turn
 
 
-def _is_news(one: Incident, status: Status, now: float) -> bool:
+def _is_news(one: Incident, status: ClusterStatus, now: float) -> bool:
     """This node has to tell it: it is the first one that is heard, or those before it have not done so in time."""
     if one.over or one.grade <= one.told_grade or (one.told and one.calm):
         return False
     causes = [alarm for alarm in one.alarms if alarm.code != GROUP_PENDING]
-    if one.grade < DOWN and causes and all(acknowledgement(alarm, [status]) for alarm in causes):
+    if one.grade < DOWN and causes and all(find_acknowledgment(alarm, [status]) for alarm in causes):
         return False  # somebody is at work on it
     if _sure(one) and not one.told:
         return now - one.risen >= AT_ONCE_S[TAKEN]
@@ -188,14 +188,14 @@ def _is_news(one: Incident, status: Status, now: float) -> bool:
     return now - one.risen >= patience + TURN_S * turn
 
 
-def _grouped(status: Status, planned: Collection[str], taken: Collection[Alarm]) -> dict[str, tuple[Alarm, ...]]:
+def _grouped(status: ClusterStatus, planned: Collection[str], taken: Collection[Alarm]) -> dict[str, tuple[Alarm, ...]]:
     found: dict[str, list[Alarm]] = {}
     for about, alarm in _placed(status, planned, taken):
         found.setdefault(about, []).append(alarm)
     return {about: tuple(sorted(alarms, key=_rank)) for about, alarms in found.items()}
 
 
-def _placed(status: Status, planned: Collection[str], taken: Collection[Alarm]) -> Iterator[tuple[str, Alarm]]:
+def _placed(status: ClusterStatus, planned: Collection[str], taken: Collection[Alarm]) -> Iterator[tuple[str, Alarm]]:
     """Each alarm that counts, with the incident to which it belongs."""
     lost = [node.name for node in status.nodes if node.heard == "lost"]
     apart = any(alarm.code in LOST for alarm in status.alarms)
@@ -215,7 +215,7 @@ def _placed(status: Status, planned: Collection[str], taken: Collection[Alarm]) 
         yield from ((alarm.about, alarm) for alarm in _unavailable_groups(status))
 
 
-def _unavailable_groups(status: Status) -> Iterator[Alarm]:
+def _unavailable_groups(status: ClusterStatus) -> Iterator[Alarm]:
     """Yield an alarm for each wanted group that health does not find running."""
     groups = {group.name: group for group in status.groups}
     # A stopped group may be waiting for one that it depends on, or for a node that is starting.
@@ -224,7 +224,7 @@ def _unavailable_groups(status: Status) -> Iterator[Alarm]:
         for group in status.groups
     )
     answering = {alarm.about for alarm in status.alarms if alarm.code in ALIVE}
-    for problem in group_problems(status):
+    for problem in find_group_problems(status):
         group = groups[problem.about]
         if group.wanted == "started" and group.name not in answering:
             code = GROUP_PENDING if busy and group.state == "stopped" else problem.code
@@ -233,7 +233,7 @@ def _unavailable_groups(status: Status) -> Iterator[Alarm]:
             yield Alarm(code=code, text=text, since=status.at, about=group.name, severity=severity)
 
 
-def _contact(status: Status, alarm: Alarm, lost: list[str]) -> str:
+def _contact(status: ClusterStatus, alarm: Alarm, lost: list[str]) -> str:
     """Two nodes that lost each other have one incident, whichever of them it is that tells it. Of more nodes the
     minority is the one that is lost.
     """

@@ -11,22 +11,22 @@ from typing import Any, Protocol
 import msgspec
 
 from hbcore.api.schema import (
-    Abilities,
     Action,
-    Actor,
-    Agent,
+    ActionPlan,
+    ActionResponse,
+    ActorInfo,
+    AgentDetails,
     AgentsParams,
-    Event,
+    ApiStruct,
+    BackendCapabilities,
+    ClusterEvent,
+    ClusterStatus,
+    HistoryParams,
+    HistorySegment,
     LvsDirector,
-    Outcome,
-    Output,
+    OperationOutput,
     OutputParams,
-    Past,
-    PastParams,
-    Plan,
-    Settled,
-    Status,
-    Struct,
+    SettleResult,
 )
 
 
@@ -36,32 +36,32 @@ class ClusterBackend(Protocol):
     """
 
     @property
-    def abilities(self) -> Abilities:
+    def capabilities(self) -> BackendCapabilities:
         """Verbs, edits and answers that are not named here have no key in the window."""
 
-    def status(self) -> Status: ...
+    def get_status(self) -> ClusterStatus: ...
 
-    def events(self, since: float | None, limit: int, *, own: bool) -> list[Event]:
+    def get_events(self, since: float | None, limit: int, *, local_only: bool) -> list[ClusterEvent]:
         """`own`: only those of this node."""
 
-    async def output(self, asked: OutputParams, *, own: bool) -> list[Output]:
+    async def get_output(self, params: OutputParams, *, local_only: bool) -> list[OperationOutput]:
         """`own`: only what ran on this node."""
 
-    async def directors(self, *, own: bool) -> list[LvsDirector]:
+    async def get_directors(self, *, local_only: bool) -> list[LvsDirector]:
         """The load balancers; `own`: only on this node."""
 
-    async def past(self, asked: PastParams) -> Past | msgspec.Raw:
+    async def get_history(self, params: HistoryParams) -> HistorySegment | msgspec.Raw:
         """What was written down around a moment. An engine without it has no "past" in its `abilities`."""
 
-    async def agents(self, asked: AgentsParams) -> list[str]: ...
+    async def list_agents(self, params: AgentsParams) -> list[str]: ...
 
-    async def agent(self, name: str) -> Agent: ...
+    async def describe_agent(self, name: str) -> AgentDetails: ...
 
-    async def plan(self, action: Action) -> Plan: ...
+    async def plan_action(self, action: Action) -> ActionPlan: ...
 
-    async def act(self, action: Action, actor: Actor) -> Outcome: ...
+    async def execute_action(self, action: Action, actor: ActorInfo) -> ActionResponse: ...
 
-    async def settled(self, ticket: int, timeout_s: float) -> Settled: ...
+    async def wait_settled(self, command_id: int, timeout_s: float) -> SettleResult: ...
 
-    async def files(self, method: str, params: Struct) -> Any:
+    async def handle_config_request(self, method: str, params: ApiStruct) -> Any:
         """One of methods.FILES; what its row in the table says, or that as msgspec.Raw."""

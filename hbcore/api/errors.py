@@ -7,14 +7,14 @@ from __future__ import annotations
 
 import msgspec
 
-from hbcore.api.sanitize import clean, decode
-from hbcore.api.schema import RpcError, Said
+from hbcore.api.sanitize import decode, sanitize_text
+from hbcore.api.schema import Message, RpcError
 from hbcore.messages.coded_text import coded, localize
 
 
-def said(code: str, **args: object) -> Said:
+def make_message(code: str, **args: object) -> Message:
     """`args`: what stands in the braces of the sentence of `code` (hbcore.messages)."""
-    return Said(code=code, text=coded(code, **args))
+    return Message(code=code, text=coded(code, **args))
 
 
 class ControlError(Exception):
@@ -34,19 +34,19 @@ class ControlError(Exception):
     def from_rpc(cls, error: RpcError) -> ControlError:
         """Convert a server's error object, which has not been sanitized."""
         error = decode(msgspec.json.encode(error), RpcError)
-        return cls(clean(error.data, 64) or "refused", error.coded)
+        return cls(sanitize_text(error.data, 64) or "refused", error.coded)
 
     def __str__(self) -> str:
         return self.text
 
     @property
-    def said(self) -> Said:
-        return Said(code=self.code, text=self.coded)
+    def message(self) -> Message:
+        return Message(code=self.code, text=self.coded)
 
 
-def unrefused(answer: bytes) -> msgspec.Raw:
+def check_helper_reply(reply: bytes) -> msgspec.Raw:
     """JSON in which a program of ours answers. Raises the ControlError that it has in its place: {"error": Said}."""
-    if answer.startswith(b'{"error":'):
-        said = msgspec.json.decode(answer, type=dict[str, Said])["error"]
-        raise ControlError(said.code, said.coded)
-    return msgspec.Raw(answer)
+    if reply.startswith(b'{"error":'):
+        message = msgspec.json.decode(reply, type=dict[str, Message])["error"]
+        raise ControlError(message.code, message.coded)
+    return msgspec.Raw(reply)

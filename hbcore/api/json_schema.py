@@ -15,42 +15,46 @@ from typing import Any
 
 import msgspec
 
-from hbcore.api.methods import METHODS, NOTES
-from hbcore.api.schema import API, Hello, RpcError
+from hbcore.api.methods import METHODS, NOTIFICATIONS
+from hbcore.api.schema import API_VERSION, RpcError, ServerHello
 
-REF = "#/types/{name}"
-_TEXT = ("description", "title", "default")
+REF_TEMPLATE = "#/types/{name}"
+_ANNOTATION_KEYS = ("description", "title", "default")
 
 
-def exported() -> dict[str, Any]:
-    kinds = [t for m in METHODS.values() for t in (m.params, m.result)]
-    named, types = msgspec.json.schema_components([*kinds, *NOTES.values(), Hello, RpcError], ref_template=REF)
-    shapes = dict(zip(map(repr, kinds), named, strict=False))
+def export_schema() -> dict[str, Any]:
+    method_types = [t for m in METHODS.values() for t in (m.params, m.result)]
+    schemas, types = msgspec.json.schema_components(
+        [*method_types, *NOTIFICATIONS.values(), ServerHello, RpcError], ref_template=REF_TEMPLATE
+    )
+    schema_by_type = dict(zip(map(repr, method_types), schemas, strict=False))
     methods = {
-        name: {"params": shapes[repr(m.params)], "result": shapes[repr(m.result)], "role": m.least}
+        name: {"params": schema_by_type[repr(m.params)], "result": schema_by_type[repr(m.result)], "role": m.min_role}
         for name, m in METHODS.items()
     }
-    notes = {name: {"$ref": REF.format(name=kind.__name__)} for name, kind in NOTES.items()}
+    notifications = {
+        name: {"$ref": REF_TEMPLATE.format(name=params_type.__name__)} for name, params_type in NOTIFICATIONS.items()
+    }
     return {
-        "api": API,
+        "api": API_VERSION,
         "envelope": "JSON-RPC 2.0, one message a line; the server speaks first",
-        "error": {"$ref": REF.format(name="RpcError")},
-        "first line": {"$ref": REF.format(name="Hello")},
+        "error": {"$ref": REF_TEMPLATE.format(name="RpcError")},
+        "first line": {"$ref": REF_TEMPLATE.format(name="Hello")},
         "methods": methods,
-        "notifications": notes,
+        "notifications": notifications,
         "types": {name: types[name] for name in sorted(types)},
     }
 
 
-def breaks(old: dict[str, Any], new: dict[str, Any]) -> list[str]:
+def find_breaking_changes(old: dict[str, Any], new: dict[str, Any]) -> list[str]:
     """Reasons why a program written for the schema `old` would fail with `new`; none where MAJOR was raised."""
     if old["api"].partition(".")[0] != new["api"].partition(".")[0]:
         return []
-    return list(_breaks(old, new))
+    return list(_iter_breaking_changes(old, new))
 
 
-def _breaks(old: dict[str, Any], new: dict[str, Any]) -> Iterator[str]:
-    asked = _reached([m["params"] for m in new["methods"].values()], new["types"])
+def _iter_breaking_changes(old: dict[str, Any], new: dict[str, Any]) -> Iterator[str]:
+    request_types = _find_referenced_types([m["params"] for m in new["methods"].values()], new["types"])
     for name, method in old["methods"].items():
         if name not in new["methods"]:
             yield f"method {name} is gone"
@@ -63,54 +67,58 @@ def _breaks(old: dict[str, Any], new: dict[str, Any]) -> Iterator[str]:
         if after is None:
             yield f"type {name} is gone"
             continue
-        for field, shape in before.get("properties", {}).items():
+        for field, field_schema in before.get("properties", {}).items():
             if field not in after.get("properties", {}):
                 yield f"{name}.{field} is gone"
-            elif (was := _bare(shape)) != (now := _bare(after["properties"][field])):
-                yield f"{name}.{field} changed: {was} -> {now}"
-        required, was_required = set(after.get("required", [])), set(before.get("required", []))
-        if name in asked:
-            for field in sorted(required - was_required):
+            elif (old_schema := _normalize_schema(field_schema)) != (
+                new_schema := _normalize_schema(after["properties"][field])
+            ):
+                yield f"{name}.{field} changed: {old_schema} -> {new_schema}"
+        required, old_required = set(after.get("required", [])), set(before.get("required", []))
+        if name in request_types:
+            for field in sorted(required - old_required):
                 yield f"{name}.{field} is now required in a request"
-        for field in sorted(was_required - required):
-            if name not in asked:
+        for field in sorted(old_required - required):
+            if name not in request_types:
                 yield f"{name}.{field} is no longer always in an answer"
 
 
-def _bare(shape: Any) -> Any:
+def _normalize_schema(schema: Any) -> Any:
     """`shape` without its prose; the order of alternatives and of enum values does not matter."""
-    if isinstance(shape, dict):
-        return {key: _bare(value) for key, value in shape.items() if key not in _TEXT}
-    if isinstance(shape, list):
-        return sorted((_bare(item) for item in shape), key=repr)
-    return shape
+    if isinstance(schema, dict):
+        return {key: _normalize_schema(value) for key, value in schema.items() if key not in _ANNOTATION_KEYS}
+    if isinstance(schema, list):
+        return sorted((_normalize_schema(item) for item in schema), key=repr)
+    return schema
 
 
-def _reached(shapes: list[Any], types: dict[str, Any]) -> set[str]:
+def _find_referenced_types(schemas: list[Any], types: dict[str, Any]) -> set[str]:
     """Names of the types that `shapes` lead to."""
-    found: set[str] = set()
-    waiting: list[Any] = list(shapes)
-    while waiting:
-        shape = waiting.pop()
-        if isinstance(shape, list):
-            waiting += shape
-        elif isinstance(shape, dict):
-            name = str(shape.get("$ref", "")).rpartition("/")[2]
-            if name and name not in found:
-                found.add(name)
-                waiting.append(types[name])
-            waiting += [value for key, value in shape.items() if key not in ("$ref", *_TEXT)]
-    return found
+    names: set[str] = set()
+    pending: list[Any] = list(schemas)
+    while pending:
+        schema = pending.pop()
+        if isinstance(schema, list):
+            pending += schema
+        elif isinstance(schema, dict):
+            name = str(schema.get("$ref", "")).rpartition("/")[2]
+            if name and name not in names:
+                names.add(name)
+                pending.append(types[name])
+            pending += [value for key, value in schema.items() if key not in ("$ref", *_ANNOTATION_KEYS)]
+    return names
 
 
 def main(argv: list[str]) -> int:
-    text = json.dumps(exported(), indent=1, ensure_ascii=False) + "\n"
+    text = json.dumps(export_schema(), indent=1, ensure_ascii=False) + "\n"
     if not argv:
         sys.stdout.write(text)
         return 0
     path = Path(argv[0])
-    if path.exists() and (found := breaks(json.loads(path.read_text()), exported())):
-        sys.stderr.writelines(f"{line}\n" for line in [*found, f"raise MAJOR in hbcore.api.schema.API ({API})"])
+    if path.exists() and (breaking_changes := find_breaking_changes(json.loads(path.read_text()), export_schema())):
+        sys.stderr.writelines(
+            f"{line}\n" for line in [*breaking_changes, f"raise MAJOR in hbcore.api.schema.API ({API_VERSION})"]
+        )
         return 1
     path.write_text(text)
     return 0

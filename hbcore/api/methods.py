@@ -13,98 +13,98 @@ import msgspec
 
 from hbcore.api.schema import (
     Action,
-    Agent,
+    ActionPlan,
+    ActionResponse,
+    AgentDetails,
     AgentParams,
     AgentsParams,
-    Applied,
+    ApiStruct,
     ApplyParams,
+    ApplyResult,
+    ClusterEvent,
+    ClusterStatus,
+    ConfigVersionInfo,
+    ConfigVersionParams,
     DirectorsParams,
-    Drafted,
     DraftParams,
-    Event,
+    DraftResult,
+    EmptyPayload,
     EventsParams,
-    Examined,
-    ExamineParams,
-    Hello,
+    GroupConfigInfo,
+    GroupConfigParams,
     HelloParams,
+    HistoryParams,
+    HistorySegment,
+    InstallConfigParams,
+    InstallConfigResult,
+    InventoryParams,
     LvsDirector,
-    Nothing,
-    Outcome,
-    Output,
+    NodeInventory,
+    OperationOutput,
     OutputParams,
-    Past,
-    PastParams,
-    Plan,
     Role,
-    Settled,
-    SettledParams,
-    Status,
-    Struct,
-    Surveyed,
-    SurveyParams,
-    Taken,
-    TakeParams,
-    Version,
-    VersionParams,
-    Written,
-    WrittenParams,
+    ServerHello,
+    SettleParams,
+    SettleResult,
+    ValidateConfigParams,
+    ValidateConfigResult,
 )
 
 
-class Method(msgspec.Struct, frozen=True):
+class MethodSpec(msgspec.Struct, frozen=True):
     """`least`: the least role that may call it. `files`: about the configuration's files, and slow."""
 
-    params: type[Struct]
+    params: type[ApiStruct]
     result: Any
-    least: Role
-    files: bool = False
+    min_role: Role
+    is_config: bool = False
 
 
-METHODS: dict[str, Method] = {
-    "hello": Method(HelloParams, Hello, "viewer"),
-    "ping": Method(Nothing, Nothing, "viewer"),
-    "status": Method(Nothing, Status, "viewer"),
-    "subscribe": Method(Nothing, Status, "viewer"),
-    "events": Method(EventsParams, list[Event], "viewer"),
-    "output": Method(OutputParams, list[Output], "viewer"),
-    "directors": Method(DirectorsParams, list[LvsDirector], "viewer"),
-    "past": Method(PastParams, Past, "viewer"),
-    "agents": Method(AgentsParams, list[str], "viewer"),
-    "agent": Method(AgentParams, Agent, "viewer"),
-    "plan": Method(Action, Plan, "viewer"),
-    "settled": Method(SettledParams, Settled, "viewer"),
-    "act": Method(Action, Outcome, "operator"),
+METHODS: dict[str, MethodSpec] = {
+    "hello": MethodSpec(HelloParams, ServerHello, "viewer"),
+    "ping": MethodSpec(EmptyPayload, EmptyPayload, "viewer"),
+    "status": MethodSpec(EmptyPayload, ClusterStatus, "viewer"),
+    "subscribe": MethodSpec(EmptyPayload, ClusterStatus, "viewer"),
+    "events": MethodSpec(EventsParams, list[ClusterEvent], "viewer"),
+    "output": MethodSpec(OutputParams, list[OperationOutput], "viewer"),
+    "directors": MethodSpec(DirectorsParams, list[LvsDirector], "viewer"),
+    "past": MethodSpec(HistoryParams, HistorySegment, "viewer"),
+    "agents": MethodSpec(AgentsParams, list[str], "viewer"),
+    "agent": MethodSpec(AgentParams, AgentDetails, "viewer"),
+    "plan": MethodSpec(Action, ActionPlan, "viewer"),
+    "settled": MethodSpec(SettleParams, SettleResult, "viewer"),
+    "act": MethodSpec(Action, ActionResponse, "operator"),
     # the configuration's files, in which passwords may stand
-    "survey": Method(SurveyParams, list[Surveyed], "admin", files=True),
-    "written": Method(WrittenParams, Written, "admin", files=True),
-    "draft": Method(DraftParams, Drafted, "admin", files=True),
-    "apply": Method(ApplyParams, Applied, "admin", files=True),
+    "survey": MethodSpec(InventoryParams, list[NodeInventory], "admin", is_config=True),
+    "written": MethodSpec(GroupConfigParams, GroupConfigInfo, "admin", is_config=True),
+    "draft": MethodSpec(DraftParams, DraftResult, "admin", is_config=True),
+    "apply": MethodSpec(ApplyParams, ApplyResult, "admin", is_config=True),
     # the same, asked by other nodes
-    "versions": Method(Nothing, list[Version], "admin", files=True),
-    "version": Method(VersionParams, Version, "admin", files=True),
-    "examine": Method(ExamineParams, Examined, "admin", files=True),
-    "take": Method(TakeParams, Taken, "admin", files=True),
-    "load": Method(Nothing, Nothing, "admin", files=True),
+    "versions": MethodSpec(EmptyPayload, list[ConfigVersionInfo], "admin", is_config=True),
+    "version": MethodSpec(ConfigVersionParams, ConfigVersionInfo, "admin", is_config=True),
+    "examine": MethodSpec(ValidateConfigParams, ValidateConfigResult, "admin", is_config=True),
+    "take": MethodSpec(InstallConfigParams, InstallConfigResult, "admin", is_config=True),
+    "load": MethodSpec(EmptyPayload, EmptyPayload, "admin", is_config=True),
 }
-FILES = tuple(name for name, method in METHODS.items() if method.files)
+CONFIG_METHODS = tuple(name for name, method in METHODS.items() if method.is_config)
 
 # Sent by the server after "subscribe".
-NOTES: dict[str, type[Struct]] = {"status": Status, "event": Event}
+NOTIFICATIONS: dict[str, type[ApiStruct]] = {"status": ClusterStatus, "event": ClusterEvent}
 
-RANK: dict[Role, int] = {"viewer": 0, "operator": 1, "admin": 2}
+ROLE_RANK: dict[Role, int] = {"viewer": 0, "operator": 1, "admin": 2}
 
 # Bytes of a request with its line end. Only an admin's may carry a whole configuration.
-LONGEST: dict[Role, int] = {"viewer": 16 << 10, "operator": 16 << 10, "admin": 640 << 10}
+MAX_REQUEST_BYTES: dict[Role, int] = {"viewer": 16 << 10, "operator": 16 << 10, "admin": 640 << 10}
 
 
 # Orders that belong to a change of the files, by the verb of their Action.
-FOR_ADMINS = ("group-inherit",)
+ADMIN_VERBS = ("group-inherit",)
 
 
-def may(role: Role, method: Method) -> bool:
-    return RANK[role] >= RANK[method.least]
+def can_call(role: Role, method: MethodSpec) -> bool:
+    return ROLE_RANK[role] >= ROLE_RANK[method.min_role]
 
 
-def lowered(role: Role, asked: Role | None) -> Role:
+def lower_role(role: Role, requested: Role | None) -> Role:
     """The lower one of two roles: a client can give up rights, but not gain any."""
-    return asked if asked is not None and RANK[asked] < RANK[role] else role
+    return requested if requested is not None and ROLE_RANK[requested] < ROLE_RANK[role] else role

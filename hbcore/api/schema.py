@@ -21,23 +21,23 @@ from msgspec.structs import force_setattr
 
 from hbcore.messages.coded_text import CodedText, MessageRef, is_within_limits, with_ref
 
-API = "1.0"
+API_VERSION = "1.0"
 
 NodeState = Literal["online", "standby", "maintenance", "offline", "joining", "unclean", "fencing"]
 LinkState = Literal["up", "late", "one-way", "down"]
 GroupState = Literal["started", "starting", "stopped", "stopping", "failed", "blocked", "unknown"]
-Level = Literal["full", "address", "classic", "none"]
+ProtectionLevel = Literal["full", "address", "classic", "none"]
 Role = Literal["viewer", "operator", "admin"]
 Scope = Literal["all", "local", "foreign", "failback"]
 Operation = Literal["start", "stop", "status"]
 AgentClass = Literal["script", "lsb", "ocf", "systemd"]
 
 
-class Struct(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+class ApiStruct(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """Base of all messages: immutable, keyword-only; unknown fields are ignored when read."""
 
 
-class TextStruct(Struct, frozen=True, kw_only=True):
+class TextStruct(ApiStruct, frozen=True, kw_only=True):
     """Base of the structures that carry a message.
 
     The field named by `TEXT_FIELD` has the text. The field with the suffix "_ref" has the code and arguments, from
@@ -67,7 +67,7 @@ class TextStruct(Struct, frozen=True, kw_only=True):
         return with_ref(getattr(self, self.TEXT_FIELD) or "", None if ref is UNSET else ref)
 
 
-class Said(TextStruct, frozen=True, kw_only=True):
+class Message(TextStruct, frozen=True, kw_only=True):
     """A code with its sentence beside it."""
 
     code: str
@@ -75,7 +75,7 @@ class Said(TextStruct, frozen=True, kw_only=True):
     text_ref: MessageRef | UnsetType = UNSET
 
 
-class Quorum(Struct, frozen=True, kw_only=True):
+class Quorum(ApiStruct, frozen=True, kw_only=True):
     """`forced`: an operator has forced quorum on the answering node; `quorate` is then true without a majority."""
 
     quorate: bool
@@ -85,9 +85,9 @@ class Quorum(Struct, frozen=True, kw_only=True):
     forced: bool = False
 
 
-class Protection(Struct, frozen=True, kw_only=True):
-    level: Level
-    holes: list[Said]
+class Protection(ApiStruct, frozen=True, kw_only=True):
+    level: ProtectionLevel
+    holes: list[Message]
 
 
 class Alarm(TextStruct, frozen=True, kw_only=True):
@@ -101,7 +101,7 @@ class Alarm(TextStruct, frozen=True, kw_only=True):
     severity: Literal["warning", "critical"] = "warning"
 
 
-class Node(Struct, frozen=True, kw_only=True):
+class NodeStatus(ApiStruct, frozen=True, kw_only=True):
     """`heard`: how the answering node hears it: "self" | "two-way" | "one-way" | "lost" | "left" | "never"."""
 
     name: str
@@ -109,16 +109,16 @@ class Node(Struct, frozen=True, kw_only=True):
     heard: str = "self"
     incarnation: int = 0
     version: str = ""
-    why: list[Said] = []
+    why: list[Message] = []
     failures: int = 0
     control: str = "none"  # ok | no | suspended | none : can that node reach its reference address
-    unreachable: Said | None = None  # why its events and output are not to be had here
+    unreachable: Message | None = None  # why its events and output are not to be had here
     definition: str = ""  # of what it runs by; equal where the nodes agree
     alarms: list[Alarm] = []  # of another node, as summarized in its heartbeats; see Status.all_alarms
-    unverified: list[Said] = []  # its periodic checks that have no current result
+    unverified: list[Message] = []  # its periodic checks that have no current result
 
 
-class Link(TextStruct, frozen=True, kw_only=True):
+class LinkStatus(TextStruct, frozen=True, kw_only=True):
     """As seen by the answering node. `age_ms`: since the last beat on it."""
 
     TEXT_FIELD: ClassVar[str] = "reason"
@@ -134,7 +134,7 @@ class Link(TextStruct, frozen=True, kw_only=True):
     late: int = 0  # late or lost beats in the last 5 minutes
 
 
-class PowerSwitch(TextStruct, frozen=True, kw_only=True):
+class FenceDeviceStatus(TextStruct, frozen=True, kw_only=True):
     """A device that switches a node off, as this node finds it. `asked`: when it last was, unix seconds; `error`: why
     it did not answer.
     """
@@ -148,7 +148,7 @@ class PowerSwitch(TextStruct, frozen=True, kw_only=True):
     error_ref: MessageRef | UnsetType = UNSET
 
 
-class Ping(Struct, frozen=True, kw_only=True):
+class PingNodeStatus(ApiStruct, frozen=True, kw_only=True):
     """A ping node. Where a node does not reach it, that node takes nothing over."""
 
     name: str
@@ -157,7 +157,7 @@ class Ping(Struct, frozen=True, kw_only=True):
     age_ms: float | None = None
 
 
-class Resource(TextStruct, frozen=True, kw_only=True):
+class ResourceStatus(TextStruct, frozen=True, kw_only=True):
     TEXT_FIELD: ClassVar[str] = "detail"
 
     name: str
@@ -168,10 +168,10 @@ class Resource(TextStruct, frozen=True, kw_only=True):
     detail: str = ""  # e.g. "192.168.100.100/24 eth0:0" or the script's path
     detail_ref: MessageRef | UnsetType = UNSET
     since: float | None = None  # unix seconds of the last state change
-    why: list[Said] = []
+    why: list[Message] = []
 
 
-class Placement(Struct, frozen=True, kw_only=True):
+class CloneInstance(ApiStruct, frozen=True, kw_only=True):
     """One of the nodes on which a clone runs. `role`: promoted | unpromoted | "". `state`: as Resource.state."""
 
     node: str
@@ -179,7 +179,7 @@ class Placement(Struct, frozen=True, kw_only=True):
     state: str = "started"
 
 
-class Group(Struct, frozen=True, kw_only=True):
+class GroupStatus(ApiStruct, frozen=True, kw_only=True):
     """`title`: what people call it, "" where it has only the name of its first resource. `kind`: with Pacemaker
     group | resource | clone | promotable | bundle | fencing (a device that switches nodes off), else "". `node`: None
     also where it runs on several nodes, which `placements` lists then.
@@ -191,18 +191,18 @@ class Group(Struct, frozen=True, kw_only=True):
     node: str | None
     prefer: list[str]
     protection: Protection
-    why: list[Said]
-    resources: list[Resource]
+    why: list[Message]
+    resources: list[ResourceStatus]
     weight: Literal["light", "heavy"] = "heavy"
-    weight_why: Said | None = None
+    weight_why: Message | None = None
     epoch: int = 0
     since: float | None = None
     wanted: Literal["started", "stopped"] = "started"
     failback: str = "auto"
     kind: str = ""
-    placements: list[Placement] = []
+    placements: list[CloneInstance] = []
     takeover: Literal["auto", "manual"] = "auto"  # "manual": if its node is lost, it waits for an operator
-    failover_blocker: Said | None = None  # why it could not fail over now; only set while it is started
+    failover_blocker: Message | None = None  # why it could not fail over now; only set while it is started
 
     @property
     def called(self) -> str:
@@ -217,10 +217,10 @@ class Group(Struct, frozen=True, kw_only=True):
     @property
     def nodes(self) -> list[str]:
         """Where it runs."""
-        return list(dict.fromkeys(one.node for one in self.placements)) or ([self.node] if self.node else [])
+        return list(dict.fromkeys(instance.node for instance in self.placements)) or ([self.node] if self.node else [])
 
 
-class Rule(Struct, frozen=True, kw_only=True):
+class LocationOverride(ApiStruct, frozen=True, kw_only=True):
     group: str
     node: str
     kind: Literal["pin", "ban"]
@@ -230,7 +230,7 @@ class Rule(Struct, frozen=True, kw_only=True):
     reason: str | None
 
 
-class Standing(Struct, frozen=True, kw_only=True):
+class StateOverride(ApiStruct, frozen=True, kw_only=True):
     """What an operator ordered, and what holds until somebody takes it back: beside `rules` a node in "standby" or a
     group that is "stopped". `at`: as in Rule.
     """
@@ -242,7 +242,7 @@ class Standing(Struct, frozen=True, kw_only=True):
     reason: str = ""
 
 
-class Acknowledged(Struct, frozen=True, kw_only=True):
+class Acknowledgment(ApiStruct, frozen=True, kw_only=True):
     """Somebody has seen the alarm of this `code` and `about`. `at`: unix seconds. It ends with the alarm."""
 
     code: str
@@ -252,7 +252,7 @@ class Acknowledged(Struct, frozen=True, kw_only=True):
     reason: str = ""
 
 
-class Value(Struct, frozen=True, kw_only=True):
+class EffectiveSetting(ApiStruct, frozen=True, kw_only=True):
     """A timing or policy value: whose choice it is; where the files left it out, the profile it comes from and
     heartbeat's own default.
     """
@@ -264,7 +264,7 @@ class Value(Struct, frozen=True, kw_only=True):
     profile: str | None = None
 
 
-class Status(Struct, frozen=True, kw_only=True):
+class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
     """One immutable snapshot. `at`: unix seconds when the node made it; the reader shows its age."""
 
     api: str
@@ -274,18 +274,18 @@ class Status(Struct, frozen=True, kw_only=True):
     generation: int
     quorum: Quorum
     protection: Protection
-    nodes: list[Node]
-    links: list[Link]
-    groups: list[Group]
-    rules: list[Rule]
+    nodes: list[NodeStatus]
+    links: list[LinkStatus]
+    groups: list[GroupStatus]
+    rules: list[LocationOverride]
     at: float = 0.0
     version: str = ""
-    pings: list[Ping] = []
-    standing: list[Standing] = []
+    pings: list[PingNodeStatus] = []
+    standing: list[StateOverride] = []
     alarms: list[Alarm] = []
-    acknowledged: list[Acknowledged] = []
-    values: list[Value] = []
-    power: list[PowerSwitch] = []
+    acknowledged: list[Acknowledgment] = []
+    values: list[EffectiveSetting] = []
+    power: list[FenceDeviceStatus] = []
     counters: dict[str, int] = {}  # datagrams by class
     pending: int = 0  # commands not settled yet
 
@@ -300,7 +300,7 @@ class Status(Struct, frozen=True, kw_only=True):
         return self.version if " " in self.version else f"hbcore {self.version}".strip()
 
 
-class Actor(Struct, frozen=True, kw_only=True):
+class ActorInfo(ApiStruct, frozen=True, kw_only=True):
     """Who asked. uid and login uid are what the kernel says; the rest is what the tool says of itself."""
 
     uid: int | None = None
@@ -311,7 +311,7 @@ class Actor(Struct, frozen=True, kw_only=True):
     reason: str = ""
 
 
-class Event(TextStruct, frozen=True, kw_only=True):
+class ClusterEvent(TextStruct, frozen=True, kw_only=True):
     """`at`, `node` and `id` name it, whoever tells it; `id` grows. `at`: unix seconds. `kind` decides its glyph."""
 
     id: int
@@ -323,62 +323,62 @@ class Event(TextStruct, frozen=True, kw_only=True):
     severity: Literal["info", "warning", "error"] = "info"
     kind: Literal["link", "failure", "fence", "move", "standby", "start", "stop", "config", "node", "other"] = "other"
     about: str = ""
-    actor: Actor | None = None
+    actor: ActorInfo | None = None
 
 
-class Changes(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class StatusDelta(ApiStruct, frozen=True, kw_only=True, omit_defaults=True):
     """What is different in a Status since the one before. Of nodes, links and groups only those that changed; the rest
     is whole, or None where it is as it was.
     """
 
-    nodes: list[Node] = []
-    links: list[Link] = []
-    groups: list[Group] = []
+    nodes: list[NodeStatus] = []
+    links: list[LinkStatus] = []
+    groups: list[GroupStatus] = []
     quorum: Quorum | None = None
     protection: Protection | None = None
-    rules: list[Rule] | None = None
-    standing: list[Standing] | None = None
-    pings: list[Ping] | None = None
+    rules: list[LocationOverride] | None = None
+    standing: list[StateOverride] | None = None
+    pings: list[PingNodeStatus] | None = None
     alarms: list[Alarm] | None = None
-    acknowledged: list[Acknowledged] | None = None
-    values: list[Value] | None = None
-    power: list[PowerSwitch] | None = None
+    acknowledged: list[Acknowledgment] | None = None
+    values: list[EffectiveSetting] | None = None
+    power: list[FenceDeviceStatus] | None = None
     version: str | None = None
 
 
-class Record(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class HistoryRecord(ApiStruct, frozen=True, kw_only=True, omit_defaults=True):
     """What a node wrote down at one moment: all of its status, what changed in it, or an event. `booted`: the machine
     was started since the record before.
     """
 
     at: float
-    whole: Status | None = None
-    changes: Changes | None = None
-    event: Event | None = None
+    whole: ClusterStatus | None = None
+    changes: StatusDelta | None = None
+    event: ClusterEvent | None = None
     booted: bool = False
 
 
-class PastParams(Struct, frozen=True, kw_only=True):
+class HistoryParams(ApiStruct, frozen=True, kw_only=True):
     """What `node` wrote down around `at`, in unix seconds; "": the node that is asked."""
 
     at: float
     node: str = ""
 
 
-class Past(Struct, frozen=True, kw_only=True):
+class HistorySegment(ApiStruct, frozen=True, kw_only=True):
     """Records in their order, the first of which is whole, unless there are none. `until`: when the next part begins,
     in unix seconds; None: this is the newest. `before`: when the former part began; None: this is the oldest. `now`: by
     that node's clock.
     """
 
     node: str
-    records: list[Record] = []
+    records: list[HistoryRecord] = []
     until: float | None = None
     before: float | None = None
     now: float = 0.0
 
 
-class Effect(Struct, frozen=True, kw_only=True):
+class PlannedEffect(ApiStruct, frozen=True, kw_only=True):
     """One line of a plan. `outage_ms` None: not known yet."""
 
     kind: Literal["stop", "start", "move", "keep", "rule", "mode", "blocked"]
@@ -386,10 +386,10 @@ class Effect(Struct, frozen=True, kw_only=True):
     node: str | None = None
     to: str | None = None
     outage_ms: float | None = None
-    said: Said | None = None
+    said: Message | None = None
 
 
-class Plan(Struct, frozen=True, kw_only=True):
+class ActionPlan(ApiStruct, frozen=True, kw_only=True):
     """What an action would do, from the state `generation`. `refused` set: it would not be done, and why.
 
     `level` is how it has to be confirmed (1 at once, 2 plan dialog, 3 type the name, 4 type and countdown).
@@ -399,14 +399,14 @@ class Plan(Struct, frozen=True, kw_only=True):
     action: str
     command: str
     generation: int
-    effects: list[Effect]
-    warnings: list[Said]
-    refused: Said | None
+    effects: list[PlannedEffect]
+    warnings: list[Message]
+    refused: Message | None
     level: int
     undo: str = ""
 
 
-class Action(Struct, frozen=True, kw_only=True):
+class Action(ApiStruct, frozen=True, kw_only=True):
     """A request to act.
 
     `verb`: standby | online | takeover | group-start | group-stop | group-move | group-clear | cleanup | fence;
@@ -434,24 +434,24 @@ class Action(Struct, frozen=True, kw_only=True):
     alarm: str = ""
 
 
-class Outcome(Struct, frozen=True, kw_only=True):
+class ActionResponse(ApiStruct, frozen=True, kw_only=True):
     """Answer to "act": accepted (and the plan that runs), or refused. `ticket` is waited for with "settled"."""
 
     accepted: bool
-    plan: Plan
+    plan: ActionPlan
     ticket: int = 0
 
 
-class Settled(Struct, frozen=True, kw_only=True):
+class SettleResult(ApiStruct, frozen=True, kw_only=True):
     """Answer to "settled" {ticket, timeout_s}: done is False where it timed out; `said` says what is missing."""
 
     done: bool
     ok: bool
-    said: list[Said]
+    said: list[Message]
     elapsed_ms: float = 0.0
 
 
-class Abilities(Struct, frozen=True, kw_only=True):
+class BackendCapabilities(ApiStruct, frozen=True, kw_only=True):
     """What the engine behind the socket can do. `verbs`: of Action. `edits`: of groups in the files: add, edit, delete.
     `answers`: what else it can be asked: output, fence-agents. `scopes`: of standby and takeover. `options`: those of
     `hbctl group add` which the form has as fields.
@@ -465,7 +465,7 @@ class Abilities(Struct, frozen=True, kw_only=True):
     options: list[str] = msgspec.field(default_factory=lambda: ["home", "name", "note"])
 
 
-class Hello(Struct, frozen=True, kw_only=True):
+class ServerHello(ApiStruct, frozen=True, kw_only=True):
     """First line of the server on socket and stdio."""
 
     product: str
@@ -474,14 +474,14 @@ class Hello(Struct, frozen=True, kw_only=True):
     role: Role
     node: str = ""
     cluster: str = ""
-    abilities: Abilities | None = None  # None: a daemon that is older than this question
+    abilities: BackendCapabilities | None = None  # None: a daemon that is older than this question
 
 
-class Nothing(Struct, frozen=True, kw_only=True):
+class EmptyPayload(ApiStruct, frozen=True, kw_only=True):
     """Parameters of a method that takes none, and the answer of one that has nothing to say."""
 
 
-class HelloParams(Struct, frozen=True, kw_only=True):
+class HelloParams(ApiStruct, frozen=True, kw_only=True):
     """Who speaks. `role` only lowers what the kernel granted; of `ssh` (SSH_CONNECTION) the first word counts.
     `node`: another node, whose daemon asks; it gets only what this one knows by itself.
     """
@@ -492,21 +492,21 @@ class HelloParams(Struct, frozen=True, kw_only=True):
     node: str = ""
 
 
-class EventsParams(Struct, frozen=True, kw_only=True):
+class EventsParams(ApiStruct, frozen=True, kw_only=True):
     """Events at or after `since` (unix seconds; None: all kept), the newest `limit` of them, oldest first."""
 
     since: float | None = None
     limit: int = 100
 
 
-class SettledParams(Struct, frozen=True, kw_only=True):
+class SettleParams(ApiStruct, frozen=True, kw_only=True):
     """Wait until the action behind `ticket` (Outcome) is through, at most `timeout_s` seconds."""
 
     ticket: int
     timeout_s: float = 60.0
 
 
-class OutputParams(Struct, frozen=True, kw_only=True):
+class OutputParams(ApiStruct, frozen=True, kw_only=True):
     """Of a resource of `group`; `operation` None: of each."""
 
     group: str
@@ -514,7 +514,7 @@ class OutputParams(Struct, frozen=True, kw_only=True):
     operation: Operation | None = None
 
 
-class Output(TextStruct, frozen=True, kw_only=True):
+class OperationOutput(TextStruct, frozen=True, kw_only=True):
     """The last run of an operation on `node`. `outcome`: ok | failed | running | stopped | unknown; `exit`:
     the exit code, negative for a signal, None where there was none; `said`: the outcome's sentence. `lines`: the last
     64 KiB of what it printed; a line too long for one goes on in the next. `at`: unix seconds of its end.
@@ -535,14 +535,14 @@ class Output(TextStruct, frozen=True, kw_only=True):
     node: str = ""
 
 
-class AgentsParams(Struct, frozen=True, kw_only=True):
+class AgentsParams(ApiStruct, frozen=True, kw_only=True):
     """`kind` None: of each class. `fencing`: only those that switch nodes off, which Pacemaker has."""
 
     kind: AgentClass | None = None
     fencing: bool = False
 
 
-class AgentParams(Struct, frozen=True, kw_only=True):
+class AgentParams(ApiStruct, frozen=True, kw_only=True):
     """`name`: as in haresources: ocf:heartbeat:Filesystem, systemd:apache2, lsb:x, or a plain word. With Pacemaker also
     stonith:fence_ipmilan.
     """
@@ -550,7 +550,7 @@ class AgentParams(Struct, frozen=True, kw_only=True):
     name: str
 
 
-class Parameter(Struct, frozen=True, kw_only=True):
+class AgentParameter(ApiStruct, frozen=True, kw_only=True):
     """`default` None: it has none."""
 
     name: str
@@ -561,7 +561,7 @@ class Parameter(Struct, frozen=True, kw_only=True):
     about: str
 
 
-class Agent(Struct, frozen=True, kw_only=True):
+class AgentDetails(ApiStruct, frozen=True, kw_only=True):
     """`kind`: heartbeat | lsb | ocf | systemd, how it is asked. `problem`: why there is nothing more to say; `about`:
     lines. `parameters`: the required ones first.
     """
@@ -571,11 +571,11 @@ class Agent(Struct, frozen=True, kw_only=True):
     path: str
     short: str
     about: list[str]
-    parameters: list[Parameter]
-    problem: Said | None = None
+    parameters: list[AgentParameter]
+    problem: Message | None = None
 
 
-class NodeChange(Struct, frozen=True, kw_only=True):
+class NodeChange(ApiStruct, frozen=True, kw_only=True):
     """What changes in the `node` and `ucast` lines of ha.cf, the rest of which is each node's own. `add`, `drop`:
     names, "" for none. `ucast`: lines of the new node, without their first word. `gone`: addresses whose lines go.
     """
@@ -586,7 +586,7 @@ class NodeChange(Struct, frozen=True, kw_only=True):
     gone: list[str] = []
 
 
-class Version(Struct, frozen=True, kw_only=True):
+class ConfigVersionInfo(ApiStruct, frozen=True, kw_only=True):
     """haresources and hbcore.yaml as somebody left them. `id`: the same on all nodes; "" for files that were edited by
     hand since the last version. `digest`: of both files. `at`: unix seconds.
     `what`: the command line. `files`: by name, None where there is none; only in answer to "version". `nodes`: what
@@ -603,18 +603,18 @@ class Version(Struct, frozen=True, kw_only=True):
     nodes: NodeChange | None = None
 
 
-class VersionParams(Struct, frozen=True, kw_only=True):
+class ConfigVersionParams(ApiStruct, frozen=True, kw_only=True):
     id: str
 
 
-class ExamineParams(Struct, frozen=True, kw_only=True):
+class ValidateConfigParams(ApiStruct, frozen=True, kw_only=True):
     """What `hbctl check` would say with these files in the place of the node's own; `files` as in Version."""
 
     files: dict[str, bytes | None]
     nodes: NodeChange | None = None
 
 
-class Found(TextStruct, frozen=True, kw_only=True):
+class ConfigFinding(TextStruct, frozen=True, kw_only=True):
     """`place`: file, or file:line. `about`: the values in its sentence, as the files have them."""
 
     severity: Literal["error", "warning", "note"]
@@ -625,43 +625,43 @@ class Found(TextStruct, frozen=True, kw_only=True):
     about: list[str] = []
 
 
-class Examined(Struct, frozen=True, kw_only=True):
+class ValidateConfigResult(ApiStruct, frozen=True, kw_only=True):
     """`found`: what the node's own files do not have. `definition`: as Node.definition once this is loaded. `base`:
     digest of the node's own files.
     """
 
-    found: list[Found]
+    found: list[ConfigFinding]
     definition: str = ""
     base: str = ""
 
 
-class TakeParams(Struct, frozen=True, kw_only=True):
+class InstallConfigParams(ApiStruct, frozen=True, kw_only=True):
     """Replace the files by those of `version`, where their digest is still `onto`."""
 
-    version: Version
+    version: ConfigVersionInfo
     onto: str
 
 
-class Taken(Struct, frozen=True, kw_only=True):
+class InstallConfigResult(ApiStruct, frozen=True, kw_only=True):
     """`refused`: why nothing was replaced."""
 
-    refused: Said | None = None
+    refused: Message | None = None
 
 
-class SurveyParams(Struct, frozen=True, kw_only=True):
+class InventoryParams(ApiStruct, frozen=True, kw_only=True):
     """`own`: only of this node."""
 
     own: bool = False
 
 
-class Service(Struct, frozen=True, kw_only=True):
+class ServiceInfo(ApiStruct, frozen=True, kw_only=True):
     """`word`: as haresources has it. `at_boot`: the machine starts it by itself."""
 
     word: str
     at_boot: bool = False
 
 
-class Disk(Struct, frozen=True, kw_only=True):
+class DiskInfo(ApiStruct, frozen=True, kw_only=True):
     """One with a file system. `path`: the name that it keeps; `device`: as the kernel calls it now. `size`: bytes;
     `mounted`: where, "" for nowhere.
     """
@@ -674,12 +674,12 @@ class Disk(Struct, frozen=True, kw_only=True):
     mounted: str = ""
 
 
-class Surveyed(Struct, frozen=True, kw_only=True):
+class NodeInventory(ApiStruct, frozen=True, kw_only=True):
     """The services and disks that a node offers for groups."""
 
     node: str
-    services: list[Service]
-    disks: list[Disk]
+    services: list[ServiceInfo]
+    disks: list[DiskInfo]
 
 
 class LvsServer(TextStruct, frozen=True, kw_only=True):
@@ -700,7 +700,7 @@ class LvsServer(TextStruct, frozen=True, kw_only=True):
     connections: int | None = None
 
 
-class LvsService(Struct, frozen=True, kw_only=True):
+class LvsService(ApiStruct, frozen=True, kw_only=True):
     """A virtual service: `place` is its address and port, or `mark NUMBER`; `name` the same as the file has it, where
     that is another. `title`: its servicename there.
     """
@@ -712,7 +712,7 @@ class LvsService(Struct, frozen=True, kw_only=True):
     servers: list[LvsServer] = []
 
 
-class LvsDirector(Struct, frozen=True, kw_only=True):
+class LvsDirector(ApiStruct, frozen=True, kw_only=True):
     """A load balancer as `node` has it. `file`: what it works by. `serving`: its kernel balances now. `troubles`: what
     keeps it from that, or from reading its file. `current`: it has applied the file as it is now.
     """
@@ -721,19 +721,19 @@ class LvsDirector(Struct, frozen=True, kw_only=True):
     file: str = ""
     serving: bool = False
     services: list[LvsService] = []
-    troubles: list[Said] = []
+    troubles: list[Message] = []
     current: bool = False
 
 
-class DirectorsParams(Struct, frozen=True, kw_only=True):
+class DirectorsParams(ApiStruct, frozen=True, kw_only=True):
     """The load balancers of all nodes that answer."""
 
 
-class WrittenParams(Struct, frozen=True, kw_only=True):
+class GroupConfigParams(ApiStruct, frozen=True, kw_only=True):
     group: str
 
 
-class Written(Struct, frozen=True, kw_only=True):
+class GroupConfigInfo(ApiStruct, frozen=True, kw_only=True):
     """A group as the files have it. `resources`: its words in haresources, the first one names it. `note`: the comment
     above it. `title`: as Group.title. `relations`: what its rules say, by the option of `hbctl group` that sets them.
     """
@@ -746,7 +746,7 @@ class Written(Struct, frozen=True, kw_only=True):
     relations: dict[str, str] = {}
 
 
-class DraftParams(Struct, frozen=True, kw_only=True):
+class DraftParams(ApiStruct, frozen=True, kw_only=True):
     """A change of the files on all nodes. `words`: those behind `hbctl group`, e.g. ["add", "192.168.100.100"]; or
     `lvs` and those behind it, e.g. ["lvs", "drain", "192.168.100.3"].
     """
@@ -754,7 +754,7 @@ class DraftParams(Struct, frozen=True, kw_only=True):
     words: list[str]
 
 
-class Drafted(Struct, frozen=True, kw_only=True):
+class DraftResult(ApiStruct, frozen=True, kw_only=True):
     """What a change would do. `files`: by name, the difference as diff -u has it. `found`: by node. `stops`: groups
     that are stopped first. `later`: groups that go on as they are until their next start. `down`: nodes that take it on
     their return. `base`: of the files that it is made from. `refused`: why there is no such change. `effects`: what
@@ -763,16 +763,16 @@ class Drafted(Struct, frozen=True, kw_only=True):
 
     command: str
     files: dict[str, list[str]] = {}
-    found: dict[str, list[Found]] = {}
+    found: dict[str, list[ConfigFinding]] = {}
     stops: list[str] = []
     later: list[str] = []
     down: list[str] = []
     base: str = ""
-    refused: Said | None = None
-    effects: list[Effect] = []
+    refused: Message | None = None
+    effects: list[PlannedEffect] = []
 
 
-class ApplyParams(Struct, frozen=True, kw_only=True):
+class ApplyParams(ApiStruct, frozen=True, kw_only=True):
     """`base`: of the Drafted that a person saw. `by`: the server knows who asks."""
 
     words: list[str]
@@ -781,12 +781,12 @@ class ApplyParams(Struct, frozen=True, kw_only=True):
     by: str = ""
 
 
-class Applied(Struct, frozen=True, kw_only=True):
+class ApplyResult(ApiStruct, frozen=True, kw_only=True):
     """All nodes have the files and load them: each is done when its Node.definition is `definition`. With `ticket` that
     is waited for by "settled" instead. `group`: the name of the group now.
     """
 
-    refused: Said | None = None
+    refused: Message | None = None
     version: int = 0
     definition: str = ""
     ticket: int = 0
@@ -807,13 +807,13 @@ class RpcError(TextStruct, frozen=True, kw_only=True):
 ABSENT = msgspec.Raw()
 
 
-class Request(Struct, frozen=True, kw_only=True, tag_field="jsonrpc", tag="2.0"):
+class RpcRequest(ApiStruct, frozen=True, kw_only=True, tag_field="jsonrpc", tag="2.0"):
     method: str
     id: int | None = None
     params: msgspec.Raw = msgspec.Raw(b"{}")
 
 
-class Response(Struct, frozen=True, kw_only=True, omit_defaults=True, tag_field="jsonrpc", tag="2.0"):
+class RpcResponse(ApiStruct, frozen=True, kw_only=True, omit_defaults=True, tag_field="jsonrpc", tag="2.0"):
     """`result` or `error`; a notification carries `method` and `params` and no id. Raw parts are ABSENT, never null."""
 
     id: int | UnsetType | None = UNSET

@@ -10,9 +10,9 @@ from collections.abc import Coroutine
 from typing import Any
 
 
-async def first_of(*jobs: Coroutine[Any, Any, Any]) -> BaseException | None:
+async def run_until_first_done(*coroutines: Coroutine[Any, Any, Any]) -> BaseException | None:
     """Returns when one of them has ended, and the others with it. The fault that ended it, None where it had none."""
-    tasks = [asyncio.create_task(job) for job in jobs]
+    tasks = [asyncio.create_task(coroutine) for coroutine in coroutines]
     try:
         done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
         return next(iter(done)).exception()

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from hbcore.admin.change import changeset
 from hbcore.admin.change.changeset import Draft
-from hbcore.api.schema import Examined
+from hbcore.api.schema import ValidateConfigResult
 from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.host.storage.config_versions import Texts, Versions
 from hbcore.messages import format_message
@@ -66,7 +66,7 @@ def show(made: Draft, folder: Path) -> None:
         put_lines([format_message("review-later", group=group) for group in made.later])
 
 
-def _problems(found: Mapping[str, Examined]) -> list[str]:
+def _problems(found: Mapping[str, ValidateConfigResult]) -> list[str]:
     """The problems; what all nodes report stands there once, without the name of a node."""
     lines: dict[str, list[str]] = {}
     for node, there in found.items():

@@ -11,7 +11,7 @@ import sys
 
 import msgspec
 
-from hbcore.api.schema import Event, Status
+from hbcore.api.schema import ClusterEvent, ClusterStatus
 from hbcore.cli import render
 from hbcore.messages import i18n
 
@@ -19,7 +19,7 @@ from hbcore.messages import i18n
 def main() -> None:
     """Format standard input in the language of the environment."""
     i18n.choose(os.environ)
-    status, events = msgspec.json.decode(sys.stdin.buffer.read(), type=tuple[Status, list[Event]])
+    status, events = msgspec.json.decode(sys.stdin.buffer.read(), type=tuple[ClusterStatus, list[ClusterEvent]])
     lines = render.status_lines(status, render.Paint(sys.stdout), None)
     if events:
         node_width = max(len(event.node) for event in events)

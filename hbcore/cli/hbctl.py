@@ -215,27 +215,27 @@ def _run(args: argparse.Namespace) -> int:
 
 def _configured_there(args: argparse.Namespace) -> bool:
     """Groups are in the cluster's own configuration, or another machine's, and not in files here."""
-    from hbcore.api.client.pacemaker_launcher import pacemaker_here
+    from hbcore.api.client.pacemaker_launcher import is_pacemaker_host
 
-    return bool(args.host or args.socket) or (args.config == parser.default_config() and pacemaker_here())
+    return bool(args.host or args.socket) or (args.config == parser.default_config() and is_pacemaker_host())
 
 
 def _refused(args: argparse.Namespace, error: ControlError) -> int:
     if args.json:
         from hbcore.cli.operate.status import put_json
 
-        put_json({"error": error.said})
+        put_json({"error": error.message})
     else:
         sys.stderr.write(f"{args.tool}: {error}\n")
     return EXITS.get(error.code, FAILED)
 
 
 def _bridge(args: argparse.Namespace) -> int:
-    from hbcore.api.client.target import parse
+    from hbcore.api.client.target import parse_target
     from hbcore.api.errors import ControlError
     from hbcore.cli.operate import stdio
 
-    path = parse(args.socket).socket
+    path = parse_target(args.socket).socket
     if path is None or args.host:
         raise ControlError("bad-target", target=args.socket or args.host)
     args.json = False  # the bridge itself put the error on standard output
@@ -246,13 +246,13 @@ def _bridge(args: argparse.Namespace) -> int:
 def _ask_daemon(args: argparse.Namespace) -> int:
     import asyncio
 
-    from hbcore.api.client.target import Target, parse, parse_host
+    from hbcore.api.client.target import ConnectionTarget, parse_host, parse_target
     from hbcore.cli.configure import group_pacemaker
     from hbcore.cli.diagnose import report
     from hbcore.cli.operate import ack, actions, agents, lvs, status
     from hbcore.cli.prompts import asker
 
-    target: Target = parse_host(args.host) if args.host else parse(args.socket)
+    target: ConnectionTarget = parse_host(args.host) if args.host else parse_target(args.socket)
     looking = {
         "status": status.status, "events": status.events, "watch": status.watch, "output": agents.output,
         "agents": agents.agents, "whatif": actions.whatif, "lvs": lvs.status, "report": report.report, "ack": ack.ack,

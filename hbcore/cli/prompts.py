@@ -7,21 +7,21 @@ from __future__ import annotations
 
 import sys
 
-from hbcore.api.client.transport import Ask, Question
+from hbcore.api.client.transport import HostKeyPrompt, UnknownHostKey
 from hbcore.messages import format_message
 
 ANSWERS = {"o": "once", "s": "save"}
 
 
-def asker() -> Ask | None:
+def asker() -> HostKeyPrompt | None:
     """None where nobody sits at a terminal: then an unknown key is refused."""
     return trust if sys.stdin.isatty() and sys.stderr.isatty() else None
 
 
-async def trust(question: Question) -> str:
+async def trust(question: UnknownHostKey) -> str:
     """ "once", "save" or "abort"."""
     told = format_message(
-        "ask-host-key", host=question.host, port=question.port, kind=question.kind, fingerprint=question.fingerprint
+        "ask-host-key", host=question.host, port=question.port, kind=question.key_type, fingerprint=question.fingerprint
     )
     sys.stderr.write(told + " ")
     sys.stderr.flush()

@@ -14,10 +14,20 @@ from collections.abc import Iterable, Sequence
 from ipaddress import ip_address
 from typing import TextIO
 
-from hbcore.api.analysis.health import MAX_AGE_S, health
-from hbcore.api.analysis.split_brain_advice import acknowledgement, seen_by
-from hbcore.api.sanitize import clean
-from hbcore.api.schema import Actor, Alarm, Effect, Event, Group, Plan, Resource, Said, Status
+from hbcore.api.analysis.health import MAX_STATUS_AGE_S, evaluate_health
+from hbcore.api.analysis.split_brain_advice import find_acknowledgment, format_acknowledgment
+from hbcore.api.sanitize import sanitize_text
+from hbcore.api.schema import (
+    ActionPlan,
+    ActorInfo,
+    Alarm,
+    ClusterEvent,
+    ClusterStatus,
+    GroupStatus,
+    Message,
+    PlannedEffect,
+    ResourceStatus,
+)
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import display_width, pad, wrap_text
@@ -104,7 +114,7 @@ def read(word: str) -> str:
     return _(word)
 
 
-def status_lines(status: Status, paint: Paint, age_s: float | None) -> list[str]:
+def status_lines(status: ClusterStatus, paint: Paint, age_s: float | None) -> list[str]:
     """`age_s`: how old the status is where both clocks are one, else None."""
     age = format_message("show-age", age=format_duration(age_s)) if age_s is not None else format_time(status.at)
     lines = [
@@ -165,9 +175,9 @@ def status_lines(status: Status, paint: Paint, age_s: float | None) -> list[str]
     return lines
 
 
-def _health_lines(status: Status, paint: Paint, age_s: float | None) -> list[str]:
+def _health_lines(status: ClusterStatus, paint: Paint, age_s: float | None) -> list[str]:
     """Return the health state, and the problems that are not listed as alarms."""
-    result = health(status, stale=age_s is not None and age_s > MAX_AGE_S)
+    result = evaluate_health(status, stale=age_s is not None and age_s > MAX_STATUS_AGE_S)
     alarms = {alarm.text for alarm in status.all_alarms}
     notes = [problem.text for problem in result.problems if problem.text not in alarms]
     if result.manual_failover:
@@ -176,16 +186,16 @@ def _health_lines(status: Status, paint: Paint, age_s: float | None) -> list[str
     return [format_message("show-health", state=state), *(f"  {note}" for note in notes)]
 
 
-def _seen(alarm: Alarm, status: Status) -> str:
-    one = acknowledgement(alarm, [status])
-    return seen_by(one) if one is not None else ""
+def _seen(alarm: Alarm, status: ClusterStatus) -> str:
+    one = find_acknowledgment(alarm, [status])
+    return format_acknowledgment(one) if one is not None else ""
 
 
 def _part(code: str, lines: list[str]) -> list[str]:
     return [format_message(code), *lines] if lines else []
 
 
-def _groups(status: Status, paint: Paint) -> list[str]:
+def _groups(status: ClusterStatus, paint: Paint) -> list[str]:
     """Each group with its resources below it; the columns of all groups stand under each other."""
     heads = table([_head(group, status) for group in status.groups], paint)
     alarms = [alarm.text for alarm in status.alarms]
@@ -208,7 +218,7 @@ def _groups(status: Status, paint: Paint) -> list[str]:
     return lines
 
 
-def _asked(at: float | None, status: Status) -> str:
+def _asked(at: float | None, status: ClusterStatus) -> str:
     return (
         format_message("show-power-unasked")
         if at is None
@@ -216,13 +226,13 @@ def _asked(at: float | None, status: Status) -> str:
     )
 
 
-def _head(group: Group, status: Status) -> Row:
+def _head(group: GroupStatus, status: ClusterStatus) -> Row:
     where = format_message("show-on", node=", ".join(group.nodes)) if group.nodes else ""
     home = format_message("show-home", nodes=format_message("show-else").join(group.prefer)) if group.prefer else ""
     return group.called, Word(group.state), where, _since(group.since, status), home
 
 
-def _resources(items: Sequence[Resource], status: Status) -> list[Row]:
+def _resources(items: Sequence[ResourceStatus], status: ClusterStatus) -> list[Row]:
     """A row each; but many addresses side by side of which there is nothing else to say have one row together."""
     rows: list[Row] = []
     for state, some in itertools.groupby(items, lambda r: r.state if r.agent == "address" and not r.why else None):
@@ -244,16 +254,16 @@ def _first_to_last(names: Iterable[str]) -> str:
     return format_message("show-first-to-last", first=first, last=last)
 
 
-def _resource(item: Resource, status: Status) -> Row:
+def _resource(item: ResourceStatus, status: ClusterStatus) -> Row:
     failures = _failures(item.failcount)
     return item.name, Word(item.state), item.agent, item.detail, _since(item.since, status), failures, _why(item.why)
 
 
-def _since(at: float | None, status: Status) -> str:
+def _since(at: float | None, status: ClusterStatus) -> str:
     return format_duration(status.at - at) if at else ""
 
 
-def _why(said: list[Said]) -> str:
+def _why(said: list[Message]) -> str:
     return "; ".join(item.text for item in said)
 
 
@@ -273,7 +283,7 @@ def _beat(age_ms: float | None) -> str:
     return format_message("show-beat", age=millis(age_ms)) if age_ms is not None else ""
 
 
-def plan_lines(plan: Plan, paint: Paint) -> list[str]:
+def plan_lines(plan: ActionPlan, paint: Paint) -> list[str]:
     if plan.refused is not None:
         return [format_message("show-refused", text=plan.refused.text)]
     lines = [format_message("show-plan", command=plan.command or plan.action), *effect_lines(plan.effects, paint)]
@@ -285,9 +295,9 @@ def plan_lines(plan: Plan, paint: Paint) -> list[str]:
     return lines
 
 
-def effect_lines(effects: Sequence[Effect], paint: Paint) -> list[str]:
+def effect_lines(effects: Sequence[PlannedEffect], paint: Paint) -> list[str]:
     """What happens to whom and where; the reason stands below. Many addresses side by side have one line together."""
-    shown: list[tuple[Row, Said | None]] = []
+    shown: list[tuple[Row, Message | None]] = []
     for alike, some in itertools.groupby(effects, lambda e: (e.kind, e.node, e.to) if _only_address(e) else None):
         together = list(some)
         if alike is None or len(together) < MANY:
@@ -302,14 +312,14 @@ def effect_lines(effects: Sequence[Effect], paint: Paint) -> list[str]:
     return lines
 
 
-def _only_address(effect: Effect) -> bool:
+def _only_address(effect: PlannedEffect) -> bool:
     """An address is stopped, and there is nothing else to say of it. (A group may have an address for its name.)"""
     with contextlib.suppress(ValueError):
         return effect.kind == "stop" and effect.said is None and bool(ip_address(effect.subject))
     return False
 
 
-def _effect(effect: Effect) -> Row:
+def _effect(effect: PlannedEffect) -> Row:
     stays = effect.kind == "move" and effect.node == effect.to
     ways = (effect.node,) if stays else (effect.node, effect.to)
     place = " -> ".join(name for name in ways if name and name != effect.subject)
@@ -331,12 +341,12 @@ def fit(lines: Iterable[str], room: int) -> list[str]:
     return fitted
 
 
-def event_line(event: Event, node_width: int = 0) -> str:
+def event_line(event: ClusterEvent, node_width: int = 0) -> str:
     mark = {"info": " ", "warning": "!", "error": "x"}[event.severity]
     return f"{format_datetime(event.at)} {mark} {event.node:<{node_width}}  {event.text}{actor_text(event.actor)}"
 
 
-def actor_text(actor: Actor | None) -> str:
+def actor_text(actor: ActorInfo | None) -> str:
     """Who asked, with the tool's own words marked as such by the brackets."""
     if actor is None:
         return ""
@@ -350,4 +360,4 @@ def difference(before: bytes, after: bytes, old: str, new: str) -> list[str]:
     was, now = (data.decode("utf-8", "replace").splitlines() for data in (before, after))
     lines = list(difflib.unified_diff(was, now, old, new, lineterm=""))
     cut = [f"... {len(lines) - MOST_LINES}"] if len(lines) > MOST_LINES else []
-    return [line[:1] + clean(line[1:].replace("\t", " " * 4), 500) for line in lines[:MOST_LINES]] + cut
+    return [line[:1] + sanitize_text(line[1:].replace("\t", " " * 4), 500) for line in lines[:MOST_LINES]] + cut

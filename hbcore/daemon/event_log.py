@@ -19,7 +19,7 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.api.schema import Actor, Event
+from hbcore.api.schema import ActorInfo, ClusterEvent
 from hbcore.host.process import async_writer
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded, remove_subject
@@ -74,11 +74,11 @@ class Journal:
     by alarm (its code, a space, and what it is about) the event by which somebody acknowledged it last, on any node.
     """
 
-    def __init__(self, node: str, logfile: str | None, told: Callable[[Event], None]) -> None:
-        self.events: deque[Event] = deque(maxlen=KEPT)
+    def __init__(self, node: str, logfile: str | None, told: Callable[[ClusterEvent], None]) -> None:
+        self.events: deque[ClusterEvent] = deque(maxlen=KEPT)
         self.failures: dict[tuple[str, str], str] = {}
-        self.seen: dict[str, Event] = {}
-        self._elsewhere: dict[str, deque[Event]] = {}  # by node
+        self.seen: dict[str, ClusterEvent] = {}
+        self._elsewhere: dict[str, deque[ClusterEvent]] = {}  # by node
         self._node = node
         self._path = Path(logfile) if logfile else None
         self._log_file = async_writer.Outlet(self._put, self._lost)
@@ -106,7 +106,7 @@ class Journal:
             args["why"] = coded(f"cause-{args['why']}")
         return coded(note.code, **args)
 
-    def _keep(self, event: Event, events: deque[Event]) -> None:
+    def _keep(self, event: ClusterEvent, events: deque[ClusterEvent]) -> None:
         events.append(event)
         if event.code in FAILURES:
             self.failures[event.node, event.about] = remove_subject(event.coded, event.about)
@@ -124,7 +124,7 @@ class Journal:
             "id": self._next, "at": now, "node": self._node, "code": note.code, "text": text,
             "severity": note.severity, "kind": note.kind, "about": note.about, "actor": actor,
         }  # fmt: skip
-        event = msgspec.convert(fields, Event)
+        event = msgspec.convert(fields, ClusterEvent)
         self._next += 1
         self._keep(event, self.events)
         self._log(event)
@@ -141,12 +141,12 @@ class Journal:
         try:
             data = path.read_bytes()
             path.unlink()
-            found = msgspec.json.decode(data, type=list[Event])
+            found = msgspec.json.decode(data, type=list[ClusterEvent])
         except (OSError, msgspec.DecodeError):
             return
         self.remember(found)
 
-    def remember(self, before: Iterable[Event]) -> None:
+    def remember(self, before: Iterable[ClusterEvent]) -> None:
         """Put events from before this daemon among those that are here already, in the order of time."""
         each = {(event.node, event.id, event.at): event for event in (*before, *self._all())}
         self.events.clear()
@@ -156,23 +156,23 @@ class Journal:
             self._keep(event, self.events if own else self._elsewhere.setdefault(event.node, deque(maxlen=KEPT)))
         self._next = max((event.id for event in self.events), default=0) + 1
 
-    def _all(self) -> list[Event]:
+    def _all(self) -> list[ClusterEvent]:
         return [event for events in (self.events, *self._elsewhere.values()) for event in events]
 
-    def hear(self, event: Event) -> None:
+    def hear(self, event: ClusterEvent) -> None:
         """One of another node: that node logs it. After a load it tells again what the former daemon here heard."""
         heard = self._elsewhere.setdefault(event.node, deque(maxlen=KEPT))
         if not any((one.id, one.at) == (event.id, event.at) for one in heard):
             self._keep(event, heard)
             self._told(event)
 
-    def since(self, since: float | None, limit: int, *, own: bool = False) -> list[Event]:
+    def since(self, since: float | None, limit: int, *, own: bool = False) -> list[ClusterEvent]:
         """The newest `limit` events after unix time `since`, oldest first. `own`: without those of other nodes."""
         each = [self.events, *(() if own else self._elsewhere.values())]
         found = [e for events in each for e in events if since is None or e.at > since]
         return sorted(found, key=lambda e: e.at)[-limit:]
 
-    def _log(self, event: Event) -> None:
+    def _log(self, event: ClusterEvent) -> None:
         by = f" by {event.actor.name or event.actor.uid}" if event.actor else ""
         line = f"{event.severity}: {event.code}: {event.text}{by}"
         print(f"{_LEVEL[event.severity]}hbcored[{os.getpid()}]: {line}", file=sys.stderr, flush=True)
@@ -216,9 +216,9 @@ class Journal:
 _LEVEL = {"info": "<6>", "warning": "<4>", "error": "<3>"}  # sd-daemon(3): the journal's priorities
 
 
-def shown(actor: engine_events.Actor) -> Actor:
+def shown(actor: engine_events.Actor) -> ActorInfo:
     """The engine's actor as the control API's."""
-    return Actor(
+    return ActorInfo(
         uid=actor.uid if actor.uid >= 0 else None, login=actor.login if actor.login >= 0 else None, name=actor.name,
         ssh=actor.ssh, tool=actor.tool, reason=actor.reason,
     )  # fmt: skip

@@ -21,8 +21,8 @@ from hbcore.agents.respawn import Children
 from hbcore.agents.runner import Runner
 from hbcore.agents.script import environment
 from hbcore.alerts.dispatcher import Alerts
-from hbcore.api.schema import Event, Status
-from hbcore.api.server.server import Server
+from hbcore.api.schema import ClusterEvent, ClusterStatus
+from hbcore.api.server.server import ApiServer
 from hbcore.config.parsers.haresources import UNITS
 from hbcore.daemon.api.backend import Backend
 from hbcore.daemon.api.config_worker import CHANGE_S, CHANGED, ConfigFiles
@@ -164,7 +164,7 @@ class Manager:
             config.alerts, self._runtime / ALERTS, status=self._status, generation=lambda: self._engine.generation,
             standby=self._engine.state.is_standby, note=self._journal.write,
         )  # fmt: skip
-        self._server = Server(backend, self._runtime / "hbcore.sock")
+        self._server = ApiServer(backend, self._runtime / "hbcore.sock")
         self._hand_over = HandOver(self._engine, self._disk, self._journal.write)
         self._timer: asyncio.TimerHandle | None = None
         self._published = (-1, 0)
@@ -345,7 +345,7 @@ class Manager:
         if self._engine.state.config_sync.mismatch or self._config_files.versioned:
             self._jobs.spawn(self._config_files.catch_up(node, self._log))
 
-    def _on_remote_event(self, event: Event) -> None:
+    def _on_remote_event(self, event: ClusterEvent) -> None:
         """An event of another node. Where its files were changed, hbctl may have died before it came to this one."""
         self._journal.hear(event)
         if event.code == CHANGED:
@@ -448,10 +448,10 @@ class Manager:
 
     # -- around it -----------------------------------------------------------------------------------------------------
 
-    def _on_event(self, event: Event) -> None:
+    def _on_event(self, event: ClusterEvent) -> None:
         self._chronicle.hear(event)
         if hasattr(self, "_server"):
-            self._server.announce(event)
+            self._server.publish_event(event)
             self._alerts.hear(event)
 
     def _refresh_extra(self) -> None:
@@ -464,7 +464,7 @@ class Manager:
         self._extra.renamed = now if (now := os.uname().nodename) != self._called else ""
         self._engine.state.extend_steady_state(clock.now_ns())
 
-    def _status(self) -> Status:
+    def _status(self) -> ClusterStatus:
         self._refresh_extra()
         return snapshot(self._engine, self._extra, clock.now_ns())
 
@@ -473,8 +473,8 @@ class Manager:
         now = clock.now_ns()
         if force or (generation != self._engine.generation and now - at >= BURST_S * SECOND):
             self._published = (self._engine.generation, now)
-            if self._server.watched:
-                self._server.publish(self._status())
+            if self._server.has_subscribers:
+                self._server.publish_status(self._status())
 
     def _output(self) -> Path:
         path = self._runtime / "output"

@@ -22,7 +22,7 @@ import msgspec
 
 from hbcore.api.analysis import status_delta
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import Event, Past, Record, Status
+from hbcore.api.schema import ClusterEvent, ClusterStatus, HistoryRecord, HistorySegment
 from hbcore.history import quota
 from hbcore.host.process import async_writer, threads
 
@@ -53,8 +53,8 @@ class Chronicle:
         self._outlet = async_writer.Outlet(self._put, self._lost)
         self._reader = threads.started(1, "history")
         self._fd = -1
-        self._status: Status | None = None  # as it was written down last; None: the next one is written whole
-        self._early: deque[Record] = deque(maxlen=EARLY)  # events for which there is no file yet
+        self._status: ClusterStatus | None = None  # as it was written down last; None: the next one is written whole
+        self._early: deque[HistoryRecord] = deque(maxlen=EARLY)  # events for which there is no file yet
         self._generation = -1
         self._heard = False  # an event since the last look
         self._looked = self._refused = self._begun = float("-inf")  # monotonic seconds
@@ -63,16 +63,16 @@ class Chronicle:
         self._written = self._room = 0  # bytes of this part, and how many it may have
         self._unsynced = False
 
-    def hear(self, event: Event) -> None:
+    def hear(self, event: ClusterEvent) -> None:
         """Of this node, or of another one."""
         self._heard = True
-        record = Record(at=event.at, event=event)
+        record = HistoryRecord(at=event.at, event=event)
         if self._status is None or self._broken:
             self._early.append(record)
         else:
             self._write(record)
 
-    def look(self, generation: int, status: Callable[[], Status]) -> None:
+    def look(self, generation: int, status: Callable[[], ClusterStatus]) -> None:
         """Once a second. `generation` grows with each change of what the engine knows."""
         try:
             self._look(generation, status, time.monotonic())
@@ -80,7 +80,7 @@ class Chronicle:
             traceback.print_exc()
             self._broken = True
 
-    def _look(self, generation: int, status: Callable[[], Status], now: float) -> None:
+    def _look(self, generation: int, status: Callable[[], ClusterStatus], now: float) -> None:
         if self._broken:
             self._status, self._refused, self._broken = None, now, False
         alarmed = self._status is None or bool(self._status.alarms)
@@ -93,29 +93,29 @@ class Chronicle:
         self._looked, self._generation, self._heard = now, generation, False
         if now - self._refused < REFUSED_S:
             return
-        found = status_delta.steady(status(), self._status)
+        found = status_delta.stabilize(status(), self._status)
         if self._status is None or self._written > self._room or now - self._begun > PART_S:
             self._begin(found, now)
         else:
             try:
-                changed = status_delta.changes(self._status, found)
+                changed = status_delta.compute_delta(self._status, found)
             except ValueError:
                 self._begin(found, now)
             else:
                 if changed is not None:
                     self._changed = now
-                    self._write(Record(at=found.at, changes=changed))
+                    self._write(HistoryRecord(at=found.at, changes=changed))
         self._status = found
 
-    def _begin(self, status: Status, now: float) -> None:
+    def _begin(self, status: ClusterStatus, now: float) -> None:
         self._written, self._begun = 0, now
-        self._write(Record(at=status.at, whole=status, booted=self._booted))
+        self._write(HistoryRecord(at=status.at, whole=status, booted=self._booted))
         self._room = max(PART_BYTES, 3 * self._written)
         self._booted = False
         while self._early:
             self._write(self._early.popleft())
 
-    def _write(self, record: Record) -> None:
+    def _write(self, record: HistoryRecord) -> None:
         line = msgspec.json.encode(record) + b"\n"
         self._written += len(line)
         self._unsynced = True
@@ -138,7 +138,7 @@ class Chronicle:
         except (OSError, TimeoutError) as error:
             raise ControlError("past-unread", path=self._folder, why=str(error) or "timeout") from None
 
-    async def events(self) -> list[Event]:
+    async def events(self) -> list[ClusterEvent]:
         """The last ones that were written down, oldest first; [] where they cannot be read."""
         try:
             async with asyncio.timeout(READ_S):
@@ -184,9 +184,9 @@ class Chronicle:
         return read(self._folder, self._node, at)
 
 
-def recalled(folder: Path) -> list[Event]:
+def recalled(folder: Path) -> list[ClusterEvent]:
     """Raises OSError."""
-    found: list[Event] = []
+    found: list[ClusterEvent] = []
     for name in _parts(folder)[: -PARTS_RECALLED - 1 : -1]:
         told = [msgspec.json.decode(line, type=_Told) for line in _lines((folder / name).read_bytes())]
         found = [*(one.event for one in told if one.event is not None), *found]
@@ -204,7 +204,7 @@ def read(folder: Path, node: str, at: float) -> msgspec.Raw:
     """The part that was written around unix time `at`: of what is there the nearest one. Raises OSError."""
     names = _parts(folder)
     if not names:
-        return msgspec.Raw(msgspec.json.encode(Past(node=node, now=time.time())))
+        return msgspec.Raw(msgspec.json.encode(HistorySegment(node=node, now=time.time())))
     found = max((n for n, name in enumerate(names) if int(name) <= round(at * 1000)), default=0)
     lines = list(_lines((folder / names[found]).read_bytes()))
     until = int(names[found + 1]) / 1000 if found + 1 < len(names) else None
@@ -231,7 +231,7 @@ class _Stamp(msgspec.Struct):
 class _Told(msgspec.Struct):
     """Of a Record, without its status."""
 
-    event: Event | None = None
+    event: ClusterEvent | None = None
 
 
 def _throw_away(folder: Path, now: float, room: int) -> None:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from hbcore.api.schema import Said
+from hbcore.api.schema import Message
 from hbcore.config.lvs import load
 from hbcore.config.lvs.model import Director
 from hbcore.messages.coded_text import coded
@@ -22,7 +22,7 @@ class Source:
     def __init__(self, file: Path) -> None:
         self.file = file
         self.director: Director | None = None
-        self.troubles: list[Said] = []
+        self.troubles: list[Message] = []
         self._seen: object = None
         self._read: object = None
 
@@ -63,8 +63,8 @@ class Source:
         self.director = director
         return True
 
-    def _said(self, problem: Problem) -> Said:
+    def _said(self, problem: Problem) -> Message:
         place = f"{self.file}:{problem.location.line}" if problem.location.line else str(self.file)
-        return Said(
+        return Message(
             code=problem.code, text=coded("problem-at", place=place, text=coded(problem.code, **dict(problem.args)))
         )

@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
 
-from hbcore.api.schema import Said
+from hbcore.api.schema import Message
 from hbcore.config.lvs.model import Director, Place, Virtual, placed
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.host.netlink.ipvs import Entry, Service, Table
@@ -62,8 +62,8 @@ class Work:
         self._moved: list[tuple[Check, Health]] = []  # servers that came or went, and nobody was told
 
     @property
-    def troubles(self) -> list[Said]:
-        names = [Said(code="lvs-name", text=coded("lvs-name", name=name)) for name in self._names.missing]
+    def troubles(self) -> list[Message]:
+        names = [Message(code="lvs-name", text=coded("lvs-name", name=name)) for name in self._names.missing]
         return [*self.source.troubles, *names, *self.kernel.troubles]
 
     def is_current(self) -> bool:

@@ -20,8 +20,8 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.api.errors import said
-from hbcore.api.schema import Said
+from hbcore.api.errors import make_message
+from hbcore.api.schema import Message
 from hbcore.config.lvs.model import placed
 from hbcore.host.netlink.ipvs import Balancer, Entry, Manner, Service, Table, Way
 from hbcore.host.storage import atomic_file
@@ -40,7 +40,7 @@ class Kernel:
 
     def __init__(self, copying: Copying | None) -> None:
         self.table: Table = {}
-        self.troubles: list[Said] = []
+        self.troubles: list[Message] = []
         self._copying = copying
         self._balancer: Balancer | None = None
         self._thread = ThreadPoolExecutor(1)
@@ -69,7 +69,7 @@ class Kernel:
             self.table = self._balancer.table()
         except OSError as error:
             code = "lvs-no-kernel" if error.errno == errno.ENOENT else "lvs-no-right"
-            self.troubles = [said(code, error=error.strerror)]
+            self.troubles = [make_message(code, error=error.strerror)]
 
     def _begin(self, balancer: Balancer) -> None:
         """Without these it balances as well, but for the connections of a director that dies."""
@@ -78,7 +78,7 @@ class Kernel:
             if self._copying:
                 balancer.copy_connections(self._copying.device, self._copying.number)
         except OSError as error:
-            self.troubles.append(said("lvs-no-copies", error=error.strerror))
+            self.troubles.append(make_message("lvs-no-copies", error=error.strerror))
 
     def _end(self) -> None:
         if self._balancer is not None:
@@ -121,13 +121,13 @@ class Kernel:
             )
 
 
-def _refused(change: desired_table.Change, error: OSError) -> Said:
+def _refused(change: desired_table.Change, error: OSError) -> Message:
     """ENOENT for a service: the kernel knows no such scheduler (ip_vs_ctl.c, ip_vs_add_service)."""
     service, why = desired_table.called(change.service), os.strerror(error.errno or 0)
     if isinstance(change.to, Manner) and error.errno == errno.ENOENT:
-        return said("lvs-no-scheduler", service=service, scheduler=change.to.scheduler)
+        return make_message("lvs-no-scheduler", service=service, scheduler=change.to.scheduler)
     server = placed(change.server.ip, change.server.port) if change.server else service
-    return said("lvs-refused", service=service, server=server, error=why)
+    return make_message("lvs-refused", service=service, server=server, error=why)
 
 
 class Ours:

@@ -13,16 +13,16 @@ import socket
 import sys
 from collections.abc import Mapping
 
-from hbcore.api.client.relay import refusal
+from hbcore.api.client.relay import encode_refusal
 from hbcore.api.errors import ControlError
 from hbcore.api.schema import Role
-from hbcore.api.server.auth import OPERATORS, VIEWERS
-from hbcore.api.server.server import Server
-from hbcore.api.tasks import first_of
+from hbcore.api.server.auth import OPERATOR_GROUP, VIEWER_GROUP
+from hbcore.api.server.server import ApiServer
+from hbcore.api.tasks import run_until_first_done
 from hbcore.pacemaker.backend import Backend
 from hbcore.pacemaker.event_store import Archive
 
-GROUPS: Mapping[str, Role] = {OPERATORS: "admin", VIEWERS: "viewer"}  # Pacemaker lets haclient do everything
+GROUPS: Mapping[str, Role] = {OPERATOR_GROUP: "admin", VIEWER_GROUP: "viewer"}  # Pacemaker lets haclient do everything
 ARCHIVE_S = 2.0
 AGAIN_S = 1.0  # where Pacemaker does not run yet
 
@@ -33,10 +33,10 @@ async def serve(sock: socket.socket) -> int:
         backend = await Backend.begin()
     except ControlError as error:
         with contextlib.suppress(OSError):  # who asked may have given up
-            sock.sendall(refusal(error))
+            sock.sendall(encode_refusal(error))
         return 1
-    server = Server(backend)
-    await first_of(server.serve(sock), backend.follow(server))
+    server = ApiServer(backend)
+    await run_until_first_done(server.serve(sock), backend.follow(server))
     return 0
 
 
@@ -55,9 +55,9 @@ async def listen() -> int:
             with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(over.wait(), AGAIN_S)
             continue
-        server = Server(backend, groups=GROUPS)
+        server = ApiServer(backend, group_roles=GROUPS)
         await server.start()
-        fault = await first_of(over.wait(), backend.follow(server))
+        fault = await run_until_first_done(over.wait(), backend.follow(server))
         await server.close()
         if fault is not None:
             raise fault

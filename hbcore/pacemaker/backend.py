@@ -22,9 +22,18 @@ from msgspec.structs import replace
 
 from hbcore import low_priority_argv
 from hbcore.api import schema
-from hbcore.api.errors import ControlError, said, unrefused
-from hbcore.api.schema import Abilities, Action, Actor, Event, Outcome, Said, Settled, Status
-from hbcore.api.server.server import Server
+from hbcore.api.errors import ControlError, check_helper_reply, make_message
+from hbcore.api.schema import (
+    Action,
+    ActionResponse,
+    ActorInfo,
+    BackendCapabilities,
+    ClusterEvent,
+    ClusterStatus,
+    Message,
+    SettleResult,
+)
+from hbcore.api.server.server import ApiServer
 from hbcore.host.process.run import end, told
 from hbcore.messages.coded_text import coded
 from hbcore.pacemaker import history, planner, snapshot, stop_reasons
@@ -53,7 +62,7 @@ MADE = "group-made"  # the verb of a ticket for a group that was created or chan
 PATIENCE_S, APPLY_S = 25.0, 350.0  # below those of hbcore.api.client.connection
 RETRY_WINDOW_S = 8.0  # no new attempt at a command after this: the last one must end before the client's PLAN_S
 
-ABILITIES = Abilities(
+ABILITIES = BackendCapabilities(
     engine="pacemaker", verbs=list(planner.VERBS), scopes=["all"], edits=["add", "edit", "delete"],
     answers=["fence-agents"],
     options=["home", "name", "note", *constraint_edit.KINDS],
@@ -76,16 +85,16 @@ class Backend:
 
     def __init__(self, found: Picture, archive: Archive | None = None) -> None:
         self._archive = archive
-        self._events: deque[Event] = deque(maxlen=KEPT)
+        self._events: deque[ClusterEvent] = deque(maxlen=KEPT)
         self._seen: dict[tuple[float, str, int], None] = {}
-        self._untold: list[Event] = []
+        self._untold: list[ClusterEvent] = []
         self._tickets: list[Ticket] = []
         self._changed = asyncio.Event()
         self._epoch: str | None = None  # of the configuration
         self._begun_s = 0.0  # when the look began that is known
         self._devices_s = 0.0  # when the fencing devices are asked next
         self._unfenced: list[str] = []  # nodes that none of them can switch off
-        self._status: Status
+        self._status: ClusterStatus
         for event in archive.read() if archive is not None else ():
             self._seen[event.at, event.node, event.id] = None
             self._events.append(event)
@@ -99,47 +108,49 @@ class Backend:
     # -- what the control server asks ----------------------------------------------------------------------------------
 
     @property
-    def abilities(self) -> Abilities:
+    def capabilities(self) -> BackendCapabilities:
         return ABILITIES
 
-    def status(self) -> Status:
+    def get_status(self) -> ClusterStatus:
         return self._status
 
-    def events(self, since: float | None, limit: int, *, own: bool) -> list[Event]:
+    def get_events(self, since: float | None, limit: int, *, local_only: bool) -> list[ClusterEvent]:
         return [event for event in self._events if event.at >= (since or 0.0)][-limit:]
 
-    async def output(self, asked: schema.OutputParams, *, own: bool) -> list[schema.Output]:
+    async def get_output(self, params: schema.OutputParams, *, local_only: bool) -> list[schema.OperationOutput]:
         return []  # Pacemaker keeps exit codes and reasons, not what a script printed
 
-    async def directors(self, *, own: bool) -> list[schema.LvsDirector]:
+    async def get_directors(self, *, local_only: bool) -> list[schema.LvsDirector]:
         return []  # there ldirectord is an agent like others
 
-    async def past(self, asked: schema.PastParams) -> schema.Past:
+    async def get_history(self, params: schema.HistoryParams) -> schema.HistorySegment:
         raise ControlError("past-none")
 
-    async def agents(self, asked: schema.AgentsParams) -> list[str]:
-        return msgspec.json.decode(await _in_own_process("agents", asked), type=list[str])
+    async def list_agents(self, params: schema.AgentsParams) -> list[str]:
+        return msgspec.json.decode(await _in_own_process("agents", params), type=list[str])
 
-    async def agent(self, name: str) -> schema.Agent:
-        return msgspec.json.decode(await _in_own_process("agent", schema.AgentParams(name=name)), type=schema.Agent)
+    async def describe_agent(self, name: str) -> schema.AgentDetails:
+        return msgspec.json.decode(
+            await _in_own_process("agent", schema.AgentParams(name=name)), type=schema.AgentDetails
+        )
 
-    async def files(self, method: str, params: schema.Struct) -> Any:
+    async def handle_config_request(self, method: str, params: schema.ApiStruct) -> Any:
         answer = await _in_own_process(method, params)
         if method != "apply":
             return answer
-        applied = msgspec.json.decode(answer, type=schema.Applied)
+        applied = msgspec.json.decode(answer, type=schema.ApplyResult)
         if applied.refused is not None:
             return applied
         return replace(applied, ticket=self._ticket(Action(verb=MADE, group=applied.group)))
 
-    async def plan(self, action: Action) -> schema.Plan:
+    async def plan_action(self, action: Action) -> schema.ActionPlan:
         return (await self._draft(action)).plan
 
     async def _draft(self, action: Action) -> planner.OrderPlan:
         await self.look()
         return await planner.draft(action, self._status, self._operations)
 
-    async def act(self, action: Action, actor: Actor) -> Outcome:
+    async def execute_action(self, action: Action, actor: ActorInfo) -> ActionResponse:
         """What runs is what the plan showed: it is made anew, and refused where it would do something else by now.
         Where somebody changes the configuration at that moment, it is made again, within RETRY_WINDOW_S.
         """
@@ -149,9 +160,9 @@ class Backend:
             made = await self._draft(action)
             plan = made.plan
             if plan.refused is None and action.generation not in (None, plan.generation):
-                plan = replace(plan, refused=said("state-changed"))
+                plan = replace(plan, refused=make_message("state-changed"))
             if plan.refused is None and action.verb == planner.IF_OFF:
-                plan = replace(plan, refused=said("only-planned"))
+                plan = replace(plan, refused=make_message("only-planned"))
             if plan.refused is not None:
                 break
             if made.order.long:
@@ -161,19 +172,19 @@ class Backend:
             if plan.refused is None or plan.refused.code != "state-changed" or time.monotonic() > retry_until_s:
                 break
         if plan.refused is not None:
-            return Outcome(accepted=False, plan=plan)
-        return Outcome(accepted=True, plan=plan, ticket=self._ticket(action, running, " ".join(made.order.argv)))
+            return ActionResponse(accepted=False, plan=plan)
+        return ActionResponse(accepted=True, plan=plan, ticket=self._ticket(action, running, " ".join(made.order.argv)))
 
     def _ticket(self, action: Action, running: subprocess.Popen[bytes] | None = None, command: str = "") -> int:
         self._changed.set()
         self._tickets.append(Ticket(time.monotonic(), action, running, command))
         return len(self._tickets)
 
-    async def settled(self, ticket: int, timeout_s: float) -> Settled:
+    async def wait_settled(self, command_id: int, timeout_s: float) -> SettleResult:
         """Pacemaker's own `crm_resource --wait` reports success for a group that could start nowhere."""
-        if not 0 < ticket <= len(self._tickets):
-            return Settled(done=True, ok=False, said=[said("no-such-ticket", ticket=str(ticket))])
-        asked = self._tickets[ticket - 1]
+        if not 0 < command_id <= len(self._tickets):
+            return SettleResult(done=True, ok=False, said=[make_message("no-such-ticket", ticket=str(command_id))])
+        asked = self._tickets[command_id - 1]
         until = time.monotonic() + timeout_s
         busy, calm = True, 0
         while calm < CALM_LOOKS and time.monotonic() <= until:  # between two steps of the cluster nothing is under way
@@ -183,12 +194,12 @@ class Backend:
                 await asyncio.sleep(LOOK_S)
         elapsed_ms = (time.monotonic() - asked.begun_s) * 1000
         if busy:
-            return Settled(done=False, ok=False, said=[said("pcmk-busy")], elapsed_ms=elapsed_ms)
+            return SettleResult(done=False, ok=False, said=[make_message("pcmk-busy")], elapsed_ms=elapsed_ms)
         wrong = [*_broken_off(asked), *self._not_running(asked.action)]
         waits = stop_reasons.everywhere(self._picture) if asked.action.verb == MADE and wrong else None
         if waits is not None:  # the group is there, as it was wanted, and starts when the cluster starts anything
-            return Settled(done=True, ok=True, said=[waits], elapsed_ms=elapsed_ms)
-        return Settled(done=True, ok=not wrong, said=wrong, elapsed_ms=elapsed_ms)
+            return SettleResult(done=True, ok=True, said=[waits], elapsed_ms=elapsed_ms)
+        return SettleResult(done=True, ok=not wrong, said=wrong, elapsed_ms=elapsed_ms)
 
     async def _busy(self, asked: Ticket) -> bool:
         """Whether what carries it out still runs, the scheduler has something to do about it that it can do, or a
@@ -204,20 +215,20 @@ class Backend:
             group.state in ("starting", "stopping") and wanted in (None, group.name) for group in self._status.groups
         )
 
-    def _not_running(self, action: Action) -> Iterator[Said]:
+    def _not_running(self, action: Action) -> Iterator[Message]:
         """What should run by now, and does not; or runs, and should not."""
         for group in self._status.groups:
             elsewhere = action.verb == "group-move" and action.node not in group.nodes
             if action.group == group.name and (elsewhere or (action.verb == "group-stop" and group.nodes)):
-                yield said("pcmk-settled-on", group=group.name, nodes=", ".join(group.nodes) or "-")
+                yield make_message("pcmk-settled-on", group=group.name, nodes=", ".join(group.nodes) or "-")
             if action.group in (None, group.name) and group.wanted == "started" and group.state != "started":
                 told = [*group.why, *(why for one in group.resources for why in one.why)]
                 why = told[0].coded if told else ""
-                yield said("pcmk-settled", group=group.name, state=group.state, why=why)
+                yield make_message("pcmk-settled", group=group.name, state=group.state, why=why)
 
     # -- keeping up ----------------------------------------------------------------------------------------------------
 
-    async def follow(self, server: Server) -> None:
+    async def follow(self, server: ApiServer) -> None:
         """Look at each change and for a while after it; else only at the links. Returns when the cluster is gone."""
         listening = asyncio.create_task(self._listen())
         restless, links_at = 0.0, 0.0
@@ -243,9 +254,9 @@ class Backend:
                     await asyncio.sleep(LOOK_S)
                     restless = time.monotonic() + KEEP_LOOKING_S
                     continue
-                server.publish(self._status)
+                server.publish_status(self._status)
                 for event in self._untold:
-                    server.announce(event)
+                    server.publish_event(event)
                 self._untold.clear()
         finally:
             listening.cancel()
@@ -288,10 +299,14 @@ class Backend:
         self._status = replace(self._status, links=seen)
         self._still_so()
 
-    def _with_holes(self, status: Status) -> Status:
+    def _with_holes(self, status: ClusterStatus) -> ClusterStatus:
         """A lost node has to be switched off before its groups start elsewhere."""
         known = status.protection
-        holes = [said("pcmk-hole-node", nodes=", ".join(self._unfenced))] if self._unfenced and not known.holes else []
+        holes = (
+            [make_message("pcmk-hole-node", nodes=", ".join(self._unfenced))]
+            if self._unfenced and not known.holes
+            else []
+        )
         return replace(status, protection=replace(known, holes=[*known.holes, *holes]))
 
     def _still_so(self) -> None:
@@ -324,12 +339,12 @@ class Backend:
         while len(self._seen) > 2 * KEPT:
             del self._seen[next(iter(self._seen))]
 
-    def _recorded(self, found: Picture) -> Iterator[Event]:
+    def _recorded(self, found: Picture) -> Iterator[ClusterEvent]:
         """All that the cluster's records have now. Their numbers make them the same on each node."""
         yield from (_told(one) for one in self._operations if one.end != "running")
         for one in history.fencings(found.mon):
             if one.at:
-                yield Event(
+                yield ClusterEvent(
                     id=0, at=one.at, node=one.node, code="pcmk-fenced", about=one.node, kind="fence",
                     severity="warning",
                     text=coded("pcmk-fenced", node=one.node, action=one.action, by=one.by, state=one.state),
@@ -337,11 +352,11 @@ class Backend:
         yield from _changes(found.cib)
 
 
-def _told(one: history.Operation) -> Event:
+def _told(one: history.Operation) -> ClusterEvent:
     """An operation as an event."""
     failed = one.end == "failed"
     code = "pcmk-failed" if failed else "pcmk-done"
-    return Event(
+    return ClusterEvent(
         id=one.call, at=one.at, node=one.node, code=code, about=one.resource,
         text=coded(code, resource=one.resource, task=one.task, node=one.node, why=one.why),
         kind="failure" if failed else "stop" if one.task == "stop" else "start",
@@ -349,33 +364,33 @@ def _told(one: history.Operation) -> Event:
     )  # fmt: skip
 
 
-def _changes(cib: Element) -> Iterator[Event]:
+def _changes(cib: Element) -> Iterator[ClusterEvent]:
     """The last change of the configuration: Pacemaker keeps no other. Its time is the local one of the node that wrote
     it, as ctime(3) gives it, without a zone; we take it for our own.
     """
     with contextlib.suppress(ValueError, OverflowError):  # a CIB that was never changed has no time
         at = time.mktime(time.strptime(cib.get("cib-last-written", ""), "%a %b %d %H:%M:%S %Y"))
         node, who, tool = (cib.get(f"update-{name}", "") for name in ("origin", "user", "client"))
-        yield Event(
+        yield ClusterEvent(
             id=BEFORE + int(cib.get("epoch", "0")), at=at, node=node, code="pcmk-changed", kind="config",
-            text=coded("pcmk-changed", tool=tool, node=node), actor=Actor(name=who, tool=tool),
+            text=coded("pcmk-changed", tool=tool, node=node), actor=ActorInfo(name=who, tool=tool),
         )  # fmt: skip
 
 
-def _broken_off(asked: Ticket) -> Iterator[Said]:
+def _broken_off(asked: Ticket) -> Iterator[Message]:
     """Where the command that carried it out failed."""
     if asked.process is not None and asked.process.returncode:
         code = "pcmk-not-fenced" if asked.action.verb == "fence" else "pcmk-ended"
-        yield said(code, node=asked.action.node or "", command=asked.command, exit=asked.process.returncode)
+        yield make_message(code, node=asked.action.node or "", command=asked.command, exit=asked.process.returncode)
 
 
-async def _in_own_process(method: str, params: schema.Struct) -> msgspec.Raw:
+async def _in_own_process(method: str, params: schema.ApiStruct) -> msgspec.Raw:
     """Answered by a process of its own, since it takes its time. Raises ControlError."""
     argv, seconds = (
         low_priority_argv("hbcore.admin.change.cib_worker", method),
         APPLY_S if method == "apply" else PATIENCE_S,
     )
     try:
-        return unrefused(await told(argv, msgspec.json.encode(params), seconds, goes_on=method == "apply"))
+        return check_helper_reply(await told(argv, msgspec.json.encode(params), seconds, goes_on=method == "apply"))
     except TimeoutError:
         raise ControlError("files-late", seconds=f"{seconds:g}") from None

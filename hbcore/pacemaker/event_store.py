@@ -12,7 +12,7 @@ from pathlib import Path
 
 import msgspec
 
-from hbcore.api.schema import Event
+from hbcore.api.schema import ClusterEvent
 from hbcore.host.process.async_writer import Outlet
 
 PLACE = Path("/var/lib/hbcore/pacemaker-events")
@@ -24,17 +24,17 @@ class Archive:
         self._path = path
         self._outlet = Outlet(self._write, lambda _: b"")
 
-    def read(self) -> list[Event]:
+    def read(self) -> list[ClusterEvent]:
         """The oldest first. A line that a power loss cut off is left out."""
         found = []
         for path in (self._before, self._path):
             with contextlib.suppress(OSError):
                 for line in path.read_bytes().splitlines():
                     with contextlib.suppress(msgspec.DecodeError):
-                        found.append(msgspec.json.decode(line, type=Event))
+                        found.append(msgspec.json.decode(line, type=ClusterEvent))
         return found
 
-    def add(self, event: Event) -> None:
+    def add(self, event: ClusterEvent) -> None:
         """Without waiting for the disk."""
         self._outlet.put(msgspec.json.encode(event) + b"\n")
 

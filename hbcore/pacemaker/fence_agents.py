@@ -11,8 +11,8 @@ import re
 from msgspec.structs import replace
 
 from hbcore.agents import metadata
-from hbcore.api.errors import said
-from hbcore.api.schema import Agent, Parameter
+from hbcore.api.errors import make_message
+from hbcore.api.schema import AgentDetails, AgentParameter
 from hbcore.messages import format_message
 from hbcore.pacemaker import tools
 
@@ -32,19 +32,19 @@ async def names() -> list[str]:
     return [f"{CLASS}{name}" for name in sorted(found, key=lambda name: (not name.startswith("fence_"), name))]
 
 
-async def described(name: str) -> Agent:
+async def described(name: str) -> AgentDetails:
     """`name`: one of `names`."""
     told = await tools.run("crm_resource", "--show-metadata", name) if name in await names() else None
     found = metadata.of_xml(told.out) if told is not None else None
-    agent = Agent(name=name, kind="stonith", path="", short="", about=[], parameters=[])
+    agent = AgentDetails(name=name, kind="stonith", path="", short="", about=[], parameters=[])
     if found is None:
-        return replace(agent, problem=said("pcmk-no-fence-agent", name=name))
+        return replace(agent, problem=make_message("pcmk-no-fence-agent", name=name))
     own = [
-        Parameter(name=p.name, required=p.required, type=p.kind, default=p.default, short=p.short, about=p.about)
+        AgentParameter(name=p.name, required=p.required, type=p.kind, default=p.default, short=p.short, about=p.about)
         for p in found.parameters if p.name not in OURS and not p.deprecated
     ]  # fmt: skip
     hosts = [
-        Parameter(name=one, required=False, type="string", default=None, short=format_message(f"pcmk-{one[5:]}"), about="")
+        AgentParameter(name=one, required=False, type="string", default=None, short=format_message(f"pcmk-{one[5:]}"), about="")
         for one in HOSTS
     ]  # fmt: skip
     needed = sum(one.required for one in own)

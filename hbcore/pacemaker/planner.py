@@ -19,8 +19,8 @@ from xml.etree.ElementTree import Element
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.api.errors import said
-from hbcore.api.schema import Action, Effect, Plan, Said, Status
+from hbcore.api.errors import make_message
+from hbcore.api.schema import Action, ActionPlan, ClusterStatus, Message, PlannedEffect
 from hbcore.pacemaker import tools
 from hbcore.pacemaker.history import Operation
 from hbcore.pacemaker.stop_reasons import bare
@@ -52,7 +52,7 @@ class Order(Struct, frozen=True):
 class OrderPlan(Struct, frozen=True):
     """`patch`: XML for `cibadmin --patch`, "" where the configuration stays as it is."""
 
-    plan: Plan
+    plan: ActionPlan
     order: Order
     patch: str = ""
 
@@ -96,7 +96,7 @@ def order_of(action: Action) -> Order | None:
     return orders.get(action.verb)
 
 
-async def draft(action: Action, status: Status, operations: Sequence[Operation]) -> OrderPlan:
+async def draft(action: Action, status: ClusterStatus, operations: Sequence[Operation]) -> OrderPlan:
     """What `action` would do, by the configuration of this moment. Raises ControlError.
 
     The plan's generation stands for what it does, and where all is: what others change besides makes no plan stale.
@@ -106,23 +106,23 @@ async def draft(action: Action, status: Status, operations: Sequence[Operation])
     return replace(made, plan=replace(made.plan, generation=zlib.crc32(does.encode(), status.generation)))
 
 
-async def _drafted(action: Action, status: Status, operations: Sequence[Operation]) -> OrderPlan:
+async def _drafted(action: Action, status: ClusterStatus, operations: Sequence[Operation]) -> OrderPlan:
     if action.verb == IF_OFF:
         return OrderPlan(await _if_off([action.node or "", *action.also], status, operations), Order([], ""))
     order = order_of(action)
     if order is not None and any((one.option, one.value) == ("stonith-action", "off") for one in status.values):
         order = replace(order, argv=["--fence" if word == "--reboot" else word for word in order.argv])
     level = {"group-stop": 3, "fence": 4 if not action.confirm_off else 3}.get(action.verb, 2)
-    plan = Plan(
+    plan = ActionPlan(
         action=action.verb, command="", generation=status.generation, effects=[], warnings=[], refused=None, level=level
     )
     if order is None:
-        return OrderPlan(replace(plan, refused=said("pcmk-no-order")), Order([], ""))
+        return OrderPlan(replace(plan, refused=make_message("pcmk-no-order")), Order([], ""))
     if (unknown := _unknown(action, status)) is not None:
         return OrderPlan(replace(plan, refused=unknown), order)
     plan = replace(plan, command=order.line, undo=order.undo)
     if action.verb in NEED_NODE and not action.node:
-        return OrderPlan(replace(plan, refused=said("pcmk-needs-node", command=order.line)), order)
+        return OrderPlan(replace(plan, refused=make_message("pcmk-needs-node", command=order.line)), order)
     refused, warnings = _in_vain(action, status)
     if refused is not None:
         return OrderPlan(replace(plan, refused=refused), order)
@@ -149,36 +149,36 @@ async def _drafted(action: Action, status: Status, operations: Sequence[Operatio
     return OrderPlan(replace(plan, effects=[_own(action, order), *effects]), order, patch)
 
 
-def _unknown(action: Action, status: Status) -> Said | None:
+def _unknown(action: Action, status: ClusterStatus) -> Message | None:
     """What it names and is not there. No tool ever gets another word of the caller."""
     group = next((one for one in status.groups if one.name == action.group), None)
     if action.node and action.node not in [one.name for one in status.nodes]:
-        return said("pcmk-not-there", node=action.node)
+        return make_message("pcmk-not-there", node=action.node)
     if action.group and group is None:
-        return said("pcmk-no-group", group=action.group)
+        return make_message("pcmk-no-group", group=action.group)
     if action.resource and (group is None or action.resource not in [one.name for one in group.resources]):
-        return said("pcmk-no-group", group=action.resource)
+        return make_message("pcmk-no-group", group=action.resource)
     return None
 
 
-def _in_vain(action: Action, status: Status) -> tuple[Said | None, list[Said]]:
+def _in_vain(action: Action, status: ClusterStatus) -> tuple[Message | None, list[Message]]:
     """Why the cluster would not do it, and what a person should know before."""
     group = next((one for one in status.groups if one.name == action.group), None)
     if group is None:
         return None, []
     if any(why.code == "pcmk-group-unmanaged" for why in group.why):
-        text = said("pcmk-only-watched", group=group.name)
+        text = make_message("pcmk-only-watched", group=group.name)
         if action.verb in ("group-move", "group-promote", "group-restart"):
             return text, []
         return None, [text] if action.verb in ("group-start", "group-stop") else []
     if action.verb == "group-move" and group.nodes == [action.node]:
-        return said("pcmk-there-already", group=group.name, node=action.node), []
+        return make_message("pcmk-there-already", group=group.name, node=action.node), []
     devices = [one.name for one in status.groups if one.kind == "fencing" and one.state == "started"]
     last = action.verb == "group-stop" and devices == [group.name]
-    return None, [said("pcmk-hole-stopped")] if last else []
+    return None, [make_message("pcmk-hole-stopped")] if last else []
 
 
-async def difference(before: Path, after: Path, status: Status) -> tuple[list[Element], str]:
+async def difference(before: Path, after: Path, status: ClusterStatus) -> tuple[list[Element], str]:
     """What the scheduler would do with the configuration `after` and not with `before`, where something may be under
     way by `status`; and the guarded patch that makes one of the other.
     """
@@ -216,7 +216,7 @@ async def fits(patch: str, copy: Path) -> bool:
     return not patch or not (await tools.run("cibadmin", "--patch", "--xml-pipe", cib=copy, said=patch)).code
 
 
-async def carry_out(made: OrderPlan) -> Said | None:
+async def carry_out(made: OrderPlan) -> Message | None:
     """None where it was done, else why not. Raises ControlError."""
     if not made.order.direct:
         return await send(made.patch)
@@ -224,14 +224,14 @@ async def carry_out(made: OrderPlan) -> Said | None:
     return refusal(done) if done.code else None
 
 
-async def send(patch: str) -> Said | None:
+async def send(patch: str) -> Message | None:
     """Change the configuration; None where that was done. "state-changed" where it is no longer the one that the patch
     was made for.
     """
     done = await tools.run("cibadmin", "--patch", "--xml-pipe", said=patch) if patch else None
     if done is None or not done.code:
         return None
-    return said("state-changed") if done.code == tools.CHANGED else refusal(done)
+    return make_message("state-changed") if done.code == tools.CHANGED else refusal(done)
 
 
 def begin(order: Order) -> subprocess.Popen[bytes]:
@@ -252,35 +252,35 @@ def guarded(patch: str) -> str:
     return ElementTree.tostring(difference, encoding="unicode")
 
 
-def refusal(answer: tools.Answer) -> Said:
-    return said("pcmk-refused", why=answer.complaint)
+def refusal(answer: tools.Answer) -> Message:
+    return make_message("pcmk-refused", why=answer.complaint)
 
 
-def _own(action: Action, order: Order) -> Effect:
+def _own(action: Action, order: Order) -> PlannedEffect:
     """The order itself, with Pacemaker's own command for it."""
-    command = said("pcmk-runs", command=" ".join(order.argv))
+    command = make_message("pcmk-runs", command=" ".join(order.argv))
     if action.group:
-        return Effect(kind="rule", subject=action.group, to=action.node, said=command)
-    return Effect(kind="mode", subject=action.node or "", to=action.verb, said=command)
+        return PlannedEffect(kind="rule", subject=action.group, to=action.node, said=command)
+    return PlannedEffect(kind="mode", subject=action.node or "", to=action.verb, said=command)
 
 
-async def _if_off(lost: Sequence[str], status: Status, operations: Sequence[Operation]) -> Plan:
+async def _if_off(lost: Sequence[str], status: ClusterStatus, operations: Sequence[Operation]) -> ActionPlan:
     """Who would go where, and whether a majority remains, without these nodes: they died, or no link leads to them."""
     left, needed = status.quorum.votes - len(lost), status.quorum.expected // 2 + 1
-    plan = Plan(
+    plan = ActionPlan(
         action=IF_OFF, command=f"hbctl whatif {' '.join(lost)}", generation=status.generation, effects=[],
         refused=None, level=0,
-        warnings=[said("pcmk-majority" if left >= needed else "pcmk-no-majority", left=left, needed=needed)],
+        warnings=[make_message("pcmk-majority" if left >= needed else "pcmk-no-majority", left=left, needed=needed)],
     )  # fmt: skip
     there = [one.name for one in status.nodes if one.heard in ("self", "two-way")]
     if gone := [node for node in lost if node not in there]:
-        return replace(plan, refused=said("pcmk-not-there", node=", ".join(gone)), warnings=[])
+        return replace(plan, refused=make_message("pcmk-not-there", node=", ".join(gone)), warnings=[])
     answer, actions = await _without(*lost, majority=left >= needed)
     if actions is None or answer.code:
         return replace(plan, refused=refusal(answer), warnings=[])
     for node in lost if status.protection.level != "none" and left >= needed else ():
         if not await devices_for(node):
-            return replace(plan, warnings=[*plan.warnings, said("pcmk-no-device", node=node)])
+            return replace(plan, warnings=[*plan.warnings, make_message("pcmk-no-device", node=node)])
     return replace(plan, effects=list(effects_of(actions, group_of_resource(status), operations)))
 
 
@@ -299,50 +299,58 @@ async def _without(*nodes: str, majority: bool = True) -> tuple[tools.Answer, li
         return (made, None) if made.code else await scheduled("--xml-file", str(cib))
 
 
-async def _switched_off(action: Action, plan: Plan, status: Status, operations: Sequence[Operation]) -> Plan:
+async def _switched_off(
+    action: Action, plan: ActionPlan, status: ClusterStatus, operations: Sequence[Operation]
+) -> ActionPlan:
     """A fencing device switches the node off, and on again where it can."""
     node = next((one for one in status.nodes if one.name == action.node), None)
     if node is None or node.name == status.node:
-        return replace(plan, refused=said("pcmk-not-there" if node is None else "fence-self", node=action.node or ""))
+        return replace(
+            plan, refused=make_message("pcmk-not-there" if node is None else "fence-self", node=action.node or "")
+        )
     devices = await devices_for(node.name)
     if not devices:
-        return replace(plan, refused=said("pcmk-no-device", node=node.name))
+        return replace(plan, refused=make_message("pcmk-no-device", node=node.name))
     _, actions = await _without(node.name)
     after = effects_of(actions or (), group_of_resource(status), operations)
-    text = said("pcmk-switched-off", node=node.name, devices=", ".join(devices))
+    text = make_message("pcmk-switched-off", node=node.name, devices=", ".join(devices))
     moves = [one for one in after if one.subject != node.name]
     return replace(plan, effects=[*plan.effects, *moves], warnings=[text])
 
 
-async def _confirmed_off(action: Action, plan: Plan, status: Status, operations: Sequence[Operation]) -> Plan:
+async def _confirmed_off(
+    action: Action, plan: ActionPlan, status: ClusterStatus, operations: Sequence[Operation]
+) -> ActionPlan:
     """An operator says that a lost node is off. What waited for that is then free to start elsewhere."""
     node = next((one for one in status.nodes if one.name == action.node), None)
     if node is None or node.state not in ("unclean", "fencing"):
-        return replace(plan, refused=said("pcmk-not-waited-for", node=action.node or ""))
+        return replace(plan, refused=make_message("pcmk-not-waited-for", node=action.node or ""))
     if node.heard in ("self", "two-way") or any(one.peer == node.name and one.state == "up" for one in status.links):
-        return replace(plan, refused=said("fence-heard", node=node.name, heard="corosync"))
+        return replace(plan, refused=make_message("fence-heard", node=node.name, heard="corosync"))
     _, actions = await scheduled("--live-check")
     after = effects_of(actions or (), group_of_resource(status), operations)
-    return replace(plan, effects=[*plan.effects, *after], warnings=[said("fence-word", node=node.name)])
+    return replace(plan, effects=[*plan.effects, *after], warnings=[make_message("fence-word", node=node.name)])
 
 
-def _restarted(action: Action, status: Status, operations: Sequence[Operation]) -> list[Effect]:
+def _restarted(action: Action, status: ClusterStatus, operations: Sequence[Operation]) -> list[PlannedEffect]:
     """It stops and starts where it is."""
     group = next((one for one in status.groups if one.name == action.group), None)
     if group is None:
         return []
     outage_ms = _outage_ms({bare(one.name.partition("@")[0]) for one in group.resources}, operations)
-    return [Effect(kind="move", subject=group.name, node=node, to=node, outage_ms=outage_ms) for node in group.nodes]
+    return [
+        PlannedEffect(kind="move", subject=group.name, node=node, to=node, outage_ms=outage_ms) for node in group.nodes
+    ]
 
 
-def group_of_resource(status: Status) -> dict[str, str]:
+def group_of_resource(status: ClusterStatus) -> dict[str, str]:
     """Each resource with its group."""
     return {one.name.partition("@")[0]: group.name for group in status.groups for one in group.resources}
 
 
 def effects_of(
     actions: Iterable[Element], home: Mapping[str, str], operations: Sequence[Operation]
-) -> Iterator[Effect]:
+) -> Iterator[PlannedEffect]:
     """The scheduler's actions; those of one group that go the same way are one line, under the group's name where it is
     all of it. `home`: each resource's group.
     """
@@ -357,20 +365,24 @@ def effects_of(
         if len(parts) < size[subject]:
             subject = ", ".join(parts)
         if items[0].tag == "node_action":  # a fencing
-            reason = said("pcmk-because", reasons=items[0].get("reason", ""))
-            yield Effect(kind="mode", subject=start, to=verb.lower(), said=reason)
+            reason = make_message("pcmk-because", reasons=items[0].get("reason", ""))
+            yield PlannedEffect(kind="mode", subject=start, to=verb.lower(), said=reason)
             continue
         reasons = "; ".join(dict.fromkeys(item.get("reason", "") for item in items if item.get("reason")))
-        text = said("pcmk-because", reasons=f"{verb}: {reasons}") if reasons else None
+        text = make_message("pcmk-because", reasons=f"{verb}: {reasons}") if reasons else None
         if any(item.get("blocked") == "true" for item in items):
-            yield Effect(kind="blocked", subject=subject, node=start, said=text)
+            yield PlannedEffect(kind="blocked", subject=subject, node=start, said=text)
         elif verb in ("move", "migrate", "restart", "recover"):
             outage_ms = _outage_ms({bare(item.get("resource", "")) for item in items}, operations)
-            yield Effect(kind="move", subject=subject, node=start, to=end or start, outage_ms=outage_ms, said=text)
+            yield PlannedEffect(
+                kind="move", subject=subject, node=start, to=end or start, outage_ms=outage_ms, said=text
+            )
         elif verb in ("start", "stop"):
-            yield Effect(kind="start" if verb == "start" else "stop", subject=subject, node=start or end, said=text)
+            yield PlannedEffect(
+                kind="start" if verb == "start" else "stop", subject=subject, node=start or end, said=text
+            )
         else:  # promote, demote: the schema has no kinds for them yet
-            yield Effect(kind="mode", subject=subject or start, node=start, to=verb, said=text)
+            yield PlannedEffect(kind="mode", subject=subject or start, node=start, to=verb, said=text)
 
 
 def _outage_ms(names: Iterable[str], operations: Sequence[Operation]) -> float | None:

@@ -13,23 +13,23 @@ from xml.etree.ElementTree import Element
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.api.errors import said
+from hbcore.api.errors import make_message
 from hbcore.api.schema import (
-    API,
+    API_VERSION,
     Alarm,
-    Group,
+    CloneInstance,
+    ClusterStatus,
+    EffectiveSetting,
     GroupState,
-    Link,
-    Node,
+    GroupStatus,
+    LinkStatus,
+    LocationOverride,
+    Message,
     NodeState,
-    Placement,
+    NodeStatus,
     Protection,
     Quorum,
-    Resource,
-    Rule,
-    Said,
-    Status,
-    Value,
+    ResourceStatus,
 )
 from hbcore.config.parsers.haresources import is_secret, without_secrets
 from hbcore.messages.coded_text import coded
@@ -59,7 +59,7 @@ class World(Struct, frozen=True):
     unclean: frozenset[str]  # nodes
 
 
-def status_of(picture: Picture, operations: Sequence[Operation], at: float) -> Status:
+def status_of(picture: Picture, operations: Sequence[Operation], at: float) -> ClusterStatus:
     """`operations`: those in the picture's `cib` (history.operations). `at`: unix seconds of the look."""
     mon, cib, corosync = picture.mon, picture.cib, picture.corosync
     of: dict[str, list[Operation]] = {}
@@ -77,8 +77,8 @@ def status_of(picture: Picture, operations: Sequence[Operation], at: float) -> S
     not_fenced = {name for name, state in fenced.items() if state == "failed"}
     holes = _holes(options, groups)
     placed = repr([(n.name, n.state) for n in nodes] + [(g.name, g.state, g.node) for g in groups])
-    return Status(
-        api=API,
+    return ClusterStatus(
+        api=API_VERSION,
         cluster=corosync.get("totem.cluster_name") or _option(cib, "cluster-name") or "pacemaker",
         node=me,
         coordinator=dc.get("name"),
@@ -104,7 +104,7 @@ def status_of(picture: Picture, operations: Sequence[Operation], at: float) -> S
 # -- nodes and links ---------------------------------------------------------------------------------------------------
 
 
-def _node(item: Element, me: str, fenced: Mapping[str, str], fails: Mapping[str, Mapping[str, int]]) -> Node:
+def _node(item: Element, me: str, fenced: Mapping[str, str], fails: Mapping[str, Mapping[str, int]]) -> NodeStatus:
     name, on = item.get("name", ""), {key for key, value in item.items() if value == "true"}
     states: tuple[tuple[bool, NodeState, str], ...] = (
         (fenced.get(name) == "pending", "fencing", "pcmk-node-fencing"),
@@ -119,13 +119,13 @@ def _node(item: Element, me: str, fenced: Mapping[str, str], fails: Mapping[str,
     )
     state, why = next(((state, why) for holds, state, why in states if holds), ("online", ""))
     heard = "self" if name == me else "two-way" if "online" in on else "lost" if "expected_up" in on else "left"
-    return Node(
-        name=name, state=state, heard=heard, why=[said(why, node=name)] if why else [],
+    return NodeStatus(
+        name=name, state=state, heard=heard, why=[make_message(why, node=name)] if why else [],
         failures=sum(bool(where.get(name)) for where in fails.values()),
     )  # fmt: skip
 
 
-def links(corosync: Mapping[str, str], names: Mapping[str, str]) -> Iterator[Link]:
+def links(corosync: Mapping[str, str], names: Mapping[str, str]) -> Iterator[LinkStatus]:
     """By the statistics of knet; corosync's older transports have none. `names`: of the nodes, by their ids."""
     for key, value in corosync.items():
         if key.startswith("stats.knet.node") and key.endswith(".connected"):
@@ -134,7 +134,7 @@ def links(corosync: Mapping[str, str], names: Mapping[str, str]) -> Iterator[Lin
                 continue  # each node has a link to itself
             up, stem = value == "1", key.removesuffix("connected")
             rtt_us = whole(corosync.get(stem + "latency_ave"))
-            yield Link(
+            yield LinkStatus(
                 name=link, peer=names.get(node, node), state="up" if up else "down", media="knet",
                 rtt_ms=rtt_us / 1000 if up else None, reason=None if up else coded("pcmk-link-down"),
             )  # fmt: skip
@@ -143,7 +143,7 @@ def links(corosync: Mapping[str, str], names: Mapping[str, str]) -> Iterator[Lin
 # -- groups ------------------------------------------------------------------------------------------------------------
 
 
-def _group(item: Element, world: World) -> Group:
+def _group(item: Element, world: World) -> GroupStatus:
     """A group, clone, bundle or single resource. A clone runs on many nodes, and an instance is called NAME@NODE."""
     name, kind = item.get("id", ""), _kind(item)
     many = item.tag in ("clone", "bundle")
@@ -157,15 +157,15 @@ def _group(item: Element, world: World) -> Group:
     off = name in world.causes.stopped or item.get("disabled") == "true" or item.get("target_role") == "Stopped"
     state = next((state for state in WORST if state in states), whole)
     placed = [
-        Placement(node=one.node, role=role, state=one.state) for one, role in zip(found, _roles(item), strict=True)
+        CloneInstance(node=one.node, role=role, state=one.state) for one, role in zip(found, _roles(item), strict=True)
         if one.node
     ] if many else []  # fmt: skip
     promoted = [one.node for one in placed if one.role == "promoted"]
     nodes = promoted or list(dict.fromkeys(one.node for one in running if one.node))
     unmanaged = item.get("managed") == "false" and state != "blocked"
-    why = [said("pcmk-group-unmanaged")] if unmanaged else []
+    why = [make_message("pcmk-group-unmanaged")] if unmanaged else []
     stopped = next((one for one in parts if not one.node and one.why), None)
-    return Group(
+    return GroupStatus(
         name=name,
         state=state,
         node=nodes[0] if len(nodes) == 1 else None,
@@ -178,7 +178,7 @@ def _group(item: Element, world: World) -> Group:
         since=max((one.since or 0.0 for one in parts), default=0.0) or None,
         wanted="stopped" if off else "started",
         failback="",
-        failover_blocker=said("failover-unmanaged", group=name) if unmanaged and state == "started" else None,
+        failover_blocker=make_message("failover-unmanaged", group=name) if unmanaged and state == "started" else None,
     )
 
 
@@ -198,7 +198,7 @@ def _roles(item: Element) -> Iterator[str]:
         yield "promoted" if role in PROMOTED else "unpromoted" if role in UNPROMOTED else ""
 
 
-def _chained(parts: list[Resource], group: str, world: World) -> list[Resource]:
+def _chained(parts: list[ResourceStatus], group: str, world: World) -> list[ResourceStatus]:
     """The members of a group start one after the other: only the first that does not run has a reason of its own."""
     first = next((number for number, one in enumerate(parts) if not one.node), len(parts))
     return [
@@ -208,7 +208,7 @@ def _chained(parts: list[Resource], group: str, world: World) -> list[Resource]:
     ]  # fmt: skip
 
 
-def _resource(item: Element, around: list[str], world: World, many: bool) -> Resource:
+def _resource(item: Element, around: list[str], world: World, many: bool) -> ResourceStatus:
     """`around`: the group, clone or bundle that it is in."""
     name, role = bare(item.get("id", "")), item.get("role", "")
     nodes = [node.get("name", "") for node in item.iterfind("node")]
@@ -219,18 +219,18 @@ def _resource(item: Element, around: list[str], world: World, many: bool) -> Res
     state = _state(item, bool(nodes), fails)
     failed = [one for one in mine if one.end == "failed"][-1:]
     code = "pcmk-failed-before" if state == "started" else "pcmk-op-failed"
-    why = [said(code, task=one.task, node=one.node, why=one.why) for one in failed]
+    why = [make_message(code, task=one.task, node=one.node, why=one.why) for one in failed]
     if len(nodes) > 1:
-        why = [said("pcmk-why-twice", nodes=", ".join(nodes))]
+        why = [make_message("pcmk-why-twice", nodes=", ".join(nodes))]
     elif item.get("orphaned") == "true":
-        why = [said("pcmk-why-orphan", name=name)]
+        why = [make_message("pcmk-why-orphan", name=name)]
     elif state == "blocked":
-        why = [said("pcmk-why-blocked", name=name, why=failed[0].why if failed else "-")]
+        why = [make_message("pcmk-why-blocked", name=name, why=failed[0].why if failed else "-")]
     elif node in world.unclean:
-        why = [said("pcmk-why-unclean", node=node)]
+        why = [make_message("pcmk-why-unclean", node=node)]
     elif node is None and state != "starting":
         why = [why_stopped(world.causes, [name, *around])]
-    return Resource(
+    return ResourceStatus(
         name=f"{name}@{node}" if many and node else name,
         agent=item.get("resource_agent", ""),
         state=state,
@@ -280,18 +280,18 @@ def _fail_counts(mon: Element) -> dict[str, dict[str, int]]:
 # -- what must be seen now ---------------------------------------------------------------------------------------------
 
 
-def _rules(cib: Element) -> Iterator[Rule]:
+def _rules(cib: Element) -> Iterator[LocationOverride]:
     """What a move or a ban left behind. Who asked for it, and when, Pacemaker does not keep."""
     for one in constraints.places(cib):
         if one.id.startswith((MOVED, BANNED)):
-            yield Rule(
+            yield LocationOverride(
                 group=one.resource, node=one.node, kind="pin" if one.id.startswith(MOVED) else "ban", by="", at="",
                 expires=one.until or None, reason=None,
             )  # fmt: skip
 
 
 def _alarms(
-    causes: Causes, operations: Sequence[Operation], nodes: Sequence[Node], not_fenced: Container[str], at: float
+    causes: Causes, operations: Sequence[Operation], nodes: Sequence[NodeStatus], not_fenced: Container[str], at: float
 ) -> Iterator[Alarm]:  # fmt: skip
     whole = causes.everywhere
     if whole is not None:
@@ -312,25 +312,25 @@ def _alarms(
         yield Alarm(code="pcmk-failed", text=text, since=each[-1].at or at, about=resource)
 
 
-def _holes(options: Element, groups: Sequence[Group]) -> list[Said]:
+def _holes(options: Element, groups: Sequence[GroupStatus]) -> list[Message]:
     devices = [group for group in groups if group.kind == "fencing"]
     if options.get("stonith-enabled") == "false":
-        return [said("pcmk-hole-off")]
+        return [make_message("pcmk-hole-off")]
     if not devices:
-        return [said("pcmk-hole-none")]
-    return [] if any(group.state == "started" for group in devices) else [said("pcmk-hole-stopped")]
+        return [make_message("pcmk-hole-none")]
+    return [] if any(group.state == "started" for group in devices) else [make_message("pcmk-hole-stopped")]
 
 
-def _values(cib: Element, corosync: Mapping[str, str]) -> Iterator[Value]:
+def _values(cib: Element, corosync: Mapping[str, str]) -> Iterator[EffectiveSetting]:
     token = corosync.get("runtime.config.totem.token", TOKEN_MS)
-    yield Value(option="deadtime", value=f"{token} ms", source="file")
+    yield EffectiveSetting(option="deadtime", value=f"{token} ms", source="file")
     for pair in cib.iterfind("configuration/crm_config/cluster_property_set/nvpair"):
         name = pair.get("name", "")
         if name not in ("dc-version", "cluster-infrastructure", "cluster-name", "last-lrm-refresh", "have-watchdog"):
-            yield Value(option=name, value=pair.get("value", ""), source="file")
+            yield EffectiveSetting(option=name, value=pair.get("value", ""), source="file")
     for one in cib.iterfind("status/tickets/ticket_state"):
         value = "granted" if constraints.held(one) else "not granted"
-        yield Value(option=f"ticket {one.get('id')}", value=value, source="file")
+        yield EffectiveSetting(option=f"ticket {one.get('id')}", value=value, source="file")
 
 
 def _option(cib: Element, name: str) -> str:

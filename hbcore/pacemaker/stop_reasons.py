@@ -12,8 +12,8 @@ from xml.etree.ElementTree import Element
 
 from msgspec import Struct
 
-from hbcore.api.errors import said
-from hbcore.api.schema import Said
+from hbcore.api.errors import make_message
+from hbcore.api.schema import Message
 from hbcore.messages.coded_text import coded, join_reasons
 from hbcore.messages.time_format import format_iso_datetime
 from hbcore.pacemaker.cib import constraints
@@ -32,7 +32,7 @@ class Causes(Struct, frozen=True):
     `stopped`: those that a person stopped. `active`: names of resources, groups and clones that run.
     """
 
-    everywhere: Said | None
+    everywhere: Message | None
     nodes: Mapping[str, str]
     places: Mapping[str, list[Place]]
     symmetric: bool
@@ -46,7 +46,7 @@ class Causes(Struct, frozen=True):
     active: frozenset[str]
 
 
-def why_stopped(causes: Causes, names: Sequence[str], after: str = "") -> Said:
+def why_stopped(causes: Causes, names: Sequence[str], after: str = "") -> Message:
     """`names`: of the resource and of the group, clone or bundle that it is in, the outermost last. `after`: the member
     of its group that starts before it, where that does not run.
     """
@@ -55,27 +55,27 @@ def why_stopped(causes: Causes, names: Sequence[str], after: str = "") -> Said:
     for name in names:
         if name in causes.stopped:
             member = name == names[0] and len(names) > 1
-            return said("pcmk-why-stopped-member" if member else "pcmk-why-stopped", name=name)
+            return make_message("pcmk-why-stopped-member" if member else "pcmk-why-stopped", name=name)
         if name in causes.unmanaged:
-            return said("pcmk-why-unmanaged", name=name)
+            return make_message("pcmk-why-unmanaged", name=name)
         if lacking := causes.tickets.get(name):
-            return said("pcmk-why-ticket", tickets=", ".join(lacking))
+            return make_message("pcmk-why-ticket", tickets=", ".join(lacking))
         if name in causes.wrong:
-            return said("pcmk-why-wrong", name=name, why=causes.wrong[name])
+            return make_message("pcmk-why-wrong", name=name, why=causes.wrong[name])
     if after:
-        return said("pcmk-why-after", other=after)
+        return make_message("pcmk-why-after", other=after)
     against = {node: _against(causes, names, node) for node in causes.nodes}
     if against and all(against.values()):
         text = join_reasons(reason for reason in against.values() if reason)
         failed = next((name for name in names for node in causes.nodes if causes.fails.get((name, node))), "")
-        return said("pcmk-why-nowhere-failed" if failed else "pcmk-why-nowhere", reasons=text, name=failed)
+        return make_message("pcmk-why-nowhere-failed" if failed else "pcmk-why-nowhere", reasons=text, name=failed)
     for bond in causes.bonds:
         if bond.resource in names and bond.other not in causes.active:
-            return said("pcmk-why-needs", other=bond.other)
+            return make_message("pcmk-why-needs", other=bond.other)
     failures = [(node, why) for (name, node), why in causes.said.items() if name in names]
     if failures:
-        return said("pcmk-why-failed", node=failures[-1][0], why=failures[-1][1], name=names[0])
-    return said("pcmk-why-unknown")
+        return make_message("pcmk-why-failed", node=failures[-1][0], why=failures[-1][1], name=names[0])
+    return make_message("pcmk-why-unknown")
 
 
 def _against(causes: Causes, names: Sequence[str], node: str) -> str:
@@ -118,22 +118,22 @@ def causes_of(picture: Picture, operations: Sequence[Operation]) -> Causes:
     )
 
 
-def everywhere(picture: Picture) -> Said | None:
+def everywhere(picture: Picture) -> Message | None:
     """What keeps the cluster from starting anything."""
     mon, cib = picture.mon, picture.cib
     dc, options = mon.find("summary/current_dc"), mon.find("summary/cluster_options")
     if dc is None or dc.get("present") != "true":
-        return said("pcmk-why-no-dc")
+        return make_message("pcmk-why-no-dc")
     if options is None:
         return None
     if dc.get("with_quorum") != "true" and options.get("no-quorum-policy") != "ignore":
-        return said("pcmk-why-no-quorum")
+        return make_message("pcmk-why-no-quorum")
     devices = cib.find("configuration/resources//primitive[@class='stonith']")
     if options.get("stonith-enabled") == "true" and devices is None and cib.get("have-watchdog") != "1":
-        return said("pcmk-why-no-device")
+        return make_message("pcmk-why-no-device")
     if options.get("stop-all-resources") == "true":
-        return said("pcmk-why-stop-all")
-    return said("pcmk-why-maintenance") if options.get("maintenance-mode") == "true" else None
+        return make_message("pcmk-why-stop-all")
+    return make_message("pcmk-why-maintenance") if options.get("maintenance-mode") == "true" else None
 
 
 def _unfit(node: Element) -> str:

@@ -22,12 +22,12 @@ from typing import cast
 
 import msgspec
 
-from hbcore.api.client.relay import greet, refusal
+from hbcore.api.client.relay import encode_refusal, open_control_socket
 from hbcore.api.errors import ControlError
 from hbcore.api.schema import HelloParams, Role
-from hbcore.api.server.auth import peer_pid
-from hbcore.api.server.listener import NAME, accept, listen
-from hbcore.api.tasks import first_of
+from hbcore.api.server.auth import read_peer_pid
+from hbcore.api.server.listener import SOCKET_NAME, accept, listen
+from hbcore.api.tasks import run_until_first_done
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 from hbcore.tunnel.protocol import Listener, Setup, Trouble, path_to
 from hbcore.tunnel.tls import Trust, node_of
@@ -126,9 +126,9 @@ class Tunnel:
                 return
             who = HelloParams(role=cast(Role, self._setup.role), tool="hbcored", node=node)
             try:
-                sock, hello = await asyncio.to_thread(greet, self._runtime / NAME, who)
+                sock, hello = await asyncio.to_thread(open_control_socket, self._runtime / SOCKET_NAME, who)
             except ControlError as error:
-                far[1].write(refusal(error))
+                far[1].write(encode_refusal(error))
                 await far[1].drain()
                 return
             far[1].write(msgspec.json.encode(hello) + b"\n")
@@ -157,14 +157,14 @@ class Tunnel:
 
         async def asked(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
             task = asyncio.current_task()
-            if task is not None and peer_pid(writer.get_extra_info("socket")) != self._daemon_pid:
+            if task is not None and read_peer_pid(writer.get_extra_info("socket")) != self._daemon_pid:
                 self._clients.add(task)
                 task.add_done_callback(self._clients.discard)
             try:
                 far = await self._reach(node)
                 await _pass_on((reader, writer), far)
             except ControlError as error:
-                writer.write(refusal(error))
+                writer.write(encode_refusal(error))
                 with contextlib.suppress(OSError):
                     await writer.drain()
                     writer.close()
@@ -237,7 +237,7 @@ async def _shake_hands(connection: socket.socket, context: ssl.SSLContext) -> St
 async def _pass_on(one: Streams, other: Streams) -> None:
     """Until either side ends."""
     try:
-        await first_of(_copy(one[0], other[1]), _copy(other[0], one[1]))
+        await run_until_first_done(_copy(one[0], other[1]), _copy(other[0], one[1]))
     finally:
         for _, writer in (one, other):
             writer.transport.abort()

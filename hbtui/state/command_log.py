@@ -11,7 +11,7 @@ from collections.abc import Sequence
 
 from msgspec import Struct, field
 
-from hbcore.api.schema import Action, Outcome, Settled
+from hbcore.api.schema import Action, ActionResponse, SettleResult
 from hbcore.messages import format_message
 
 MOST = 500
@@ -29,7 +29,7 @@ class Ran(Struct):
     reason: str = ""
     refused: str = ""
     ticket: int = 0
-    settled: Settled | None = None
+    settled: SettleResult | None = None
     back: list[Back] = field(default_factory=list)
 
     @property
@@ -42,7 +42,7 @@ class Log(Struct):
 
     entries: list[Ran] = field(default_factory=list)
 
-    def ordered(self, at: float, target: str, action: Action, outcome: Outcome) -> None:
+    def ordered(self, at: float, target: str, action: Action, outcome: ActionResponse) -> None:
         plan = outcome.plan
         refused = plan.refused.text if plan.refused else ""
         back = orders(plan.undo) if outcome.accepted else []

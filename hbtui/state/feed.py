@@ -11,7 +11,17 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 
-from hbcore.api.client.public import Ask, Beside, Client, Connected, EventSeen, Lost, News, Session, Snapshot
+from hbcore.api.client.public import (
+    ApiClient,
+    ClientSession,
+    Connected,
+    Disconnected,
+    EventUpdate,
+    HostKeyPrompt,
+    PeerStatusPoller,
+    SessionUpdate,
+    StatusUpdate,
+)
 from hbcore.api.schema import Role
 from hbtui.state.model import TOOL, Model
 
@@ -20,27 +30,30 @@ class Feed:
     """`changed` is called on the event loop after each piece of news."""
 
     def __init__(
-        self, model: Model, changed: Callable[[], None], ask: Ask | None = None, role: Role | None = None
+        self, model: Model, changed: Callable[[], None], ask: HostKeyPrompt | None = None, role: Role | None = None
     ) -> None:
         self._model = model
         self._changed = changed
         self._ask = ask
         self._role = role
-        self._sessions: dict[str, Session] = {}
+        self._sessions: dict[str, ClientSession] = {}
         self._tasks: list[asyncio.Task[None]] = []
-        self._beside = Beside(TOOL, model.clock, changed, lambda status: model.store.curves.take(status, model.clock()))
-        model.opinions.beside = self._beside.seen
+        self._beside = PeerStatusPoller(
+            TOOL, model.clock, changed, lambda status: model.store.curves.take(status, model.clock())
+        )
+        model.opinions.beside = self._beside.peers
         model.client_of = self._client
 
     def add(self, targets: Sequence[str]) -> None:
         """These targets, and nothing of what the store had. Raises ControlError for one that cannot be a target."""
         self._sessions = {
-            target: Session(target or None, tool=TOOL, role=self._role, ask=self._ask) for target in targets
+            target: ClientSession(target or None, tool=TOOL, role=self._role, host_key_prompt=self._ask)
+            for target in targets
         }
         self._model.begin()
-        self._beside.keep((), "")
+        self._beside.set_nodes((), "")
         for target, session in self._sessions.items():
-            self._model.store.add(target).transport = "local" if session.target.local else "ssh"
+            self._model.store.add(target).transport = "local" if session.target.is_local else "ssh"
 
     def start(self) -> None:
         self._tasks = [asyncio.create_task(self._follow(target)) for target in self._sessions]
@@ -63,27 +76,27 @@ class Feed:
         """Reconnect now: somebody pressed a key."""
         for target, session in self._sessions.items():
             if self._model.store.sources[target].phase == "lost":
-                session.wake()
+                session.retry_now()
 
     async def close(self) -> None:
         await self._beside.close()
         await self._end(self._sessions, self._tasks)
 
-    async def _end(self, sessions: Mapping[str, Session], tasks: Sequence[asyncio.Task[None]]) -> None:
+    async def _end(self, sessions: Mapping[str, ClientSession], tasks: Sequence[asyncio.Task[None]]) -> None:
         for task in tasks:
             task.cancel()
         await asyncio.gather(*(session.close() for session in sessions.values()))
 
-    def _client(self, target: str) -> Client | None:
+    def _client(self, target: str) -> ApiClient | None:
         session = self._sessions.get(target)
         return session.client if session is not None else None
 
     async def _follow(self, target: str) -> None:
-        async for item in self._sessions[target].news():
+        async for item in self._sessions[target].stream_updates():
             self._take(target, item)
             self._changed()
 
-    def _take(self, target: str, item: News) -> None:
+    def _take(self, target: str, item: SessionUpdate) -> None:
         model = self._model
         source = model.store.sources[target]
         match item:
@@ -93,13 +106,13 @@ class Feed:
                 source.abilities = item.hello.abilities
                 if source.status is not None:
                     source.phase = "connecting"  # live with the first status, not with the old one
-            case Snapshot():
+            case StatusUpdate():
                 source.phase = "live"
-                model.store.publish(target, item.status, item.received)
+                model.store.publish(target, item.status, item.received_at)
                 self._look_beside()
-            case EventSeen():
+            case EventUpdate():
                 model.store.add_events([item.event])
-            case Lost():
+            case Disconnected():
                 source.phase, source.tries, source.reason = "lost", item.attempt, item.text
                 source.retry_at = model.clock() + item.retry_in_s if item.retry_in_s is not None else float("inf")
 
@@ -112,4 +125,4 @@ class Feed:
         led_to = {source.node for source in sources}
         others = [node.name for node in through.status.nodes if node.name not in led_to]
         if engine == "hbcore" or through.transport == "ssh":
-            self._beside.keep(others, through.target)
+            self._beside.set_nodes(others, through.target)

@@ -11,8 +11,8 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.api.client.public import ControlError, statuses
-from hbcore.api.schema import Event, Past, Status
+from hbcore.api.client.public import ControlError, replay_records
+from hbcore.api.schema import ClusterEvent, ClusterStatus, HistorySegment
 from hbcore.messages.time_format import format_time
 from hbtui.views import formatting
 from hbtui.views.glyphs import EVENT, SEVERITY, Glyphs
@@ -32,11 +32,11 @@ class Moment(Struct, frozen=True):
     """`at`: unix seconds. `events`: all that are known around it, in their order."""
 
     at: float
-    status: Status
-    events: list[Event]
+    status: ClusterStatus
+    events: list[ClusterEvent]
 
     @property
-    def before(self) -> list[Event]:
+    def before(self) -> list[ClusterEvent]:
         """What had happened by then."""
         return [event for event in self.events if event.at <= self.at]
 
@@ -46,10 +46,12 @@ class Travel:
     other nodes, which know what happened while that one was off.
     """
 
-    def __init__(self, ask: Callable[[float, str], Awaitable[Past]], others: Callable[[], Sequence[str]]) -> None:
+    def __init__(
+        self, ask: Callable[[float, str], Awaitable[HistorySegment]], others: Callable[[], Sequence[str]]
+    ) -> None:
         self._ask = ask
         self._others = others
-        self._kept: dict[str, Past] = {}
+        self._kept: dict[str, HistorySegment] = {}
         self._away: set[str] = set()
 
     def end(self) -> None:
@@ -71,7 +73,7 @@ class Travel:
         nearest = min((one for one in found if one is not None), key=lambda then: abs(then - at), default=None)
         return await self.to(nearest) if nearest is not None else None
 
-    async def _each(self, at: float) -> AsyncIterator[tuple[str, Past]]:
+    async def _each(self, at: float) -> AsyncIterator[tuple[str, HistorySegment]]:
         """Each node that answers, with its part around `at`; the window's own first. Raises ControlError for that."""
         for node in ("", *self._others()):
             if node not in self._away:
@@ -84,14 +86,14 @@ class Travel:
                 else:
                     yield node, past
 
-    async def _past(self, node: str, at: float) -> Past:
+    async def _past(self, node: str, at: float) -> HistorySegment:
         """The part around `at`, asked for once."""
         kept = self._kept.get(node)
         if kept is None or not kept.records or not kept.records[0].at <= at < (kept.until or kept.records[-1].at + 1):
             kept = self._kept[node] = await self._ask(at, node)
         return kept
 
-    async def _next(self, node: str, past: Past, at: float, way: int, *, grave: bool) -> float | None:
+    async def _next(self, node: str, past: HistorySegment, at: float, way: int, *, grave: bool) -> float | None:
         while True:
             begun = past.records[0].at - STARTED_S if past.records else 0.0  # older ones were told a second time
             found = [
@@ -103,7 +105,7 @@ class Travel:
                 return min(found, key=lambda then: abs(then - at), default=None)
             past = await self._past(node, edge)
 
-    async def _was_there(self, node: str, past: Past, at: float) -> bool:
+    async def _was_there(self, node: str, past: HistorySegment, at: float) -> bool:
         """Whether hbcored ran there at that moment: at rest it writes nothing down, and neither does it while off."""
         if past.until is None or not past.records or at <= past.records[-1].at + SETTLED_S:
             return True
@@ -115,14 +117,14 @@ class Travel:
         return not any(abs(then - begun) < STARTED_S for then in starts)
 
 
-def _events(past: Past) -> list[Event]:
+def _events(past: HistorySegment) -> list[ClusterEvent]:
     found = {(e.node, e.id, e.at): e for record in past.records if (e := record.event) is not None}
     return sorted(found.values(), key=lambda event: event.at)
 
 
-def _after(past: Past, at: float) -> Status | None:
+def _after(past: HistorySegment, at: float) -> ClusterStatus | None:
     """With what an event at that moment did."""
-    known = [(r.at, status) for r, status in statuses(past.records) if status is not None and r.event is None]
+    known = [(r.at, status) for r, status in replay_records(past.records) if status is not None and r.event is None]
     later = [status for then, status in known if at <= then <= at + SETTLED_S]
     earlier = [status for then, status in known if then <= at]
     first = [status for then, status in known[:1] if then - at < STARTED_S]

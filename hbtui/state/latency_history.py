@@ -10,7 +10,7 @@ from collections.abc import Mapping
 
 from msgspec import Struct, field
 
-from hbcore.api.schema import Status
+from hbcore.api.schema import ClusterStatus
 from hbtui.views.rows import link_key
 from hbtui.views.sparkline import LOST, History
 
@@ -18,7 +18,7 @@ from hbtui.views.sparkline import LOST, History
 class Curves(Struct):
     _of: dict[str, dict[str, History]] = field(default_factory=dict)  # by node, by the key of a row
 
-    def take(self, status: Status, now: float) -> None:
+    def take(self, status: ClusterStatus, now: float) -> None:
         """`now`: when it came, monotonic seconds."""
         samples = {link_key(link): LOST if link.state == "down" else link.rtt_ms for link in status.links}
         samples |= {f"ping:{ping.name}": LOST if ping.state == "down" else ping.rtt_ms for ping in status.pings}

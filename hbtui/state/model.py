@@ -13,8 +13,19 @@ from collections.abc import Callable, Mapping, Sequence
 import msgspec
 from msgspec import Struct, field
 
-from hbcore.api.client.public import Client, ControlError
-from hbcore.api.schema import Action, Alarm, Applied, Drafted, Event, Group, Node, Outcome, Plan, Status
+from hbcore.api.client.public import ApiClient, ControlError
+from hbcore.api.schema import (
+    Action,
+    ActionPlan,
+    ActionResponse,
+    Alarm,
+    ApplyResult,
+    ClusterEvent,
+    ClusterStatus,
+    DraftResult,
+    GroupStatus,
+    NodeStatus,
+)
 from hbtui.state import filter
 from hbtui.state.command_log import Log
 from hbtui.state.history_cursor import Moment
@@ -36,7 +47,7 @@ class Model(Struct):
     glyphs: Glyphs = UNICODE
     keymap: Mapping[str, str] = field(default_factory=dict)
     clock: Callable[[], float] = time.monotonic
-    client_of: Callable[[str], Client | None] = lambda target: None
+    client_of: Callable[[str], ApiClient | None] = lambda target: None
     selection: str = ""
     about: str | None = None
     moment: Moment | None = None  # of the past, which is on the screen in the place of the present
@@ -71,22 +82,22 @@ class Model(Struct):
         return source
 
     @property
-    def events(self) -> Sequence[Event]:
+    def events(self) -> Sequence[ClusterEvent]:
         return self.store.events if self.moment is None else self.moment.before
 
     @property
-    def status(self) -> Status | None:
+    def status(self) -> ClusterStatus | None:
         return self.source.status
 
     @property
     def stale(self) -> bool:
         return not self.source.fresh(self.clock())
 
-    def views(self) -> dict[str, Status]:
+    def views(self) -> dict[str, ClusterStatus]:
         """By node, what it says itself; not what a node said that has fallen silent, except the one looked through."""
         now, through = self.clock(), self.source.node
         views = self.opinions.views(self.store).values()
-        return {one.node: one.status for one in views if now - one.received < STALE_S or one.node == through}
+        return {one.node: one.status for one in views if now - one.received_at < STALE_S or one.node == through}
 
     def view(self, width: int = 76) -> View:
         now, folded = self.clock(), self._many
@@ -139,12 +150,12 @@ class Model(Struct):
     def speaks(self, node: str) -> bool:
         """This node itself has just said how it is, whatever the others think of it."""
         view = self.opinions.views(self.store).get(node)
-        return view is not None and self.clock() - view.received < STALE_S
+        return view is not None and self.clock() - view.received_at < STALE_S
 
     def band(self, width: int, height: int) -> list[Cell]:
         """The lines over every screen, also over the past: they say what is so now. None where the nodes agree."""
         source, status = self.present, self.present.status
-        if status is None or not any(one.sure for one in self.opinions.found):
+        if status is None or not any(one.confirmed for one in self.opinions.found):
             twice, names = self.opinions.twice, [node.name for node in status.nodes] if status else []
             return (
                 split_brain_banner.over(twice, formatting.build_short_names(names), self.glyphs, width)
@@ -165,7 +176,7 @@ class Model(Struct):
 
     # --- the selection ---
 
-    def selected_group(self) -> Group | None:
+    def selected_group(self) -> GroupStatus | None:
         """The group under the cursor or of the resource under it; the only one where there is but one."""
         kind, _, name = self.selection.partition(":")
         groups = self.status.groups if self.status else []
@@ -180,7 +191,7 @@ class Model(Struct):
         kind, _, name = self.selection.partition(":")
         return name.partition("/")[2] if kind == "resource" else None
 
-    def selected_node(self) -> Node | None:
+    def selected_node(self) -> NodeStatus | None:
         """The node under the cursor, or whose link is; none on a ping node; else the one we look through."""
         kind, _, name = self.selection.partition(":")
         status = self.status
@@ -210,7 +221,7 @@ class Model(Struct):
         why = self.forbidden()
         return True if why is None else False if why == "tui-viewer" else None
 
-    def client(self, target: str) -> Client:
+    def client(self, target: str) -> ApiClient:
         client = self.client_of(target)
         if client is None:
             raise ControlError("tui-not-connected")
@@ -221,30 +232,30 @@ class Model(Struct):
         if self.moment is not None:
             raise ControlError("tui-then-fixed")
 
-    async def draft(self, target: str, words: Sequence[str]) -> Drafted:
+    async def draft(self, target: str, words: Sequence[str]) -> DraftResult:
         """What a change of the files would do: the words behind `hbctl group`. Raises ControlError."""
-        return await self.client(target).draft(words)
+        return await self.client(target).draft_change(words)
 
-    async def apply(self, target: str, words: Sequence[str], drafted: Drafted) -> Applied:
+    async def apply(self, target: str, words: Sequence[str], drafted: DraftResult) -> ApplyResult:
         """The gate for changes of the files. Raises ControlError."""
         self._present()
         if self.store.sources[target].role == "viewer":
             raise ControlError("tui-viewer")
-        applied = await self.client(target).apply(words, drafted.base)
+        applied = await self.client(target).apply_change(words, drafted.base)
         self.log.changed(time.time(), target, drafted.command, applied.refused.text if applied.refused else "")
         return applied
 
-    async def plan(self, target: str, action: Action) -> Plan:
+    async def plan(self, target: str, action: Action) -> ActionPlan:
         """What `action` would do, asked of `target`. Raises ControlError."""
-        return await self.client(target).plan(action)
+        return await self.client(target).plan_action(action)
 
-    async def act(self, target: str, action: Action) -> Outcome:
+    async def act(self, target: str, action: Action) -> ActionResponse:
         """The gate: the only place that changes anything. Raises ControlError."""
         self._present()
         if self.store.sources[target].role == "viewer":
             raise ControlError("tui-viewer")
         if action.verb == "fence" and action.confirm_off and self.speaks(action.node or ""):
             raise ControlError("tui-still-speaks", node=self.short(action.node or ""))
-        outcome = await self.client(target).act(msgspec.structs.replace(action, tool=TOOL))
+        outcome = await self.client(target).execute_action(msgspec.structs.replace(action, tool=TOOL))
         self.log.ordered(time.time(), target, action, outcome)
         return outcome

@@ -12,8 +12,16 @@ from typing import NamedTuple
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from hbcore.api.client.public import Contradiction, Seen, View, acknowledgement, alarms, judge, view_of
-from hbcore.api.schema import Acknowledged, Alarm, Group
+from hbcore.api.client.public import (
+    Contradiction,
+    NodeView,
+    PeerPollState,
+    build_node_view,
+    build_split_brain_alarms,
+    find_acknowledgment,
+    find_contradictions,
+)
+from hbcore.api.schema import Acknowledgment, Alarm, GroupStatus
 from hbcore.messages import format_message
 from hbtui.state.store import Source, Store, worst_first
 
@@ -22,14 +30,14 @@ class Known(NamedTuple):
     """An alarm with who has acknowledged it. `ours`: no node can see it alone."""
 
     alarm: Alarm
-    seen: Acknowledged | None
+    seen: Acknowledgment | None
     ours: bool
 
 
 class RanTwice(Struct, frozen=True):
     """A group ran on two nodes. `since`, `until`: seconds of the reader's clock."""
 
-    group: Group
+    group: GroupStatus
     nodes: tuple[str, str]
     since: float
     until: float
@@ -40,12 +48,12 @@ class Opinions(Struct):
     read the page of alarms after it.
     """
 
-    beside: Mapping[str, Seen] = field(default_factory=dict)
+    beside: Mapping[str, PeerPollState] = field(default_factory=dict)
     found: tuple[Contradiction, ...] = ()
     twice: RanTwice | None = None
-    _made: dict[str, View] = field(default_factory=dict)  # by target
+    _made: dict[str, NodeView] = field(default_factory=dict)  # by target
 
-    def views(self, store: Store) -> dict[str, View]:
+    def views(self, store: Store) -> dict[str, NodeView]:
         """By node."""
         out = {node: seen.view for node, seen in self.beside.items() if seen.view is not None}
         for target, source in store.sources.items():
@@ -53,27 +61,27 @@ class Opinions(Struct):
                 continue
             made = self._made.get(target)
             if made is None or made.status is not source.status:
-                made = self._made[target] = view_of(source.status, source.received)
+                made = self._made[target] = build_node_view(source.status, source.received)
             old = out.get(made.node)
-            if old is None or old.received < made.received:
+            if old is None or old.received_at < made.received_at:
                 out[made.node] = made
         return out
 
     def weigh(self, store: Store, now: float) -> bool:
         """Judge anew; True where something became sure, or is over."""
-        before = {one.key for one in self.found if one.sure}
+        before = {one.key for one in self.found if one.confirmed}
         views = list(self.views(store).values())
-        self.found = judge(views, self.found, now)
-        owners = [one for one in self.found if one.sure and one.kind == "owners"]
+        self.found = find_contradictions(views, self.found, now)
+        owners = [one for one in self.found if one.confirmed and one.kind == "owners"]
         if owners:
             worst = owners[0]
             group = next(g for view in views for g in view.status.groups if g.name == worst.group)
             self.twice = RanTwice(group, worst.nodes, worst.since, now)
-        return before != {one.key for one in self.found if one.sure}
+        return before != {one.key for one in self.found if one.confirmed}
 
     def reviewed(self) -> None:
         """Somebody has read what happened."""
-        if not any(one.sure and one.kind == "owners" for one in self.found):
+        if not any(one.confirmed and one.kind == "owners" for one in self.found):
             self.twice = None
 
     def alarms(self, store: Store, source: Source, now: float) -> list[Known]:
@@ -83,14 +91,16 @@ class Opinions(Struct):
         views = self.views(store)
         statuses = [view.status for view in views.values()]
         theirs = worst_first([*source.status.alarms, *_alarms_of_other_nodes(source, views, now)])
-        ours = alarms(list(views.values()), self.found, view_of(source.status, source.received))
+        ours = build_split_brain_alarms(
+            list(views.values()), self.found, build_node_view(source.status, source.received)
+        )
         return [
-            *(Known(alarm, acknowledgement(alarm, statuses), ours=True) for alarm in ours),
-            *(Known(alarm, acknowledgement(alarm, statuses), ours=False) for alarm in theirs),
+            *(Known(alarm, find_acknowledgment(alarm, statuses), ours=True) for alarm in ours),
+            *(Known(alarm, find_acknowledgment(alarm, statuses), ours=False) for alarm in theirs),
         ]
 
 
-def _alarms_of_other_nodes(source: Source, views: Mapping[str, View], now: float) -> Iterator[Alarm]:
+def _alarms_of_other_nodes(source: Source, views: Mapping[str, NodeView], now: float) -> Iterator[Alarm]:
     """Yield the alarms of the nodes other than the source, in full where the node itself is reachable.
 
     Otherwise the summary from its heartbeats is used. While the source is stale, only the other nodes can say which of
@@ -100,7 +110,7 @@ def _alarms_of_other_nodes(source: Source, views: Mapping[str, View], now: float
     shown = {(alarm.code, alarm.about) for alarm in source.status.alarms}
     for node in source.status.nodes:
         view = views.get(node.name)
-        if view is None or view.silent(now) or source.phase == "past":
+        if view is None or view.is_stale(now) or source.phase == "past":
             yield from node.alarms
         elif node.name != source.status.node and (node.alarms or not source.fresh(now)):
             for alarm in view.status.alarms:

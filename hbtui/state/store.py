@@ -13,7 +13,7 @@ from typing import Literal
 
 from msgspec import Struct, field
 
-from hbcore.api.schema import Abilities, Alarm, Event, Role, Status
+from hbcore.api.schema import Alarm, BackendCapabilities, ClusterEvent, ClusterStatus, Role
 from hbtui.state.latency_history import Curves
 
 STALE_S = 3.0  # three missed seconds: the server speaks at least once a second (hbcore.api.schema)
@@ -30,8 +30,8 @@ class Source(Struct):
     node: str = ""
     transport: str = ""
     role: Role = "viewer"
-    abilities: Abilities | None = None
-    status: Status | None = None
+    abilities: BackendCapabilities | None = None
+    status: ClusterStatus | None = None
     received: float = 0.0
     reason: str = ""
     retry_at: float = 0.0
@@ -50,7 +50,7 @@ class Source(Struct):
 
     def has_option(self, option: str) -> bool:
         """Whether a group there can have it: one of `hbctl group add`."""
-        return option in (self.abilities or Abilities(engine="", verbs=[])).options
+        return option in (self.abilities or BackendCapabilities(engine="", verbs=[])).options
 
     @property
     def name(self) -> str:
@@ -63,13 +63,13 @@ def worst_first(alarms: Iterable[Alarm]) -> list[Alarm]:
     return sorted(alarms, key=lambda alarm: (alarm.severity != "critical", -alarm.since))
 
 
-def _order(event: Event) -> tuple[float, str, int]:
+def _order(event: ClusterEvent) -> tuple[float, str, int]:
     return event.at, event.node, event.id
 
 
 class Store(Struct):
     sources: dict[str, Source] = field(default_factory=dict)
-    events: list[Event] = field(default_factory=list)
+    events: list[ClusterEvent] = field(default_factory=list)
     told: int = 0  # events so far
     curves: Curves = field(default_factory=Curves)
     _looking_at: str = ""
@@ -77,12 +77,12 @@ class Store(Struct):
     def add(self, target: str) -> Source:
         return self.sources.setdefault(target, Source(target))
 
-    def publish(self, target: str, status: Status, now: float) -> None:
+    def publish(self, target: str, status: ClusterStatus, now: float) -> None:
         source = self.sources[target]
         source.status, source.received, source.node = status, now, status.node
         self.curves.take(status, now)
 
-    def add_events(self, events: Sequence[Event]) -> int:
+    def add_events(self, events: Sequence[ClusterEvent]) -> int:
         """Newest last, each once (a restarted daemon may count from 1 again); how many were new."""
         fresh = 0
         for event in events:

@@ -5,8 +5,8 @@ Owns that row. Pure. Must not know widgets or connections.
 
 from __future__ import annotations
 
-from hbcore.api.client.public import health
-from hbcore.api.schema import Status
+from hbcore.api.client.public import evaluate_health
+from hbcore.api.schema import ClusterStatus
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.state.store import Source, worst_first
@@ -41,7 +41,7 @@ def row(name: str, source: Source, here: bool, view: View) -> Row:
     )  # fmt: skip
 
 
-def worst(status: Status) -> str:
+def worst(status: ClusterStatus) -> str:
     """What a person should know first, "" where all is well."""
     short = formatting.build_short_names([node.name for node in status.nodes])
     said = [alarm.text for alarm in worst_first(status.all_alarms)[:1]]
@@ -51,5 +51,5 @@ def worst(status: Status) -> str:
         if group.wanted == "started" and group.state != "started"
     ]
     said += [f"{node.name} {_(node.state)}" for node in status.nodes if node.state != "online"]
-    said += [problem.text for problem in health(status).problems]
+    said += [problem.text for problem in evaluate_health(status).problems]
     return formatting.shorten_node_names(said[0], short) if said else ""

@@ -10,7 +10,19 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Sequence
 
-from hbcore.api.schema import Event, Group, Link, Node, Output, Ping, Protection, Resource, Rule, Said, Status
+from hbcore.api.schema import (
+    ClusterEvent,
+    ClusterStatus,
+    GroupStatus,
+    LinkStatus,
+    LocationOverride,
+    Message,
+    NodeStatus,
+    OperationOutput,
+    PingNodeStatus,
+    Protection,
+    ResourceStatus,
+)
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
@@ -29,7 +41,7 @@ def entry(label: str, *runs: tuple[str, str]) -> Cell:
     return ((pad(_(label), LABEL), "muted"), *runs)
 
 
-def said_lines(label: str, said: Sequence[Said], tone: str = "text") -> Lines:
+def said_lines(label: str, said: Sequence[Message], tone: str = "text") -> Lines:
     return [entry(label if number == 0 else "", (s.text, tone)) for number, s in enumerate(said)]
 
 
@@ -37,7 +49,7 @@ def heading(glyph: str, tone: str, name: str, *runs: tuple[str, str]) -> Cell:
     return ((glyph + " ", tone), (name, "title"), ("   ", "text"), *runs)
 
 
-def detail(status: Status, events: Sequence[Event], key: str, view: View) -> Lines:
+def detail(status: ClusterStatus, events: Sequence[ClusterEvent], key: str, view: View) -> Lines:
     """Lines for the row key `key`; of the cluster as a whole where nothing is selected."""
     kind, __, name = key.partition(":")
     find: dict[str, Callable[[], Lines | None]] = {
@@ -53,7 +65,7 @@ def detail(status: Status, events: Sequence[Event], key: str, view: View) -> Lin
     return [((format_message("tui-gone", name=name), "muted"),)] if lines is None else lines
 
 
-def page(status: Status, events: Sequence[Event], key: str, view: View) -> Lines:
+def page(status: ClusterStatus, events: Sequence[ClusterEvent], key: str, view: View) -> Lines:
     """The detail with the object's own events below it."""
     lines = detail(status, events, key, view)
     name = key.partition(":")[2]
@@ -69,7 +81,7 @@ def page(status: Status, events: Sequence[Event], key: str, view: View) -> Lines
     return lines
 
 
-def output(found: Sequence[Output], shorten: Callable[[str], str]) -> Lines:
+def output(found: Sequence[OperationOutput], shorten: Callable[[str], str]) -> Lines:
     """What scripts printed, the newest run first."""
     lines: Lines = []
     for one in sorted(found, key=lambda run: -run.at):
@@ -84,12 +96,12 @@ def output(found: Sequence[Output], shorten: Callable[[str], str]) -> Lines:
     return lines or [((format_message("tui-output-none"), "muted"),)]
 
 
-def _since(status: Status, view: View, since: float | None) -> tuple[str, str]:
+def _since(status: ClusterStatus, view: View, since: float | None) -> tuple[str, str]:
     old = since_age(status, view, since)
     return ("" if old is None else f"  {format_message('tui-for', age=formatting.duration(old))}", "muted")
 
 
-def _node(status: Status, node: Node, view: View) -> Lines:
+def _node(status: ClusterStatus, node: NodeStatus, view: View) -> Lines:
     shown = look(NODE, node.state)
     tone, heard = HEARD.get(node.heard, ("muted", node.heard))
     control_tone, control = CONTROL.get(node.control, ("muted", node.control))
@@ -118,13 +130,13 @@ def _node(status: Status, node: Node, view: View) -> Lines:
     return lines
 
 
-def _may_go(status: Status, node: Node) -> bool:
+def _may_go(status: ClusterStatus, node: NodeStatus) -> bool:
     """Nothing follows from its end: it takes no group, and its vote is not needed."""
     quorum = status.quorum
     return node.state == "standby" and (quorum.mode != "majority" or 2 * (quorum.votes - 1) > quorum.expected)
 
 
-def _curve(status: Status, view: View, key: str) -> Lines:
+def _curve(status: ClusterStatus, view: View, key: str) -> Lines:
     history = view.history.get(key)
     if history is None:
         return []
@@ -144,7 +156,7 @@ def _curve(status: Status, view: View, key: str) -> Lines:
     return lines
 
 
-def _link(status: Status, link: Link, view: View) -> Lines:
+def _link(status: ClusterStatus, link: LinkStatus, view: View) -> Lines:
     shown = look(LINK, link.state)
     title = heading(
         view.glyphs[shown.glyph],
@@ -170,7 +182,7 @@ def _link(status: Status, link: Link, view: View) -> Lines:
     return lines + _curve(status, view, link_key(link))
 
 
-def _ping(status: Status, ping: Ping, view: View) -> Lines:
+def _ping(status: ClusterStatus, ping: PingNodeStatus, view: View) -> Lines:
     shown = look(PING, ping.state)
     lines = [heading(view.glyphs[shown.glyph], shown.tone, ping.name, (shown.word, shown.tone))]
     lines.append(entry("use", (format_message("tui-ping-use"), "text")))
@@ -183,7 +195,7 @@ def _ago(ms: float | None) -> str:
     return _("never") if ms is None else format_message("tui-ago", age=formatting.latency(ms))
 
 
-def pin_line(rule: Rule) -> Cell:
+def pin_line(rule: LocationOverride) -> Cell:
     until = (
         format_message("tui-until", time=format_iso_datetime(rule.expires))
         if rule.expires
@@ -194,7 +206,7 @@ def pin_line(rule: Rule) -> Cell:
     return entry(rule.kind, (format_message("tui-pinned", node=rule.node, asked=asked, until=until) + reason, "warn"))
 
 
-def _group(status: Status, group: Group, view: View) -> Lines:
+def _group(status: ClusterStatus, group: GroupStatus, view: View) -> Lines:
     shown = look(GROUP, group.state)
     place = f" {format_message('show-on', node=', '.join(group.nodes))}" if group.nodes else ""
     lines = [
@@ -232,7 +244,7 @@ def _group(status: Status, group: Group, view: View) -> Lines:
     return lines + _holes(group.protection, view)
 
 
-def _resource(status: Status, name: str, view: View) -> Lines | None:
+def _resource(status: ClusterStatus, name: str, view: View) -> Lines | None:
     group_name, __, resource_name = name.partition("/")
     for group in status.groups:
         if group.name == group_name:
@@ -242,7 +254,7 @@ def _resource(status: Status, name: str, view: View) -> Lines | None:
     return None
 
 
-def _resource_lines(status: Status, group: Group, resource: Resource, view: View) -> Lines:
+def _resource_lines(status: ClusterStatus, group: GroupStatus, resource: ResourceStatus, view: View) -> Lines:
     shown = look(GROUP, resource.state)
     place = f" {format_message('show-on', node=resource.node)}" if resource.node else ""
     lines = [
@@ -261,7 +273,7 @@ def _resource_lines(status: Status, group: Group, resource: Resource, view: View
     return lines
 
 
-def _event(event: Event, view: View) -> Lines:
+def _event(event: ClusterEvent, view: View) -> Lines:
     tone = SEVERITY.get(event.severity, "text")
     glyph = view.glyphs[EVENT.get(event.kind, "dot")]
     lines = [heading(glyph, tone, event.text), entry("when", (format_datetime(event.at), "text"))]
@@ -293,7 +305,7 @@ def _holes(protection: Protection, view: View) -> Lines:
     return [entry("protection", (level_name(protection.level), tone)), *said_lines("", protection.holes, "warn")]
 
 
-def protection(status: Status, view: View) -> Lines:
+def protection(status: ClusterStatus, view: View) -> Lines:
     """Level, every hole in words, then the values that are ours because the files do not say."""
     level = status.protection.level
     lines: Lines = [((level_name(level), LEVEL.get(level, "warn")), (": " + format_message(f"level-{level}"), "muted"))]

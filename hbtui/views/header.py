@@ -11,8 +11,8 @@ from math import isinf
 
 from msgspec.structs import replace
 
-from hbcore.api.client.public import health
-from hbcore.api.schema import Alarm, Status
+from hbcore.api.client.public import evaluate_health
+from hbcore.api.schema import Alarm, ClusterStatus
 from hbcore.messages import format_message, text_width
 from hbcore.messages.i18n import _
 from hbcore.messages.time_format import format_datetime, format_time
@@ -31,7 +31,9 @@ def judged(source: Source, now: float, contradictions: Sequence[Alarm] = ()) -> 
     """Return the tone and the word for a source's health. `contradictions` are alarms from comparing the nodes."""
     status, state = source.status, "unknown"
     if status is not None:
-        state = health(replace(status, alarms=[*contradictions, *status.alarms]), stale=not source.fresh(now)).state
+        state = evaluate_health(
+            replace(status, alarms=[*contradictions, *status.alarms]), stale=not source.fresh(now)
+        ).state
     return _HEALTH[state], format_message(f"tui-health-{state}")
 
 
@@ -102,7 +104,7 @@ def top_line(
     return (*runs, (" " * (room - width_of(tuple(said))), "text"), *tail)
 
 
-def past_line(sources: list[Source], status: Status, now: float, wall: float, width: int) -> Cell:
+def past_line(sources: list[Source], status: ClusterStatus, now: float, wall: float, width: int) -> Cell:
     """All of the line says that this is not the present; and how the cluster is now."""
     present = next(
         (judged(source, now)[1] for source in sources if source.fresh(now)), format_message("tui-health-unknown")
@@ -132,7 +134,7 @@ def tiny_line(source: Source, now: float, contradictions: Sequence[Alarm] = ()) 
     return (*runs, (f" {format_message('tui-help-key')}", "muted"))
 
 
-def status_line(status: Status, glyphs: Glyphs, width: int) -> Cell:
+def status_line(status: ClusterStatus, glyphs: Glyphs, width: int) -> Cell:
     """Quorum, protection, links, ping, groups, pending: what is missing first is what matters least."""
     bar: Run = (f" {glyphs.bar} ", "muted")
     quorum = status.quorum
@@ -175,7 +177,7 @@ def status_line(status: Status, glyphs: Glyphs, width: int) -> Cell:
     return tuple(runs)
 
 
-def protected(status: Status) -> str:
+def protected(status: ClusterStatus) -> str:
     """The level of protection and how many holes it has: "classic, 2 holes"."""
     holes, level = len(status.protection.holes), level_name(status.protection.level)
     return format_message("tui-holes", level=level, count=holes) if holes else level
@@ -195,7 +197,7 @@ def _count(name: str, good: list[bool], glyphs: Glyphs) -> list[Run]:
     return runs
 
 
-def alarm_lines(status: Status, glyphs: Glyphs, lag: float, most: int, width: int = 0) -> list[Cell]:
+def alarm_lines(status: ClusterStatus, glyphs: Glyphs, lag: float, most: int, width: int = 0) -> list[Cell]:
     """Worst first, newest first; the last line says how many more there are. A critical one fills its line."""
     ranked = worst_first(status.all_alarms)
     lines: list[Cell] = []

@@ -5,7 +5,7 @@ Owns their look, in the plan of an order and in that of a changed group. Must no
 
 from __future__ import annotations
 
-from hbcore.api.schema import Effect
+from hbcore.api.schema import PlannedEffect
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
@@ -25,7 +25,7 @@ _WORD = {
 }
 
 
-def lines(effect: Effect, model: Model, width: int, mark: tuple[str, str] = ("  ", "text")) -> list[Cell]:
+def lines(effect: PlannedEffect, model: Model, width: int, mark: tuple[str, str] = ("  ", "text")) -> list[Cell]:
     """What the planner says of it stands below. `mark`: how far it is."""
     word, tone = _WORD[effect.kind]
     if effect.kind == "move" and effect.node == effect.to:

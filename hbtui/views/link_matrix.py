@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from hbcore.api.schema import Link, Status
+from hbcore.api.schema import ClusterStatus, LinkStatus
 from hbcore.messages import format_message
 from hbcore.messages.text_width import pad
 from hbtui.state.latency_history import Curves
@@ -18,7 +18,7 @@ from hbtui.views.glyphs import LINK, PING, Glyphs, Look, look
 from hbtui.views.rows import Cell, Column, Row, View, best_link, cell, link_key, times_of
 from hbtui.views.sparkline import CELLS, spark
 
-Views = Mapping[str, Status]  # by node, what it says itself
+Views = Mapping[str, ClusterStatus]  # by node, what it says itself
 LATENCY = 8  # cells
 NAME = 14
 
@@ -54,7 +54,7 @@ def rows(views: Views, view: View) -> list[Row]:
     found = []
     for number, (node, called) in enumerate(short.items(), 1):
         status = views.get(node)
-        links: dict[str, list[Link]] = {}
+        links: dict[str, list[LinkStatus]] = {}
         for link in status.links if status else ():
             links.setdefault(link.peer, []).append(link)
         cells = [_cell(node, other, links.get(other, []), status, view.glyphs) for other in short]
@@ -70,12 +70,12 @@ def rows(views: Views, view: View) -> list[Row]:
     return found
 
 
-def _rtt(links: Sequence[Link]) -> float | None:
+def _rtt(links: Sequence[LinkStatus]) -> float | None:
     best = best_link(links)
     return best.rtt_ms if best is not None else None
 
 
-def _cell(node: str, other: str, links: Sequence[Link], status: Status | None, glyphs: Glyphs) -> Cell:
+def _cell(node: str, other: str, links: Sequence[LinkStatus], status: ClusterStatus | None, glyphs: Glyphs) -> Cell:
     """A mark for each link."""
     if node == other:
         return cell(glyphs.dot, "muted")

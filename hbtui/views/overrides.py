@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 from msgspec import Struct
 
-from hbcore.api.schema import Action, Rule, Standing, Status
+from hbcore.api.schema import Action, ClusterStatus, LocationOverride, StateOverride
 from hbcore.messages import format_message
 from hbcore.messages.time_format import format_iso_datetime, parse_timestamp
 from hbtui.views import formatting
@@ -31,12 +31,12 @@ class Override(Struct, frozen=True):
     clear: Action
 
 
-def overrides(status: Status) -> list[Override]:
+def overrides(status: ClusterStatus) -> list[Override]:
     """The oldest first: that is the forgotten one."""
     return sorted([*_rules(status), *_others(status)], key=lambda one: one.at or "~")
 
 
-def _rules(status: Status) -> Iterator[Override]:
+def _rules(status: ClusterStatus) -> Iterator[Override]:
     for rule in status.rules:
         text = format_message(f"tui-override-{rule.kind}", group=_called(status, rule), node=rule.node)
         clear = Action(verb="group-clear", group=rule.group)
@@ -44,16 +44,16 @@ def _rules(status: Status) -> Iterator[Override]:
         yield Override(key, text, rule.by, rule.at, rule.expires or "", rule.reason or "", clear)
 
 
-def _called(status: Status, rule: Rule) -> str:
+def _called(status: ClusterStatus, rule: LocationOverride) -> str:
     return next((group.called for group in status.groups if group.name == rule.group), rule.group)
 
 
-def _others(status: Status) -> Iterator[Override]:
+def _others(status: ClusterStatus) -> Iterator[Override]:
     """By the state itself, which all engines tell; by whom and since when is not always known."""
     said = {(one.kind, one.subject): one for one in status.standing}
 
     def made(kind: str, name: str, called: str, clear: Action) -> Override:
-        one = said.get((kind, name)) or Standing(kind=kind, subject=name)
+        one = said.get((kind, name)) or StateOverride(kind=kind, subject=name)
         return Override(
             f"{kind}:{name}", format_message(f"tui-override-{kind}", name=called), one.by, one.at, "", one.reason, clear
         )
@@ -75,7 +75,7 @@ def columns(width: int) -> tuple[Column, ...]:
     return (*found, Column("UNTIL", 16)) if roomy else found
 
 
-def rows(status: Status, view: View) -> list[Row]:
+def rows(status: ClusterStatus, view: View) -> list[Row]:
     found: list[Row] = []
     short = formatting.build_short_names([node.name for node in status.nodes])
     now = status.at + view.lag

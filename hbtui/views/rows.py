@@ -11,7 +11,17 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from msgspec import Struct, field
 
-from hbcore.api.schema import Event, Group, Link, Node, Ping, Resource, Rule, Said, Status
+from hbcore.api.schema import (
+    ClusterEvent,
+    ClusterStatus,
+    GroupStatus,
+    LinkStatus,
+    LocationOverride,
+    Message,
+    NodeStatus,
+    PingNodeStatus,
+    ResourceStatus,
+)
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.time_format import format_iso_datetime, format_time
@@ -62,7 +72,7 @@ class View(Struct, frozen=True):
 class Kept(Struct, frozen=True):
     """Rows of one group, and what they were made of: 2,000 resources are not made anew each second."""
 
-    group: Group
+    group: GroupStatus
     context: object
     youngest: float  # unix seconds of the latest change in it
     moment: int
@@ -73,11 +83,11 @@ def cell(text: str, tone: str = "text") -> Cell:
     return ((text, tone),)
 
 
-def sayings(said: Sequence[Said]) -> str:
+def sayings(said: Sequence[Message]) -> str:
     return "; ".join(s.text for s in said)
 
 
-def status_ms(status: Status, option: str, otherwise: float) -> float:
+def status_ms(status: ClusterStatus, option: str, otherwise: float) -> float:
     """A timing of this cluster in ms, as its status tells it."""
     for value in status.values:
         if value.option == option:
@@ -85,21 +95,21 @@ def status_ms(status: Status, option: str, otherwise: float) -> float:
     return otherwise
 
 
-def times_of(status: Status) -> Times:
+def times_of(status: ClusterStatus) -> Times:
     return status_ms(status, "warntime", 250.0), status_ms(status, "deadtime", 500.0)
 
 
-def best_link(links: Iterable[Link]) -> Link | None:
+def best_link(links: Iterable[LinkStatus]) -> LinkStatus | None:
     """The fastest link that is not down: its latency stands for the node's."""
     known = [link for link in links if link.state != "down"]
     return min(known, key=lambda link: link.rtt_ms if link.rtt_ms is not None else 1e9, default=None)
 
 
-def link_key(link: Link) -> str:
+def link_key(link: LinkStatus) -> str:
     return f"link:{link.peer}/{link.name}"
 
 
-def since_age(status: Status, view: View, since: float | None) -> float | None:
+def since_age(status: ClusterStatus, view: View, since: float | None) -> float | None:
     """Seconds since `since`, both by the answering node's clock."""
     return None if since is None else max(0.0, status.at + view.lag - since)
 
@@ -121,12 +131,12 @@ def node_columns(width: int) -> tuple[Column, ...]:
     return (*columns, Column("RUNS", 18)) if width >= WIDE_ROW else columns
 
 
-def node_rows(status: Status, view: View) -> list[Row]:
+def node_rows(status: ClusterStatus, view: View) -> list[Row]:
     """Each node followed by the links to it, then the ping nodes."""
     short = formatting.build_short_names([node.name for node in status.nodes])
     rows: list[Row] = []
     times = times_of(status)
-    links_to: dict[str, list[Link]] = {}
+    links_to: dict[str, list[LinkStatus]] = {}
     for link in status.links:
         links_to.setdefault(link.peer, []).append(link)
     for node in status.nodes:
@@ -148,12 +158,17 @@ def node_rows(status: Status, view: View) -> list[Row]:
     return rows
 
 
-def node_fields(node: Node) -> dict[str, str]:
+def node_fields(node: NodeStatus) -> dict[str, str]:
     return {"name": node.name, "node": node.name, "state": f"{node.state} {node.heard}", "kind": "node"}
 
 
 def _node_row(
-    status: Status, view: View, node: Node, links: Sequence[Link], short: Mapping[str, str], times: Times
+    status: ClusterStatus,
+    view: View,
+    node: NodeStatus,
+    links: Sequence[LinkStatus],
+    short: Mapping[str, str],
+    times: Times,
 ) -> Row:
     shown = look(NODE, node.state)
     tone, heard = HEARD.get(node.heard, ("muted", node.heard))
@@ -169,7 +184,7 @@ def _node_row(
     return Row(f"node:{node.name}", cells)
 
 
-def _link_row(view: View, link: Link, times: Times) -> Row:
+def _link_row(view: View, link: LinkStatus, times: Times) -> Row:
     shown = look(LINK, link.state)
     name: Cell = (("  " + view.glyphs[shown.glyph] + " ", shown.tone), (link.name, "text"), (" " + link.media, "muted"))
     late = cell(format_message("tui-late", count=link.late), "warn") if link.late else EMPTY
@@ -179,7 +194,7 @@ def _link_row(view: View, link: Link, times: Times) -> Row:
     return Row(link_key(link), (*cells, EMPTY) if view.width >= WIDE_ROW else cells)
 
 
-def _ping_row(view: View, ping: Ping, times: Times) -> Row:
+def _ping_row(view: View, ping: PingNodeStatus, times: Times) -> Row:
     shown = look(PING, ping.state)
     name: Cell = ((view.glyphs[shown.glyph] + " ", shown.tone), (ping.name, "text"))
     latency = _spark(view, times, f"ping:{ping.name}")
@@ -195,7 +210,7 @@ def _spark(view: View, times: Times, key: str) -> Cell:
     return spark(history.cells(view.now, SPARK_CELLS), view.glyphs, *times)
 
 
-def _latency_tone(link: Link | None, times: Times) -> str:
+def _latency_tone(link: LinkStatus | None, times: Times) -> str:
     if link is None or link.rtt_ms is None:
         return "muted"
     return "warn" if link.rtt_ms >= times[0] else "text"
@@ -233,7 +248,7 @@ def group_columns(width: int, names: Iterable[str]) -> tuple[Column, ...]:
     return (*columns, Column("WHAT", 0)) if width >= WIDE_ROW else columns
 
 
-def group_rows(status: Status, view: View) -> list[Row]:
+def group_rows(status: ClusterStatus, view: View) -> list[Row]:
     short = formatting.build_short_names([node.name for node in status.nodes])
     rules = {rule.group: rule for rule in status.rules}
     rows: list[Row] = []
@@ -258,7 +273,9 @@ def _moment(now: float, youngest: float) -> int:
     return int(now) if now - youngest < 3600 else -int(now // 60)
 
 
-def _rows_of(status: Status, view: View, group: Group, rule: Rule | None, short: Mapping[str, str]) -> list[Row]:
+def _rows_of(
+    status: ClusterStatus, view: View, group: GroupStatus, rule: LocationOverride | None, short: Mapping[str, str]
+) -> list[Row]:
     kept = [r for r in group.resources if view.keep is None or view.keep(resource_fields(group, r))]
     if view.keep is not None and not kept and not view.keep(group_fields(group)):
         return []
@@ -267,17 +284,17 @@ def _rows_of(status: Status, view: View, group: Group, rule: Rule | None, short:
     return [*rows, *why, *parts] if grave(group) else [*rows, *parts, *why]
 
 
-def grave(group: Group) -> bool:
+def grave(group: GroupStatus) -> bool:
     """Whether its "why" must not be overlooked: then it stands above the resources, in colour."""
     return group.state in ("failed", "blocked", "unknown") or moved(group)
 
 
-def moved(group: Group) -> bool:
+def moved(group: GroupStatus) -> bool:
     """Away from its home node while running."""
     return bool(group.node and group.prefer and group.node != group.prefer[0])
 
 
-def group_fields(group: Group) -> dict[str, str]:
+def group_fields(group: GroupStatus) -> dict[str, str]:
     home = group.prefer[0] if group.prefer else ""
     state = "yes" if moved(group) else "no"
     fields = {
@@ -289,12 +306,12 @@ def group_fields(group: Group) -> dict[str, str]:
     return {**fields, "moved": state, "kind": "group"}
 
 
-def resource_fields(group: Group, resource: Resource) -> dict[str, str]:
+def resource_fields(group: GroupStatus, resource: ResourceStatus) -> dict[str, str]:
     fields = {"name": f"{resource.name} {resource.agent}", "state": resource.state, "node": resource.node or ""}
     return {**group_fields(group), **fields, "kind": "resource"}
 
 
-def _group_row(status: Status, view: View, group: Group, short: Mapping[str, str]) -> Row:
+def _group_row(status: ClusterStatus, view: View, group: GroupStatus, short: Mapping[str, str]) -> Row:
     shown = look(GROUP, group.state)
     fold = view.glyphs.shut if view.folded(group.name) else view.glyphs.open
     away = moved(group)
@@ -316,7 +333,7 @@ def _group_row(status: Status, view: View, group: Group, short: Mapping[str, str
     return Row(f"group:{group.name}", _with_what(cells, group.kind or group.weight, view))
 
 
-def _places(group: Group, short: Mapping[str, str]) -> str:
+def _places(group: GroupStatus, short: Mapping[str, str]) -> str:
     nodes = [group.node] if group.node else group.nodes
     return (
         short.get(nodes[0], nodes[0])
@@ -327,7 +344,9 @@ def _places(group: Group, short: Mapping[str, str]) -> str:
     )
 
 
-def _resource_row(status: Status, view: View, group: Group, resource: Resource, short: Mapping[str, str]) -> Row:
+def _resource_row(
+    status: ClusterStatus, view: View, group: GroupStatus, resource: ResourceStatus, short: Mapping[str, str]
+) -> Row:
     shown = look(GROUP, resource.state)
     name: Cell = (("  " + view.glyphs[shown.glyph] + " ", shown.tone), (resource.name, "text"))
     cells = (
@@ -345,7 +364,7 @@ def _with_what(cells: tuple[Cell, ...], what: str, view: View) -> tuple[Cell, ..
     return (*cells, cell(what, "muted")) if view.width >= WIDE_ROW else cells
 
 
-def _why_rows(group: Group, rule: Rule | None, short: Mapping[str, str], view: View) -> list[Row]:
+def _why_rows(group: GroupStatus, rule: LocationOverride | None, short: Mapping[str, str], view: View) -> list[Row]:
     parts = [pin_sentence(rule, short)] if rule is not None else []
     parts += [said.text for said in group.why if rule is None or "pin" not in said.code]
     parts += [said.text for resource in group.resources for said in resource.why]
@@ -356,7 +375,7 @@ def _why_rows(group: Group, rule: Rule | None, short: Mapping[str, str], view: V
     )
 
 
-def pin_sentence(rule: Rule, short: Mapping[str, str]) -> str:
+def pin_sentence(rule: LocationOverride, short: Mapping[str, str]) -> str:
     node = short.get(rule.node, rule.node)
     code = f"tui-{rule.kind}{'' if rule.by else '-by-somebody'}-until-{'time' if rule.expires else 'clear'}"
     return format_message(code, node=node, by=rule.by, until=format_iso_datetime(rule.expires or "")[:16])
@@ -370,7 +389,7 @@ def event_columns(width: int) -> tuple[Column, ...]:
     return wide if width >= 100 else (Column("TIME", 8), Column("EVENT", 0))
 
 
-def actor_name(event: Event) -> str:
+def actor_name(event: ClusterEvent) -> str:
     """Who asked, in brief: name, tool and reason; "" for the cluster's own doing."""
     actor = event.actor
     if actor is None:
@@ -379,7 +398,7 @@ def actor_name(event: Event) -> str:
     return f"{who}, {actor.tool}" if actor.tool else who
 
 
-def event_row(event: Event, view: View, short: Mapping[str, str]) -> Row:
+def event_row(event: ClusterEvent, view: View, short: Mapping[str, str]) -> Row:
     glyph = view.glyphs[EVENT.get(event.kind, "dot")]
     tone = SEVERITY.get(event.severity, "text")
     reason = f' "{event.actor.reason}"' if event.actor and event.actor.reason else ""
@@ -392,11 +411,11 @@ def event_row(event: Event, view: View, short: Mapping[str, str]) -> Row:
     return Row(event_key(event), (when, (*text, (f" ({by})" if by else "", "calm"))))
 
 
-def event_key(event: Event) -> str:
+def event_key(event: ClusterEvent) -> str:
     return f"event:{event.node}/{event.id}/{event.at:.6f}"
 
 
-def event_fields(event: Event) -> dict[str, str]:
+def event_fields(event: ClusterEvent) -> dict[str, str]:
     return {
         "name": f"{event.text} {event.about} {event.code}",
         "state": event.severity,
@@ -405,13 +424,13 @@ def event_fields(event: Event) -> dict[str, str]:
     }
 
 
-def event_rows(events: Iterable[Event], view: View, names: Sequence[str], about: str | None = None) -> list[Row]:
+def event_rows(events: Iterable[ClusterEvent], view: View, names: Sequence[str], about: str | None = None) -> list[Row]:
     """Newest first. `about`: only what names this node, group, link or resource."""
     short = formatting.build_short_names(names)
     kept = (e for e in events if view.keep is None or view.keep(event_fields(e)))
     return [event_row(e, view, short) for e in kept if about is None or concerns(e, about)]
 
 
-def concerns(event: Event, about: str) -> bool:
+def concerns(event: ClusterEvent, about: str) -> bool:
     """Whether an event is about the object of that name: said by its node, about it, or naming it."""
     return about in (event.node, event.about) or about in event.text

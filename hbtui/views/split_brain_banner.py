@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from rich.cells import cell_len, set_cell_size
 
-from hbcore.api.client.public import Contradiction, View, sides
+from hbcore.api.client.public import Contradiction, NodeView, find_partitions
 from hbcore.messages import format_message
 from hbcore.messages.i18n import first_sentence
 from hbtui.state.node_views import Known, RanTwice
@@ -24,7 +24,7 @@ MOST = 3  # groups that are named for a side
 
 
 def lines(
-    known: Sequence[Known], found: Sequence[Contradiction], views: Sequence[View], glyphs: Glyphs, now: float,
+    known: Sequence[Known], found: Sequence[Contradiction], views: Sequence[NodeView], glyphs: Glyphs, now: float,
     width: int, height: int,
 ) -> list[Cell]:  # fmt: skip
     """`now`: unix seconds by the clock of the alarms. Nothing where the nodes agree."""
@@ -55,16 +55,16 @@ def over(twice: RanTwice, short: Mapping[str, str], glyphs: Glyphs, width: int) 
     return [_line(text, "warn", glyphs, width)]
 
 
-def _sides(views: Sequence[View], found: Sequence[Contradiction], short: Mapping[str, str]) -> Iterator[str]:
-    parts = sides(views, found)
+def _sides(views: Sequence[NodeView], found: Sequence[Contradiction], short: Mapping[str, str]) -> Iterator[str]:
+    parts = find_partitions(views, found)
     for part in parts if len(parts) > 1 else []:
-        held = [view.holds for view in views if view.node in part.nodes]
+        held = [view.active_since for view in views if view.node in part.nodes]
         groups = {g.name: g.called for view in views for g in view.status.groups}
         names = sorted({groups[name] for one in held for name in one})
         rest = f", +{len(names) - MOST}" if len(names) > MOST else ""
         yield format_message(
             "tui-band-runs", nodes=", ".join(short.get(node, node) for node in part.nodes),
-            votes=format_message("tui-band-votes", votes=part.votes, expected=part.expected) if part.votes else "",
+            votes=format_message("tui-band-votes", votes=part.votes, expected=part.expected_votes) if part.votes else "",
             groups=", ".join(names[:MOST]) + rest or format_message("tui-band-nothing"),
         )  # fmt: skip
 

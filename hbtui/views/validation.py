@@ -5,19 +5,19 @@ Owns the order, the worst first, and the names before what not all nodes say. Mu
 
 from __future__ import annotations
 
-from hbcore.api.schema import Drafted
+from hbcore.api.schema import DraftResult
 from hbcore.messages import format_message
 from hbtui.views.glyphs import Tone
 
 TONE: dict[str, Tone] = {"error": "bad", "warning": "warn", "note": "muted"}  # the worst first
 
 
-def to_read(drafted: Drafted) -> bool:
+def to_read(drafted: DraftResult) -> bool:
     """Whether there is something to read before the change is made."""
     return any(tone != "muted" for _, tone in sentences(drafted))
 
 
-def sentences(drafted: Drafted) -> list[tuple[str, Tone]]:
+def sentences(drafted: DraftResult) -> list[tuple[str, Tone]]:
     """What the change does to groups and nodes, then what the nodes found."""
     if drafted.refused is not None:
         return [(format_message("tui-plan-refused", why=drafted.refused.text), "bad")]

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from collections.abc import Set as AbstractSet
 
-from hbcore.api.schema import Disk, Service, Status, Surveyed
+from hbcore.api.schema import ClusterStatus, DiskInfo, NodeInventory, ServiceInfo
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.views import formatting
@@ -17,7 +17,7 @@ WEB_SERVERS = ("apache", "apache2", "httpd", "nginx", "lighttpd", "caddy")
 
 
 def offered(
-    what: str, surveyed: Sequence[Surveyed], status: Status | None, agents: Sequence[str]
+    what: str, surveyed: Sequence[NodeInventory], status: ClusterStatus | None, agents: Sequence[str]
 ) -> list[tuple[str, str]]:
     """Each value, with its line in the list. `what`: as Field.choices."""
     match what:
@@ -33,7 +33,7 @@ def offered(
             return _listed({there.node: {one.path: _disk(one) for one in there.disks} for there in surveyed})
 
 
-def web_server(surveyed: Sequence[Surveyed], used: AbstractSet[str]) -> str:
+def web_server(surveyed: Sequence[NodeInventory], used: AbstractSet[str]) -> str:
     """The first that every node has and no group uses, "" for none. `used`: names of resources."""
     taken = {name.removesuffix(".service") for name in used}
     everywhere = [{one.word for one in there.services} for there in surveyed]
@@ -59,10 +59,10 @@ def _listed(there: dict[str, dict[str, str]]) -> list[tuple[str, str]]:
     ]
 
 
-def _service(one: Service) -> str:
+def _service(one: ServiceInfo) -> str:
     """A service that the machine starts at boot would run there even without the group, so that is said."""
     return one.word + f"   {_('starts at boot')}" * one.at_boot
 
 
-def _disk(one: Disk) -> str:
+def _disk(one: DiskInfo) -> str:
     return " ".join(filter(None, (one.device, one.fs, one.label, formatting.size(one.size), one.mounted)))

@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 
 from msgspec import Struct, field
 
-from hbcore.api.schema import Written
+from hbcore.api.schema import GroupConfigInfo
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.wizard import templates
@@ -47,7 +47,7 @@ class Sheet(Struct):
         )
 
     @classmethod
-    def of(cls, group: str, written: Written) -> Sheet:
+    def of(cls, group: str, written: GroupConfigInfo) -> Sheet:
         """A group that is there."""
         about = {"home": written.home, "name": written.title, "note": written.note, **written.relations}
         parts = [templates.read(one) for one in written.resources]

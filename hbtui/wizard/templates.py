@@ -12,7 +12,7 @@ from ipaddress import ip_address
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from hbcore.api.schema import Parameter
+from hbcore.api.schema import AgentParameter
 
 MOUNT = "/srv/data"  # not /srv itself: what lies there would be covered
 LABEL = 19  # cells of a label
@@ -125,7 +125,7 @@ def new(kind: str) -> Part:
     return Part(KINDS[kind], {one.key: one.value for one in KINDS[kind].fields})
 
 
-def of_agent(text: str, parameters: Sequence[Parameter]) -> Part:
+def of_agent(text: str, parameters: Sequence[AgentParameter]) -> Part:
     """A resource with a field for each parameter of its agent, those that are given first. `text`: its word, an OCF
     agent with NAME=VALUE behind it.
     """

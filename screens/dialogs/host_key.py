@@ -13,7 +13,7 @@ from textual.content import Content
 from textual.screen import ModalScreen
 from textual.widgets import Button
 
-from hbcore.api.client.public import Question
+from hbcore.api.client.public import UnknownHostKey
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.terminal.typeahead import unseen
@@ -31,7 +31,7 @@ class HostKey(ModalScreen[str]):
         Binding("right", "app.focus_next", id="hostkey.right"),
     ]
 
-    def __init__(self, question: Question) -> None:
+    def __init__(self, question: UnknownHostKey) -> None:
         super().__init__()
         self.question = question
 
@@ -48,7 +48,7 @@ class HostKey(ModalScreen[str]):
         asked = self.question
         where = f"[{asked.host}]:{asked.port}"
         text = format_message("tui-host-unknown", where=where)
-        key = ((asked.kind + " ", "muted"), (asked.fingerprint, "strong"))
+        key = ((asked.key_type + " ", "muted"), (asked.fingerprint, "strong"))
         compare = format_message("tui-host-compare")
         self.query_one("#question", Bar).show([((text, "text"),), (), key, (), ((compare, "muted"),)])
         self.query_one("#abort").focus()

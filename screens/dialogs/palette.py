@@ -14,7 +14,7 @@ from typing import Any, Protocol, cast
 from textual.command import DiscoveryHit, Hit, Hits, Provider
 from textual.content import Content
 
-from hbcore.api.schema import Action, Status
+from hbcore.api.schema import Action, ClusterStatus
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.time_format import format_datetime, parse_timestamp
@@ -65,7 +65,7 @@ def commands(app: Acting) -> Iterator[Command]:
         yield f"{_('group')} {group.called}", _("show it"), partial(app.show_object, f"group:{group.name}")
 
 
-def _actions(status: Status) -> Iterator[tuple[str, Action]]:
+def _actions(status: ClusterStatus) -> Iterator[tuple[str, Action]]:
     for node in status.nodes:
         verb = "online" if node.state == "standby" else "standby"
         yield f"{verb} {node.name}", Action(verb=verb, node=node.name)

@@ -17,7 +17,7 @@ from textual.screen import ModalScreen
 from textual.widgets import Button, Input
 
 from hbcore.api.client.public import ControlError
-from hbcore.api.schema import Action, Effect, Plan, Scope, Settled, Status
+from hbcore.api.schema import Action, ActionPlan, ClusterStatus, PlannedEffect, Scope, SettleResult
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
@@ -38,7 +38,7 @@ MOST_AGE_S = 5.0  # a dead node is declared by what is seen now
 REASON_LENGTH = 200
 
 
-def effect_done(effect: Effect, status: Status) -> bool | None:
+def effect_done(effect: PlannedEffect, status: ClusterStatus) -> bool | None:
     """Whether the status shows the effect: True, False (not yet), None where it cannot show."""
     group = next((g for g in status.groups if g.name == effect.subject), None)
     if group is None:
@@ -76,11 +76,11 @@ class PlanScreen(ModalScreen[bool]):
         self.action = action
         self.undoes = undoes
         self.target = model.source.target
-        self.plan: Plan | None = None
+        self.plan: ActionPlan | None = None
         self.note: Cell = ()
         self.built = False
         self.running_since: float | None = None
-        self.settled: Settled | None = None
+        self.settled: SettleResult | None = None
         self.logged: Ran | None = None  # the command's log entry, once it was accepted
         self.over = False  # nothing left to wait for
         self.armed_at: float | None = None
@@ -232,7 +232,7 @@ class PlanScreen(ModalScreen[bool]):
         undo = ((pad(_("undo"), 9), "muted"), (plan.undo or _("none"), "text" if plan.undo else "warn"))
         return [*lines, *wrap(undo, self.about.size.width), *self.command_lines(plan)]
 
-    def command_lines(self, plan: Plan) -> list[Cell]:
+    def command_lines(self, plan: ActionPlan) -> list[Cell]:
         return wrap(((pad(_("command"), 9), "muted"), (plan.command, "text")), self.about.size.width)
 
     def scope_line(self) -> Cell:
@@ -242,13 +242,13 @@ class PlanScreen(ModalScreen[bool]):
             runs.append((f"({'*' if chosen else ' '}) {scope}   ", "strong" if chosen else "muted"))
         return (*runs, (format_message(f"tui-scope-{self.action.scope}"), "muted"))
 
-    def effect_lines(self, effect: Effect) -> list[Cell]:
+    def effect_lines(self, effect: PlannedEffect) -> list[Cell]:
         mark = self.progress_mark(effect) if self.running_since is not None else ("  ", "text")
         return impact.lines(effect, self.model, self.about.size.width, mark)
 
     # --- progress ---
 
-    def progress_mark(self, effect: Effect) -> tuple[str, str]:
+    def progress_mark(self, effect: PlannedEffect) -> tuple[str, str]:
         glyphs = self.model.glyphs
         status = self.model.status
         done = effect_done(effect, status) if status is not None else None
@@ -372,7 +372,7 @@ class PlanScreen(ModalScreen[bool]):
     async def follow(self, ticket: int) -> None:
         self.paint()
         try:
-            self.settled = await self.model.client(self.target).settled(ticket, SETTLE_S)
+            self.settled = await self.model.client(self.target).wait_settled(ticket, SETTLE_S)
         except ControlError as error:
             self.note = ((format_message("tui-plan-unknown", why=str(error)), "warn"),)
         self.over = True

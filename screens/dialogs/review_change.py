@@ -16,8 +16,8 @@ from textual.content import Content
 from textual.screen import ModalScreen
 from textual.widgets import Button, Input
 
-from hbcore.api.client.public import LOAD_S, ControlError
-from hbcore.api.schema import Drafted
+from hbcore.api.client.public import RELOAD_TIMEOUT_S, ControlError
+from hbcore.api.schema import DraftResult
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
@@ -55,7 +55,7 @@ class Change(ModalScreen[bool]):
         self.words = list(words)
         self.must_type = name
         self.target = model.source.target
-        self.drafted: Drafted | None = None
+        self.drafted: DraftResult | None = None
         self.note: Cell = ()
         self.unanswered = False  # the draft request failed
         self.agreed = False  # `y` came before the answer
@@ -151,7 +151,7 @@ class Change(ModalScreen[bool]):
         if not self.model.stale and all(node.definition == self.definition for node in up):
             self.took = now - self.since
             self.note = ((format_message("tui-change-done", elapsed=formatting.latency(self.took * 1000)), "ok"),)
-        elif now - self.since > LOAD_S:
+        elif now - self.since > RELOAD_TIMEOUT_S:
             self.took = now - self.since
             self.note = ((format_message("tui-change-late", elapsed=formatting.age(self.took)), "warn"),)
 
@@ -250,7 +250,7 @@ class Change(ModalScreen[bool]):
         """Where the engine itself knows when all runs as it should."""
         assert self.since is not None, "it was sent"
         try:
-            settled = await self.model.client(self.target).settled(ticket, LOAD_S)
+            settled = await self.model.client(self.target).wait_settled(ticket, RELOAD_TIMEOUT_S)
         except ControlError as error:
             self.note = ((format_message("tui-plan-unknown", why=str(error)), "warn"),)
             self.took = self.model.clock() - self.since
@@ -272,7 +272,7 @@ class Change(ModalScreen[bool]):
             applied = await self.model.apply(self.target, self.words, self.drafted)
             refused = applied.refused
         except ControlError as error:
-            refused = error.said
+            refused = error.message
         if refused is None:
             self.made = True
             self.definition = applied.definition

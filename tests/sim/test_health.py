@@ -7,7 +7,7 @@ from collections import Counter
 import pytest
 
 from hbcore.alerts.incidents import Incident
-from hbcore.api.analysis.health import GROUP_DOWN, Health, health
+from hbcore.api.analysis.health import GROUP_DOWN, ClusterHealth, evaluate_health
 from hbcore.model.config import SECOND, ClusterConfig
 from hbcore.sim import majority_scenario, scenario
 from hbcore.sim.cluster.daemon import Agent
@@ -34,11 +34,11 @@ def settled(config: ClusterConfig) -> World:
     return world
 
 
-def results(world: World) -> list[Health]:
-    return [health(status) for machine in world.machines if (status := status_of(machine))]
+def results(world: World) -> list[ClusterHealth]:
+    return [evaluate_health(status) for machine in world.machines if (status := status_of(machine))]
 
 
-def codes(result: Health) -> set[tuple[str, str]]:
+def codes(result: ClusterHealth) -> set[tuple[str, str]]:
     return {(problem.code, problem.about) for problem in result.problems}
 
 

@@ -144,4 +144,4 @@ def test_whatever_broke_nobody_contradicts_once_all_is_mended(seed: int) -> None
     """Runs of three nodes and more with all kinds of faults."""
     windows: list[Window] = []
     majority_scenario.play(seed, lambda world: windows.append(Window(world, seed)))
-    assert windows[0].views and [one for one in windows[0].found if one.sure] == []
+    assert windows[0].views and [one for one in windows[0].found if one.confirmed] == []

@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from hbcore.api.client.public import ControlError
-from hbcore.api.schema import Abilities, Action, Plan, Said, Status
+from hbcore.api.schema import Action, ActionPlan, BackendCapabilities, ClusterStatus, Message
 from hbtui.keymap import KEYS
 from screens.dialogs.palette import commands
 from screens.dialogs.plan import ARM_S, PlanScreen
@@ -170,7 +170,7 @@ async def test_review_can_be_retried_after_a_failed_request() -> None:
         await it.until(lambda: dialog.unanswered and dialog.note is not failure)
 
 
-def one_lost() -> Status:
+def one_lost() -> ClusterStatus:
     """node2 is not heard any more."""
     status = two_nodes()
     nodes = [msgspec.structs.replace(one, heard="lost") if one.heard != "self" else one for one in status.nodes]
@@ -210,13 +210,13 @@ async def test_fence_needs_the_name_and_three_seconds() -> None:
 
 async def test_a_refusal_is_said() -> None:
     async with window(WIDE) as it:
-        why = Said(code="peer-standby", text="node2 is in standby: nobody could take over")
-        original = it.cluster.plan
+        why = Message(code="peer-standby", text="node2 is in standby: nobody could take over")
+        original = it.cluster.plan_action
 
-        async def refusing(action: Action) -> Plan:
+        async def refusing(action: Action) -> ActionPlan:
             return msgspec.structs.replace(await original(action), refused=why)
 
-        it.cluster.plan = refusing  # type: ignore[method-assign]
+        it.cluster.plan_action = refusing  # type: ignore[method-assign]
         await it.press("s")
         await it.shows("Refused: node2 is in standby")
         await it.press("y", "enter")
@@ -239,13 +239,13 @@ async def test_viewer_presses_every_key_everywhere_and_changes_nothing() -> None
         await it.shows("VIEWER")
         assert "Standby" not in it.lines[-1] and "? Help" in it.lines[-1]
         asked: list[str] = []
-        original = it.cluster.plan
+        original = it.cluster.plan_action
 
-        async def counting(action: Action) -> Plan:
+        async def counting(action: Action) -> ActionPlan:
             asked.append(action.verb)
             return await original(action)
 
-        it.cluster.plan = counting  # type: ignore[method-assign]
+        it.cluster.plan_action = counting  # type: ignore[method-assign]
         keys = {key for each in KEYS if each.id != "ui.quit" for key in each.keys.split(",")}
         keys |= {*"abcdefghijklmnoprstuvwxyzABCDEFGHIJKLMNOPRSTUVWXYZ", "enter", "delete", "f8"}
         verbs_only = {key for each in KEYS if each.mutates for key in each.keys.split(",")}
@@ -309,7 +309,7 @@ async def test_connection_lost_while_the_dialog_is_open() -> None:
 async def test_what_the_engine_cannot_do_has_no_key() -> None:
     async with window(WIDE) as it:
         assert it.app.check_action("takeover", ()) is True and it.app.check_action("add_group", ()) is True
-        it.app.model.source.abilities = Abilities(engine="other", verbs=["standby", "online"])
+        it.app.model.source.abilities = BackendCapabilities(engine="other", verbs=["standby", "online"])
         assert [it.app.check_action(action, ()) for action in ("takeover", "add_group", "output")] == [False] * 3
         assert it.app.check_action("standby", ()) is True
         it.app.repaint()

@@ -8,9 +8,9 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from hbcore.api.analysis.status_delta import changes, steady
+from hbcore.api.analysis.status_delta import compute_delta, stabilize
 from hbcore.api.client.public import ControlError
-from hbcore.api.schema import Action, Event, Past, Record
+from hbcore.api.schema import Action, ClusterEvent, HistoryRecord, HistorySegment
 from hbtui.state.history_cursor import Travel
 from tests.support.tui.memory_cluster import ONE, TWO, troubled, two_nodes
 from tests.support.tui.pilot import NARROW, WIDE, Window, window
@@ -21,20 +21,20 @@ pytestmark = pytest.mark.system
 def written(it: Window) -> float:
     """An hour ago node1 was in trouble for ten minutes. When that began."""
     began = time.time() - 3600
-    whole = steady(two_nodes(began - 600), None)
-    bad = steady(replace(troubled(began), links=whole.links), whole)
-    changed, mended = changes(whole, bad), changes(bad, whole)
+    whole = stabilize(two_nodes(began - 600), None)
+    bad = stabilize(replace(troubled(began), links=whole.links), whole)
+    changed, mended = compute_delta(whole, bad), compute_delta(bad, whole)
     assert changed is not None and mended is not None
 
-    def event(number: int, at: float, text: str, **more: str) -> Record:
+    def event(number: int, at: float, text: str, **more: str) -> HistoryRecord:
         fields = {"id": number, "at": at, "node": ONE, "code": "x", "text": text, "about": TWO, **more}
-        return Record(at=at, event=msgspec.convert(fields, Event))
+        return HistoryRecord(at=at, event=msgspec.convert(fields, ClusterEvent))
 
     it.cluster.written = [
-        Record(at=began - 600, whole=whole),
-        event(1, began, "node2 does not hear us", severity="error", kind="link"), Record(at=began + 1, changes=changed),
+        HistoryRecord(at=began - 600, whole=whole),
+        event(1, began, "node2 does not hear us", severity="error", kind="link"), HistoryRecord(at=began + 1, changes=changed),
         event(2, began + 60, "somebody looked"),
-        event(3, began + 600, "it is mended", kind="link"), Record(at=began + 601, changes=mended),
+        event(3, began + 600, "it is mended", kind="link"), HistoryRecord(at=began + 601, changes=mended),
     ]  # fmt: skip
     return began
 
@@ -104,22 +104,22 @@ async def test_the_timeline_has_a_line_for_each_node() -> None:
 
 async def test_while_its_node_was_off_the_window_has_it_from_another_one() -> None:
     """node1 was off from 1100 to 1200, and then heard of what it had missed."""
-    one, two = steady(two_nodes(1000), None), steady(replace(two_nodes(1000), node=TWO), None)
+    one, two = stabilize(two_nodes(1000), None), stabilize(replace(two_nodes(1000), node=TWO), None)
 
-    def event(at: float, node: str, code: str = "x") -> Record:
-        return Record(at=at, event=Event(id=int(at), at=at, node=node, code=code, text=f"{code} {at}"))
+    def event(at: float, node: str, code: str = "x") -> HistoryRecord:
+        return HistoryRecord(at=at, event=ClusterEvent(id=int(at), at=at, node=node, code=code, text=f"{code} {at}"))
 
     taken = event(1101, TWO)
     back = event(1199, ONE, "daemon-started")
     parts = {
         "": [
-            Past(node=ONE, records=[Record(at=1000, whole=one), event(1050, ONE)], until=1200),
-            Past(node=ONE, records=[Record(at=1200, whole=one), back, taken], before=1000),
+            HistorySegment(node=ONE, records=[HistoryRecord(at=1000, whole=one), event(1050, ONE)], until=1200),
+            HistorySegment(node=ONE, records=[HistoryRecord(at=1200, whole=one), back, taken], before=1000),
         ],
-        TWO: [Past(node=TWO, records=[Record(at=1000, whole=two), event(1050, ONE), taken, back])],
+        TWO: [HistorySegment(node=TWO, records=[HistoryRecord(at=1000, whole=two), event(1050, ONE), taken, back])],
     }
 
-    async def ask(at: float, node: str) -> Past:
+    async def ask(at: float, node: str) -> HistorySegment:
         return next((part for part in parts[node] if part.until is None or at < part.until), parts[node][-1])
 
     travel = Travel(ask, lambda: [TWO])

@@ -6,7 +6,7 @@ import time
 
 from msgspec.structs import replace
 
-from hbcore.api.schema import LvsDirector, LvsServer, LvsService, Said
+from hbcore.api.schema import LvsDirector, LvsServer, LvsService, Message
 from hbtui.widgets.live_table import LiveTable
 from tests.support.tui.memory_cluster import ONE, TWO
 from tests.support.tui.pilot import NARROW, WIDE, window
@@ -41,7 +41,7 @@ async def test_the_node_that_balances_is_shown_with_the_other_ones_doubts() -> N
 
 async def test_what_keeps_it_from_balancing_stands_there() -> None:
     async with window(NARROW) as it:
-        trouble = Said(code="lvs-no-kernel", text="the kernel has no IPVS")
+        trouble = Message(code="lvs-no-kernel", text="the kernel has no IPVS")
         it.cluster.balanced = [replace(director(ONE, False), troubles=[trouble])]
         await it.press("b")
         await it.shows("the kernel has no IPVS", "no node balances now")

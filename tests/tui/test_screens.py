@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.api.schema import Standing, Status
+from hbcore.api.schema import ClusterStatus, StateOverride
 from tests.support.tui.memory_cluster import ONE, TWO, group, troubled, two_nodes
 from tests.support.tui.pilot import NARROW, WIDE, Window, window
 
@@ -13,7 +13,7 @@ GROUP = "192.168.100.100"
 SIZES = (WIDE, NARROW)
 
 
-def two_groups() -> Status:
+def two_groups() -> ClusterStatus:
     """The second one has its home on node1 as well."""
     base = two_nodes()
     return replace(base, groups=[*base.groups, group("db", ONE, [ONE, TWO], base.at - 90, ("db", "script", "db"))])
@@ -40,7 +40,9 @@ async def test_an_order_that_was_forgotten_is_found_and_taken_back() -> None:
     for size in SIZES:
         async with window(size, troubled()) as it:
             stopped = replace(it.cluster.now.groups[0], name="db", wanted="stopped", state="stopped", node=None)
-            told = Standing(kind="stopped", subject="db", by="mallory", at="2026-11-01T09:00:00Z", reason="disk swap")
+            told = StateOverride(
+                kind="stopped", subject="db", by="mallory", at="2026-11-01T09:00:00Z", reason="disk swap"
+            )
             it.cluster.change(groups=[*it.cluster.now.groups, stopped], standing=[told])
             await it.press("r")
             await it.shows("Manual overrides", "db is stopped", "mallory", "disk swap", f"{GROUP} stays on node2")

@@ -11,7 +11,7 @@ from textual.containers import Vertical
 from textual.events import Key
 from textual.widgets import Input
 
-from hbcore.api.client.public import Question
+from hbcore.api.client.public import UnknownHostKey
 from hbtui.terminal.typeahead import TypedApp
 from screens.dashboard import Dashboard
 from screens.dialogs.host_key import HostKey
@@ -119,7 +119,7 @@ async def test_what_was_typed_for_a_dialog_does_not_reach_the_dashboard() -> Non
 
 async def test_a_question_that_appears_while_one_types_is_not_answered_by_that() -> None:
     async with window(WIDE) as it:
-        asking = asyncio.create_task(it.app.ask_host_key(Question("node9", 22, "ssh-ed25519", "SHA256:abc")))
+        asking = asyncio.create_task(it.app.ask_host_key(UnknownHostKey("node9", 22, "ssh-ed25519", "SHA256:abc")))
         await asyncio.sleep(0)  # the question is on its way
         it.type("wow", "enter", "escape")
         await it.shows("Trust once")

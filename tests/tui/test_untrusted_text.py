@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from hbcore.api.schema import Action, Plan
+from hbcore.api.schema import Action, ActionPlan
 from tests.support.tui.memory_cluster import troubled
 from tests.support.tui.pilot import NARROW, WIDE, window
 from tests.support.tui.untrusted_status import hostile_status
@@ -26,14 +26,14 @@ async def test_hostile_text_is_shown_as_text(name: str) -> None:
     text = HOSTILE[name]
     async with window(WIDE if len(name) % 2 else NARROW, hostile_status(text)) as it:
         it.cluster.say("node", text + "event", about=text)
-        original = it.cluster.plan
+        original = it.cluster.plan_action
 
-        async def plan(action: Action) -> Plan:
+        async def plan(action: Action) -> ActionPlan:
             made = msgspec.to_builtins(await original(action))
             made["warnings"] = [{"code": "w", "text": text}]
-            return msgspec.convert({**made, "command": text, "undo": text, "level": 2}, Plan)
+            return msgspec.convert({**made, "command": text, "undo": text, "level": 2}, ActionPlan)
 
-        it.cluster.plan = plan  # type: ignore[method-assign]
+        it.cluster.plan_action = plan  # type: ignore[method-assign]
         seen = ""
         for keys in (["1"], ["2", "enter"], ["escape", "3"], ["4", "enter"], ["escape", "5"], ["exclamation_mark"],
                      ["x"], ["D"], ["r"], ["0"], ["at"], ["escape", "1", "l"], ["escape", "s"],

@@ -19,7 +19,7 @@ from msgspec import Struct
 from hbcore.admin.change.rollout import Cluster, Gone, told
 from hbcore.admin.change.staging import examine_offered
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import Examined, Version
+from hbcore.api.schema import ConfigVersionInfo, ValidateConfigResult
 from hbcore.cli.render import difference
 from hbcore.config.edit.node_edit import Change
 from hbcore.config.parsers import haresources
@@ -45,7 +45,7 @@ class Draft(Struct, frozen=True):
     before: Texts
     after: Texts
     cluster: Cluster | None
-    found: Mapping[str, Examined]
+    found: Mapping[str, ValidateConfigResult]
     nodes: Change | None = None
     needs_quorum: bool = True
 
@@ -104,7 +104,7 @@ class Draft(Struct, frozen=True):
         cluster = self.cluster
         files = {name: self.after[name] for name in SHARED}
         by, at = by or who(), time.time()
-        version = Version(
+        version = ConfigVersionInfo(
             id=new_id(), digest=digest(self.after), at=at, by=by, what=what, reason=reason, files=files,
             nodes=told(self.nodes),
         )  # fmt: skip
@@ -139,7 +139,7 @@ class Draft(Struct, frozen=True):
         if self.cluster is not None and self.needs_quorum:
             self.cluster.require_quorum()
 
-    def _write_on_peer(self, cluster: Cluster, node: str, version: Version) -> None:
+    def _write_on_peer(self, cluster: Cluster, node: str, version: ConfigVersionInfo) -> None:
         """Raise Gone if the node was lost and the change can go on without it, otherwise ControlError on failure."""
         try:
             cluster.take(node, version, digest(self.before))
@@ -148,7 +148,7 @@ class Draft(Struct, frozen=True):
                 self.require_quorum()
             raise
 
-    def _write_here(self, new: Version) -> int:
+    def _write_here(self, new: ConfigVersionInfo) -> int:
         try:
             made = self.versions.commit(
                 self.before, self.after, id=new.id, at=new.at, by=new.by, what=new.what, reason=new.reason,

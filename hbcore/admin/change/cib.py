@@ -31,7 +31,7 @@ from hbcore.agents import metadata
 from hbcore.agents.exit_status import Kind
 from hbcore.agents.lookup import Agent, Missing, Places, find
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import Applied, ApplyParams, Drafted, Effect, Found, Written
+from hbcore.api.schema import ApplyParams, ApplyResult, ConfigFinding, DraftResult, GroupConfigInfo, PlannedEffect
 from hbcore.cli.configure.group import line, parsed
 from hbcore.cli.render import difference
 from hbcore.config.parsers.haresources import UNITS, without_secrets
@@ -62,19 +62,19 @@ class GroupChange(Struct, frozen=True):
     patch: str
     files: Mapping[str, list[str]]
     digest: str
-    effects: Sequence[Effect]
-    found: Sequence[Found]
+    effects: Sequence[PlannedEffect]
+    found: Sequence[ConfigFinding]
     stops: Mapping[str, Sequence[str]]
     node: str
 
 
-async def written(name: str) -> Written:
+async def written(name: str) -> GroupConfigInfo:
     """A group as the configuration has it. Raises ControlError."""
     cib = (await snapshot.look()).cib
     group = name_matching.resolve("group", name, groups.names(cib))
     ties = constraint_edit.read(cib, group)
     words = [primitives.word(one) for one in groups.members(cib, group).values()]
-    return Written(
+    return GroupConfigInfo(
         home=" ".join(ties.pop(constraint_edit.HOME)),
         resources=words,
         note=groups.found(cib, group).get("description", ""),
@@ -83,20 +83,20 @@ async def written(name: str) -> Written:
     )
 
 
-async def drafted(words: Sequence[str]) -> Drafted:
+async def drafted(words: Sequence[str]) -> DraftResult:
     """What a change would do, for a person to read before it is made."""
     command = line(words)
     try:
         made = await _change(words)
     except ControlError as error:
-        return Drafted(command=command, refused=error.said)
-    return Drafted(
+        return DraftResult(command=command, refused=error.message)
+    return DraftResult(
         command=command, files=dict(made.files), found={made.node: list(made.found)}, stops=list(made.stops),
         base=made.digest, effects=list(made.effects),
     )  # fmt: skip
 
 
-async def applied(asked: ApplyParams) -> Applied:
+async def applied(asked: ApplyParams) -> ApplyResult:
     """Returns when the configuration is changed; what follows from it takes its time."""
     try:
         made = await _change(asked.words)
@@ -106,14 +106,14 @@ async def applied(asked: ApplyParams) -> Applied:
             raise ControlError("pcmk-wrong")
         try:
             await _stop(made.stops)
-            return Applied(group=await _write(asked))
+            return ApplyResult(group=await _write(asked))
         except BaseException:
             if made.stops:
                 with contextlib.suppress(ControlError):  # then it starts again by itself
                     await _patched(partial(groups.let_go, names=list(made.stops)))
             raise
     except ControlError as error:
-        return Applied(refused=error.said)
+        return ApplyResult(refused=error.message)
 
 
 async def _write(asked: ApplyParams) -> str:
@@ -153,11 +153,13 @@ async def _change(words: Sequence[str]) -> GroupChange:
     found = list(_of_resources(before, after, group))
     for text in [one for one in complaints if one not in known] or ["-"] * forbidden:
         text = coded("pcmk-forbidden", why=text) if forbidden else text
-        found.append(Found(severity="error" if forbidden else "warning", code="pcmk-verify", text=text, place=group))
+        found.append(
+            ConfigFinding(severity="error" if forbidden else "warning", code="pcmk-verify", text=text, place=group)
+        )
     waits = everywhere(replace(look, cib=after))
     news = waits is not None and (bool(group) or waits != everywhere(look))
     if waits is not None and news and not any(one.severity == "error" for one in found):
-        found.append(Found(severity="warning", code=waits.code, text=waits.coded, place=group))
+        found.append(ConfigFinding(severity="warning", code=waits.code, text=waits.coded, place=group))
     home = {**planner.group_of_resource(status), **groups.group_of_resource(after)}
     effects = [*planner.effects_of(actions, home, operations)]
     effects += [one for one in planner.effects_of(interrupted, home, operations) if one not in effects]
@@ -249,7 +251,7 @@ def _differences(before: Element, after: Element) -> Iterator[tuple[str, list[st
             yield name, [text for text in difference(was, now, name, name)[2:] if not text.startswith("@@")]
 
 
-def _of_resources(before: Element, after: Element, group: str) -> Iterator[Found]:
+def _of_resources(before: Element, after: Element, group: str) -> Iterator[ConfigFinding]:
     """What this node finds wrong with the resources that are new or changed."""
     former = {member: one for name in groups.names(before) for member, one in groups.members(before, name).items()}
     present = {member: one for name in groups.names(after) for member, one in groups.members(after, name).items()}
@@ -262,10 +264,10 @@ def _of_resources(before: Element, after: Element, group: str) -> Iterator[Found
         rival = next((one for one in present if one != member and ip and primitives.ip(present[one]) == ip), None)
         if rival is not None:
             text = coded("pcmk-address-used", ip=ip, group=owners[rival])
-            yield Found(severity="error", code="pcmk-address-used", text=text, place=group, about=about)
+            yield ConfigFinding(severity="error", code="pcmk-address-used", text=text, place=group, about=about)
         for one in _judged(wanted):
             text = coded(one.code, **dict(one.args))
-            yield Found(severity=one.severity.value, code=one.code, text=text, place=group, about=about)
+            yield ConfigFinding(severity=one.severity.value, code=one.code, text=text, place=group, about=about)
 
 
 def _judged(wanted: Wanted) -> Sequence[Problem]:

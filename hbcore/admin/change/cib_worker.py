@@ -25,8 +25,8 @@ from hbcore.api.schema import (
     AgentsParams,
     ApplyParams,
     DraftParams,
-    SurveyParams,
-    WrittenParams,
+    GroupConfigParams,
+    InventoryParams,
 )
 from hbcore.pacemaker import fence_agents
 
@@ -36,13 +36,13 @@ ANSWER_S = 23.0  # below pacemaker.backend.PATIENCE_S
 async def answer(params: msgspec.Struct) -> Any:
     """Raises ControlError."""
     match params:
-        case WrittenParams(group=name):
+        case GroupConfigParams(group=name):
             return await cib.written(name)
         case DraftParams(words=words):
             return await cib.drafted(words)
         case ApplyParams():
             return await cib.applied(params)
-        case SurveyParams():  # only this node: there is no channel to the others
+        case InventoryParams():  # only this node: there is no channel to the others
             return [inventory.here(os.uname().nodename, cib.PLACES.config_dir)]
         case AgentsParams(kind=kind, fencing=wanted):
             return await (fence_agents.names() if wanted else offline_agents.names(kind))
@@ -65,7 +65,7 @@ def main() -> int:
     try:
         put(asyncio.run(_in_time(answer(params), None if isinstance(params, ApplyParams) else ANSWER_S)))
     except ControlError as error:
-        put({"error": error.said})
+        put({"error": error.message})
     return 0
 
 

@@ -24,7 +24,7 @@ import msgspec
 from hbcore.admin.change.reload_keys import reread
 from hbcore.admin.change.staging import Wrong, content, staged
 from hbcore.admin.check.preflight import examine, failed, render
-from hbcore.api.sanitize import MalformedError, decode
+from hbcore.api.sanitize import MalformedMessageError, decode
 from hbcore.cli.operate.restart import service_started
 from hbcore.config.load import PARTS, largest
 from hbcore.host.storage import atomic_file
@@ -174,7 +174,7 @@ def _read(kind: type[T]) -> T:
 def _parsed(line: bytes, kind: type[T]) -> T:
     try:
         return decode(line, kind)
-    except MalformedError as error:
+    except MalformedMessageError as error:
         raise Wrong(format_message("receive-wrong", error=error)) from None
 
 

@@ -11,8 +11,8 @@ import signal
 import time
 from pathlib import Path
 
-from hbcore.api.client.public import ControlError, Target, connect
-from hbcore.api.server.listener import NAME
+from hbcore.api.client.public import ConnectionTarget, ControlError, connect
+from hbcore.api.server.listener import SOCKET_NAME
 from hbcore.host.process import instance_lock
 from hbcore.messages import format_message
 
@@ -27,12 +27,12 @@ async def reread() -> str:
     try:
         if not instance_lock.holder(runtime):
             return ""
-        async with connect(Target(socket=runtime / NAME), tool="hbctl") as client:
-            me, begun = (await client.status()).node, time.time()
+        async with connect(ConnectionTarget(socket=runtime / SOCKET_NAME), tool="hbctl") as client:
+            me, begun = (await client.get_status()).node, time.time()
             instance_lock.signal_holder(runtime, signal.SIGHUP)
             async with asyncio.timeout(ANSWER_S):
                 while True:
-                    for event in await client.events(begun, 1000):
+                    for event in await client.get_events(begun, 1000):
                         if event.node == me and event.code in _CODES:
                             return "" if event.code == _CODES[0] else event.text
                     await asyncio.sleep(STEP_S)

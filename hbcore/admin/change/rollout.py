@@ -15,8 +15,17 @@ from pathlib import Path
 from typing import TypeVar
 
 from hbcore.admin import local_daemon
-from hbcore.api.client.public import LOAD_S, Client, ControlError, Target, connect
-from hbcore.api.schema import Action, Examined, Group, LvsDirector, NodeChange, Status, Surveyed, Version
+from hbcore.api.client.public import RELOAD_TIMEOUT_S, ApiClient, ConnectionTarget, ControlError, connect
+from hbcore.api.schema import (
+    Action,
+    ClusterStatus,
+    ConfigVersionInfo,
+    GroupStatus,
+    LvsDirector,
+    NodeChange,
+    NodeInventory,
+    ValidateConfigResult,
+)
 from hbcore.cli.operate import restart
 from hbcore.config.edit.node_edit import Change
 from hbcore.messages.coded_text import join_sentences
@@ -47,7 +56,7 @@ class Cluster:
     name. `running`: the groups in which a resource of that name runs.
     """
 
-    def __init__(self, runtime: Path, status: Status) -> None:
+    def __init__(self, runtime: Path, status: ClusterStatus) -> None:
         self.me = status.node
         self.definition = next(node.definition for node in status.nodes if node.name == status.node)
         self.down = [node.name for node in status.nodes if node.state == "offline" or node.heard == "never"]
@@ -101,12 +110,12 @@ class Cluster:
         `former`, which gets this name, goes on. `former` "": it is new.
         """
         action = Action(verb="group-inherit", group=group, resource=former, reason=reason)
-        outcome = local_daemon.ask(lambda client: client.act(action))
+        outcome = local_daemon.ask(lambda client: client.execute_action(action))
         if (refused := outcome.plan.refused) is not None:
             if refused.code not in ("nothing-to-inherit", "group-is-there", "unknown-verb"):
                 raise ControlError(refused.code, refused.coded)
             return
-        settled = local_daemon.ask(lambda client: client.settled(outcome.ticket, REACH_S), seconds=2 * REACH_S)
+        settled = local_daemon.ask(lambda client: client.wait_settled(outcome.ticket, REACH_S), seconds=2 * REACH_S)
         if not settled.ok:
             raise ControlError(settled.said[0].code, settled.said[0].coded)
 
@@ -138,9 +147,9 @@ class Cluster:
 
     def _directors(self, node: str) -> list[LvsDirector]:
         if node == self.me:
-            found = local_daemon.ask(Client.directors, seconds=REACH_S)
+            found = local_daemon.ask(ApiClient.get_directors, seconds=REACH_S)
         else:
-            found = self._ask(node, Client.directors)
+            found = self._ask(node, ApiClient.get_directors)
         return [one for one in found if one.node == node]
 
     def stop(self, groups: Iterable[str], reason: str) -> list[str]:
@@ -189,45 +198,45 @@ class Cluster:
         if left:
             raise ControlError("groups-left-stopped", groups=", ".join(left))
 
-    def _group(self, name: str) -> Group | None:
+    def _group(self, name: str) -> GroupStatus | None:
         """None for one that the daemon does not know: its files were not loaded yet."""
         return next((group for group in local_daemon.status().groups if group.name == name), None)
 
     def _act(self, verb: str, group: str, reason: str) -> None:
         action = Action(verb=verb, group=group, reason=reason)
-        refused = local_daemon.ask(lambda client: client.act(action)).plan.refused
+        refused = local_daemon.ask(lambda client: client.execute_action(action)).plan.refused
         if refused is not None:
             raise ControlError(refused.code, refused.coded)
 
-    def examine(self, files: Texts, nodes: Change | None = None) -> dict[str, Examined]:
+    def examine(self, files: Texts, nodes: Change | None = None) -> dict[str, ValidateConfigResult]:
         """By node. Raises ControlError: a node that is up cannot be asked, or lets itself only be looked at."""
         found = {}
         for node in list(self.others):
             with contextlib.suppress(Gone):
-                found[node] = self._ask(node, lambda client: client.examine(files, told(nodes)))
+                found[node] = self._ask(node, lambda client: client.validate_config(files, told(nodes)))
         return found
 
-    def survey(self) -> list[Surveyed]:
+    def survey(self) -> list[NodeInventory]:
         """Of the other nodes that answer at once."""
 
-        async def of(node: str) -> list[Surveyed]:
+        async def of(node: str) -> list[NodeInventory]:
             with contextlib.suppress(ControlError):
-                async with connect(Target(socket=path_to(self._runtime, node)), tool="hbctl") as client:
-                    return await client.survey(own=True)
+                async with connect(ConnectionTarget(socket=path_to(self._runtime, node)), tool="hbctl") as client:
+                    return await client.get_inventory(local_only=True)
             return []
 
-        async def every() -> list[list[Surveyed]]:
+        async def every() -> list[list[NodeInventory]]:
             return await asyncio.gather(*map(of, self.others))
 
         return [one for there in asyncio.run(every()) for one in there]
 
-    def newest(self, node: str) -> Version:
+    def newest(self, node: str) -> ConfigVersionInfo:
         """The version of its files, without them. Raises ControlError."""
-        return self._ask(node, lambda client: client.versions())[0]
+        return self._ask(node, lambda client: client.list_config_versions())[0]
 
-    def take(self, node: str, version: Version, onto: str) -> None:
+    def take(self, node: str, version: ConfigVersionInfo, onto: str) -> None:
         """Raises ControlError where the node refuses it; Gone."""
-        refused = self._ask(node, lambda client: client.take(version, onto)).refused
+        refused = self._ask(node, lambda client: client.install_config(version, onto)).refused
         if refused is not None:
             raise ControlError(refused.code, refused.coded)
 
@@ -247,22 +256,22 @@ class Cluster:
                 if node == self.me:
                     restart.again(self._runtime)
                 else:
-                    self._ask(node, lambda client: client.load())
+                    self._ask(node, lambda client: client.reload_config())
                 self._await_loaded(node, definitions[node])
 
     def _load_together(self, definitions: Mapping[str, str]) -> None:
         for node in self.others:
-            self._ask(node, lambda client: client.load())
+            self._ask(node, lambda client: client.reload_config())
         restart.again(self._runtime)
         for node in self.others:
             self._await_loaded(node, definitions[node])
 
     def _await_loaded(self, node: str, definition: str) -> None:
-        end = time.monotonic() + LOAD_S
+        end = time.monotonic() + RELOAD_TIMEOUT_S
         while self._runs_by(node) != definition:
             self._unless_gone(node)
             if time.monotonic() > end:
-                raise ControlError("load-late", node=node, seconds=f"{LOAD_S:g}")
+                raise ControlError("load-late", node=node, seconds=f"{RELOAD_TIMEOUT_S:g}")
             time.sleep(STEP_S)
 
     def _unless_gone(self, node: str) -> None:
@@ -282,13 +291,13 @@ class Cluster:
         except ControlError:
             return ""
 
-    def _ask(self, node: str, question: Callable[[Client], Awaitable[T]]) -> T:
+    def _ask(self, node: str, question: Callable[[ApiClient], Awaitable[T]]) -> T:
         """Asked again for REACH_S where the way broke: a daemon that loads its files is away for a moment. So each
         question has to be one that does no more the second time. Raises ControlError, Gone.
         """
 
         async def asked() -> T:
-            async with connect(Target(socket=path_to(self._runtime, node)), tool="hbctl") as client:
+            async with connect(ConnectionTarget(socket=path_to(self._runtime, node)), tool="hbctl") as client:
                 if client.hello.role != "admin":
                     raise ControlError("change-looks-only", node=node)
                 return await question(client)
@@ -306,13 +315,13 @@ class Cluster:
             time.sleep(STEP_S)
 
 
-def _explain(group: Group) -> str:
+def _explain(group: GroupStatus) -> str:
     return join_sentences(
         one.coded for one in [*group.why, *(why for resource in group.resources for why in resource.why)]
     )
 
 
-def _ended_nodes(status: Status) -> list[str]:
+def _ended_nodes(status: ClusterStatus) -> list[str]:
     """Return the nodes that have left cleanly, or are fenced or confirmed off."""
     return [node.name for node in status.nodes if any(one.code in ("node-stopped", "declared-off") for one in node.why)]
 

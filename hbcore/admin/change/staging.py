@@ -20,7 +20,7 @@ from msgspec.structs import replace
 
 from hbcore.admin.check.ocf_validate import opinions
 from hbcore.admin.check.preflight import examine
-from hbcore.api.schema import Examined, Found
+from hbcore.api.schema import ConfigFinding, ValidateConfigResult
 from hbcore.config.load import PARTS, largest
 from hbcore.host.storage.config_versions import Versions, digest
 from hbcore.messages.coded_text import coded
@@ -61,7 +61,7 @@ def _tidy(place: Path) -> None:
                 shutil.rmtree(left)
 
 
-def examine_offered(folder: Path, offered: Mapping[str, bytes | None], running: str = "") -> Examined:
+def examine_offered(folder: Path, offered: Mapping[str, bytes | None], running: str = "") -> ValidateConfigResult:
     """What `hbctl check` would say with these files; only what it does not say now, unless a node could not
     start with them at all. `running`: definition of what the daemon runs by, "" where that is not to be compared.
     """
@@ -77,9 +77,11 @@ def examine_offered(folder: Path, offered: Mapping[str, bytes | None], running: 
     problems = [_at_home(one, made, folder) for one in (*result.problems, *new)]
     found = [_found(one) for one in problems if result.config is None or (one.code, one.args) not in old]
     if running and now.config is not None and f"{now.config.digest():08x}" != running:
-        found.append(Found(severity="warning", code="files-pending", text=coded("files-pending"), place="ha.cf"))
+        found.append(
+            ConfigFinding(severity="warning", code="files-pending", text=coded("files-pending"), place="ha.cf")
+        )
     definition = f"{result.config.digest():08x}" if result.config else ""
-    return Examined(found=found, definition=definition, base=digest(Versions(folder).present()))
+    return ValidateConfigResult(found=found, definition=definition, base=digest(Versions(folder).present()))
 
 
 def _at_home(one: Problem, made: Path, folder: Path) -> Problem:
@@ -87,11 +89,13 @@ def _at_home(one: Problem, made: Path, folder: Path) -> Problem:
     return replace(one, args=tuple((name, value.replace(str(made), str(folder))) for name, value in one.args))
 
 
-def _found(one: Problem) -> Found:
+def _found(one: Problem) -> ConfigFinding:
     place = one.location.file + (f":{one.location.line}" if one.location.line else "")
     severity: Any = str(one.severity)
     about = [value for _, value in one.args if value]
-    return Found(severity=severity, code=one.code, text=coded(one.code, **dict(one.args)), place=place, about=about)
+    return ConfigFinding(
+        severity=severity, code=one.code, text=coded(one.code, **dict(one.args)), place=place, about=about
+    )
 
 
 def content(path: Path) -> bytes | None:

@@ -22,24 +22,24 @@ from hbcore.admin.change import changeset
 from hbcore.admin.change.changeset import Draft
 from hbcore.admin.change.rollout import Cluster
 from hbcore.admin.change.staging import examine_offered
-from hbcore.api.client.public import ControlError, Target, connect
+from hbcore.api.client.public import ConnectionTarget, ControlError, connect
 from hbcore.api.methods import METHODS
 from hbcore.api.sanitize import decode
 from hbcore.api.schema import (
-    Applied,
     ApplyParams,
-    Drafted,
+    ApplyResult,
+    ConfigVersionInfo,
+    ConfigVersionParams,
     DraftParams,
-    ExamineParams,
+    DraftResult,
+    GroupConfigParams,
+    InstallConfigParams,
+    InstallConfigResult,
+    InventoryParams,
+    Message,
     NodeChange,
-    Said,
-    Surveyed,
-    SurveyParams,
-    Taken,
-    TakeParams,
-    Version,
-    VersionParams,
-    WrittenParams,
+    NodeInventory,
+    ValidateConfigParams,
 )
 from hbcore.cli.configure import group, lvs
 from hbcore.config.edit import node_edit
@@ -66,15 +66,15 @@ def main() -> int:
     try:
         put(_answer(Versions(folder), folder, params))
     except ControlError as error:
-        put({"error": error.said})
+        put({"error": error.message})
     except OSError as error:
         put({"error": _unwritable(error)})
     return 0
 
 
-def _unwritable(error: OSError) -> Said:
+def _unwritable(error: OSError) -> Message:
     text = coded("receive-failed", path=error.filename or "-", error=error.strerror or error)
-    return Said(code="receive-failed", text=text)
+    return Message(code="receive-failed", text=text)
 
 
 def put(answer: Any) -> None:
@@ -86,43 +86,43 @@ def put(answer: Any) -> None:
 def _answer(kept: Versions, folder: Path, params: Any) -> Any:
     kept.finish()
     match params:
-        case WrittenParams(group=name):
+        case GroupConfigParams(group=name):
             return group.written(folder, kept, name)
-        case SurveyParams(own=own):
+        case InventoryParams(own=own):
             return surveyed(folder, own=own)
         case DraftParams(words=words):
             return drafted(folder, kept, words)
-        case VersionParams(id=id):
+        case ConfigVersionParams(id=id):
             found = next((one for one in kept.all() if one.id == id), None)
             if found is None:
                 raise ControlError("no-version", number=id, path=folder)
             return shown(found, files=True)
-        case ExamineParams(files=files, nodes=nodes):
+        case ValidateConfigParams(files=files, nodes=nodes):
             running = os.environ.get("HBCORE_RUNNING", "")
             return examine_offered(
                 folder, {name: files.get(name) for name in SHARED} | listed_here(kept, nodes), running
             )
-        case TakeParams(version=version, onto=onto):
+        case InstallConfigParams(version=version, onto=onto):
             return take(kept, version, onto)
         case _:
             return listed(kept)
 
 
-def drafted(folder: Path, kept: Versions, words: Sequence[str]) -> Drafted:
+def drafted(folder: Path, kept: Versions, words: Sequence[str]) -> DraftResult:
     """What a change would do, for a person to read before it is made."""
     command = _of(words).line(words)
     try:
         made = _draft(folder, kept, words)
     except ControlError as error:
-        return Drafted(command=command, refused=error.said)
+        return DraftResult(command=command, refused=error.message)
     found = {node: there.found for node, there in made.found.items()}
-    return Drafted(
+    return DraftResult(
         command=command, files=made.differences(), found=found, stops=made.gone, later=made.later, down=made.down,
         base=config_versions.digest(made.before),
     )  # fmt: skip
 
 
-def surveyed(folder: Path, *, own: bool) -> list[Surveyed]:
+def surveyed(folder: Path, *, own: bool) -> list[NodeInventory]:
     cluster = None if own else Cluster.around(folder)
     node = cluster.me if cluster else os.environ.get("HBCORE_NODE", "")
     return [inventory.here(node, folder), *(cluster.survey() if cluster else [])]
@@ -140,10 +140,10 @@ def apply(folder: Path, asked: ApplyParams) -> int:
             raise ControlError("review-refused")
         number = made.write(_of(asked.words).line(asked.words), asked.reason, asked.by)
     except ControlError as error:
-        put(Applied(refused=error.said))
+        put(ApplyResult(refused=error.message))
         return 0
     here = made.found[made.cluster.me if made.cluster else ""]
-    put(Applied(version=number, definition=here.definition))
+    put(ApplyResult(version=number, definition=here.definition))
     try:
         made.load()
     except ControlError as error:
@@ -163,17 +163,17 @@ def _of(words: Sequence[str]) -> Any:
     return lvs if words[:1] == ["lvs"] else group
 
 
-def listed(kept: Versions) -> list[Version]:
+def listed(kept: Versions) -> list[ConfigVersionInfo]:
     """The newest first; what was edited by hand since is the first."""
     known = [shown(one) for one in kept.all()]
     now = kept.steps()[0]
-    return known if now.id else [Version(id="", digest=now.digest), *known]
+    return known if now.id else [ConfigVersionInfo(id="", digest=now.digest), *known]
 
 
-def shown(one: config_versions.Version, *, files: bool = False) -> Version:
+def shown(one: config_versions.Version, *, files: bool = False) -> ConfigVersionInfo:
     """As the API has it."""
     texts = {name: one.files.get(name) for name in SHARED} if files else {}
-    return Version(
+    return ConfigVersionInfo(
         id=one.id, digest=config_versions.digest(one.files), at=one.at, by=one.by, what=one.what,
         reason=one.reason, files=texts, nodes=msgspec.convert(one.nodes, NodeChange | None),
     )  # fmt: skip
@@ -188,7 +188,7 @@ def listed_here(kept: Versions, nodes: NodeChange | None) -> dict[str, bytes | N
     return {"ha.cf": node_edit.in_ha_cf(text, change).encode("utf-8", "surrogateescape")}
 
 
-def take(kept: Versions, version: Version, onto: str) -> Taken:
+def take(kept: Versions, version: ConfigVersionInfo, onto: str) -> InstallConfigResult:
     """A version that was made on another node."""
     made = config_versions.Version(
         number=0, id=version.id, at=version.at, by=version.by, what=version.what, reason=version.reason,
@@ -199,10 +199,10 @@ def take(kept: Versions, version: Version, onto: str) -> Taken:
     except ChangedMeanwhile:
         newest = kept.all()[0]
         code = "take-changed" if newest.what else "take-by-hand"
-        return Taken(refused=Said(code=code, text=coded(code, by=newest.by, what=newest.what)))
+        return InstallConfigResult(refused=Message(code=code, text=coded(code, by=newest.by, what=newest.what)))
     except OSError as error:
-        return Taken(refused=_unwritable(error))
-    return Taken()
+        return InstallConfigResult(refused=_unwritable(error))
+    return InstallConfigResult()
 
 
 async def catch_up(folder: Path, runtime: Path, node: str) -> CatchUpResult:
@@ -210,10 +210,10 @@ async def catch_up(folder: Path, runtime: Path, node: str) -> CatchUpResult:
     kept = Versions(folder)
     kept.finish()
     try:
-        async with connect(Target(socket=path_to(runtime, node)), tool="hbcored") as client:
+        async with connect(ConnectionTarget(socket=path_to(runtime, node)), tool="hbcored") as client:
             if client.hello.role != "admin":
                 return CatchUpResult()  # a weak key: the alarm that the files differ says what to do
-            theirs = await client.versions()
+            theirs = await client.list_config_versions()
             mine = kept.steps()
             relation = config_versions.relation(mine, [Step(one.id, one.digest) for one in theirs])
             if relation is Relation.APART:
@@ -225,7 +225,7 @@ async def catch_up(folder: Path, runtime: Path, node: str) -> CatchUpResult:
             if relation is not Relation.BEHIND and not lists:
                 return CatchUpResult()
             wanted = [*reversed(lists), *([] if theirs[0] in lists else theirs[:1])]
-            newer = [await client.version(one.id) for one in wanted]
+            newer = [await client.get_config_version(one.id) for one in wanted]
     except ControlError:  # the daemon there loads its files just now; it is asked again when it is back
         return CatchUpResult()
     for one in newer:
@@ -236,7 +236,7 @@ async def catch_up(folder: Path, runtime: Path, node: str) -> CatchUpResult:
     return CatchUpResult(True, "files-caught", {"node": node, "what": newer[-1].what, "by": newer[-1].by})
 
 
-def _refused(kept: Versions, folder: Path, version: Version) -> str:
+def _refused(kept: Versions, folder: Path, version: ConfigVersionInfo) -> str:
     """Takes a version that another node has; why not, "" where it did."""
     found = examine_offered(folder, {**version.files, **listed_here(kept, version.nodes)}).found
     if wrong := [one for one in found if one.severity == "error"]:

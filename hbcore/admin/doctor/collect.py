@@ -36,7 +36,7 @@ from hbcore.admin.doctor.facts import (
 )
 from hbcore.agents.lookup import names_of
 from hbcore.api.client.public import ControlError
-from hbcore.api.schema import Status
+from hbcore.api.schema import ClusterStatus
 from hbcore.cli.install.firewall import openings
 from hbcore.config.load import PARTS, load
 from hbcore.config.mounts import mounts
@@ -130,7 +130,7 @@ def digests(folder: Path) -> Iterator[FileSeen]:
             yield FileSeen(name, digest[: 4 if name == "authkeys" else 16])
 
 
-def down(status: Status) -> Iterator[Down]:
+def down(status: ClusterStatus) -> Iterator[Down]:
     """Groups that should run and do not, without those that an alarm names."""
     told = {alarm.about for alarm in status.alarms}
     for group in status.groups:
@@ -269,7 +269,7 @@ def shut(rules: Iterable[dict[str, object]], wanted: Iterable[inspect_nftables.P
             yield Shut(packet.device, packet.port, ruled.chain, packet.kind)
 
 
-def _status() -> tuple[Status | None, str]:
+def _status() -> tuple[ClusterStatus | None, str]:
     """What hbcored says here, or None and the code of why not."""
     try:
         return local_daemon.status(seconds=ASK_S), ""

@@ -13,8 +13,8 @@ from typing import Literal, get_args
 
 from msgspec import Struct
 
-from hbcore.api.analysis.health import State, health
-from hbcore.api.schema import Group, GroupState, Level, LinkState, LvsDirector, NodeState, Status
+from hbcore.api.analysis.health import HealthState, evaluate_health
+from hbcore.api.schema import ClusterStatus, GroupState, GroupStatus, LinkState, LvsDirector, NodeState, ProtectionLevel
 from hbcore.config.parsers.ha_cf import DEFAULT_CLUSTER
 from hbcore.messages import format_message
 
@@ -41,7 +41,7 @@ def silence(at: float) -> list[Metric]:
     return [_one("hbcore_up", 0), _one("hbcore_data_timestamp_seconds", at)]
 
 
-def metrics(status: Status, directors: Sequence[LvsDirector] = ()) -> list[Metric]:
+def metrics(status: ClusterStatus, directors: Sequence[LvsDirector] = ()) -> list[Metric]:
     """`directors`: the load balancers of the answering node."""
     cluster = {"cluster": called(status)}
     found = [
@@ -58,7 +58,7 @@ def metrics(status: Status, directors: Sequence[LvsDirector] = ()) -> list[Metri
     return [one if one.name in bare else _with(cluster, one) for one in found if one.samples]
 
 
-def called(status: Status) -> str:
+def called(status: ClusterStatus) -> str:
     """Its name, or that of its first node: what no other cluster has."""
     nodes = [node.name for node in status.nodes] if status.cluster in UNNAMED else []
     return min(nodes, default=status.cluster)
@@ -85,12 +85,12 @@ def text(found: Iterable[Metric]) -> str:
 # -- the parts of a status ---------------------------------------------------------------------------------------------
 
 
-def _whole(status: Status) -> Iterator[Metric]:
-    yield Metric("hbcore_health", _states(health(status).state, get_args(State)))
+def _whole(status: ClusterStatus) -> Iterator[Metric]:
+    yield Metric("hbcore_health", _states(evaluate_health(status).state, get_args(HealthState)))
     yield _one("hbcore_quorum", status.quorum.quorate)
     yield _one("hbcore_quorum_votes", status.quorum.votes)
     yield _one("hbcore_quorum_votes_expected", status.quorum.expected)
-    yield Metric("hbcore_protection", _states(status.protection.level, get_args(Level), "level"))
+    yield Metric("hbcore_protection", _states(status.protection.level, get_args(ProtectionLevel), "level"))
     yield _one("hbcore_orders_pending", status.pending)
     yield Metric(
         "hbcore_alarms",
@@ -113,7 +113,7 @@ def _whole(status: Status) -> Iterator[Metric]:
     yield Metric("hbcore_datagrams_total", counted, "counter")
 
 
-def _nodes(status: Status) -> Iterator[Metric]:
+def _nodes(status: ClusterStatus) -> Iterator[Metric]:
     nodes = [({"node": node.name}, node) for node in status.nodes]
     yield Metric("hbcore_node_state", [s for of, n in nodes for s in _states(n.state, get_args(NodeState), **of)])
     reached = {"ok": 1, "no": 0}
@@ -124,7 +124,7 @@ def _nodes(status: Status) -> Iterator[Metric]:
     yield Metric("hbcore_fence_device_asked_timestamp_seconds", [Sample(of, one.asked or 0) for of, one in devices])
 
 
-def _links(status: Status) -> Iterator[Metric]:
+def _links(status: ClusterStatus) -> Iterator[Metric]:
     links = [({"link": link.name, "peer": link.peer}, link) for link in status.links]
     yield Metric("hbcore_link_state", [s for of, one in links for s in _states(one.state, get_args(LinkState), **of)])
     yield Metric("hbcore_link_round_trip_seconds", _seconds((of, link.rtt_ms) for of, link in links))
@@ -135,7 +135,7 @@ def _links(status: Status) -> Iterator[Metric]:
     yield Metric("hbcore_ping_round_trip_seconds", _seconds((of, ping.rtt_ms) for of, ping in pings))
 
 
-def _groups(status: Status) -> Iterator[Metric]:
+def _groups(status: ClusterStatus) -> Iterator[Metric]:
     groups = [({"group": group.called}, group) for group in status.groups]
     yield Metric("hbcore_group_state", [s for of, g in groups for s in _states(g.state, get_args(GroupState), **of)])
     yield Metric("hbcore_group_wanted", [Sample(of, group.wanted == "started") for of, group in groups])
@@ -150,7 +150,7 @@ def _groups(status: Status) -> Iterator[Metric]:
     yield Metric("hbcore_resource_failures", [Sample(of, part.failcount) for of, part in parts])
 
 
-def _is_here(group: Group, status: Status) -> bool:
+def _is_here(group: GroupStatus, status: ClusterStatus) -> bool:
     return group.node == status.node and group.state != "stopped"
 
 

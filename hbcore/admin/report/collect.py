@@ -13,8 +13,8 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from hbcore.admin.report.timeline import View
-from hbcore.api.client.public import Client, ControlError, statuses
-from hbcore.api.schema import Event, Record, Status
+from hbcore.api.client.public import ApiClient, ControlError, replay_records
+from hbcore.api.schema import ClusterEvent, ClusterStatus, HistoryRecord
 
 ALIKE_S = 2.0  # clocks that differ by less are one
 
@@ -25,20 +25,20 @@ class Told(Struct, frozen=True):
     """
 
     views: list[View]
-    events: list[Event]
+    events: list[ClusterEvent]
     missing: Mapping[str, str]
     ahead: Mapping[str, float] = field(default_factory=dict)
 
 
-async def gather(client: Client, status: Status, since: float, until: float) -> Told:
+async def gather(client: ApiClient, status: ClusterStatus, since: float, until: float) -> Told:
     """What each node wrote down, as far as it answers."""
     missing: dict[str, str] = {}
-    records: dict[str, list[Record]] = {}
+    records: dict[str, list[HistoryRecord]] = {}
     clocks: dict[str, float] = {}
     for node in sorted(status.nodes, key=lambda node: node.name != status.node):
         try:
             asked = time.time()
-            clock = (await client.past(until, node.name)).now - (asked + time.time()) / 2
+            clock = (await client.get_history(until, node.name)).now - (asked + time.time()) / 2
             clocks[node.name] = clock - clocks.get(status.node, clock)
             ahead = clocks[node.name] if abs(clocks[node.name]) > ALIKE_S else 0.0
             records[node.name] = await _records(client, node.name, since + ahead, until + ahead)
@@ -47,24 +47,26 @@ async def gather(client: Client, status: Status, since: float, until: float) -> 
     return together(records, missing, {node: by for node, by in clocks.items() if abs(by) > ALIKE_S})
 
 
-async def _records(client: Client, node: str, since: float, until: float) -> list[Record]:
-    found: list[Record] = []
+async def _records(client: ApiClient, node: str, since: float, until: float) -> list[HistoryRecord]:
+    found: list[HistoryRecord] = []
     at: float | None = since
     while at is not None and at <= until:
-        past = await client.past(at, node)
+        past = await client.get_history(at, node)
         found += past.records
         at = past.until
     return found
 
 
-def together(records: Mapping[str, list[Record]], missing: Mapping[str, str], ahead: Mapping[str, float]) -> Told:
+def together(
+    records: Mapping[str, list[HistoryRecord]], missing: Mapping[str, str], ahead: Mapping[str, float]
+) -> Told:
     """`records`: by node, each by its own clock."""
     views = []
-    events: dict[tuple[str, int, float], Event] = {}
+    events: dict[tuple[str, int, float], ClusterEvent] = {}
     for node, written in records.items():
         by = ahead.get(node, 0.0)
         view = View(node, [])
-        for record, status in statuses(written):
+        for record, status in replay_records(written):
             if (event := record.event) is not None:
                 events[event.node, event.id, event.at] = replace(event, at=event.at - ahead.get(event.node, 0.0))
                 if event.code == "daemon-started" and event.node == node:
@@ -77,5 +79,5 @@ def together(records: Mapping[str, list[Record]], missing: Mapping[str, str], ah
     return Told(views, sorted(events.values(), key=lambda event: event.at), missing, ahead)
 
 
-def _earlier(status: Status, by: float) -> Status:
+def _earlier(status: ClusterStatus, by: float) -> ClusterStatus:
     return replace(status, alarms=[replace(alarm, since=alarm.since - by) for alarm in status.alarms])

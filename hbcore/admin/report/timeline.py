@@ -15,7 +15,7 @@ from typing import Literal
 from msgspec import Struct, field
 
 from hbcore.alerts.incidents import FOLLOWS, LOST, PATIENCE_S, QUIET
-from hbcore.api.schema import Alarm, Event, Group, Link, Status
+from hbcore.api.schema import Alarm, ClusterEvent, ClusterStatus, GroupStatus, LinkStatus
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import get_argument, ref_of, remove_subject
 
@@ -39,7 +39,7 @@ class View(Struct, frozen=True):
     """What one node knew: since when, and what. `boots`: when its machine was started; `lives`: when hbcored was."""
 
     node: str
-    steps: list[tuple[float, Status]]
+    steps: list[tuple[float, ClusterStatus]]
     boots: list[float] = []
     lives: list[float] = []
 
@@ -73,10 +73,10 @@ class Fault(Struct):
 class Story(Struct, frozen=True):
     faults: list[Fault]
     ordered: list[Outage]  # services that were gone for a moment, as somebody wanted
-    twice: list[Event]  # what says that a service ran on two nodes
+    twice: list[ClusterEvent]  # what says that a service ran on two nodes
 
 
-def tell(views: Sequence[View], events: Sequence[Event], since: float, until: float) -> Story:
+def tell(views: Sequence[View], events: Sequence[ClusterEvent], since: float, until: float) -> Story:
     """`events`: of all nodes, in their order; those before `since` tell what had begun by then."""
     known = min((view.steps[0][0] for view in views if view.steps), default=since)  # older ones were told a second time
     seen = [event for event in events if min(known, since) - SLACK_S <= event.at <= until]
@@ -93,19 +93,19 @@ def tell(views: Sequence[View], events: Sequence[Event], since: float, until: fl
     return Story([one for one in faults if one.until is None or one.until >= since], ordered, twice)
 
 
-def _first(view: View, after: float, true: Callable[[Status], bool]) -> float | None:
+def _first(view: View, after: float, true: Callable[[ClusterStatus], bool]) -> float | None:
     """When that node first had it so."""
     return next((max(at, after) for at, status in view.steps if at > after and true(status)), None)
 
 
-def _at(view: View, at: float) -> Status | None:
+def _at(view: View, at: float) -> ClusterStatus | None:
     return next((status for begun, status in reversed(view.steps) if begun <= at), None)
 
 
 # -- nodes -------------------------------------------------------------------------------------------------------------
 
 
-def _lost(views: Sequence[View], events: Sequence[Event]) -> list[Fault]:
+def _lost(views: Sequence[View], events: Sequence[ClusterEvent]) -> list[Fault]:
     """Nodes that others do not hear: of what all say of each other at one time, as few as explain it."""
     found: list[Fault] = []
     missed = [event for event in events if event.code in ("peer-lost", "peer-one-way")]
@@ -129,7 +129,7 @@ def _lost(views: Sequence[View], events: Sequence[Event]) -> list[Fault]:
     return found
 
 
-def _silent_since(views: Sequence[View], event: Event) -> float:
+def _silent_since(views: Sequence[View], event: ClusterEvent) -> float:
     """When its last heartbeat came, as far as it is known."""
     for view in views:
         step = next((s for at, s in view.steps if view.node == event.node and at > event.at), None)
@@ -145,7 +145,7 @@ def _deadtime(views: Sequence[View]) -> float:
     return float(number) / (1000 if unit == "ms" else 1)
 
 
-def _explained(fault: Fault, views: Sequence[View], events: Sequence[Event]) -> Fault:
+def _explained(fault: Fault, views: Sequence[View], events: Sequence[ClusterEvent]) -> Fault:
     """By the lost node itself, once it can be asked."""
     own = next((view for view in views if view.node == fault.about), None)
     end = (fault.until or float("inf")) + SLACK_S
@@ -168,7 +168,7 @@ def _explained(fault: Fault, views: Sequence[View], events: Sequence[Event]) -> 
 # -- links -------------------------------------------------------------------------------------------------------------
 
 
-def _links(views: Sequence[View], events: Sequence[Event]) -> Iterator[Fault]:
+def _links(views: Sequence[View], events: Sequence[ClusterEvent]) -> Iterator[Fault]:
     """One way of the heartbeats, while others still work."""
     over: dict[str, float | None] = {}
     for event in events:
@@ -186,7 +186,7 @@ def _links(views: Sequence[View], events: Sequence[Event]) -> Iterator[Fault]:
 
 
 def _reasons(
-    views: Sequence[View], since: float, until: float | None, which: Callable[[Status, Link], bool]
+    views: Sequence[View], since: float, until: float | None, which: Callable[[ClusterStatus, LinkStatus], bool]
 ) -> list[str]:
     """Why nothing came by a link, as each node had it for the longest time: it takes some seconds to find out."""
     lasted: dict[tuple[str, str, str], float] = {}
@@ -202,14 +202,14 @@ def _reasons(
     return list(dict.fromkeys(said))
 
 
-def _all_there(status: Status) -> bool:
+def _all_there(status: ClusterStatus) -> bool:
     return not any(node.heard in GONE for node in status.nodes)
 
 
 # -- services ----------------------------------------------------------------------------------------------------------
 
 
-def _failures(views: Sequence[View], events: Sequence[Event]) -> Iterator[Fault]:
+def _failures(views: Sequence[View], events: Sequence[ClusterEvent]) -> Iterator[Fault]:
     """A service that failed on a node, until it could run there again."""
     found: dict[tuple[str, str], Fault] = {}
     ran: set[tuple[str, str]] = set()  # again there, after it had failed
@@ -229,7 +229,7 @@ def _failures(views: Sequence[View], events: Sequence[Event]) -> Iterator[Fault]
     yield from found.values()
 
 
-def _usable(views: Sequence[View], event: Event) -> float | None:
+def _usable(views: Sequence[View], event: ClusterEvent) -> float | None:
     """When every node had it that the service could run there again, and that node was there."""
     ends: list[float | None] = []
     for view in views:
@@ -239,18 +239,20 @@ def _usable(views: Sequence[View], event: Event) -> float | None:
     return None if None in ends else max([event.at, *(end for end in ends if end is not None)])
 
 
-def _hindered(status: Status, event: Event) -> bool:
+def _hindered(status: ClusterStatus, event: ClusterEvent) -> bool:
     gone = any(node.name == event.node and node.heard in GONE for node in status.nodes)
     return gone or any(one.code in NO_SPARE and one.about == event.about for one in status.alarms)
 
 
-def _outages(views: Sequence[View], events: Sequence[Event], lost: Sequence[Fault], since: float) -> Iterator[Outage]:
+def _outages(
+    views: Sequence[View], events: Sequence[ClusterEvent], lost: Sequence[Fault], since: float
+) -> Iterator[Outage]:
     """Of each service, from the events of its owners."""
     gone: dict[str, Outage] = {}
     first = [status for view in views if (status := _at(view, since)) is not None]
     owner = {group.name: group.node for status in first for group in status.groups if group.node}
 
-    def unheard(event: Event) -> float:
+    def unheard(event: ClusterEvent) -> float:
         """Since when nobody heard its owner."""
         times = [one.since for one in lost if one.since <= event.at and owner.get(event.about) in (one.about, one.node)]
         return max(times, default=event.at)
@@ -277,12 +279,12 @@ def _outages(views: Sequence[View], events: Sequence[Event], lost: Sequence[Faul
             yield outage
 
 
-def _is_ordered(event: Event) -> bool:
+def _is_ordered(event: ClusterEvent) -> bool:
     cause = ref_of(get_argument(event.coded, "why"))
     return cause is not None and cause["code"].removeprefix("cause-") in ORDERED
 
 
-def _runs(groups: Iterable[Group], name: str) -> bool:
+def _runs(groups: Iterable[GroupStatus], name: str) -> bool:
     return any(group.name == name and group.state == "started" for group in groups)
 
 

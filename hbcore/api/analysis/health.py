@@ -14,13 +14,13 @@ from typing import Literal
 
 from msgspec import Struct
 
-from hbcore.api.schema import Alarm, Group, Status
+from hbcore.api.schema import Alarm, ClusterStatus, GroupStatus
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
 
-State = Literal["ok", "warning", "critical", "unknown"]
-WORST_FIRST: tuple[State, ...] = ("critical", "warning", "unknown", "ok")
-MAX_AGE_S = 30.0  # of a status that was requested; a working daemon builds a new one for each request
+HealthState = Literal["ok", "warning", "critical", "unknown"]
+WORST_FIRST: tuple[HealthState, ...] = ("critical", "warning", "unknown", "ok")
+MAX_STATUS_AGE_S = 30.0  # of a status that was requested; a working daemon builds a new one for each request
 
 # Codes of the problems of a wanted group that is not confirmed to be running.
 GROUP_DOWN = "health-group-down"
@@ -29,7 +29,7 @@ GROUP_PENDING = "health-group"  # starting, stopping or being probed
 
 # These alarms are urgent, but by themselves they mean only that redundancy is lost. If a service is affected too, the
 # state of its group makes the result critical.
-LOST_REDUNDANCY = frozenset(
+LOST_REDUNDANCY_CODES = frozenset(
     {
         "alarm-lost",
         "alarm-lost-of-many",
@@ -44,16 +44,16 @@ LOST_REDUNDANCY = frozenset(
 )
 
 
-class Problem(Struct, frozen=True):
+class HealthProblem(Struct, frozen=True):
     """One reason why the cluster is not healthy. `about` names a node, group or link, or is empty."""
 
-    state: State
+    state: HealthState
     code: str
     about: str
     text: str
 
 
-class Health(Struct, frozen=True):
+class ClusterHealth(Struct, frozen=True):
     """The result of `health`.
 
     Attributes:
@@ -63,84 +63,88 @@ class Health(Struct, frozen=True):
             a risk that the administrator has chosen, not a problem.
     """
 
-    state: State
-    problems: Sequence[Problem] = ()
+    state: HealthState
+    problems: Sequence[HealthProblem] = ()
     manual_failover: Sequence[str] = ()
 
 
-def health(status: Status, *, stale: bool = False) -> Health:
+def evaluate_health(status: ClusterStatus, *, stale: bool = False) -> ClusterHealth:
     """Evaluate a status. If the caller knows that it is `stale`, the result is "unknown" whatever it says."""
     if stale:
-        return Health("unknown", [Problem("unknown", "health-stale", status.node, format_message("health-stale"))])
-    problems = [Problem(alarm_state(alarm), alarm.code, alarm.about, alarm.text) for alarm in status.all_alarms]
+        return ClusterHealth(
+            "unknown", [HealthProblem("unknown", "health-stale", status.node, format_message("health-stale"))]
+        )
+    problems = [
+        HealthProblem(classify_alarm(alarm), alarm.code, alarm.about, alarm.text) for alarm in status.all_alarms
+    ]
     explained = {(problem.about, problem.state) for problem in problems}
     problems += [
         problem
-        for problem in (*group_problems(status), *_cluster_problems(status), *_failover_problems(status))
+        for problem in (*find_group_problems(status), *_find_cluster_problems(status), *_find_failover_problems(status))
         if explained.isdisjoint({(problem.about, problem.state), (problem.about, "critical")})
     ]
     problems.sort(key=lambda problem: WORST_FIRST.index(problem.state))
     manual = [group.called for group in status.groups if group.wanted == "started" and group.takeover == "manual"]
-    return Health(problems[0].state if problems else "ok", problems, manual)
+    return ClusterHealth(problems[0].state if problems else "ok", problems, manual)
 
 
-def alarm_state(alarm: Alarm) -> State:
+def classify_alarm(alarm: Alarm) -> HealthState:
     """Return the health state that an alarm implies."""
-    return "warning" if alarm.code in LOST_REDUNDANCY else alarm.severity
+    return "warning" if alarm.code in LOST_REDUNDANCY_CODES else alarm.severity
 
 
-def group_problems(status: Status) -> Iterator[Problem]:
+def find_group_problems(status: ClusterStatus) -> Iterator[HealthProblem]:
     """Yield a problem for each service group that is not confirmed to be in its wanted state."""
     absent = {node.name for node in status.nodes if node.state in ("offline", "unclean", "fencing")}
     for group in status.groups:
         if group.kind == "fencing" or group.state == "started":
             continue
         if group.down:
-            yield _group_problem("critical", GROUP_DOWN, group)
+            yield _make_group_problem("critical", GROUP_DOWN, group)
         elif group.wanted == "started" and group.node in absent:
-            yield _group_problem("critical", GROUP_OWNER_LOST, group)
+            yield _make_group_problem("critical", GROUP_OWNER_LOST, group)
         elif group.state != "stopped":
-            yield _group_problem("unknown" if group.state == "unknown" else "warning", GROUP_PENDING, group)
+            yield _make_group_problem("unknown" if group.state == "unknown" else "warning", GROUP_PENDING, group)
 
 
-def _group_problem(state: State, code: str, group: Group) -> Problem:
-    return Problem(state, code, group.name, str(describe_group_problem(code, group)))
+def _make_group_problem(state: HealthState, code: str, group: GroupStatus) -> HealthProblem:
+    return HealthProblem(state, code, group.name, str(describe_group_problem(code, group)))
 
 
-def describe_group_problem(code: str, group: Group) -> str:
+def describe_group_problem(code: str, group: GroupStatus) -> str:
     """Return the message of one of the `group_problems`, as a `CodedText`."""
     return coded(code, group=group.called, state=group.state, node=group.node)
 
 
-def _cluster_problems(status: Status) -> Iterator[Problem]:
+def _find_cluster_problems(status: ClusterStatus) -> Iterator[HealthProblem]:
     """Yield the problems of quorum, nodes, heartbeat links and ping nodes."""
     quorum = status.quorum
     if not quorum.quorate:
         text = format_message("health-quorum", votes=quorum.votes, expected=quorum.expected)
-        yield Problem("critical", "health-quorum", "", text)
+        yield HealthProblem("critical", "health-quorum", "", text)
     for node in status.nodes:
         if node.state != "online":
             code = "health-standby" if node.state == "standby" else "health-node"
-            yield Problem("warning", code, node.name, format_message(code, node=node.name, state=node.state))
+            yield HealthProblem("warning", code, node.name, format_message(code, node=node.name, state=node.state))
     offline = {node.name for node in status.nodes if node.state == "offline"}
     for link in status.links:
         if link.state != "up" and link.peer not in offline:
             text = format_message("health-link", link=link.name, node=link.peer, state=link.state)
-            yield Problem("warning", "health-link", link.name, text)
+            yield HealthProblem("warning", "health-link", link.name, text)
     for ping in status.pings:
         if ping.state == "down":
-            yield Problem("warning", "health-ping", ping.name, format_message("health-ping", ping=ping.name))
+            yield HealthProblem("warning", "health-ping", ping.name, format_message("health-ping", ping=ping.name))
 
 
-def _failover_problems(status: Status) -> Iterator[Problem]:
+def _find_failover_problems(status: ClusterStatus) -> Iterator[HealthProblem]:
     """Yield what would prevent a failover now, and the preconditions that have not been verified."""
     for group in status.groups:
         if group.kind == "fencing":
             if group.state != "started":
                 text = format_message("health-fence-device", device=group.called, state=group.state)
-                yield Problem("warning", "health-fence-device", group.name, text)
+                yield HealthProblem("warning", "health-fence-device", group.name, text)
         elif blocker := group.failover_blocker:
-            yield Problem("warning", blocker.code, group.name, blocker.text)
+            yield HealthProblem("warning", blocker.code, group.name, blocker.text)
     for node in status.nodes:
         for check in node.unverified:
-            yield Problem("unknown", check.code, node.name, check.text)
+            yield HealthProblem("unknown", check.code, node.name, check.text)

@@ -10,192 +10,230 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec import Struct
 
-from hbcore.api.analysis.split_brain import Contradiction, View
-from hbcore.api.schema import Acknowledged, Action, Alarm, Group, Status
+from hbcore.api.analysis.split_brain import Contradiction, NodeView
+from hbcore.api.schema import Acknowledgment, Action, Alarm, ClusterStatus, GroupStatus
 from hbcore.messages import format_message
 from hbcore.messages.time_format import format_time
 
-CLOCKS_S = 2.0  # nodes' clocks may differ by so much
-AHEAD_S = 60.0  # what was acknowledged by a clock that was further ahead does not count: it would for ever
-APART = ("owners", "cut")  # kinds that divide the cluster
+CLOCK_SKEW_S = 2.0  # nodes' clocks may differ by so much
+MAX_ACK_AHEAD_S = 60.0  # what was acknowledged by a clock that was further ahead does not count: it would for ever
+SPLIT_KINDS = ("owners", "cut")  # kinds that divide the cluster
 
 
-class Side(Struct, frozen=True):
+class ClusterPartition(Struct, frozen=True):
     """Nodes that hear each other. `votes`: the most that one of them counts, 0 where votes do not decide; `majority`:
     it may run groups by them.
     """
 
     nodes: tuple[str, ...]
     votes: int
-    expected: int
-    majority: bool
+    expected_votes: int
+    has_majority: bool
 
 
-class Choice(Struct, frozen=True):
+class RecoveryOption(Struct, frozen=True):
     """`command`: the line that does it, "" for none. `action`: the same for a window, to be asked of the node `at`;
     None where only the line does it.
     """
 
     title: str
-    follows: str
+    consequence: str
     command: str = ""
     action: Action | None = None
-    at: str = ""
+    via_node: str = ""
 
 
-def sides(views: Sequence[View], found: Iterable[Contradiction]) -> list[Side]:
+def find_partitions(views: Sequence[NodeView], contradictions: Iterable[Contradiction]) -> list[ClusterPartition]:
     """The nodes of which there is a view, by who hears whom; the one with the majority first, then the larger one."""
-    cut = {frozenset(one.nodes) for one in found if one.sure and one.kind == "cut"}
-    left = sorted(view.node for view in views)
+    cut_pairs = {frozenset(item.nodes) for item in contradictions if item.confirmed and item.kind == "cut"}
+    remaining = sorted(view.node for view in views)
     by_name = {view.node: view for view in views}
-    out = []
-    while left:
-        side = [left.pop(0)]
-        while new := [node for node in left if any(frozenset((node, one)) not in cut for one in side)]:
-            side += new
-            left = [node for node in left if node not in new]
-        quorums = [quorum for node in side if (quorum := by_name[node].status.quorum).mode != "classic"]
+    partitions = []
+    while remaining:
+        partition = [remaining.pop(0)]
+        while reachable := [
+            node for node in remaining if any(frozenset((node, item)) not in cut_pairs for item in partition)
+        ]:
+            partition += reachable
+            remaining = [node for node in remaining if node not in reachable]
+        quorums = [quorum for node in partition if (quorum := by_name[node].status.quorum).mode != "classic"]
         votes = max((quorum.votes for quorum in quorums), default=0)
-        out.append(
-            Side(
-                tuple(sorted(side)),
+        partitions.append(
+            ClusterPartition(
+                tuple(sorted(partition)),
                 votes,
                 max((quorum.expected for quorum in quorums), default=0),
                 any(quorum.quorate and not quorum.forced for quorum in quorums),
             )
         )
-    return sorted(out, key=lambda side: (not side.majority, -len(side.nodes), side.nodes))
+    return sorted(
+        partitions, key=lambda partition: (not partition.has_majority, -len(partition.nodes), partition.nodes)
+    )
 
 
-def alarms(views: Sequence[View], found: Sequence[Contradiction], to: View) -> list[Alarm]:
+def build_split_brain_alarms(
+    views: Sequence[NodeView], contradictions: Sequence[Contradiction], reference: NodeView
+) -> list[Alarm]:
     """One for each thing that is wrong. `since` in them is by the clock of `to`, as in its own alarms."""
-    sure = [one for one in found if one.sure]
-    parts = sides(views, sure)
-    out: dict[tuple[str, str], Alarm] = {}
-    for one in sure:
-        code, about, args = _told(one, parts, views)
-        since = to.status.at - max(0.0, to.received - one.since) if one.since > float("-inf") else to.status.at
-        old = out.get((code, about))
-        out[code, about] = Alarm(
-            code=code, text=format_message(code, **args), about=about, severity="critical" if one.kind in APART else "warning",
-            since=min(since, old.since) if old is not None else since,
+    confirmed = [contradiction for contradiction in contradictions if contradiction.confirmed]
+    partitions = find_partitions(views, confirmed)
+    alarms: dict[tuple[str, str], Alarm] = {}
+    for contradiction in confirmed:
+        code, subject, args = _describe_contradiction(contradiction, partitions, views)
+        since = (
+            reference.status.at - max(0.0, reference.received_at - contradiction.since)
+            if contradiction.since > float("-inf")
+            else reference.status.at
+        )
+        existing = alarms.get((code, subject))
+        alarms[code, subject] = Alarm(
+            code=code, text=format_message(code, **args), about=subject, severity="critical" if contradiction.kind in SPLIT_KINDS else "warning",
+            since=min(since, existing.since) if existing is not None else since,
         )  # fmt: skip
-    return list(out.values())
+    return list(alarms.values())
 
 
-def _told(one: Contradiction, parts: Sequence[Side], views: Sequence[View]) -> tuple[str, str, dict[str, str]]:
+def _describe_contradiction(
+    contradiction: Contradiction, partitions: Sequence[ClusterPartition], views: Sequence[NodeView]
+) -> tuple[str, str, dict[str, str]]:
     """Code, what it is about, and the names in its sentence."""
-    first, second = one.nodes
-    names = {"one": first, "other": second, "group": one.group}
-    if one.kind == "owners":
-        code = "split-owners-heavy" if _heavy(one.group, views) else "split-owners-light"
-        return code, one.group, {**names, "group": called(one.group, views)}
-    if one.kind == "cut" and len(parts) > 1:
-        told = format_message("split-and").join(", ".join(part.nodes) for part in parts)
-        return "split-cut", " | ".join(part.nodes[0] for part in parts), {"sides": told}
-    code = {"cut": "split-apart", "deaf": "split-deaf", "places": "split-places"}[one.kind]
-    return code, one.group or " - ".join(one.nodes), names
+    first, second = contradiction.nodes
+    names = {"one": first, "other": second, "group": contradiction.group}
+    if contradiction.kind == "owners":
+        code = "split-owners-heavy" if _is_heavy(contradiction.group, views) else "split-owners-light"
+        return code, contradiction.group, {**names, "group": group_display_name(contradiction.group, views)}
+    if contradiction.kind == "cut" and len(partitions) > 1:
+        partition_list = format_message("split-and").join(", ".join(partition.nodes) for partition in partitions)
+        return "split-cut", " | ".join(partition.nodes[0] for partition in partitions), {"sides": partition_list}
+    code = {"cut": "split-apart", "deaf": "split-deaf", "places": "split-places"}[contradiction.kind]
+    return code, contradiction.group or " - ".join(contradiction.nodes), names
 
 
-def groups_of(views: Iterable[View]) -> dict[str, Group]:
+def collect_groups(views: Iterable[NodeView]) -> dict[str, GroupStatus]:
     return {group.name: group for view in views for group in view.status.groups}
 
 
-def called(name: str, views: Iterable[View]) -> str:
-    group = groups_of(views).get(name)
+def group_display_name(name: str, views: Iterable[NodeView]) -> str:
+    group = collect_groups(views).get(name)
     return group.called if group is not None else name
 
 
-def _heavy(name: str, views: Iterable[View]) -> bool:
-    group = groups_of(views).get(name)
+def _is_heavy(name: str, views: Iterable[NodeView]) -> bool:
+    group = collect_groups(views).get(name)
     return group is None or group.weight == "heavy"
 
 
-def acknowledgement(alarm: Alarm, statuses: Iterable[Status]) -> Acknowledged | None:
+def find_acknowledgment(alarm: Alarm, statuses: Iterable[ClusterStatus]) -> Acknowledgment | None:
     """Who has seen this alarm; one that ended and came back is a new one."""
-    found = [
-        seen for status in statuses for seen in status.acknowledged
-        if (seen.code, seen.about) == (alarm.code, alarm.about)
-        and alarm.since - CLOCKS_S <= seen.at <= status.at + AHEAD_S
+    matches = [
+        ack for status in statuses for ack in status.acknowledged
+        if (ack.code, ack.about) == (alarm.code, alarm.about)
+        and alarm.since - CLOCK_SKEW_S <= ack.at <= status.at + MAX_ACK_AHEAD_S
     ]  # fmt: skip
-    return max(found, key=lambda seen: seen.at, default=None)
+    return max(matches, key=lambda ack: ack.at, default=None)
 
 
-def seen_by(one: Acknowledged) -> str:
-    reason = f": {one.reason}" if one.reason else ""
-    return format_message("alarm-seen-by", by=one.by, at=format_time(one.at), reason=reason)
+def format_acknowledgment(ack: Acknowledgment) -> str:
+    reason = f": {ack.reason}" if ack.reason else ""
+    return format_message("alarm-seen-by", by=ack.by, at=format_time(ack.at), reason=reason)
 
 
 # -- what can be done --------------------------------------------------------------------------------------------------
 
 
-def keeper(views: Sequence[View], found: Sequence[Contradiction]) -> tuple[str, str]:
+def recommend_survivor(views: Sequence[NodeView], contradictions: Sequence[Contradiction]) -> tuple[str, str]:
     """The node that should go on, and why, as a sentence."""
-    parts = sides(views, found)
-    if parts and parts[0].majority:
-        return parts[0].nodes[0], format_message("split-keep-majority", node=", ".join(parts[0].nodes))
-    if parts and parts[0].votes:
-        return parts[0].nodes[0], format_message("split-keep-nobody")
-    nodes = {node for one in found if one.sure and one.kind in APART for node in one.nodes}
-    control = {view.node: own.control for view in views for own in view.status.nodes if own.name == view.node}
-    reach = sorted(node for node in nodes if control.get(node) == "ok")
-    if reach and any(control.get(node) == "no" for node in nodes):
-        return reach[0], format_message("split-keep-control", node=reach[0])
-    twice = [one for one in found if one.sure and one.kind == "owners"]
-    if twice:
-        held = {
-            view.node: view.holds.get(twice[0].group, float("inf")) for view in views if view.node in twice[0].nodes
+    partitions = find_partitions(views, contradictions)
+    if partitions and partitions[0].has_majority:
+        return partitions[0].nodes[0], format_message("split-keep-majority", node=", ".join(partitions[0].nodes))
+    if partitions and partitions[0].votes:
+        return partitions[0].nodes[0], format_message("split-keep-nobody")
+    nodes = {
+        node
+        for contradiction in contradictions
+        if contradiction.confirmed and contradiction.kind in SPLIT_KINDS
+        for node in contradiction.nodes
+    }
+    connectivity = {
+        view.node: node_status.control
+        for view in views
+        for node_status in view.status.nodes
+        if node_status.name == view.node
+    }
+    connected = sorted(node for node in nodes if connectivity.get(node) == "ok")
+    if connected and any(connectivity.get(node) == "no" for node in nodes):
+        return connected[0], format_message("split-keep-control", node=connected[0])
+    dual_owned = [
+        contradiction for contradiction in contradictions if contradiction.confirmed and contradiction.kind == "owners"
+    ]
+    if dual_owned:
+        active_since = {
+            view.node: view.active_since.get(dual_owned[0].group, float("inf"))
+            for view in views
+            if view.node in dual_owned[0].nodes
         }
-        first = min(held, key=lambda node: held[node])
-        code = "split-keep-first" if any(_heavy(one.group, views) for one in twice) else "split-keep-light"
-        return first, format_message(code, node=first, group=called(twice[0].group, views))
-    runs = {view.node: len(view.holds) for view in views if view.node in nodes}
-    most = max(runs, key=lambda node: (runs[node], node), default="")
-    return most, format_message("split-keep-runs" if runs.get(most) else "split-keep-none", node=most)
+        first = min(active_since, key=lambda node: active_since[node])
+        code = (
+            "split-keep-first"
+            if any(_is_heavy(contradiction.group, views) for contradiction in dual_owned)
+            else "split-keep-light"
+        )
+        return first, format_message(code, node=first, group=group_display_name(dual_owned[0].group, views))
+    group_counts = {view.node: len(view.active_since) for view in views if view.node in nodes}
+    busiest = max(group_counts, key=lambda node: (group_counts[node], node), default="")
+    return busiest, format_message("split-keep-runs" if group_counts.get(busiest) else "split-keep-none", node=busiest)
 
 
-def choices(views: Sequence[View], found: Sequence[Contradiction]) -> list[Choice]:
+def list_recovery_options(views: Sequence[NodeView], contradictions: Sequence[Contradiction]) -> list[RecoveryOption]:
     """What a person can do about the worst of it, the gentlest first."""
-    sure = [one for one in found if one.sure]
-    if not sure:
+    confirmed = [contradiction for contradiction in contradictions if contradiction.confirmed]
+    if not confirmed:
         return []
-    worst = sure[0]
-    if worst.kind not in APART:
-        return list(_small(worst, views))
-    stays, _ = keeper(views, sure)
-    parts = sides(views, sure)
-    side = next(part for part in parts if stays in part.nodes)
-    goes = next((node for node in worst.nodes if node not in side.nodes), "")
-    goes = goes or next(node for node in worst.nodes if node != stays)
-    view = next(view for view in views if view.node == stays)
-    twice = sorted({called(one.group, views) for one in sure if one.kind == "owners"})
+    worst = confirmed[0]
+    if worst.kind not in SPLIT_KINDS:
+        return list(_list_minor_options(worst, views))
+    survivor, _ = recommend_survivor(views, confirmed)
+    partitions = find_partitions(views, confirmed)
+    survivor_partition = next(partition for partition in partitions if survivor in partition.nodes)
+    victim = next((node for node in worst.nodes if node not in survivor_partition.nodes), "")
+    victim = victim or next(node for node in worst.nodes if node != survivor)
+    view = next(view for view in views if view.node == survivor)
+    dual_owned = sorted(
+        {
+            group_display_name(contradiction.group, views)
+            for contradiction in confirmed
+            if contradiction.kind == "owners"
+        }
+    )
     names = {
-        "goes": goes, "stays": stays, "groups": ", ".join(twice),
-        "ways": ", ".join(link.name for link in view.status.links if link.peer == goes and link.state != "up") or "-",
-        "keeps": _later(worst.group, [view for view in views if view.node in worst.nodes]),
+        "goes": victim, "stays": survivor, "groups": ", ".join(dual_owned),
+        "ways": ", ".join(link.name for link in view.status.links if link.peer == victim and link.state != "up") or "-",
+        "keeps": _find_latest_owner(worst.group, [view for view in views if view.node in worst.nodes]),
     }  # fmt: skip
-    by_votes = "-votes" if side.votes else ""  # then a minority has stopped what it ran
+    votes_suffix = "-votes" if survivor_partition.votes else ""  # then a minority has stopped what it ran
 
-    def choice(title: str, follows: str, command: str = "", action: Action | None = None) -> Choice:
-        return Choice(format_message(title, **names), format_message(follows, **names), command, action, stays)
+    def make_option(title: str, consequence: str, command: str = "", action: Action | None = None) -> RecoveryOption:
+        return RecoveryOption(
+            format_message(title, **names), format_message(consequence, **names), command, action, survivor
+        )
 
-    if by_votes and not side.majority:
-        return [choice("split-mend", "split-mend-starts"), choice("split-wait", "split-wait-nobody")]
-    idle = not any(view.holds for view in views if view.node == goes)
-    device = any(switch.node == goes for switch in view.status.power)
-    off, confirm = ("split-fence", "") if device else ("split-off", " --confirm-off")
+    if votes_suffix and not survivor_partition.has_majority:
+        return [make_option("split-mend", "split-mend-starts"), make_option("split-wait", "split-wait-nobody")]
+    idle = not any(view.active_since for view in views if view.node == victim)
+    has_fence_device = any(device.node == victim for device in view.status.power)
+    fence_code, confirm_flag = ("split-fence", "") if has_fence_device else ("split-off", " --confirm-off")
     return [
-        choice("split-mend", "split-mend-twice" if twice else "split-mend-follows"),
-        choice("split-stop", "split-stop-idle" if idle else "split-stop-follows", f"ssh {goes} hbctl stop --force"),
-        choice(
-            off, f"{off}{by_votes or '-follows'}", f"ssh {stays} hbctl fence {goes}{confirm}",
-            Action(verb="fence", node=goes, confirm_off=not device),
+        make_option("split-mend", "split-mend-twice" if dual_owned else "split-mend-follows"),
+        make_option("split-stop", "split-stop-idle" if idle else "split-stop-follows", f"ssh {victim} hbctl stop --force"),
+        make_option(
+            fence_code, f"{fence_code}{votes_suffix or '-follows'}", f"ssh {survivor} hbctl fence {victim}{confirm_flag}",
+            Action(verb="fence", node=victim, confirm_off=not has_fence_device),
         ),
-        choice("split-wait", "split-wait-twice" if twice else f"split-wait{by_votes or '-follows'}"),
+        make_option("split-wait", "split-wait-twice" if dual_owned else f"split-wait{votes_suffix or '-follows'}"),
     ]  # fmt: skip
 
 
-def _later(name: str, views: Sequence[View]) -> str:
+def _find_latest_owner(name: str, views: Sequence[NodeView]) -> str:
     """The node that took a group over last: it keeps it once they hear each other (hbcore.engine.policy.two_node_table,
     O2).
     """
@@ -206,19 +244,19 @@ def _later(name: str, views: Sequence[View]) -> str:
     return max(rank, key=lambda node: rank[node], default="")
 
 
-def _small(one: Contradiction, views: Sequence[View]) -> Iterator[Choice]:
-    deaf, heard = one.nodes
-    names = {"one": deaf, "other": heard, "group": called(one.group, views)}
-    if one.kind == "deaf":
-        yield Choice(
+def _list_minor_options(contradiction: Contradiction, views: Sequence[NodeView]) -> Iterator[RecoveryOption]:
+    first, second = contradiction.nodes
+    names = {"one": first, "other": second, "group": group_display_name(contradiction.group, views)}
+    if contradiction.kind == "deaf":
+        yield RecoveryOption(
             format_message("split-firewall", **names),
             format_message("split-firewall-follows", **names),
-            f"ssh {deaf} hbctl firewall",
+            f"ssh {first} hbctl firewall",
         )
     else:
-        yield Choice(
+        yield RecoveryOption(
             format_message("split-restart", **names),
             format_message("split-restart-follows", **names),
-            f"ssh {deaf} hbctl restart",
+            f"ssh {first} hbctl restart",
         )
-    yield Choice(format_message("split-wait"), format_message("split-wait-small", **names))
+    yield RecoveryOption(format_message("split-wait"), format_message("split-wait-small", **names))

@@ -12,114 +12,142 @@ from typing import Any, TypeVar
 import msgspec
 from msgspec.structs import replace
 
-from hbcore.api.schema import Changes, Group, Link, Node, Ping, Record, Resource, Status
+from hbcore.api.schema import (
+    ClusterStatus,
+    GroupStatus,
+    HistoryRecord,
+    LinkStatus,
+    NodeStatus,
+    PingNodeStatus,
+    ResourceStatus,
+    StatusDelta,
+)
 
 T = TypeVar("T", bound=msgspec.Struct)
-SAME_S = 2.0  # a moment is told anew from the age of something, a little differently each time
-SAME_MS = 5.0  # latencies below this are alike
-TIMES = 4.0  # and so are two of which one is not so many times the other
-WHOLE = ("quorum", "protection", "rules", "pings", "standing", "alarms", "acknowledged", "values", "power", "version")
+TIME_TOLERANCE_S = 2.0  # a moment is told anew from the age of something, a little differently each time
+NEGLIGIBLE_RTT_MS = 5.0  # latencies below this are alike
+RTT_CHANGE_FACTOR = 4.0  # and so are two of which one is not so many times the other
+REPLACED_FIELDS = (
+    "quorum",
+    "protection",
+    "rules",
+    "pings",
+    "standing",
+    "alarms",
+    "acknowledged",
+    "values",
+    "power",
+    "version",
+)
 
 
-def steady(now: Status, before: Status | None) -> Status:
+def stabilize(current: ClusterStatus, previous: ClusterStatus | None) -> ClusterStatus:
     """`now`, with the values of `before` where they differ only as they always do."""
-    links = {_link_key(one): one for one in before.links} if before else {}
-    groups = {one.name: one for one in before.groups} if before else {}
-    pings = {one.name: one for one in before.pings} if before else {}
-    alarms = {(one.code, one.about): one.since for one in before.alarms} if before else {}
+    links = {_link_key(item): item for item in previous.links} if previous else {}
+    groups = {item.name: item for item in previous.groups} if previous else {}
+    pings = {item.name: item for item in previous.pings} if previous else {}
+    alarms = {(item.code, item.about): item.since for item in previous.alarms} if previous else {}
     return replace(
-        now, generation=0, counters={}, pending=0,
-        links=[_steady_link(one, links.get(_link_key(one))) for one in now.links],
-        groups=[_steady_group(one, groups.get(one.name)) for one in now.groups],
-        pings=[_steady_ping(one, pings.get(one.name)) for one in now.pings],
-        alarms=[replace(one, since=_moment(one.since, alarms.get((one.code, one.about)))) for one in now.alarms],
-        power=[replace(one, asked=None) for one in now.power],
+        current, generation=0, counters={}, pending=0,
+        links=[_stabilize_link(item, links.get(_link_key(item))) for item in current.links],
+        groups=[_stabilize_group(item, groups.get(item.name)) for item in current.groups],
+        pings=[_stabilize_ping(item, pings.get(item.name)) for item in current.pings],
+        alarms=[replace(item, since=_stabilize_time(item.since, alarms.get((item.code, item.about)))) for item in current.alarms],
+        power=[replace(item, asked=None) for item in current.power],
     )  # fmt: skip
 
 
-def changes(before: Status, now: Status) -> Changes | None:
+def compute_delta(previous: ClusterStatus, current: ClusterStatus) -> StatusDelta | None:
     """None where nothing changed. Raises ValueError where they have not got the same nodes, links and groups."""
     parts: dict[str, Any] = {
-        "nodes": _differing(before.nodes, now.nodes, _name),
-        "links": _differing(before.links, now.links, _link_key),
-        "groups": _differing(before.groups, now.groups, _name),
+        "nodes": _find_changed(previous.nodes, current.nodes, _name_key),
+        "links": _find_changed(previous.links, current.links, _link_key),
+        "groups": _find_changed(previous.groups, current.groups, _name_key),
     }
-    found = {name: some for name, some in parts.items() if some}
-    found |= {name: value for name in WHOLE if (value := getattr(now, name)) != getattr(before, name)}
-    return Changes(**found) if found else None
+    fields = {name: items for name, items in parts.items() if items}
+    fields |= {name: value for name in REPLACED_FIELDS if (value := getattr(current, name)) != getattr(previous, name)}
+    return StatusDelta(**fields) if fields else None
 
 
-def after(before: Status, changed: Changes, at: float) -> Status:
+def apply_delta(previous: ClusterStatus, delta: StatusDelta, at: float) -> ClusterStatus:
     """The status that `changed` was made from."""
-    whole = {name: value for name in WHOLE if (value := getattr(changed, name)) is not None}
+    replaced = {name: value for name in REPLACED_FIELDS if (value := getattr(delta, name)) is not None}
     return replace(
-        before, at=at,
-        nodes=_merged(before.nodes, changed.nodes, _name),
-        links=_merged(before.links, changed.links, _link_key),
-        groups=_merged(before.groups, changed.groups, _name),
-        **whole,
+        previous, at=at,
+        nodes=_merge_changed(previous.nodes, delta.nodes, _name_key),
+        links=_merge_changed(previous.links, delta.links, _link_key),
+        groups=_merge_changed(previous.groups, delta.groups, _name_key),
+        **replaced,
     )  # fmt: skip
 
 
-def statuses(records: Sequence[Record]) -> Iterator[tuple[Record, Status | None]]:
+def replay_records(records: Sequence[HistoryRecord]) -> Iterator[tuple[HistoryRecord, ClusterStatus | None]]:
     """Each record with the status after it; None where there is none yet."""
-    now: Status | None = None
+    status: ClusterStatus | None = None
     for record in records:
         if record.whole is not None:
-            now = record.whole
-        elif record.changes is not None and now is not None:
-            now = after(now, record.changes, record.at)
-        yield record, now
+            status = record.whole
+        elif record.changes is not None and status is not None:
+            status = apply_delta(status, record.changes, record.at)
+        yield record, status
 
 
-def _name(one: Node | Group) -> str:
-    return one.name
+def _name_key(item: NodeStatus | GroupStatus) -> str:
+    return item.name
 
 
-def _link_key(one: Link) -> str:
-    return f"{one.name} {one.peer}"
+def _link_key(link: LinkStatus) -> str:
+    return f"{link.name} {link.peer}"
 
 
-def _differing(before: Sequence[T], now: Sequence[T], key: Callable[[T], str]) -> list[T]:
-    if [key(one) for one in before] != [key(one) for one in now]:
+def _find_changed(previous: Sequence[T], current: Sequence[T], key: Callable[[T], str]) -> list[T]:
+    if [key(item) for item in previous] != [key(item) for item in current]:
         raise ValueError("another cluster")
-    return [new for old, new in zip(before, now, strict=True) if old != new]
+    return [new for old, new in zip(previous, current, strict=True) if old != new]
 
 
-def _merged(before: Sequence[T], changed: Sequence[T], key: Callable[[T], str]) -> list[T]:
-    new = {key(one): one for one in changed}
-    return [new.get(key(one), one) for one in before]
+def _merge_changed(previous: Sequence[T], changed: Sequence[T], key: Callable[[T], str]) -> list[T]:
+    by_key = {key(item): item for item in changed}
+    return [by_key.get(key(item), item) for item in previous]
 
 
-def _moment(now: float, before: float | None) -> float:
-    return before if before is not None and abs(now - before) < SAME_S else now
+def _stabilize_time(current: float, previous: float | None) -> float:
+    return previous if previous is not None and abs(current - previous) < TIME_TOLERANCE_S else current
 
 
-def _latency(now: float | None, before: float | None) -> float | None:
-    if now is None or before is None:
-        return now
-    alike = max(now, before) < SAME_MS or max(now, before) < TIMES * min(now, before)
-    return before if alike else now
+def _stabilize_rtt(current: float | None, previous: float | None) -> float | None:
+    if current is None or previous is None:
+        return current
+    similar = max(current, previous) < NEGLIGIBLE_RTT_MS or max(current, previous) < RTT_CHANGE_FACTOR * min(
+        current, previous
+    )
+    return previous if similar else current
 
 
-def _steady_link(now: Link, before: Link | None) -> Link:
-    return replace(now, age_ms=None, late=0, rtt_ms=_latency(now.rtt_ms, before.rtt_ms if before else None))
-
-
-def _steady_ping(now: Ping, before: Ping | None) -> Ping:
-    return replace(now, age_ms=None, rtt_ms=_latency(now.rtt_ms, before.rtt_ms if before else None))
-
-
-def _steady_group(now: Group, before: Group | None) -> Group:
-    resources = {one.name: one for one in before.resources} if before else {}
+def _stabilize_link(current: LinkStatus, previous: LinkStatus | None) -> LinkStatus:
     return replace(
-        now, since=_since(now, before), resources=[_steady_resource(one, resources) for one in now.resources]
+        current, age_ms=None, late=0, rtt_ms=_stabilize_rtt(current.rtt_ms, previous.rtt_ms if previous else None)
     )
 
 
-def _steady_resource(now: Resource, before: dict[str, Resource]) -> Resource:
-    return replace(now, since=_since(now, before.get(now.name)))
+def _stabilize_ping(current: PingNodeStatus, previous: PingNodeStatus | None) -> PingNodeStatus:
+    return replace(current, age_ms=None, rtt_ms=_stabilize_rtt(current.rtt_ms, previous.rtt_ms if previous else None))
 
 
-def _since(now: Group | Resource, before: Group | Resource | None) -> float | None:
-    return _moment(now.since, before.since if before else None) if now.since is not None else None
+def _stabilize_group(current: GroupStatus, previous: GroupStatus | None) -> GroupStatus:
+    resources = {resource.name: resource for resource in previous.resources} if previous else {}
+    return replace(
+        current,
+        since=_stabilize_since(current, previous),
+        resources=[_stabilize_resource(resource, resources) for resource in current.resources],
+    )
+
+
+def _stabilize_resource(current: ResourceStatus, previous: dict[str, ResourceStatus]) -> ResourceStatus:
+    return replace(current, since=_stabilize_since(current, previous.get(current.name)))
+
+
+def _stabilize_since(
+    current: GroupStatus | ResourceStatus, previous: GroupStatus | ResourceStatus | None
+) -> float | None:
+    return _stabilize_time(current.since, previous.since if previous else None) if current.since is not None else None

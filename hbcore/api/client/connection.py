@@ -19,279 +19,289 @@ from typing import TypeVar
 import msgspec
 
 from hbcore.api.client import target as targets
-from hbcore.api.client.status_decoder import Recall
-from hbcore.api.client.target import Target
+from hbcore.api.client.status_decoder import StatusDecoder
+from hbcore.api.client.target import ConnectionTarget
 from hbcore.api.client.translate import translate
-from hbcore.api.client.transport import Ask, LocalWire, Wire
+from hbcore.api.client.transport import ApiTransport, HostKeyPrompt, UnixSocketTransport
 from hbcore.api.errors import ControlError
 from hbcore.api.methods import METHODS
-from hbcore.api.sanitize import MalformedError, decode, decode_envelope
+from hbcore.api.sanitize import MalformedMessageError, decode, decode_envelope
 from hbcore.api.schema import (
-    API,
+    API_VERSION,
     Action,
-    Agent,
+    ActionPlan,
+    ActionResponse,
     AgentClass,
+    AgentDetails,
     AgentParams,
     AgentsParams,
-    Applied,
+    ApiStruct,
     ApplyParams,
+    ApplyResult,
+    ClusterEvent,
+    ClusterStatus,
+    ConfigVersionInfo,
+    ConfigVersionParams,
     DirectorsParams,
-    Drafted,
     DraftParams,
-    Event,
+    DraftResult,
+    EmptyPayload,
     EventsParams,
-    Examined,
-    ExamineParams,
-    Hello,
+    GroupConfigInfo,
+    GroupConfigParams,
     HelloParams,
+    HistoryParams,
+    HistorySegment,
+    InstallConfigParams,
+    InstallConfigResult,
+    InventoryParams,
     LvsDirector,
     NodeChange,
-    Nothing,
+    NodeInventory,
     Operation,
-    Outcome,
-    Output,
+    OperationOutput,
     OutputParams,
-    Past,
-    PastParams,
-    Plan,
-    Request,
-    Response,
     Role,
-    Settled,
-    SettledParams,
-    Status,
-    Struct,
-    Surveyed,
-    SurveyParams,
-    Taken,
-    TakeParams,
-    Version,
-    VersionParams,
-    Written,
-    WrittenParams,
+    RpcRequest,
+    RpcResponse,
+    ServerHello,
+    SettleParams,
+    SettleResult,
+    ValidateConfigParams,
+    ValidateConfigResult,
 )
 
 T = TypeVar("T")
-Files = Mapping[str, bytes | None]  # as Version.files
+FileContents = Mapping[str, bytes | None]  # as Version.files
 
-CALL_S = 5.0
-PLAN_S = 20.0  # Pacemaker's scheduler may have hundreds of resources to think about
-LOAD_S = 60.0  # for a node to run by files that it was told to load
-AGENT_S = 30.0  # an agent has 10 s to describe itself, and others may be asked before it
-HELLO_S = 10.0  # over SSH a slow node needs a moment to start the bridge
-PAST_S = 15.0  # another node may have to be asked, whose disk is busy
-FILES_S = 30.0  # a process has to be started for it, on a machine that may be busy
-APPLY_S = 360.0  # what goes is stopped first
+CALL_TIMEOUT_S = 5.0
+PLAN_TIMEOUT_S = 20.0  # Pacemaker's scheduler may have hundreds of resources to think about
+RELOAD_TIMEOUT_S = 60.0  # for a node to run by files that it was told to load
+AGENT_TIMEOUT_S = 30.0  # an agent has 10 s to describe itself, and others may be asked before it
+HELLO_TIMEOUT_S = 10.0  # over SSH a slow node needs a moment to start the bridge
+HISTORY_TIMEOUT_S = 15.0  # another node may have to be asked, whose disk is busy
+CONFIG_TIMEOUT_S = 30.0  # a process has to be started for it, on a machine that may be busy
+APPLY_TIMEOUT_S = 360.0  # what goes is stopped first
 MAX_EVENTS = 1000
-_MAX_NOISE = 50  # lines a login script may print before the bridge's hello
+_MAX_BANNER_LINES = 50  # lines a login script may print before the bridge's hello
 
 
-class Snapshot(msgspec.Struct, frozen=True):
+class StatusUpdate(msgspec.Struct, frozen=True):
     """`received`: time.monotonic() seconds, for the age that the screens show."""
 
-    status: Status
-    received: float
+    status: ClusterStatus
+    received_at: float
 
 
-class EventSeen(msgspec.Struct, frozen=True):
-    event: Event
+class EventUpdate(msgspec.Struct, frozen=True):
+    event: ClusterEvent
 
 
-Note = Snapshot | EventSeen
+Notification = StatusUpdate | EventUpdate
 
 
-class Client:
+class ApiClient:
     """Made by `connect`. Every call raises ControlError: "lost", "timeout", or the node's refusal."""
 
-    def __init__(self, wire: Wire, where: str) -> None:
-        self.where = where
-        self.hello: Hello
-        self.heard = time.monotonic()  # when the last line came in
-        self._wire = wire
+    def __init__(self, transport: ApiTransport, target_name: str) -> None:
+        self.target_name = target_name
+        self.hello: ServerHello
+        self.last_received_at = time.monotonic()  # when the last line came in
+        self._transport = transport
         self._ids = itertools.count(1)
-        self._waiting: dict[int, asyncio.Future[bytes]] = {}
-        self._recall = Recall()
-        self._status: Snapshot | None = None
-        self._events: deque[Event] = deque(maxlen=MAX_EVENTS)
-        self._fresh = asyncio.Event()
-        self._lost: ControlError | None = None
-        self._reading: asyncio.Task[None] | None = None
+        self._pending_calls: dict[int, asyncio.Future[bytes]] = {}
+        self._status_decoder = StatusDecoder()
+        self._pending_status: StatusUpdate | None = None
+        self._events: deque[ClusterEvent] = deque(maxlen=MAX_EVENTS)
+        self._updated = asyncio.Event()
+        self._disconnect_error: ControlError | None = None
+        self._read_task: asyncio.Task[None] | None = None
 
-    async def status(self) -> Status:
-        return await self._call("status", Nothing(), Status)
+    async def get_status(self) -> ClusterStatus:
+        return await self._call("status", EmptyPayload(), ClusterStatus)
 
-    async def events(self, since: float | None = None, limit: int = 100) -> list[Event]:
-        return await self._call("events", EventsParams(since=since, limit=limit), list[Event])
+    async def get_events(self, since: float | None = None, limit: int = 100) -> list[ClusterEvent]:
+        return await self._call("events", EventsParams(since=since, limit=limit), list[ClusterEvent])
 
-    async def output(self, group: str, resource: str, operation: Operation | None = None) -> list[Output]:
+    async def get_output(self, group: str, resource: str, operation: Operation | None = None) -> list[OperationOutput]:
         params = OutputParams(group=group, resource=resource, operation=operation)
-        return await self._call("output", params, list[Output])
+        return await self._call("output", params, list[OperationOutput])
 
-    async def directors(self) -> list[LvsDirector]:
+    async def get_directors(self) -> list[LvsDirector]:
         """The load balancers of all nodes that answer."""
         return await self._call("directors", DirectorsParams(), list[LvsDirector])
 
-    async def past(self, at: float, node: str = "") -> Past:
+    async def get_history(self, at: float, node: str = "") -> HistorySegment:
         """What that node wrote down around unix time `at`; "": the one at the other end."""
-        return await self._call("past", PastParams(at=at, node=node), Past, PAST_S)
+        return await self._call("past", HistoryParams(at=at, node=node), HistorySegment, HISTORY_TIMEOUT_S)
 
-    async def past_untouched(self, at: float) -> msgspec.Raw:
+    async def get_raw_history(self, at: float) -> msgspec.Raw:
         """As it came, for who passes it on: to read it may take long, and who shows it cleans it."""
-        return await self._call("past", PastParams(at=at), msgspec.Raw, PAST_S)
+        return await self._call("past", HistoryParams(at=at), msgspec.Raw, HISTORY_TIMEOUT_S)
 
-    async def agents(self, kind: AgentClass | None = None, *, fencing: bool = False) -> list[str]:
-        return await self._call("agents", AgentsParams(kind=kind, fencing=fencing), list[str], AGENT_S)
+    async def list_agents(self, kind: AgentClass | None = None, *, fencing: bool = False) -> list[str]:
+        return await self._call("agents", AgentsParams(kind=kind, fencing=fencing), list[str], AGENT_TIMEOUT_S)
 
-    async def agent(self, name: str) -> Agent:
-        return await self._call("agent", AgentParams(name=name), Agent, AGENT_S)
+    async def describe_agent(self, name: str) -> AgentDetails:
+        return await self._call("agent", AgentParams(name=name), AgentDetails, AGENT_TIMEOUT_S)
 
-    async def plan(self, action: Action) -> Plan:
-        return await self._call("plan", action, Plan, PLAN_S)
+    async def plan_action(self, action: Action) -> ActionPlan:
+        return await self._call("plan", action, ActionPlan, PLAN_TIMEOUT_S)
 
-    async def act(self, action: Action) -> Outcome:
-        return await self._call("act", action, Outcome, PLAN_S)
+    async def execute_action(self, action: Action) -> ActionResponse:
+        return await self._call("act", action, ActionResponse, PLAN_TIMEOUT_S)
 
-    async def settled(self, ticket: int, timeout_s: float = 60.0) -> Settled:
-        params = SettledParams(ticket=ticket, timeout_s=timeout_s)
-        return await self._call("settled", params, Settled, timeout_s + CALL_S)
+    async def wait_settled(self, command_id: int, timeout_s: float = 60.0) -> SettleResult:
+        params = SettleParams(ticket=command_id, timeout_s=timeout_s)
+        return await self._call("settled", params, SettleResult, timeout_s + CALL_TIMEOUT_S)
 
-    async def written(self, group: str) -> Written:
+    async def get_group_config(self, group: str) -> GroupConfigInfo:
         """A group as the files have it."""
-        return await self._call("written", WrittenParams(group=group), Written, FILES_S)
+        return await self._call("written", GroupConfigParams(group=group), GroupConfigInfo, CONFIG_TIMEOUT_S)
 
-    async def survey(self, *, own: bool = False) -> list[Surveyed]:
+    async def get_inventory(self, *, local_only: bool = False) -> list[NodeInventory]:
         """The services and disks that each node offers for groups. `own`: only of the one that is asked."""
-        return await self._call("survey", SurveyParams(own=own), list[Surveyed], FILES_S)
+        return await self._call("survey", InventoryParams(own=local_only), list[NodeInventory], CONFIG_TIMEOUT_S)
 
-    async def draft(self, words: Sequence[str]) -> Drafted:
-        return await self._call("draft", DraftParams(words=list(words)), Drafted, FILES_S)
+    async def draft_change(self, argv: Sequence[str]) -> DraftResult:
+        return await self._call("draft", DraftParams(words=list(argv)), DraftResult, CONFIG_TIMEOUT_S)
 
-    async def apply(self, words: Sequence[str], base: str, reason: str = "") -> Applied:
-        params = ApplyParams(words=list(words), base=base, reason=reason)
-        return await self._call("apply", params, Applied, APPLY_S)
+    async def apply_change(self, argv: Sequence[str], base: str, reason: str = "") -> ApplyResult:
+        params = ApplyParams(words=list(argv), base=base, reason=reason)
+        return await self._call("apply", params, ApplyResult, APPLY_TIMEOUT_S)
 
-    async def versions(self) -> list[Version]:
+    async def list_config_versions(self) -> list[ConfigVersionInfo]:
         """Of the configuration's files, the newest first."""
-        return await self._call("versions", Nothing(), list[Version], FILES_S)
+        return await self._call("versions", EmptyPayload(), list[ConfigVersionInfo], CONFIG_TIMEOUT_S)
 
-    async def version(self, id: str) -> Version:
+    async def get_config_version(self, version_id: str) -> ConfigVersionInfo:
         """With its files."""
-        return await self._call("version", VersionParams(id=id), Version, FILES_S)
+        return await self._call("version", ConfigVersionParams(id=version_id), ConfigVersionInfo, CONFIG_TIMEOUT_S)
 
-    async def examine(self, files: Files, nodes: NodeChange | None = None) -> Examined:
-        return await self._call("examine", ExamineParams(files=dict(files), nodes=nodes), Examined, FILES_S)
+    async def validate_config(self, files: FileContents, nodes: NodeChange | None = None) -> ValidateConfigResult:
+        return await self._call(
+            "examine", ValidateConfigParams(files=dict(files), nodes=nodes), ValidateConfigResult, CONFIG_TIMEOUT_S
+        )
 
-    async def take(self, version: Version, onto: str) -> Taken:
-        return await self._call("take", TakeParams(version=version, onto=onto), Taken, FILES_S)
+    async def install_config(self, version: ConfigVersionInfo, base: str) -> InstallConfigResult:
+        return await self._call(
+            "take", InstallConfigParams(version=version, onto=base), InstallConfigResult, CONFIG_TIMEOUT_S
+        )
 
-    async def load(self) -> None:
+    async def reload_config(self) -> None:
         """The daemon there begins to read its files anew; this connection ends when it has."""
-        await self._call("load", Nothing(), Nothing)
+        await self._call("load", EmptyPayload(), EmptyPayload)
 
     async def ping(self, timeout_s: float = 3.0) -> float:
         """Round trip in seconds."""
         start = time.monotonic()
-        await self._call("ping", Nothing(), Nothing, timeout_s)
+        await self._call("ping", EmptyPayload(), EmptyPayload, timeout_s)
         return time.monotonic() - start
 
-    async def subscribe(self) -> AsyncIterator[Note]:
+    async def subscribe(self) -> AsyncIterator[Notification]:
         """The status now, then each change and event, until the connection ends (ControlError). Once per client."""
-        self._take(await self._call("subscribe", Nothing(), Status))
+        self._queue_status(await self._call("subscribe", EmptyPayload(), ClusterStatus))
         while True:
-            await self._fresh.wait()
-            self._fresh.clear()
+            await self._updated.wait()
+            self._updated.clear()
             while self._events:
-                yield EventSeen(self._events.popleft())
-            if self._status is not None:
-                snapshot, self._status = self._status, None
-                yield snapshot
-            if self._lost is not None and not self._events:
-                raise self._lost
+                yield EventUpdate(self._events.popleft())
+            if self._pending_status is not None:
+                update, self._pending_status = self._pending_status, None
+                yield update
+            if self._disconnect_error is not None and not self._events:
+                raise self._disconnect_error
 
     def close(self) -> None:
         """At once; whoever still waits gets ControlError "lost"."""
-        if self._reading is not None:
-            self._reading.cancel()
-        self._end(ControlError("lost", where=self.where))
-        self._wire.close()
+        if self._read_task is not None:
+            self._read_task.cancel()
+        self._mark_disconnected(ControlError("lost", where=self.target_name))
+        self._transport.close()
 
     # -- the connection
 
     async def start(self, params: HelloParams) -> None:
         """Open the wire, take the hello, say who we are. `connect` calls this."""
-        reader = await self._wire.open()
+        reader = await self._transport.open()
         try:
-            async with asyncio.timeout(HELLO_S):
-                hello = await self._first(reader)
+            async with asyncio.timeout(HELLO_TIMEOUT_S):
+                hello = await self._read_hello(reader)
         except TimeoutError:
-            raise self._wire.complaint() or ControlError("no-answer", where=self.where, seconds=HELLO_S) from None
-        theirs, ours = hello.api.partition(".")[0], API.partition(".")[0]
-        if theirs != ours:
+            raise self._transport.get_exit_error() or ControlError(
+                "no-answer", where=self.target_name, seconds=HELLO_TIMEOUT_S
+            ) from None
+        server_major, client_major = hello.api.partition(".")[0], API_VERSION.partition(".")[0]
+        if server_major != client_major:
             raise ControlError(
-                "api-mismatch", where=hello.node or self.where, version=hello.version, theirs=hello.api, ours=API
+                "api-mismatch",
+                where=hello.node or self.target_name,
+                version=hello.version,
+                theirs=hello.api,
+                ours=API_VERSION,
             )
-        self._reading = asyncio.create_task(self._read(reader))
-        self.hello = await self._call("hello", params, Hello)
+        self._read_task = asyncio.create_task(self._read_loop(reader))
+        self.hello = await self._call("hello", params, ServerHello)
 
-    async def _first(self, reader: asyncio.StreamReader) -> Hello:
-        for _ in range(_MAX_NOISE):
+    async def _read_hello(self, reader: asyncio.StreamReader) -> ServerHello:
+        for _ in range(_MAX_BANNER_LINES):
             try:
                 line = await reader.readline()
             except (OSError, ValueError):
                 line = b""
             if not line.endswith(b"\n"):
                 await asyncio.sleep(0)
-                raise self._wire.complaint() or ControlError("no-daemon-there", where=self.where)
+                raise self._transport.get_exit_error() or ControlError("no-daemon-there", where=self.target_name)
             if not line.lstrip().startswith(b"{"):
                 continue
             try:
                 if b'"product"' in line:
-                    return decode(line, Hello)
-                response = decode_envelope(line, Response)
+                    return decode(line, ServerHello)
+                response = decode_envelope(line, RpcResponse)
                 if response.error is None:
                     break
                 raise ControlError.from_rpc(response.error)
-            except MalformedError:
+            except MalformedMessageError:
                 break
-        raise ControlError("not-a-daemon", where=self.where)
+        raise ControlError("not-a-daemon", where=self.target_name)
 
-    async def _read(self, reader: asyncio.StreamReader) -> None:
+    async def _read_loop(self, reader: asyncio.StreamReader) -> None:
         try:
             while (line := await reader.readline()).endswith(b"\n"):
-                self.heard = time.monotonic()
+                self.last_received_at = time.monotonic()
                 self._dispatch(line)
-            lost = self._wire.complaint() or ControlError("lost", where=self.where)
-        except ControlError as refused:
-            lost = refused
-        except MalformedError as error:
-            lost = ControlError("bad-answer", where=self.where, error=error)
+            disconnect_error = self._transport.get_exit_error() or ControlError("lost", where=self.target_name)
+        except ControlError as refusal:
+            disconnect_error = refusal
+        except MalformedMessageError as error:
+            disconnect_error = ControlError("bad-answer", where=self.target_name, error=error)
         except ValueError:
-            lost = ControlError("bad-answer", where=self.where, error=f"> {reader._limit} bytes")  # type: ignore[attr-defined]
+            disconnect_error = ControlError("bad-answer", where=self.target_name, error=f"> {reader._limit} bytes")  # type: ignore[attr-defined]
         except OSError:
-            lost = ControlError("lost", where=self.where)
-        self._end(lost)
+            disconnect_error = ControlError("lost", where=self.target_name)
+        self._mark_disconnected(disconnect_error)
 
-    def _end(self, lost: ControlError) -> None:
-        if self._lost is not None:
+    def _mark_disconnected(self, error: ControlError) -> None:
+        if self._disconnect_error is not None:
             return
-        self._lost = lost
-        for future in self._waiting.values():
+        self._disconnect_error = error
+        for future in self._pending_calls.values():
             if not future.done():
-                future.set_exception(lost)
-        self._fresh.set()
+                future.set_exception(error)
+        self._updated.set()
 
     def _dispatch(self, line: bytes) -> None:
-        response = decode_envelope(line, Response)
+        response = decode_envelope(line, RpcResponse)
         match response.method:
             case "status":
-                self._take(translate(self._recall.status(bytes(response.params))))
+                self._queue_status(translate(self._status_decoder.decode(bytes(response.params))))
             case "event":
-                self._events.append(translate(decode(bytes(response.params), Event)))
-                self._fresh.set()
+                self._events.append(translate(decode(bytes(response.params), ClusterEvent)))
+                self._updated.set()
             case None if response.id is None and response.error is not None:
                 raise ControlError.from_rpc(response.error)  # of a line that was no request: nothing more comes
             case None:
-                future = self._waiting.get(response.id) if isinstance(response.id, int) else None
+                future = self._pending_calls.get(response.id) if isinstance(response.id, int) else None
                 if future is None or future.done():
                     return
                 if response.error is not None:
@@ -301,57 +311,63 @@ class Client:
             case _:
                 pass  # a notification of a newer minor version
 
-    def _take(self, status: Status) -> None:
-        self._status = Snapshot(status, time.monotonic())
-        self._fresh.set()
+    def _queue_status(self, status: ClusterStatus) -> None:
+        self._pending_status = StatusUpdate(status, time.monotonic())
+        self._updated.set()
 
-    async def _call(self, method: str, params: Struct, kind: type[T], timeout_s: float = CALL_S) -> T:
+    async def _call(self, method: str, params: ApiStruct, result_type: type[T], timeout_s: float = CALL_TIMEOUT_S) -> T:
         assert method in METHODS, "the client calls what the table has"
-        read = decode_envelope if kind is msgspec.Raw else decode
-        if self._lost is not None:
-            raise self._lost
-        number = next(self._ids)
+        decode_result = decode_envelope if result_type is msgspec.Raw else decode
+        if self._disconnect_error is not None:
+            raise self._disconnect_error
+        request_id = next(self._ids)
         future: asyncio.Future[bytes] = asyncio.get_running_loop().create_future()
-        self._waiting[number] = future
-        request = Request(method=method, id=number, params=msgspec.Raw(msgspec.json.encode(params)))
-        self._wire.write(msgspec.json.encode(request) + b"\n")
+        self._pending_calls[request_id] = future
+        request = RpcRequest(method=method, id=request_id, params=msgspec.Raw(msgspec.json.encode(params)))
+        self._transport.write(msgspec.json.encode(request) + b"\n")
         try:
             async with asyncio.timeout(timeout_s):
-                return translate(read(await future, kind))
+                return translate(decode_result(await future, result_type))
         except TimeoutError:
-            raise ControlError("timeout", where=self.where, method=method, seconds=f"{timeout_s:g}") from None
-        except MalformedError as error:
-            raise ControlError("bad-answer", where=self.where, error=error) from None
+            raise ControlError("timeout", where=self.target_name, method=method, seconds=f"{timeout_s:g}") from None
+        except MalformedMessageError as error:
+            raise ControlError("bad-answer", where=self.target_name, error=error) from None
         finally:
-            del self._waiting[number]
+            del self._pending_calls[request_id]
             if future.done() and not future.cancelled():
                 future.exception()  # seen
 
 
 @contextlib.asynccontextmanager
 async def connect(
-    target: Target | str | None = None, *, tool: str = "", role: Role | None = None, ask: Ask | None = None
-) -> AsyncIterator[Client]:
+    target: ConnectionTarget | str | None = None,
+    *,
+    tool: str = "",
+    role: Role | None = None,
+    host_key_prompt: HostKeyPrompt | None = None,
+) -> AsyncIterator[ApiClient]:
     """A Client for `target` (see target.parse). `role` lowers ours; `ask` decides on unknown SSH hosts (None: refused).
 
     Raises ControlError.
     """
-    to = target if isinstance(target, Target) else targets.parse(target)
-    wire = _wire(to, role, ask)
-    client = Client(wire, str(to))
+    resolved = target if isinstance(target, ConnectionTarget) else targets.parse_target(target)
+    transport = _create_transport(resolved, role, host_key_prompt)
+    client = ApiClient(transport, str(resolved))
     try:
         # over SSH the bridge knows where we come from; what we know of ourselves would mislead there
-        ssh = os.environ.get("SSH_CONNECTION", "") if to.local else ""
+        ssh = os.environ.get("SSH_CONNECTION", "") if resolved.is_local else ""
         await client.start(HelloParams(tool=tool, role=role, ssh=ssh))
         yield client
     finally:
         client.close()
-        await wire.closed()
+        await transport.wait_closed()
 
 
-def _wire(to: Target, role: Role | None, ask: Ask | None) -> Wire:
-    if to.socket is not None:
-        return LocalWire(to.socket)
-    from hbcore.api.client.ssh import remote_command, wire_for
+def _create_transport(
+    target: ConnectionTarget, role: Role | None, host_key_prompt: HostKeyPrompt | None
+) -> ApiTransport:
+    if target.socket is not None:
+        return UnixSocketTransport(target.socket)
+    from hbcore.api.client.ssh import build_bridge_command, create_ssh_transport
 
-    return wire_for(to, remote_command(role), ask)
+    return create_ssh_transport(target, build_bridge_command(role), host_key_prompt)

@@ -13,32 +13,35 @@ import subprocess
 from pathlib import Path
 
 from hbcore import python_argv
-from hbcore.api.server.listener import NAME, RUNTIME
+from hbcore.api.server.listener import DEFAULT_RUNTIME_DIR, SOCKET_NAME
 
-COROSYNC = Path("/etc/corosync/corosync.conf")
+COROSYNC_CONF = Path("/etc/corosync/corosync.conf")
 
 
-def stand_in(path: Path) -> socket.socket | None:
+def launch_pacemaker_backend(path: Path) -> socket.socket | None:
     """Connected to it; None where `path` is not the usual socket, or this machine has no Pacemaker."""
-    if path != Path(RUNTIME, NAME) or not pacemaker_here():
+    if path != Path(DEFAULT_RUNTIME_DIR, SOCKET_NAME) or not is_pacemaker_host():
         return None
-    ours, theirs = socket.socketpair()
-    with theirs:
+    client_sock, backend_sock = socket.socketpair()
+    with backend_sock:
         subprocess.Popen(
-            python_argv("hbcore.pacemaker"), stdin=theirs.fileno(), stdout=subprocess.DEVNULL, start_new_session=True
+            python_argv("hbcore.pacemaker"),
+            stdin=backend_sock.fileno(),
+            stdout=subprocess.DEVNULL,
+            start_new_session=True,
         )
-    return ours
+    return client_sock
 
 
-def pacemaker_here() -> bool:
+def is_pacemaker_host() -> bool:
     """It runs, or it is what this machine is set up for."""
     if shutil.which("crm_mon", path=f"{os.environ.get('PATH', '')}:/usr/sbin") is None:
         return False
-    heartbeat = Path(os.environ.get("HBCORE_CONFIG", "/etc/ha.d"), "ha.cf")
-    return _runs() or (COROSYNC.exists() and not heartbeat.exists())
+    ha_cf = Path(os.environ.get("HBCORE_CONFIG", "/etc/ha.d"), "ha.cf")
+    return _is_pacemakerd_running() or (COROSYNC_CONF.exists() and not ha_cf.exists())
 
 
-def _runs() -> bool:
+def _is_pacemakerd_running() -> bool:
     for entry in Path("/proc").iterdir():
         if entry.name.isdigit():
             try:

@@ -15,66 +15,66 @@ from pathlib import Path
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.api.analysis.split_brain import Contradiction, View, judge, view_of
-from hbcore.api.analysis.split_brain_advice import alarms
-from hbcore.api.client.connection import Client, connect
-from hbcore.api.client.target import Target, parse, parse_host
+from hbcore.api.analysis.split_brain import Contradiction, NodeView, build_node_view, find_contradictions
+from hbcore.api.analysis.split_brain_advice import build_split_brain_alarms
+from hbcore.api.client.connection import ApiClient, connect
+from hbcore.api.client.target import ConnectionTarget, parse_host, parse_target
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import Status
+from hbcore.api.schema import ClusterStatus
 
-LOOK_S = 1.0  # as often as hbcored speaks to a window
-MOST = 8  # nodes that are asked so often: of more, each is asked less often
-AGAIN_S = (1.0, 2.0, 5.0, 10.0)
-NOT_AGAIN = frozenset(
+POLL_INTERVAL_S = 1.0  # as often as hbcored speaks to a window
+MAX_FULL_RATE_NODES = 8  # nodes that are asked so often: of more, each is asked less often
+RETRY_DELAYS_S = (1.0, 2.0, 5.0, 10.0)
+PERMANENT_ERROR_CODES = frozenset(
     {"bad-target", "no-ssh", "host-key-unknown", "host-key-refused", "host-key-changed", "ssh-auth", "tui-another-node"}
 )
 
-STEP_S = 0.05
-ANSWER_S = 1.0  # for the other nodes
-COMPARE_S = 3.0
+COMPARE_INTERVAL_S = 0.05
+REPLY_TIMEOUT_S = 1.0  # for the other nodes
+COMPARE_TIMEOUT_S = 3.0
 
 
-class Seen(Struct):
+class PeerPollState(Struct):
     """Of one node. `reason`: why there is no present view of it."""
 
-    where: str
-    view: View | None = None
-    reason: str = ""
+    target_name: str
+    view: NodeView | None = None
+    error: str = ""
 
 
-def way_to(node: str, target: str) -> Target:
+def resolve_node_target(node: str, target: str) -> ConnectionTarget:
     """From the one that is looked through, which is "" here. Raises ControlError bad-target, control-path-long."""
-    through = parse(target)
+    entry_target = parse_target(target)
     if not node:
-        return through
+        return entry_target
     host = parse_host(node).host  # a name that a node told us: nothing else may be in it
-    if through.socket is not None:
-        return parse(str(Path(through.socket).parent / "nodes" / host))
-    return Target(host=host, user=through.user, port=through.port)
+    if entry_target.socket is not None:
+        return parse_target(str(Path(entry_target.socket).parent / "nodes" / host))
+    return ConnectionTarget(host=host, user=entry_target.user, port=entry_target.port)
 
 
-class Beside:
+class PeerStatusPoller:
     """`changed` is called when a node is seen, or is not any more, `took` with each status; `clock` is the model's. Who
     paints does so once a second anyway, and with many nodes each status would be one more time.
     """
 
     def __init__(
-        self, tool: str, clock: Callable[[], float], changed: Callable[[], None],
-        took: Callable[[Status], None] = lambda status: None,
+        self, tool: str, clock: Callable[[], float], on_change: Callable[[], None],
+        on_status: Callable[[ClusterStatus], None] = lambda status: None,
     ) -> None:  # fmt: skip
-        self.seen: dict[str, Seen] = {}
-        self._tool, self._clock, self._changed, self._took = tool, clock, changed, took
+        self.peers: dict[str, PeerPollState] = {}
+        self._tool, self._clock, self._on_change, self._on_status = tool, clock, on_change, on_status
         self._tasks: dict[str, asyncio.Task[None]] = {}
 
-    def keep(self, nodes: Iterable[str], target: str) -> None:
+    def set_nodes(self, nodes: Iterable[str], target: str) -> None:
         """Look at these nodes, and at no others."""
         wanted = set(nodes)
         for node in self._tasks.keys() - wanted:
             self._tasks.pop(node).cancel()
-            del self.seen[node]
+            del self.peers[node]
         for node in wanted - self._tasks.keys():
-            self.seen[node] = Seen(node)
-            self._tasks[node] = asyncio.create_task(self._follow(node, target))
+            self.peers[node] = PeerPollState(node)
+            self._tasks[node] = asyncio.create_task(self._poll_with_retry(node, target))
 
     async def close(self) -> None:
         for task in self._tasks.values():
@@ -82,59 +82,63 @@ class Beside:
         if self._tasks:
             await asyncio.wait(self._tasks.values(), timeout=0.8)
 
-    async def _follow(self, node: str, target: str) -> None:
-        seen, failures = self.seen[node], 0
+    async def _poll_with_retry(self, node: str, target: str) -> None:
+        peer, failures = self.peers[node], 0
         while True:
             try:
-                to = way_to(node, target)
-                seen.where = str(to)
-                async with connect(to, tool=self._tool, role="viewer") as client:
+                node_target = resolve_node_target(node, target)
+                peer.target_name = str(node_target)
+                async with connect(node_target, tool=self._tool, role="viewer") as client:
                     failures = 0
-                    await self._look(client, node, seen)
+                    await self._poll_status(client, node, peer)
             except ControlError as error:
-                news, seen.reason = seen.reason != error.text, error.text
-                if news:
-                    self._changed()
-                if error.code in NOT_AGAIN:  # a login that fails again and again locks an account
+                changed, peer.error = peer.error != error.text, error.text
+                if changed:
+                    self._on_change()
+                if error.code in PERMANENT_ERROR_CODES:  # a login that fails again and again locks an account
                     return
-            await asyncio.sleep(AGAIN_S[min(failures, len(AGAIN_S) - 1)] * self._seldom)
+            await asyncio.sleep(RETRY_DELAYS_S[min(failures, len(RETRY_DELAYS_S) - 1)] * self._interval_factor)
             failures += 1
 
     @property
-    def _seldom(self) -> float:
+    def _interval_factor(self) -> float:
         """By how much the pauses are longer where there are many nodes."""
-        return max(1.0, len(self._tasks) / MOST)
+        return max(1.0, len(self._tasks) / MAX_FULL_RATE_NODES)
 
-    async def _look(self, client: Client, node: str, seen: Seen) -> None:
+    async def _poll_status(self, client: ApiClient, node: str, peer: PeerPollState) -> None:
         while True:
-            every = LOOK_S * self._seldom
-            status = await client.status()
+            interval_s = POLL_INTERVAL_S * self._interval_factor
+            status = await client.get_status()
             if node not in ("", status.node):  # the name leads to another machine from here
-                raise ControlError("tui-another-node", where=seen.where, node=status.node)
-            news = seen.view is None or bool(seen.reason)
-            seen.view, seen.reason = view_of(status, self._clock(), every), ""
-            self._took(status)
-            if news:
-                self._changed()
-            await asyncio.sleep(every)
+                raise ControlError("tui-another-node", where=peer.target_name, node=status.node)
+            changed = peer.view is None or bool(peer.error)
+            peer.view, peer.error = build_node_view(status, self._clock(), interval_s), ""
+            self._on_status(status)
+            if changed:
+                self._on_change()
+            await asyncio.sleep(interval_s)
 
 
-async def compared(client: Client, status: Status, target: str, tool: str) -> Status:
+async def add_split_brain_alarms(client: ApiClient, status: ClusterStatus, target: str, tool: str) -> ClusterStatus:
     """With the alarms that follow from what the other nodes say. Only where they seem to contradict each other it takes
     COMPARE_S, since one look at them shows them at different moments. `client`: who told `status`, at `target`.
     """
     if client.hello.abilities is not None and client.hello.abilities.engine != "hbcore":
         return status
-    beside, begun = Beside(tool, time.monotonic, lambda: None), time.monotonic()
-    beside.keep(["", *(node.name for node in status.nodes if node.name != status.node)], target)
-    found: tuple[Contradiction, ...] = ()
+    poller, started_at = PeerStatusPoller(tool, time.monotonic, lambda: None), time.monotonic()
+    poller.set_nodes(["", *(node.name for node in status.nodes if node.name != status.node)], target)
+    contradictions: tuple[Contradiction, ...] = ()
     while True:
-        await asyncio.sleep(STEP_S)
+        await asyncio.sleep(COMPARE_INTERVAL_S)
         now = time.monotonic()
-        views = [seen.view for seen in beside.seen.values() if seen.view is not None]
-        found = judge(views, found, now)
-        waits = any(seen.view is None and not seen.reason for seen in beside.seen.values())
-        if now - begun > (COMPARE_S if found else ANSWER_S) or (not waits and all(one.sure for one in found)):
+        views = [peer.view for peer in poller.peers.values() if peer.view is not None]
+        contradictions = find_contradictions(views, contradictions, now)
+        waiting = any(peer.view is None and not peer.error for peer in poller.peers.values())
+        if now - started_at > (COMPARE_TIMEOUT_S if contradictions else REPLY_TIMEOUT_S) or (
+            not waiting and all(contradiction.confirmed for contradiction in contradictions)
+        ):
             break
-    await beside.close()
-    return replace(status, alarms=[*alarms(views, found, view_of(status, now)), *status.alarms])
+    await poller.close()
+    return replace(
+        status, alarms=[*build_split_brain_alarms(views, contradictions, build_node_view(status, now)), *status.alarms]
+    )

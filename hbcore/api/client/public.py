@@ -3,61 +3,61 @@
 Owns nothing: it names what the files beside it offer to clients. hbtui and screens know this and `schema` only.
 """
 
-from hbcore.api.analysis.health import health
-from hbcore.api.analysis.split_brain import Contradiction, View, judge, view_of
+from hbcore.api.analysis.health import evaluate_health
+from hbcore.api.analysis.split_brain import Contradiction, NodeView, build_node_view, find_contradictions
 from hbcore.api.analysis.split_brain_advice import (
-    Choice,
-    Side,
-    acknowledgement,
-    alarms,
-    choices,
-    keeper,
-    seen_by,
-    sides,
+    ClusterPartition,
+    RecoveryOption,
+    build_split_brain_alarms,
+    find_acknowledgment,
+    find_partitions,
+    format_acknowledgment,
+    list_recovery_options,
+    recommend_survivor,
 )
-from hbcore.api.analysis.status_delta import statuses
-from hbcore.api.client.connection import LOAD_S, Client, EventSeen, Note, Snapshot, connect
-from hbcore.api.client.peer_sessions import Beside, Seen, compared, way_to
-from hbcore.api.client.session import Connected, Lost, News, Session
-from hbcore.api.client.ssh_config import hosts
-from hbcore.api.client.target import Target, parse, parse_host
-from hbcore.api.client.transport import Ask, Question
+from hbcore.api.analysis.status_delta import replay_records
+from hbcore.api.client.connection import RELOAD_TIMEOUT_S, ApiClient, EventUpdate, Notification, StatusUpdate, connect
+from hbcore.api.client.peer_sessions import PeerPollState, PeerStatusPoller, add_split_brain_alarms, resolve_node_target
+from hbcore.api.client.session import ClientSession, Connected, Disconnected, SessionUpdate
+from hbcore.api.client.ssh_config import list_ssh_hosts
+from hbcore.api.client.target import ConnectionTarget, parse_host, parse_target
+from hbcore.api.client.transport import HostKeyPrompt, UnknownHostKey
 from hbcore.api.errors import ControlError
 
 __all__ = [
-    "LOAD_S",
-    "Ask",
-    "Beside",
-    "Choice",
-    "Client",
+    "RELOAD_TIMEOUT_S",
+    "ApiClient",
+    "ClientSession",
+    "ClusterPartition",
     "Connected",
+    "ConnectionTarget",
     "Contradiction",
     "ControlError",
-    "EventSeen",
-    "Lost",
-    "News",
-    "Note",
-    "Question",
-    "Seen",
-    "Session",
-    "Side",
-    "Snapshot",
-    "Target",
-    "View",
-    "acknowledgement",
-    "alarms",
-    "choices",
-    "compared",
+    "Disconnected",
+    "EventUpdate",
+    "HostKeyPrompt",
+    "NodeView",
+    "Notification",
+    "PeerPollState",
+    "PeerStatusPoller",
+    "RecoveryOption",
+    "SessionUpdate",
+    "StatusUpdate",
+    "UnknownHostKey",
+    "add_split_brain_alarms",
+    "build_node_view",
+    "build_split_brain_alarms",
     "connect",
-    "health",
-    "hosts",
-    "judge",
-    "keeper",
-    "parse",
+    "evaluate_health",
+    "find_acknowledgment",
+    "find_contradictions",
+    "find_partitions",
+    "format_acknowledgment",
+    "list_recovery_options",
+    "list_ssh_hosts",
     "parse_host",
-    "seen_by",
-    "sides",
-    "statuses",
-    "view_of",
-    "way_to",
+    "parse_target",
+    "recommend_survivor",
+    "replay_records",
+    "resolve_node_target",
 ]

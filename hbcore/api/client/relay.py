@@ -12,67 +12,67 @@ from pathlib import Path
 
 import msgspec
 
-from hbcore.api.client.pacemaker_launcher import stand_in
-from hbcore.api.client.transport import GONE, connect_error
+from hbcore.api.client.pacemaker_launcher import launch_pacemaker_backend
+from hbcore.api.client.transport import NO_DAEMON_ERRNOS, translate_connect_error
 from hbcore.api.errors import ControlError
-from hbcore.api.sanitize import MAX_TEXT, MalformedError, decode, decode_envelope
-from hbcore.api.schema import Hello, HelloParams, Request, Response, RpcError
+from hbcore.api.sanitize import MAX_TEXT_BYTES, MalformedMessageError, decode, decode_envelope
+from hbcore.api.schema import HelloParams, RpcError, RpcRequest, RpcResponse, ServerHello
 
-_HELLO_S = 8.0
+_HELLO_TIMEOUT_S = 8.0
 
 
-def greet(path: Path, params: HelloParams) -> tuple[socket.socket, Hello]:
+def open_control_socket(path: Path, params: HelloParams) -> tuple[socket.socket, ServerHello]:
     """A connection to the daemon's socket `path`, and its hello with the role that remains. Raises ControlError."""
     sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
-    sock.settimeout(_HELLO_S)
+    sock.settimeout(_HELLO_TIMEOUT_S)
     try:
         try:
             sock.connect(os.fspath(path))
         except OSError as error:
-            found = stand_in(path) if error.errno in GONE else None
-            if found is None:
+            backend_sock = launch_pacemaker_backend(path) if error.errno in NO_DAEMON_ERRNOS else None
+            if backend_sock is None:
                 raise
             sock.close()
-            sock = found
-            sock.settimeout(_HELLO_S)
-        _hello(_line(sock))
-        request = Request(method="hello", id=0, params=msgspec.Raw(msgspec.json.encode(params)))
+            sock = backend_sock
+            sock.settimeout(_HELLO_TIMEOUT_S)
+        _decode_hello(_read_line(sock))
+        request = RpcRequest(method="hello", id=0, params=msgspec.Raw(msgspec.json.encode(params)))
         sock.sendall(msgspec.json.encode(request) + b"\n")
-        hello = _hello(_line(sock))
+        hello = _decode_hello(_read_line(sock))
     except BaseException as error:
         sock.close()
         if isinstance(error, TimeoutError):
-            raise ControlError("no-answer", where=path, seconds=_HELLO_S) from None
+            raise ControlError("no-answer", where=path, seconds=_HELLO_TIMEOUT_S) from None
         if isinstance(error, OSError):
-            raise connect_error(path, error) from None
+            raise translate_connect_error(path, error) from None
         raise
     sock.settimeout(None)
     return sock, hello
 
 
-def refusal(error: ControlError) -> bytes:
+def encode_refusal(error: ControlError) -> bytes:
     """The line that takes the place of a hello."""
-    line = Response(id=None, error=RpcError(code=-32000, message=error.coded, data=error.code))
-    return msgspec.json.encode(line) + b"\n"
+    response = RpcResponse(id=None, error=RpcError(code=-32000, message=error.coded, data=error.code))
+    return msgspec.json.encode(response) + b"\n"
 
 
-def _line(sock: socket.socket) -> bytes:
+def _read_line(sock: socket.socket) -> bytes:
     """One short line, byte by byte: what follows it belongs to the caller."""
     line = bytearray()
-    while not line.endswith(b"\n") and len(line) < MAX_TEXT:
+    while not line.endswith(b"\n") and len(line) < MAX_TEXT_BYTES:
         if not (byte := sock.recv(1)):
             raise ConnectionResetError(errno.ECONNRESET, "closed")
         line += byte
     return bytes(line)
 
 
-def _hello(line: bytes) -> Hello:
+def _decode_hello(line: bytes) -> ServerHello:
     try:
         if b'"product"' in line and b'"result"' not in line:
-            return decode(line, Hello)
-        answer = decode_envelope(line, Response)
-        if answer.error is not None:
-            raise ControlError.from_rpc(answer.error)
-        return decode(bytes(answer.result), Hello)
-    except MalformedError:
+            return decode(line, ServerHello)
+        response = decode_envelope(line, RpcResponse)
+        if response.error is not None:
+            raise ControlError.from_rpc(response.error)
+        return decode(bytes(response.result), ServerHello)
+    except MalformedMessageError:
         raise ControlError("not-a-daemon", where="the socket") from None

@@ -17,27 +17,29 @@ from collections.abc import AsyncIterator, Sequence
 from msgspec import Struct
 
 from hbcore.api.client import target as targets
-from hbcore.api.client.connection import Client, EventSeen, Snapshot, connect
-from hbcore.api.client.target import Target
-from hbcore.api.client.transport import Ask
+from hbcore.api.client.connection import ApiClient, EventUpdate, StatusUpdate, connect
+from hbcore.api.client.target import ConnectionTarget
+from hbcore.api.client.transport import HostKeyPrompt
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import Event, Hello, Role
+from hbcore.api.schema import ClusterEvent, Role, ServerHello
 
 BACKOFF_S = (0.5, 1.0, 2.0, 5.0, 10.0)
 BACKOFF_LOCAL_S = (0.2, 0.4, 0.6, 0.8, 1.0)
 # Trying again by ourselves would ask the same person the same question, or lock an account.
-ON_DEMAND = frozenset({"bad-target", "no-ssh", "host-key-unknown", "host-key-refused", "host-key-changed", "ssh-auth"})
-SILENCE_S = 20.0  # over SSH; a local daemon that is stopped keeps its connection, and the screens show the age
-_PING_S = 3.0
-_MAX_NEWS = 2000
-_REMEMBERED = 4000
+MANUAL_RETRY_CODES = frozenset(
+    {"bad-target", "no-ssh", "host-key-unknown", "host-key-refused", "host-key-changed", "ssh-auth"}
+)
+PING_AFTER_IDLE_S = 20.0  # over SSH; a local daemon that is stopped keeps its connection, and the screens show the age
+_PING_TIMEOUT_S = 3.0
+_MAX_QUEUED_UPDATES = 2000
+_MAX_SEEN_EVENTS = 4000
 
 
 class Connected(Struct, frozen=True):
-    hello: Hello
+    hello: ServerHello
 
 
-class Lost(Struct, frozen=True):
+class Disconnected(Struct, frozen=True):
     """`retry_in_s` None: only when `wake` is called. `attempt` counts from 1 since the last connection."""
 
     code: str
@@ -46,53 +48,53 @@ class Lost(Struct, frozen=True):
     attempt: int
 
 
-News = Connected | Snapshot | EventSeen | Lost
+SessionUpdate = Connected | StatusUpdate | EventUpdate | Disconnected
 
 
-class Session:
+class ClientSession:
     """`async for item in session.news()`; `session.client` is there while connected, to plan and act."""
 
     def __init__(
         self,
-        target: Target | str | None = None,
+        target: ConnectionTarget | str | None = None,
         *,
         tool: str = "",
         role: Role | None = None,
-        ask: Ask | None = None,
-        history: int = 200,
+        host_key_prompt: HostKeyPrompt | None = None,
+        backlog_events: int = 200,
         backoff_s: Sequence[float] = (),
     ) -> None:
         """`history`: how many past events come right after the first connection. `backoff_s`: pauses between attempts,
         () = as the target is near or far.
         """
-        self.target = target if isinstance(target, Target) else targets.parse(target)
-        self.client: Client | None = None
+        self.target = target if isinstance(target, ConnectionTarget) else targets.parse_target(target)
+        self.client: ApiClient | None = None
         self._tool = tool
         self._role = role
-        self._ask = ask
-        self._history = history
-        self._backoff_s = backoff_s or (BACKOFF_LOCAL_S if self.target.local else BACKOFF_S)
-        self._news: deque[News] = deque()
+        self._host_key_prompt = host_key_prompt
+        self._backlog_events = backlog_events
+        self._backoff_s = backoff_s or (BACKOFF_LOCAL_S if self.target.is_local else BACKOFF_S)
+        self._updates: deque[SessionUpdate] = deque()
         self._ready = asyncio.Event()
-        self._woken = asyncio.Event()
+        self._retry_requested = asyncio.Event()
         self._closed = False
         self._task: asyncio.Task[None] | None = None
-        self._seen: deque[tuple[str, int, float]] = deque(maxlen=_REMEMBERED)
-        self._since: float | None = None
+        self._seen_events: deque[tuple[str, int, float]] = deque(maxlen=_MAX_SEEN_EVENTS)
+        self._last_event_at: float | None = None
 
-    def wake(self) -> None:
+    def retry_now(self) -> None:
         """Try at once instead of at the next step of the backoff."""
-        self._woken.set()
+        self._retry_requested.set()
 
-    async def news(self) -> AsyncIterator[News]:
+    async def stream_updates(self) -> AsyncIterator[SessionUpdate]:
         """Ends only by `close`."""
         self._task = asyncio.create_task(self._run())
         try:
             while not self._closed:
                 await self._ready.wait()
                 self._ready.clear()
-                while self._news:
-                    yield self._news.popleft()
+                while self._updates:
+                    yield self._updates.popleft()
         finally:
             await self.close()
 
@@ -103,71 +105,73 @@ class Session:
             self._task.cancel()
             await asyncio.wait([self._task], timeout=0.8)
 
-    def _put(self, item: News) -> None:
-        if isinstance(item, Snapshot) and self._news and isinstance(self._news[-1], Snapshot):
-            self._news.pop()
-        if len(self._news) >= _MAX_NEWS:
-            self._news.popleft()
-        self._news.append(item)
+    def _enqueue(self, update: SessionUpdate) -> None:
+        if isinstance(update, StatusUpdate) and self._updates and isinstance(self._updates[-1], StatusUpdate):
+            self._updates.pop()
+        if len(self._updates) >= _MAX_QUEUED_UPDATES:
+            self._updates.popleft()
+        self._updates.append(update)
         self._ready.set()
 
     async def _run(self) -> None:
         attempt = 0
-        steps = self._backoff_s
+        delays = self._backoff_s
         while True:
-            self._woken.clear()
+            self._retry_requested.clear()
             try:
-                async with connect(self.target, tool=self._tool, role=self._role, ask=self._ask) as client:
+                async with connect(
+                    self.target, tool=self._tool, role=self._role, host_key_prompt=self._host_key_prompt
+                ) as client:
                     self.client = client
-                    self._put(Connected(client.hello))
+                    self._enqueue(Connected(client.hello))
                     attempt = 0
-                    await self._follow(client)
+                    await self._forward_notifications(client)
             except ControlError as error:
-                delay: float | None = steps[min(attempt, len(steps) - 1)]
-                if delay is not None and not self.target.local:
+                delay: float | None = delays[min(attempt, len(delays) - 1)]
+                if delay is not None and not self.target.is_local:
                     delay *= random.uniform(0.9, 1.1)  # many windows do not come back in step
-                if error.code in ON_DEMAND:
+                if error.code in MANUAL_RETRY_CODES:
                     delay = None
                 attempt += 1
-                self._put(Lost(error.code, error.coded, delay, attempt))
+                self._enqueue(Disconnected(error.code, error.coded, delay, attempt))
             finally:
                 self.client = None
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(delay):
-                    await self._woken.wait()
+                    await self._retry_requested.wait()
 
-    async def _follow(self, client: Client) -> None:
+    async def _forward_notifications(self, client: ApiClient) -> None:
         """Pass on what comes. The events missed meanwhile come first, each event once."""
-        guard = None if self.target.local else asyncio.create_task(self._guard(client))
+        keepalive_task = None if self.target.is_local else asyncio.create_task(self._keep_alive(client))
         caught_up = False
         try:
-            async for note in client.subscribe():
+            async for notification in client.subscribe():
                 if not caught_up:
                     caught_up = True
-                    for event in await client.events(self._since, self._history):
-                        self._pass(event)
-                if isinstance(note, EventSeen):
-                    self._pass(note.event)
+                    for event in await client.get_events(self._last_event_at, self._backlog_events):
+                        self._enqueue_event(event)
+                if isinstance(notification, EventUpdate):
+                    self._enqueue_event(notification.event)
                 else:
-                    self._put(note)
+                    self._enqueue(notification)
         finally:
-            if guard is not None:
-                guard.cancel()
+            if keepalive_task is not None:
+                keepalive_task.cancel()
 
-    def _pass(self, event: Event) -> None:
+    def _enqueue_event(self, event: ClusterEvent) -> None:
         key = (event.node, event.id, event.at)
-        if key not in self._seen:
-            self._seen.append(key)
-            self._since = max(self._since or 0.0, event.at)
-            self._put(EventSeen(event))
+        if key not in self._seen_events:
+            self._seen_events.append(key)
+            self._last_event_at = max(self._last_event_at or 0.0, event.at)
+            self._enqueue(EventUpdate(event))
 
-    async def _guard(self, client: Client) -> None:
+    async def _keep_alive(self, client: ApiClient) -> None:
         """TCP notices a dead path of its own; behind a jump host only an unanswered ping does."""
         while True:
-            await asyncio.sleep(SILENCE_S / 4)
-            if time.monotonic() - client.heard > SILENCE_S:
+            await asyncio.sleep(PING_AFTER_IDLE_S / 4)
+            if time.monotonic() - client.last_received_at > PING_AFTER_IDLE_S:
                 try:
-                    await client.ping(_PING_S)
+                    await client.ping(_PING_TIMEOUT_S)
                 except ControlError:
                     client.close()
                     return

@@ -17,81 +17,93 @@ import os
 import shlex
 from collections import deque
 
-from hbcore.api.client.target import Target
-from hbcore.api.client.transport import MAX_REPLY, SSH_CONNECT_S, SSH_KEEPALIVE_S, Ask, Wire, ssh_exit_error
+from hbcore.api.client.target import ConnectionTarget
+from hbcore.api.client.transport import (
+    MAX_REPLY_BYTES,
+    SSH_CONNECT_TIMEOUT_S,
+    SSH_KEEPALIVE_S,
+    ApiTransport,
+    HostKeyPrompt,
+    translate_ssh_exit,
+)
 from hbcore.api.errors import ControlError
-from hbcore.api.sanitize import clean
+from hbcore.api.sanitize import sanitize_text
 from hbcore.api.schema import Role
 
-_COMPLAINT_BYTES = 2000
+_STDERR_TAIL_BYTES = 2000
 
 
-def remote(words: str) -> str:
+def build_remote_command(arguments: str) -> str:
     """hbctl as it is called on the node. `words` come from closed lists, so nothing here needs quoting."""
-    return f"{os.environ.get('HBCORE_REMOTE') or 'hbctl'} {words}"
+    return f"{os.environ.get('HBCORE_REMOTE') or 'hbctl'} {arguments}"
 
 
-def remote_command(role: Role | None) -> str:
+def build_bridge_command(role: Role | None) -> str:
     """The bridge to the daemon there."""
-    return remote("stdio" + (f" --role {role}" if role else ""))
+    return build_remote_command("stdio" + (f" --role {role}" if role else ""))
 
 
-def wire_for(to: Target, command: str, ask: Ask | None) -> Wire:
+def create_ssh_transport(target: ConnectionTarget, command: str, host_key_prompt: HostKeyPrompt | None) -> ApiTransport:
     """The standard streams of `command` there. Raises ControlError no-ssh where neither way exists."""
-    wanted = os.environ.get("HBCORE_SSH", "")
-    if wanted != "ssh" and importlib.util.find_spec("paramiko") is not None:
-        from hbcore.api.client.ssh_paramiko import ParamikoWire
+    preference = os.environ.get("HBCORE_SSH", "")
+    if preference != "ssh" and importlib.util.find_spec("paramiko") is not None:
+        from hbcore.api.client.ssh_paramiko import ParamikoTransport
 
-        return ParamikoWire(to, command, ask)
-    if wanted == "paramiko":
-        raise ControlError("no-ssh", host=to)
-    return SubprocessSsh(to, command)
+        return ParamikoTransport(target, command, host_key_prompt)
+    if preference == "paramiko":
+        raise ControlError("no-ssh", host=target)
+    return OpenSshTransport(target, command)
 
 
-class SubprocessSsh:
+class OpenSshTransport:
     """`ssh -T HOST hbctl stdio`: all of ssh_config, ControlMaster and hardware keys; asks nothing (BatchMode)."""
 
-    def __init__(self, to: Target, command: str) -> None:
-        self._to = to
+    def __init__(self, target: ConnectionTarget, command: str) -> None:
+        self._target = target
         self._command = command
         self._process: asyncio.subprocess.Process | None = None
         self._stderr: deque[bytes] = deque(maxlen=20)
         self._tasks: list[asyncio.Task[None]] = []
-        self._status: int | None = None
+        self._exit_status: int | None = None
 
     async def open(self) -> asyncio.StreamReader:
         config = os.environ.get("HBCORE_SSH_CONFIG")
-        to = self._to
+        target = self._target
         argv = ["ssh", "-T", *(["-F", config] if config else []), "-o", "BatchMode=yes"]
-        argv += ["-o", f"ConnectTimeout={SSH_CONNECT_S:.0f}", "-o", f"ServerAliveInterval={SSH_KEEPALIVE_S}"]
-        argv += [*(["-p", str(to.port)] if to.port else []), *(["-l", to.user] if to.user else []), "--", to.host]
+        argv += ["-o", f"ConnectTimeout={SSH_CONNECT_TIMEOUT_S:.0f}", "-o", f"ServerAliveInterval={SSH_KEEPALIVE_S}"]
+        argv += [
+            *(["-p", str(target.port)] if target.port else []),
+            *(["-l", target.user] if target.user else []),
+            "--",
+            target.host,
+        ]
         pipe = asyncio.subprocess.PIPE
         try:
             process = await asyncio.create_subprocess_exec(
-                *argv, *shlex.split(self._command), stdin=pipe, stdout=pipe, stderr=pipe, limit=MAX_REPLY
+                *argv, *shlex.split(self._command), stdin=pipe, stdout=pipe, stderr=pipe, limit=MAX_REPLY_BYTES
             )
         except FileNotFoundError:
-            raise ControlError("no-ssh", host=to) from None
+            raise ControlError("no-ssh", host=target) from None
         self._process = process
         assert process.stdout is not None and process.stderr is not None, "both are pipes"
-        reader = asyncio.StreamReader(MAX_REPLY)
+        reader = asyncio.StreamReader(MAX_REPLY_BYTES)
         self._tasks = [
-            asyncio.create_task(self._keep(process.stderr)),
-            asyncio.create_task(self._feed(process, process.stdout, reader)),
+            asyncio.create_task(self._collect_stderr(process.stderr)),
+            asyncio.create_task(self._forward_stdout(process, process.stdout, reader)),
         ]
         return reader
 
-    async def _keep(self, stderr: asyncio.StreamReader) -> None:
-        while chunk := await stderr.read(_COMPLAINT_BYTES):
+    async def _collect_stderr(self, stderr: asyncio.StreamReader) -> None:
+        while chunk := await stderr.read(_STDERR_TAIL_BYTES):
             self._stderr.append(chunk)
 
-    async def _feed(
+    async def _forward_stdout(
         self, process: asyncio.subprocess.Process, stdout: asyncio.StreamReader, reader: asyncio.StreamReader
     ) -> None:
         """The reader ends only when the exit code is known, so that complaint() has an answer."""
         while chunk := await stdout.read(65536):
             reader.feed_data(chunk)
-        self._status = await process.wait()
+        self._exit_status = await process.wait()
         await asyncio.wait(self._tasks[:1], timeout=0.5)
         reader.feed_eof()
 
@@ -99,11 +111,13 @@ class SubprocessSsh:
         if self._process is not None and self._process.stdin is not None:
             self._process.stdin.write(data)
 
-    def complaint(self) -> ControlError | None:
-        said = b"".join(self._stderr)[-_COMPLAINT_BYTES:].decode("utf-8", "replace")
-        if self._status == 255:  # ssh(1): an error of ssh itself
-            return ControlError("ssh-failed", host=self._to, said=clean(said.strip().rpartition("\n")[2], 300))
-        return ssh_exit_error(str(self._to), self._status, said)
+    def get_exit_error(self) -> ControlError | None:
+        stderr = b"".join(self._stderr)[-_STDERR_TAIL_BYTES:].decode("utf-8", "replace")
+        if self._exit_status == 255:  # ssh(1): an error of ssh itself
+            return ControlError(
+                "ssh-failed", host=self._target, said=sanitize_text(stderr.strip().rpartition("\n")[2], 300)
+            )
+        return translate_ssh_exit(str(self._target), self._exit_status, stderr)
 
     def close(self) -> None:
         for task in self._tasks:
@@ -112,7 +126,7 @@ class SubprocessSsh:
             # kills, and closes the pipes too, which a ProxyCommand that outlives its ssh would keep open
             self._process._transport.close()  # type: ignore[attr-defined]
 
-    async def closed(self) -> None:
+    async def wait_closed(self) -> None:
         if self._process is not None:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(0.5):

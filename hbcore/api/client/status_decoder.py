@@ -8,24 +8,24 @@ from __future__ import annotations
 
 import msgspec
 
-from hbcore.api.sanitize import decode, decode_envelope, harmless
-from hbcore.api.schema import Group, Status
+from hbcore.api.sanitize import decode, decode_envelope, is_safe_line
+from hbcore.api.schema import ClusterStatus, GroupStatus
 
 
-class _Envelope(Status, frozen=True, kw_only=True):
+class _RawGroupsStatus(ClusterStatus, frozen=True, kw_only=True):
     groups: list[msgspec.Raw]  # type: ignore[assignment]
 
 
-class Recall:
+class StatusDecoder:
     def __init__(self) -> None:
-        self._known: dict[bytes, Group] = {}
+        self._group_cache: dict[bytes, GroupStatus] = {}
 
-    def status(self, line: bytes) -> Status:
+    def decode(self, line: bytes) -> ClusterStatus:
         """Raises MalformedError."""
-        if not harmless(line):
-            return decode(line, Status)
-        told = decode_envelope(line, _Envelope)
-        lines = [bytes(raw) for raw in told.groups]
-        self._known = {line: self._known.get(line) or decode(line, Group) for line in lines}
-        fields = {name: getattr(told, name) for name in Status.__struct_fields__}
-        return Status(**{**fields, "groups": [self._known[line] for line in lines]})
+        if not is_safe_line(line):
+            return decode(line, ClusterStatus)
+        envelope = decode_envelope(line, _RawGroupsStatus)
+        encoded_groups = [bytes(raw) for raw in envelope.groups]
+        self._group_cache = {line: self._group_cache.get(line) or decode(line, GroupStatus) for line in encoded_groups}
+        fields = {name: getattr(envelope, name) for name in ClusterStatus.__struct_fields__}
+        return ClusterStatus(**{**fields, "groups": [self._group_cache[line] for line in encoded_groups]})

@@ -13,14 +13,14 @@ from pathlib import Path
 from msgspec import Struct
 
 from hbcore.api.errors import ControlError
-from hbcore.api.server.listener import check_path, default_path
+from hbcore.api.server.listener import check_socket_path, default_socket_path
 
 # A host name or address: RFC 1123 letters plus "_" (many have it), ":" and "%zone" for IPv6. No leading "-".
-_HOST = re.compile(r"[A-Za-z0-9_:][A-Za-z0-9_.:%-]{0,253}\Z")
-_USER = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.@\\-]{0,63}\Z")
+_HOST_PATTERN = re.compile(r"[A-Za-z0-9_:][A-Za-z0-9_.:%-]{0,253}\Z")
+_USER_PATTERN = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.@\\-]{0,63}\Z")
 
 
-class Target(Struct, frozen=True):
+class ConnectionTarget(Struct, frozen=True):
     """Exactly one of `socket` and `host` is set. `port` and `user` None: as ssh_config says."""
 
     socket: Path | None = None
@@ -29,7 +29,7 @@ class Target(Struct, frozen=True):
     port: int | None = None
 
     @property
-    def local(self) -> bool:
+    def is_local(self) -> bool:
         return self.socket is not None
 
     def __str__(self) -> str:
@@ -39,41 +39,41 @@ class Target(Struct, frozen=True):
         return (f"{self.user}@" if self.user else "") + host + (f":{self.port}" if self.port else "")
 
 
-def parse(text: str | None) -> Target:
+def parse_target(text: str | None) -> ConnectionTarget:
     """Nothing: the local daemon. A path (has a "/", or is a socket): that socket. Else [USER@]HOST[:PORT].
 
     Raises ControlError: bad-target, control-path-long.
     """
     if not text:
-        path = default_path()
-        check_path(path)
-        return Target(socket=path)
+        path = default_socket_path()
+        check_socket_path(path)
+        return ConnectionTarget(socket=path)
     if "/" in text or _is_socket(Path(text)):
-        check_path(Path(text))
-        return Target(socket=Path(text))
+        check_socket_path(Path(text))
+        return ConnectionTarget(socket=Path(text))
     return parse_host(text)
 
 
-def parse_host(text: str) -> Target:
+def parse_host(text: str) -> ConnectionTarget:
     """[USER@]HOST[:PORT], IPv6 with a port as [ADDRESS]:PORT, which any HOST may be. Raises ControlError bad-target."""
-    user, at, rest = text.rpartition("@")
+    user, at_sign, rest = text.rpartition("@")
     port = ""
     if rest.startswith("["):
-        host, closed, after = rest[1:].partition("]")
-        port = after.removeprefix(":")
-        valid = bool(closed) and (after == "" or after.startswith(":")) and after != ":"
+        host, bracket, suffix = rest[1:].partition("]")
+        port = suffix.removeprefix(":")
+        valid = bool(bracket) and (suffix == "" or suffix.startswith(":")) and suffix != ":"
     elif rest.count(":") == 1:
         host, _, port = rest.partition(":")
         valid = port != ""
     else:
         host, valid = rest, True
-    if at:
-        valid = valid and _USER.match(user) is not None
+    if at_sign:
+        valid = valid and _USER_PATTERN.match(user) is not None
     if port:
         valid = valid and port.isascii() and port.isdigit() and len(port) <= 5 and 0 < int(port) < 65536
-    if not valid or _HOST.match(host) is None:
+    if not valid or _HOST_PATTERN.match(host) is None:
         raise ControlError("bad-target", target=text[:80])
-    return Target(host=host, user=user or None, port=int(port) if port else None)
+    return ConnectionTarget(host=host, user=user or None, port=int(port) if port else None)
 
 
 def _is_socket(path: Path) -> bool:

@@ -13,8 +13,8 @@ import msgspec
 from msgspec import inspect
 from msgspec.structs import replace
 
-from hbcore.api.sanitize import clean
-from hbcore.api.schema import Struct, TextStruct
+from hbcore.api.sanitize import sanitize_text
+from hbcore.api.schema import ApiStruct, TextStruct
 from hbcore.messages import i18n
 from hbcore.messages.coded_text import localize
 
@@ -28,7 +28,7 @@ def translate(answer: T) -> T:
 
 def _translate(value: Any) -> Any:
     # A value without messages stays the same object, because callers detect changes by identity.
-    if isinstance(value, Struct):
+    if isinstance(value, ApiStruct):
         return _translate_struct(value)
     if isinstance(value, list):
         new = [_translate(item) for item in value]
@@ -36,12 +36,12 @@ def _translate(value: Any) -> Any:
     return {key: _translate(item) for key, item in value.items()} if isinstance(value, dict) else value
 
 
-def _translate_struct(value: Struct) -> Struct:
+def _translate_struct(value: ApiStruct) -> ApiStruct:
     changes: dict[str, Any] = {}
     if isinstance(value, TextStruct):
         english = value.coded
         if (text := localize(english)) != english:
-            changes[value.TEXT_FIELD] = clean(str(text))
+            changes[value.TEXT_FIELD] = sanitize_text(str(text))
     kind: Any = type(value)
     for name in _nested_fields(kind):
         if (part := getattr(value, name)) and (translated := _translate(part)) is not part:
@@ -55,8 +55,8 @@ def _nested_fields(kind: Any) -> tuple[str, ...]:
     return tuple(field.name for field in msgspec.structs.fields(kind) if _has_struct(inspect.type_info(field.type)))
 
 
-def _has_struct(kind: inspect.Type) -> bool:
-    match kind:
+def _has_struct(type_info: inspect.Type) -> bool:
+    match type_info:
         case inspect.StructType():
             return True
         case inspect.ListType(item_type=inner) | inspect.DictType(value_type=inner):

@@ -18,25 +18,25 @@ from msgspec import Struct
 
 from hbcore.api.schema import Role
 
-OPERATORS, VIEWERS = "haclient", "haviewer"
-GROUPS: Mapping[str, Role] = {OPERATORS: "operator", VIEWERS: "viewer"}  # the most powerful first
+OPERATOR_GROUP, VIEWER_GROUP = "haclient", "haviewer"
+GROUP_ROLES: Mapping[str, Role] = {OPERATOR_GROUP: "operator", VIEWER_GROUP: "viewer"}  # the most powerful first
 _SO_PEERGROUPS = 59  # asm-generic/socket.h, Linux 4.13; the socket module has no name for it
-_MOST = 1024  # bytes Python's getsockopt() takes: 256 groups
-_NO_LOGIN = 0xFFFFFFFF  # "not set", audit(7)
+_MAX_SOCKOPT_BYTES = 1024  # bytes Python's getsockopt() takes: 256 groups
+_LOGIN_UID_UNSET = 0xFFFFFFFF  # "not set", audit(7)
 _UCRED = struct.Struct("3i")
 
 
-class Caller(Struct, frozen=True):
+class CallerCredentials(Struct, frozen=True):
     """`login`: the uid that logged in, surviving sudo; None where the kernel does not keep it."""
 
     pid: int
     uid: int
     gids: frozenset[int]
-    login: int | None
+    login_uid: int | None
     name: str
 
 
-def gid_of(group: str) -> int | None:
+def lookup_gid(group: str) -> int | None:
     """None where this machine has no such group."""
     try:
         return grp.getgrnam(group).gr_gid
@@ -44,24 +44,30 @@ def gid_of(group: str) -> int | None:
         return None
 
 
-def caller(sock: socket.socket) -> Caller:
+def read_credentials(sock: socket.socket) -> CallerCredentials:
     """Read the credentials of the process that called connect(). OSError where the kernel has none."""
     pid, uid, gid = _UCRED.unpack(sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _UCRED.size))
-    login = _login(pid)
-    return Caller(pid, uid, frozenset({gid, *_groups(sock, pid)}), login, _name(uid if login is None else login))
+    login_uid = _read_login_uid(pid)
+    return CallerCredentials(
+        pid,
+        uid,
+        frozenset({gid, *_read_supplementary_gids(sock, pid)}),
+        login_uid,
+        _lookup_username(uid if login_uid is None else login_uid),
+    )
 
 
-def role_of(who: Caller, groups: Mapping[int, Role]) -> Role | None:
+def resolve_role(caller: CallerCredentials, roles_by_gid: Mapping[int, Role]) -> Role | None:
     """`groups`: by gid, the most powerful role first."""
-    if who.uid in (0, os.geteuid()):
+    if caller.uid in (0, os.geteuid()):
         return "admin"
-    return next((role for gid, role in groups.items() if gid in who.gids), None)
+    return next((role for gid, role in roles_by_gid.items() if gid in caller.gids), None)
 
 
-def _groups(sock: socket.socket, pid: int) -> list[int]:
+def _read_supplementary_gids(sock: socket.socket, pid: int) -> list[int]:
     """The caller's supplementary groups, as they were at connect(); where those are many, as they are now."""
     try:
-        return list(array("I", sock.getsockopt(socket.SOL_SOCKET, _SO_PEERGROUPS, _MOST)))
+        return list(array("I", sock.getsockopt(socket.SOL_SOCKET, _SO_PEERGROUPS, _MAX_SOCKOPT_BYTES)))
     except OSError:
         pass
     try:
@@ -71,15 +77,15 @@ def _groups(sock: socket.socket, pid: int) -> list[int]:
         return []
 
 
-def _login(pid: int) -> int | None:
+def _read_login_uid(pid: int) -> int | None:
     try:
         uid = int(Path(f"/proc/{pid}/loginuid").read_text())
     except (OSError, ValueError):
         return None
-    return None if uid == _NO_LOGIN else uid
+    return None if uid == _LOGIN_UID_UNSET else uid
 
 
-def _name(uid: int) -> str:
+def _lookup_username(uid: int) -> str:
     """From /etc/passwd only, since a directory service may hang, and the daemon with it."""
     try:
         with open("/etc/passwd", encoding="utf-8", errors="replace") as passwd:
@@ -92,6 +98,6 @@ def _name(uid: int) -> str:
     return ""
 
 
-def peer_pid(sock: socket.socket) -> int:
+def read_peer_pid(sock: socket.socket) -> int:
     """Return the process ID at the other end of a Unix socket (SO_PEERCRED, unix(7))."""
     return int(_UCRED.unpack(sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _UCRED.size))[0])

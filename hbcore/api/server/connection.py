@@ -18,58 +18,58 @@ import msgspec
 
 from hbcore import __version__
 from hbcore.api.errors import ControlError
-from hbcore.api.methods import FILES, FOR_ADMINS, LONGEST, METHODS, Method, lowered, may
-from hbcore.api.sanitize import MalformedError, clean, decode, decode_envelope
+from hbcore.api.methods import ADMIN_VERBS, CONFIG_METHODS, MAX_REQUEST_BYTES, METHODS, MethodSpec, can_call, lower_role
+from hbcore.api.sanitize import MalformedMessageError, decode, decode_envelope, sanitize_text
 from hbcore.api.schema import (
-    API,
+    API_VERSION,
     Action,
-    Actor,
+    ActionPlan,
+    ActionResponse,
+    ActorInfo,
     AgentParams,
     AgentsParams,
+    ApiStruct,
     ApplyParams,
+    ClusterStatus,
     DirectorsParams,
+    EmptyPayload,
     EventsParams,
-    Hello,
     HelloParams,
-    Nothing,
-    Outcome,
+    HistoryParams,
     OutputParams,
-    PastParams,
-    Plan,
-    Request,
-    Response,
     Role,
     RpcError,
-    SettledParams,
-    Status,
-    Struct,
+    RpcRequest,
+    RpcResponse,
+    ServerHello,
+    SettleParams,
 )
-from hbcore.api.server.auth import Caller
-from hbcore.api.server.fair_queue import Turns
+from hbcore.api.server.auth import CallerCredentials
+from hbcore.api.server.fair_queue import FairQueue
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
 from hbcore.model.heartbeat import MAX_NAME, MAX_REASON
 from hbcore.redact import redact_secrets
 
 
-class Latest:
-    def __init__(self, make: Callable[[], Status]) -> None:
-        self._make = make
-        self._made = float("-inf")
-        self._status: Status | None = None
+class StatusCache:
+    def __init__(self, build_status: Callable[[], ClusterStatus]) -> None:
+        self._build_status = build_status
+        self._built_at = float("-inf")
+        self._status: ClusterStatus | None = None
 
-    def status(self, asked: float) -> Status:
+    def get(self, requested_at: float) -> ClusterStatus:
         """`asked`: the loop's time when the question arrived."""
-        if self._status is None or self._made < asked:
-            self._made = asyncio.get_running_loop().time()
-            self._status = self._make()
+        if self._status is None or self._built_at < requested_at:
+            self._built_at = asyncio.get_running_loop().time()
+            self._status = self._build_status()
         return self._status
 
 
 if TYPE_CHECKING:
     from hbcore.api.backend import ClusterBackend
 
-_PARSE, _INVALID, _NO_METHOD, _BAD_PARAMS, _INTERNAL = (
+_PARSE_ERROR, _INVALID_REQUEST, _METHOD_NOT_FOUND, _INVALID_PARAMS, _INTERNAL_ERROR = (
     -32700,
     -32600,
     -32601,
@@ -79,62 +79,62 @@ _PARSE, _INVALID, _NO_METHOD, _BAD_PARAMS, _INTERNAL = (
 _REFUSED, _NOT_PERMITTED, _BUSY = -32000, -32001, -32002
 MAX_EVENTS = 1000
 # Methods that take their time.
-WAITING = ("plan", "act", "settled", "output", "directors", "past", "agents", "agent", *FILES)
+ASYNC_METHODS = ("plan", "act", "settled", "output", "directors", "past", "agents", "agent", *CONFIG_METHODS)
 MAX_WAIT_S = 3600.0
-FLUSH_S = 2.0
+FLUSH_TIMEOUT_S = 2.0
 
 _log = logging.getLogger("hbcore.api")
 
 
-class _FaultError(Exception):
+class _RequestError(Exception):
     """A request that is answered with an error."""
 
-    def __init__(self, number: int, code: str, **args: object) -> None:
+    def __init__(self, rpc_code: int, code: str, **args: object) -> None:
         super().__init__(code)
-        self.error = RpcError(code=number, message=coded(code, **args), data=code)
+        self.error = RpcError(code=rpc_code, message=coded(code, **args), data=code)
 
 
-class Peer:
+class ClientConnection:
     """`node`, `cluster`: what the hello says of this daemon. `role` only goes down."""
 
-    MAX_QUEUE = 4 << 20  # bytes; some 10,000 events, which all peers share
-    MAX_ANSWERS = 64 << 10  # bytes that wait before nothing more of it is read
-    MAX_FLIGHT = 16
-    STALL_S = 30.0  # a reader that takes nothing for so long is dropped
+    MAX_QUEUE_BYTES = 4 << 20  # bytes; some 10,000 events, which all peers share
+    PAUSE_READING_BYTES = 64 << 10  # bytes that wait before nothing more of it is read
+    MAX_IN_FLIGHT = 16
+    STALL_TIMEOUT_S = 30.0  # a reader that takes nothing for so long is dropped
 
     def __init__(
-        self, backend: ClusterBackend, latest: Latest, turns: Turns, reader: asyncio.StreamReader,
-        writer: asyncio.StreamWriter, who: Caller, role: Role, node: str, cluster: str,
+        self, backend: ClusterBackend, status_cache: StatusCache, fair_queue: FairQueue, reader: asyncio.StreamReader,
+        writer: asyncio.StreamWriter, caller: CallerCredentials, role: Role, node: str, cluster: str,
     ) -> None:  # fmt: skip
         self.subscribed = False
         self.too_slow = False
         self.role = role
-        self.who = who
+        self.caller = caller
         self.from_node = ""  # another node, whose daemon this is
         self._node = node
         self._cluster = cluster
-        self._heard = asyncio.get_running_loop().time()  # when its last line was complete
+        self._last_request_at = asyncio.get_running_loop().time()  # when its last line was complete
         self._backend = backend
-        self._latest = latest
-        self._turns = turns
+        self._status_cache = status_cache
+        self._fair_queue = fair_queue
         self._reader = reader
         self._writer = writer
         self._tool = ""
         self._ssh = ""
         self._queue: deque[bytes] = deque()
-        self._queued = 0
-        self._status: bytes | None = None
-        self._wake = asyncio.Event()
-        self._empty = asyncio.Event()  # all that waited is on its way
+        self._queued_bytes = 0
+        self._pending_status: bytes | None = None
+        self._output_ready = asyncio.Event()
+        self._flushed = asyncio.Event()  # all that waited is on its way
         self._blocked_since: float | None = None
-        self._flight: dict[asyncio.Task[None], str] = {}
+        self._in_flight: dict[asyncio.Task[None], str] = {}
 
     @property
-    def quiet_s(self) -> float:
+    def idle_s(self) -> float:
         """Seconds since it last asked; 0 while it waits for an answer or for news."""
-        return 0.0 if self.subscribed or self._flight else asyncio.get_running_loop().time() - self._heard
+        return 0.0 if self.subscribed or self._in_flight else asyncio.get_running_loop().time() - self._last_request_at
 
-    def end(self) -> None:
+    def abort(self) -> None:
         """At once; what waits for it is lost."""
         self._writer.transport.abort()
 
@@ -142,250 +142,258 @@ class Peer:
 
     def send(self, line: bytes) -> None:
         self._queue.append(line)
-        self._queued += len(line)
-        if self._queued > self.MAX_QUEUE:
-            self._drop()
-        self._empty.clear()
-        self._wake.set()
+        self._queued_bytes += len(line)
+        if self._queued_bytes > self.MAX_QUEUE_BYTES:
+            self._drop_slow_client()
+        self._flushed.clear()
+        self._output_ready.set()
 
     def send_status(self, line: bytes) -> None:
-        self._status = line
-        self._wake.set()
+        self._pending_status = line
+        self._output_ready.set()
         since = self._blocked_since
-        if since is not None and asyncio.get_running_loop().time() - since > self.STALL_S:
-            self._drop()
+        if since is not None and asyncio.get_running_loop().time() - since > self.STALL_TIMEOUT_S:
+            self._drop_slow_client()
 
-    def _drop(self) -> None:
+    def _drop_slow_client(self) -> None:
         self.too_slow = True
-        self.end()
+        self.abort()
 
-    def _next(self) -> bytes | None:
+    def _pop_output(self) -> bytes | None:
         if self._queue:
             line = self._queue.popleft()
-            self._queued -= len(line)
+            self._queued_bytes -= len(line)
             return line
-        status, self._status = self._status, None
+        status, self._pending_status = self._pending_status, None
         return status
 
-    async def _pump(self) -> None:
+    async def _write_loop(self) -> None:
         """Send what waits; drain() holds us while the reader is slow, and the queue keeps its bound meanwhile."""
         loop = asyncio.get_running_loop()
         while True:
-            await self._wake.wait()
-            self._wake.clear()
-            while (line := self._next()) is not None:
+            await self._output_ready.wait()
+            self._output_ready.clear()
+            while (line := self._pop_output()) is not None:
                 self._writer.write(line)
                 self._blocked_since = loop.time()
                 await self._writer.drain()
                 self._blocked_since = None
-            self._empty.set()
+            self._flushed.set()
 
-    def _answer(self, request_id: int | None, result: Any = None, error: RpcError | None = None) -> None:
+    def _send_response(self, request_id: int | None, result: Any = None, error: RpcError | None = None) -> None:
         if error is not None:
-            response = Response(id=request_id, error=error)
+            response = RpcResponse(id=request_id, error=error)
         else:
-            response = Response(id=request_id, result=msgspec.Raw(msgspec.json.encode(result)))
+            response = RpcResponse(id=request_id, result=msgspec.Raw(msgspec.json.encode(result)))
         self.send(msgspec.json.encode(response) + b"\n")
 
     # -- receiving
 
     async def serve(self) -> None:
         """Until the client leaves, is dropped, or sends what cannot be a message."""
-        pump = asyncio.create_task(self._pump())
+        write_task = asyncio.create_task(self._write_loop())
         try:
-            self.send(msgspec.json.encode(self._hello()) + b"\n")
-            await self._requests()
+            self.send(msgspec.json.encode(self._build_hello()) + b"\n")
+            await self._read_requests()
             if not self._writer.is_closing():
-                await self._finish()
+                await self._flush_and_close()
         finally:
-            pump.cancel()
-            for task in self._flight:
+            write_task.cancel()
+            for task in self._in_flight:
                 task.cancel()
             with contextlib.suppress(asyncio.CancelledError, OSError):
-                await pump
+                await write_task
 
-    async def _requests(self) -> None:
-        while (line := await self._line()).endswith(b"\n"):
-            self._heard = asyncio.get_running_loop().time()
-            async with self._turns:
+    async def _read_requests(self) -> None:
+        while (line := await self._read_line()).endswith(b"\n"):
+            self._last_request_at = asyncio.get_running_loop().time()
+            async with self._fair_queue:
                 if line.strip():
-                    self._handle(line)
-            if self._queued > self.MAX_ANSWERS:
-                await self._empty.wait()  # who does not read answers may not ask more
+                    self._handle_request(line)
+            if self._queued_bytes > self.PAUSE_READING_BYTES:
+                await self._flushed.wait()  # who does not read answers may not ask more
         if line:
-            self._answer(None, error=_FaultError(_PARSE, "line-too-long", most=LONGEST[self.role]).error)
+            self._send_response(
+                None, error=_RequestError(_PARSE_ERROR, "line-too-long", most=MAX_REQUEST_BYTES[self.role]).error
+            )
 
-    async def _line(self) -> bytes:
+    async def _read_line(self) -> bytes:
         """The next line; without its end where it is longer than this role may send, b"" where the client left."""
         line = b""
         while not line.endswith(b"\n"):
             try:
                 line += await self._reader.readuntil()
-            except asyncio.LimitOverrunError as more:
-                line += await self._reader.readexactly(more.consumed)
+            except asyncio.LimitOverrunError as overrun:
+                line += await self._reader.readexactly(overrun.consumed)
             except asyncio.IncompleteReadError:
                 return b""
-            if len(line) > LONGEST[self.role]:
+            if len(line) > MAX_REQUEST_BYTES[self.role]:
                 return line.rstrip(b"\n")
         return line
 
-    async def _finish(self) -> None:
+    async def _flush_and_close(self) -> None:
         """The client sends no more (perhaps `printf ... | hbctl stdio`): it still gets its answers."""
-        for task, method in self._flight.items():
+        for task, method in self._in_flight.items():
             if method != "act":
                 task.cancel()
-        if self._flight:
-            await asyncio.wait(self._flight, timeout=FLUSH_S)
+        if self._in_flight:
+            await asyncio.wait(self._in_flight, timeout=FLUSH_TIMEOUT_S)
         with contextlib.suppress(TimeoutError, OSError):
-            async with asyncio.timeout(FLUSH_S):
-                await self._empty.wait()
+            async with asyncio.timeout(FLUSH_TIMEOUT_S):
+                await self._flushed.wait()
                 self._writer.close()
                 await self._writer.wait_closed()
 
-    def _handle(self, line: bytes) -> None:
+    def _handle_request(self, line: bytes) -> None:
         request_id: int | None = None
         try:
             try:
-                request = decode_envelope(line, Request)
-            except MalformedError as error:
-                raise _FaultError(_PARSE, "bad-request", error=error) from None
+                request = decode_envelope(line, RpcRequest)
+            except MalformedMessageError as error:
+                raise _RequestError(_PARSE_ERROR, "bad-request", error=error) from None
             request_id = request.id
             method = METHODS.get(request.method)
             if method is None:
-                raise _FaultError(_NO_METHOD, "no-such-method", method=clean(request.method, MAX_NAME))
-            if not may(self.role, method):
-                raise _FaultError(
-                    _NOT_PERMITTED, "role-too-low", method=request.method, role=self.role, least=method.least
+                raise _RequestError(_METHOD_NOT_FOUND, "no-such-method", method=sanitize_text(request.method, MAX_NAME))
+            if not can_call(self.role, method):
+                raise _RequestError(
+                    _NOT_PERMITTED, "role-too-low", method=request.method, role=self.role, least=method.min_role
                 )
-            self._call(request, method)
-        except _FaultError as fault:
-            self._answer(request_id, error=fault.error)
+            self._dispatch(request, method)
+        except _RequestError as request_error:
+            self._send_response(request_id, error=request_error.error)
 
-    def _call(self, request: Request, method: Method) -> None:
+    def _dispatch(self, request: RpcRequest, method: MethodSpec) -> None:
         try:
             params = decode(bytes(request.params), method.params)
-        except MalformedError as error:
-            raise _FaultError(_BAD_PARAMS, "bad-params", method=request.method, error=error) from None
-        if request.method in WAITING:
-            if len(self._flight) >= self.MAX_FLIGHT:
-                raise _FaultError(_BUSY, "too-many-requests", most=self.MAX_FLIGHT)
-            task = asyncio.create_task(self._later(request, params))
-            self._flight[task] = request.method
-            task.add_done_callback(self._flight.pop)
+        except MalformedMessageError as error:
+            raise _RequestError(_INVALID_PARAMS, "bad-params", method=request.method, error=error) from None
+        if request.method in ASYNC_METHODS:
+            if len(self._in_flight) >= self.MAX_IN_FLIGHT:
+                raise _RequestError(_BUSY, "too-many-requests", most=self.MAX_IN_FLIGHT)
+            task = asyncio.create_task(self._run_async(request, params))
+            self._in_flight[task] = request.method
+            task.add_done_callback(self._in_flight.pop)
             return
         try:
-            result = self._now(params, request.method)
+            result = self._call_sync(params, request.method)
         except Exception:
-            raise self._internal(request.method) from None
+            raise self._log_internal_error(request.method) from None
         if request.id is not None:
-            self._answer(request.id, result)
+            self._send_response(request.id, result)
 
-    def _now(self, params: Struct, method: str) -> Any:
+    def _call_sync(self, params: ApiStruct, method: str) -> Any:
         match params:
             case HelloParams():
-                self.role = lowered(self.role, params.role)
-                self._tool = clean(params.tool, MAX_NAME) or self._tool
-                self._ssh = self._ssh or clean(params.ssh, MAX_NAME * 2)
-                self.from_node = self.from_node or clean(params.node, MAX_NAME)
-                return self._hello()
+                self.role = lower_role(self.role, params.role)
+                self._tool = sanitize_text(params.tool, MAX_NAME) or self._tool
+                self._ssh = self._ssh or sanitize_text(params.ssh, MAX_NAME * 2)
+                self.from_node = self.from_node or sanitize_text(params.node, MAX_NAME)
+                return self._build_hello()
             case EventsParams():
-                return self._backend.events(
-                    params.since, max(1, min(params.limit, MAX_EVENTS)), own=bool(self.from_node)
+                return self._backend.get_events(
+                    params.since, max(1, min(params.limit, MAX_EVENTS)), local_only=bool(self.from_node)
                 )
             case _ if method == "ping":
-                return Nothing()
+                return EmptyPayload()
             case _:
                 self.subscribed |= method == "subscribe"
-                return self._latest.status(self._heard)
+                return self._status_cache.get(self._last_request_at)
 
-    async def _later(self, request: Request, params: Struct) -> None:
+    async def _run_async(self, request: RpcRequest, params: ApiStruct) -> None:
         """What takes its time."""
-        looks = self.role == "viewer" and request.method != "settled"
-        async with self._turns.viewers if looks else contextlib.nullcontext():
-            await self._answered(request, params)
+        is_throttled = self.role == "viewer" and request.method != "settled"
+        async with self._fair_queue.viewer_slots if is_throttled else contextlib.nullcontext():
+            await self._call_and_respond(request, params)
 
-    async def _answered(self, request: Request, params: Struct) -> None:
+    async def _call_and_respond(self, request: RpcRequest, params: ApiStruct) -> None:
         result: Any
         try:
             match params:
                 case ApplyParams():
-                    asked = msgspec.structs.replace(params, by=self.who.name, reason=_reason(params.reason))
-                    result = await self._backend.files(request.method, asked)
-                case _ if request.method in FILES:
-                    result = await self._backend.files(request.method, params)
+                    apply_params = msgspec.structs.replace(
+                        params, by=self.caller.name, reason=_sanitize_reason(params.reason)
+                    )
+                    result = await self._backend.handle_config_request(request.method, apply_params)
+                case _ if request.method in CONFIG_METHODS:
+                    result = await self._backend.handle_config_request(request.method, params)
                 case Action():
-                    result = await self._action(request.method, self._bounded(params))
+                    result = await self._run_action(request.method, self._sanitize_action(params))
                 case OutputParams():
-                    result = await self._backend.output(params, own=bool(self.from_node))
+                    result = await self._backend.get_output(params, local_only=bool(self.from_node))
                 case DirectorsParams():
-                    result = await self._backend.directors(own=bool(self.from_node))
-                case PastParams():
-                    here = msgspec.structs.replace(params, node="") if self.from_node else params
-                    result = await self._backend.past(here)
+                    result = await self._backend.get_directors(local_only=bool(self.from_node))
+                case HistoryParams():
+                    history_params = msgspec.structs.replace(params, node="") if self.from_node else params
+                    result = await self._backend.get_history(history_params)
                 case AgentsParams():
-                    result = await self._backend.agents(params)
+                    result = await self._backend.list_agents(params)
                 case AgentParams(name=name):
-                    result = await self._backend.agent(clean(name, MAX_NAME * 2))
+                    result = await self._backend.describe_agent(sanitize_text(name, MAX_NAME * 2))
                 case _:
-                    assert isinstance(params, SettledParams), "only those of WAITING wait"
-                    result = await self._backend.settled(params.ticket, max(0.0, min(params.timeout_s, MAX_WAIT_S)))
+                    assert isinstance(params, SettleParams), "only those of WAITING wait"
+                    result = await self._backend.wait_settled(
+                        params.ticket, max(0.0, min(params.timeout_s, MAX_WAIT_S))
+                    )
         except ControlError as error:
-            self._answer(request.id, error=RpcError(code=_REFUSED, message=error.coded, data=error.code))
+            self._send_response(request.id, error=RpcError(code=_REFUSED, message=error.coded, data=error.code))
         except Exception:
-            self._answer(request.id, error=self._internal(request.method).error)
+            self._send_response(request.id, error=self._log_internal_error(request.method).error)
         else:
             if request.id is not None:
-                self._answer(request.id, result)
+                self._send_response(request.id, result)
 
-    async def _action(self, method: str, action: Action) -> Plan | Outcome:
+    async def _run_action(self, method: str, action: Action) -> ActionPlan | ActionResponse:
         """What it does at once it does in this client's turn; while it waits, others have theirs."""
-        if action.verb in FOR_ADMINS and self.role != "admin":
+        if action.verb in ADMIN_VERBS and self.role != "admin":
             raise ControlError("role-too-low", method=action.verb, role=self.role, least="admin")
         backend = self._backend
-        async with self._turns:
-            work: asyncio.Task[Plan | Outcome] = asyncio.create_task(
-                backend.plan(action) if method == "plan" else backend.act(action, self._actor(action))
+        async with self._fair_queue:
+            task: asyncio.Task[ActionPlan | ActionResponse] = asyncio.create_task(
+                backend.plan_action(action)
+                if method == "plan"
+                else backend.execute_action(action, self._build_actor(action))
             )
             await asyncio.sleep(0)
-        return await work
+        return await task
 
-    def _internal(self, method: str) -> _FaultError:
+    def _log_internal_error(self, method: str) -> _RequestError:
         _log.exception(format_message("control-internal", method=method))
-        return _FaultError(_INTERNAL, "control-internal", method=method)
+        return _RequestError(_INTERNAL_ERROR, "control-internal", method=method)
 
     # -- who
 
-    def _hello(self) -> Hello:
-        return Hello(
+    def _build_hello(self) -> ServerHello:
+        return ServerHello(
             product="hbcore",
             version=__version__,
-            api=API,
+            api=API_VERSION,
             role=self.role,
             node=self._node,
             cluster=self._cluster,
-            abilities=self._backend.abilities,
+            abilities=self._backend.capabilities,
         )
 
-    def _bounded(self, action: Action) -> Action:
+    def _sanitize_action(self, action: Action) -> Action:
         return msgspec.structs.replace(
             action,
-            reason=_reason(action.reason),
-            tool=clean(action.tool, MAX_NAME),
-            alarm=clean(action.alarm, MAX_NAME * 32),
+            reason=_sanitize_reason(action.reason),
+            tool=sanitize_text(action.tool, MAX_NAME),
+            alarm=sanitize_text(action.alarm, MAX_NAME * 32),
         )
 
-    def _actor(self, action: Action) -> Actor:
+    def _build_actor(self, action: Action) -> ActorInfo:
         """uid, login and name are the kernel's; ssh and tool are what the client said of itself."""
-        return Actor(
-            uid=self.who.uid,
-            login=self.who.login,
-            name=self.who.name,
+        return ActorInfo(
+            uid=self.caller.uid,
+            login=self.caller.login_uid,
+            name=self.caller.name,
             ssh=self._ssh,
             tool=action.tool or self._tool,
             reason=action.reason,
         )
 
 
-def _reason(text: str) -> str:
+def _sanitize_reason(text: str) -> str:
     """It is told on all nodes, and kept."""
-    return redact_secrets(clean(text, MAX_REASON))
+    return redact_secrets(sanitize_text(text, MAX_REASON))

@@ -9,30 +9,30 @@ from __future__ import annotations
 
 import asyncio
 
-VIEWERS = 2  # of their slow questions at a time, however many viewers there are
-DEBT_S = 0.001  # epoll counts in milliseconds: shorter pauses are added up until they are worth one
+MAX_VIEWER_REQUESTS = 2  # of their slow questions at a time, however many viewers there are
+MIN_PAUSE_S = 0.001  # epoll counts in milliseconds: shorter pauses are added up until they are worth one
 
 
-class Turns:
+class FairQueue:
     """`async with turns:` around each piece, which must not wait. `viewers`: around what takes its time and is asked by
     one who may only look: operators do not wait for it.
     """
 
     def __init__(self) -> None:
-        self.viewers = asyncio.Semaphore(VIEWERS)
+        self.viewer_slots = asyncio.Semaphore(MAX_VIEWER_REQUESTS)
         self._lock = asyncio.Lock()  # wakes those who wait in the order in which they came
-        self._begun = 0.0
-        self._owed = 0.0
+        self._started_at = 0.0
+        self._pause_owed_s = 0.0
 
     async def __aenter__(self) -> None:
         await self._lock.acquire()
-        self._begun = asyncio.get_running_loop().time()
+        self._started_at = asyncio.get_running_loop().time()
 
     async def __aexit__(self, *_: object) -> None:
-        self._owed += asyncio.get_running_loop().time() - self._begun
-        pause = self._owed if self._owed >= DEBT_S else 0.0
-        self._owed -= pause
+        self._pause_owed_s += asyncio.get_running_loop().time() - self._started_at
+        pause_s = self._pause_owed_s if self._pause_owed_s >= MIN_PAUSE_S else 0.0
+        self._pause_owed_s -= pause_s
         try:
-            await asyncio.sleep(pause)
+            await asyncio.sleep(pause_s)
         finally:
             self._lock.release()

@@ -20,45 +20,45 @@ from typing import Any
 
 from hbcore.api.errors import ControlError
 
-NAME = "hbcore.sock"
-RUNTIME = "/run/hbcore"
-MAX_PATH = 107  # sun_path has 108 bytes, one of them the final NUL: unix(7)
+SOCKET_NAME = "hbcore.sock"
+DEFAULT_RUNTIME_DIR = "/run/hbcore"
+MAX_PATH_BYTES = 107  # sun_path has 108 bytes, one of them the final NUL: unix(7)
 _BACKLOG = 64
 
-_VERSION, _ENTRY = struct.Struct("<I"), struct.Struct("<HHI")  # tag, rights, id
-_USER, _GROUP, _ONE_GROUP, _MASK, _OTHERS = 0x01, 0x04, 0x08, 0x10, 0x20
-_NOBODY = 0xFFFFFFFF
-READ, WRITE, ENTER = 4, 2, 1
+_ACL_HEADER, _ACL_ENTRY = struct.Struct("<I"), struct.Struct("<HHI")  # tag, rights, id
+_ACL_USER_OBJ, _ACL_GROUP_OBJ, _ACL_GROUP, _ACL_MASK, _ACL_OTHER = 0x01, 0x04, 0x08, 0x10, 0x20
+_ACL_UNDEFINED_ID = 0xFFFFFFFF
+ACL_READ, ACL_WRITE, ACL_EXECUTE = 4, 2, 1
 
 
-def default_path() -> Path:
+def default_socket_path() -> Path:
     """The local daemon's socket: HBCORE_RUNTIME or /run/hbcore."""
-    return Path(os.environ.get("HBCORE_RUNTIME") or RUNTIME) / NAME
+    return Path(os.environ.get("HBCORE_RUNTIME") or DEFAULT_RUNTIME_DIR) / SOCKET_NAME
 
 
-def check_path(path: Path) -> None:
+def check_socket_path(path: Path) -> None:
     """Raises ControlError "control-path-long": the kernel would cut or refuse it without saying why."""
-    if (length := len(os.fsencode(path))) > MAX_PATH:
-        raise ControlError("control-path-long", path=path, length=length, most=MAX_PATH)
+    if (length := len(os.fsencode(path))) > MAX_PATH_BYTES:
+        raise ControlError("control-path-long", path=path, length=length, most=MAX_PATH_BYTES)
 
 
-def listen(path: Path, groups: Sequence[int]) -> socket.socket:
+def listen(path: Path, gids: Sequence[int]) -> socket.socket:
     """A listening socket at `path`, for our own user and, where we may give it to them, for members of `groups`.
 
     Raises ControlError: control-path-long, control-path-taken, control-busy, control-no-socket.
     """
-    check_path(path)
-    _make_room(path)
+    check_socket_path(path)
+    _remove_stale_socket(path)
     sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
-    before = os.umask(0o177)
+    old_umask = os.umask(0o177)
     try:
         sock.bind(os.fspath(path))
-        if groups:
+        if gids:
             try:
-                os.chown(path, -1, groups[0])
+                os.chown(path, -1, gids[0])
                 os.chmod(path, 0o660)
-                _let_through(path.parent, groups)
-                set_acl(path, groups[1:], READ | WRITE)
+                _grant_directory_access(path.parent, gids)
+                set_acl(path, gids[1:], ACL_READ | ACL_WRITE)
             except OSError as error:  # an ordinary user's daemon, one to whom a group is unknown, or /run without lists
                 if error.errno not in (errno.EPERM, errno.EINVAL, errno.EOPNOTSUPP):
                     raise
@@ -67,20 +67,20 @@ def listen(path: Path, groups: Sequence[int]) -> socket.socket:
         sock.close()
         raise ControlError("control-no-socket", path=path, error=error.strerror) from None
     finally:
-        os.umask(before)
+        os.umask(old_umask)
     return sock
 
 
-def _let_through(folder: Path, groups: Sequence[int]) -> None:
+def _grant_directory_access(directory: Path, gids: Sequence[int]) -> None:
     """hbcored makes the folder for itself alone. These may then open files in it by name, but not list it."""
-    found = folder.stat()
-    if found.st_uid == os.geteuid() and not found.st_mode & stat.S_IXOTH:
-        os.chown(folder, -1, groups[0])
-        os.chmod(folder, 0o710)
-        set_acl(folder, groups[1:], ENTER)
+    info = directory.stat()
+    if info.st_uid == os.geteuid() and not info.st_mode & stat.S_IXOTH:
+        os.chown(directory, -1, gids[0])
+        os.chmod(directory, 0o710)
+        set_acl(directory, gids[1:], ACL_EXECUTE)
 
 
-def _make_room(path: Path) -> None:
+def _remove_stale_socket(path: Path) -> None:
     try:
         mode = os.lstat(path).st_mode
     except FileNotFoundError:
@@ -96,7 +96,7 @@ def _make_room(path: Path) -> None:
     path.unlink(missing_ok=True)
 
 
-def remove(path: Path, inode: int) -> None:
+def remove_socket(path: Path, inode: int) -> None:
     """Remove the socket file if it is still the one we made."""
     try:
         if os.lstat(path).st_ino == inode:
@@ -105,40 +105,42 @@ def remove(path: Path, inode: int) -> None:
         pass
 
 
-async def accept(listening: socket.socket) -> tuple[socket.socket, Any]:
+async def accept(server_sock: socket.socket) -> tuple[socket.socket, Any]:
     """The non-blocking socket and its address, as `socket.accept` gives it. `listening` must not block.
 
     Raises OSError as `accept(2)` does.
     """
     loop = asyncio.get_running_loop()
     while True:
-        with_caller = loop.create_future()
-        loop.add_reader(listening.fileno(), _resolve, with_caller)
+        readable = loop.create_future()
+        loop.add_reader(server_sock.fileno(), _resolve_future, readable)
         try:
-            await with_caller
+            await readable
         finally:
-            loop.remove_reader(listening.fileno())
+            loop.remove_reader(server_sock.fileno())
         try:
-            sock, address = listening.accept()
+            sock, address = server_sock.accept()
         except (BlockingIOError, ConnectionAbortedError):  # it went away again
             continue
         sock.setblocking(False)
         return sock, address
 
 
-def _resolve(waiting: asyncio.Future[None]) -> None:
-    if not waiting.done():
-        waiting.set_result(None)
+def _resolve_future(future: asyncio.Future[None]) -> None:
+    if not future.done():
+        future.set_result(None)
 
 
-def set_acl(path: Path, groups: Sequence[int], rights: int) -> None:
+def set_acl(path: Path, gids: Sequence[int], permissions: int) -> None:
     """`groups` have `rights` (READ | WRITE | ENTER), and all others have what the file's mode says. OSError."""
-    if not groups:
+    if not gids:
         return
     mode = path.stat().st_mode
     entries = (
-        (_USER, mode >> 6 & 7, _NOBODY), (_GROUP, mode >> 3 & 7, _NOBODY),
-        *((_ONE_GROUP, rights, group) for group in sorted(groups)),
-        (_MASK, mode >> 3 & 7 | rights, _NOBODY), (_OTHERS, mode & 7, _NOBODY),
+        (_ACL_USER_OBJ, mode >> 6 & 7, _ACL_UNDEFINED_ID), (_ACL_GROUP_OBJ, mode >> 3 & 7, _ACL_UNDEFINED_ID),
+        *((_ACL_GROUP, permissions, gid) for gid in sorted(gids)),
+        (_ACL_MASK, mode >> 3 & 7 | permissions, _ACL_UNDEFINED_ID), (_ACL_OTHER, mode & 7, _ACL_UNDEFINED_ID),
     )  # fmt: skip
-    os.setxattr(path, "system.posix_acl_access", _VERSION.pack(2) + b"".join(_ENTRY.pack(*one) for one in entries))
+    os.setxattr(
+        path, "system.posix_acl_access", _ACL_HEADER.pack(2) + b"".join(_ACL_ENTRY.pack(*entry) for entry in entries)
+    )

@@ -18,78 +18,82 @@ from pathlib import Path
 import msgspec
 
 from hbcore.api.backend import ClusterBackend
-from hbcore.api.methods import LONGEST
+from hbcore.api.methods import MAX_REQUEST_BYTES
 from hbcore.api.schema import (
-    Event,
-    Response,
+    ClusterEvent,
+    ClusterStatus,
     Role,
     RpcError,
-    Status,
+    RpcResponse,
 )
 from hbcore.api.server import auth, listener
-from hbcore.api.server.auth import Caller
-from hbcore.api.server.connection import Latest, Peer
-from hbcore.api.server.fair_queue import Turns
+from hbcore.api.server.auth import CallerCredentials
+from hbcore.api.server.connection import ClientConnection, StatusCache
+from hbcore.api.server.fair_queue import FairQueue
 from hbcore.api.server.listener import accept
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
 
 MAX_CLIENTS = 64
-KEPT_FOR_ADMIN = 4  # so that operators' windows cannot lock root out
-QUIET_S = 30.0  # who neither asks nor waits for so long gives its place to a newcomer, where there is no other
-RETRY_S = 1.0  # as asyncio's own servers do
+RESERVED_ADMIN_SLOTS = 4  # so that operators' windows cannot lock root out
+EVICT_IDLE_AFTER_S = (
+    30.0  # who neither asks nor waits for so long gives its place to a newcomer, where there is no other
+)
+ACCEPT_RETRY_DELAY_S = 1.0  # as asyncio's own servers do
 
 _log = logging.getLogger("hbcore.api")
 
 
-class Server:
+class ApiServer:
     """`await start()`; then `publish` at each change and once a second, `announce` each event; `await close()`. Or, in
     the place of the first and the last, `await serve(SOCKET)`.
     """
 
     def __init__(
-        self, backend: ClusterBackend, path: Path | None = None, groups: Mapping[str, Role] = auth.GROUPS
+        self, backend: ClusterBackend, path: Path | None = None, group_roles: Mapping[str, Role] = auth.GROUP_ROLES
     ) -> None:
         """`groups`: by name, the role of their members, the most powerful first."""
         self.backend = backend
-        self.path = path or listener.default_path()
-        self.dropped = 0
-        self._peers: list[Peer] = []  # the oldest first
-        self._turns = Turns()
-        self._latest = Latest(backend.status)
-        self._names = ("", "")  # node and cluster
+        self.path = path or listener.default_socket_path()
+        self.dropped_clients = 0
+        self._connections: list[ClientConnection] = []  # the oldest first
+        self._fair_queue = FairQueue()
+        self._status_cache = StatusCache(backend.get_status)
+        self._node_and_cluster = ("", "")  # node and cluster
         self._tasks: set[asyncio.Task[None]] = set()
-        self._named = next(iter(groups))
-        self._groups = {gid: role for name, role in groups.items() if (gid := auth.gid_of(name)) is not None}
-        self._listening: socket.socket | None = None
+        self._operator_group = next(iter(group_roles))
+        self._roles_by_gid = {
+            gid: role for name, role in group_roles.items() if (gid := auth.lookup_gid(name)) is not None
+        }
+        self._server_sock: socket.socket | None = None
         self._inode = 0
 
     @property
-    def clients(self) -> int:
-        return len(self._peers)
+    def client_count(self) -> int:
+        return len(self._connections)
 
     @property
-    def watched(self) -> bool:
+    def has_subscribers(self) -> bool:
         """Whether somebody waits for the next status."""
-        return any(peer.subscribed and not peer.from_node for peer in self._peers)
+        return any(client.subscribed and not client.from_node for client in self._connections)
 
     async def start(self) -> None:
         """Raises ControlError where the socket cannot be had (endpoint.listen)."""
-        self._listening = listener.listen(self.path, list(self._groups))
+        self._server_sock = listener.listen(self.path, list(self._roles_by_gid))
         self._inode = os.stat(self.path).st_ino
-        self._learn_names()
-        self._tasks.add(asyncio.create_task(self._welcome(self._listening)))
+        self._load_names()
+        self._tasks.add(asyncio.create_task(self._accept_loop(self._server_sock)))
 
     async def serve(self, sock: socket.socket) -> None:
         """Nobody but the one at the other end of `sock`, who has started this process, until he leaves."""
-        self._learn_names()
-        who = auth.caller(sock)
+        self._load_names()
+        caller = auth.read_credentials(sock)
         sock.setblocking(False)
-        await (await self._join(sock, who, auth.role_of(who, self._groups) or "viewer"))
+        await (await self._start_connection(sock, caller, auth.resolve_role(caller, self._roles_by_gid) or "viewer"))
 
-    def _learn_names(self) -> None:
-        status = self.backend.status()
-        self._names = (status.node, status.cluster)
+    def _load_names(self) -> None:
+        status = self.backend.get_status()
+        self._node_and_cluster = (status.node, status.cluster)
 
     async def close(self) -> None:
         """Stop listening, drop everybody, remove the socket file. The actions under way go on."""
@@ -97,101 +101,105 @@ class Server:
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
-        if self._listening is not None:
-            self._listening.close()
-            listener.remove(self.path, self._inode)
+        if self._server_sock is not None:
+            self._server_sock.close()
+            listener.remove_socket(self.path, self._inode)
 
-    def publish(self, status: Status) -> None:
+    def publish_status(self, status: ClusterStatus) -> None:
         """Send `status` to the windows that subscribed; encoded once, and it takes the place of one not yet sent."""
-        listeners = [peer for peer in self._peers if peer.subscribed and not peer.from_node]
-        if not listeners:
+        subscribers = [client for client in self._connections if client.subscribed and not client.from_node]
+        if not subscribers:
             return
-        line = _note("status", status)
-        for peer in listeners:
-            peer.send_status(line)
+        line = _encode_notification("status", status)
+        for client in subscribers:
+            client.send_status(line)
 
-    def announce(self, event: Event) -> None:
+    def publish_event(self, event: ClusterEvent) -> None:
         """Send `event` to the subscribers, each exactly once and in order; to another node only what happened here."""
-        own = event.node == self._names[0]
-        listeners = [peer for peer in self._peers if peer.subscribed and (own or not peer.from_node)]
-        if not listeners:
+        is_local = event.node == self._node_and_cluster[0]
+        subscribers = [
+            client for client in self._connections if client.subscribed and (is_local or not client.from_node)
+        ]
+        if not subscribers:
             return
-        line = _note("event", event)
-        for peer in listeners:
-            peer.send(line)
+        line = _encode_notification("event", event)
+        for client in subscribers:
+            client.send(line)
 
-    async def _welcome(self, listening: socket.socket) -> None:
+    async def _accept_loop(self, server_sock: socket.socket) -> None:
         """One newcomer at a time, in the clients' turn; those behind it wait in the kernel's queue."""
         while True:
             try:
-                sock, _ = await accept(listening)
-                async with self._turns:
-                    admitted = self._admitted(sock)
+                sock, _ = await accept(server_sock)
+                async with self._fair_queue:
+                    admitted = self._admit_client(sock)
                 if admitted is not None:
-                    await self._join(sock, *admitted)
+                    await self._start_connection(sock, *admitted)
             except OSError:  # no descriptor or no memory is left for it
-                await asyncio.sleep(RETRY_S)
+                await asyncio.sleep(ACCEPT_RETRY_DELAY_S)
 
-    async def _join(self, sock: socket.socket, who: Caller, role: Role) -> asyncio.Task[None]:
+    async def _start_connection(self, sock: socket.socket, caller: CallerCredentials, role: Role) -> asyncio.Task[None]:
         """Longer lines than the least role's are put together by the Peer: the reader's limit holds for all."""
-        reader, writer = await asyncio.open_unix_connection(sock=sock, limit=min(LONGEST.values()))
-        peer = Peer(self.backend, self._latest, self._turns, reader, writer, who, role, *self._names)
-        self._peers.append(peer)
-        task = asyncio.create_task(self._serve(peer))
+        reader, writer = await asyncio.open_unix_connection(sock=sock, limit=min(MAX_REQUEST_BYTES.values()))
+        client = ClientConnection(
+            self.backend, self._status_cache, self._fair_queue, reader, writer, caller, role, *self._node_and_cluster
+        )
+        self._connections.append(client)
+        task = asyncio.create_task(self._serve_connection(client))
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
         return task
 
-    def _admitted(self, sock: socket.socket) -> tuple[Caller, Role] | None:
+    def _admit_client(self, sock: socket.socket) -> tuple[CallerCredentials, Role] | None:
         """Who it is and may be; None where it was told why not, and closed."""
-        who = auth.caller(sock)
-        role = auth.role_of(who, self._groups)
+        caller = auth.read_credentials(sock)
+        role = auth.resolve_role(caller, self._roles_by_gid)
         if role is None:
-            _refuse(sock, -32001, "not-permitted", group=self._named)
+            _reject_client(sock, -32001, "not-permitted", group=self._operator_group)
             return None
-        if len(self._peers) >= MAX_CLIENTS - (0 if role == "admin" else KEPT_FOR_ADMIN):
-            peer = self._dispensable(role)
-            if peer is None:
-                _refuse(sock, -32003, "too-many-clients", most=MAX_CLIENTS)
+        if len(self._connections) >= MAX_CLIENTS - (0 if role == "admin" else RESERVED_ADMIN_SLOTS):
+            evicted = self._choose_eviction(role)
+            if evicted is None:
+                _reject_client(sock, -32003, "too-many-clients", most=MAX_CLIENTS)
                 return None
-            self._peers.remove(peer)
-            peer.end()
-        return who, role
+            self._connections.remove(evicted)
+            evicted.abort()
+        return caller, role
 
-    def _dispensable(self, role: Role) -> Peer | None:
+    def _choose_eviction(self, role: Role) -> ClientConnection | None:
         """The client that is dropped for a new one: the one that has been quiet for longest, if for over QUIET_S; else
         the last viewer, for one who may do more. For an admin also the last of those who took a place kept for admins
         and then lowered their role.
         """
-        quietest = max(self._peers, key=lambda peer: peer.quiet_s)
-        if quietest.quiet_s > QUIET_S:
-            return quietest
-        viewers = [peer for peer in self._peers if peer.role == "viewer"]
+        most_idle = max(self._connections, key=lambda client: client.idle_s)
+        if most_idle.idle_s > EVICT_IDLE_AFTER_S:
+            return most_idle
+        viewers = [client for client in self._connections if client.role == "viewer"]
         if viewers and role != "viewer":
             return viewers[-1]
-        others = [peer for peer in self._peers if peer.role != "admin"]
-        return others[-1] if role == "admin" and len(others) > MAX_CLIENTS - KEPT_FOR_ADMIN else None
+        non_admins = [client for client in self._connections if client.role != "admin"]
+        return non_admins[-1] if role == "admin" and len(non_admins) > MAX_CLIENTS - RESERVED_ADMIN_SLOTS else None
 
-    async def _serve(self, peer: Peer) -> None:
+    async def _serve_connection(self, client: ClientConnection) -> None:
         try:
-            await peer.serve()
+            await client.serve()
         except (OSError, asyncio.CancelledError):
             pass  # the caller went away, or we do: nobody to tell
         finally:
-            peer.end()
-            if peer in self._peers:
-                self._peers.remove(peer)
-            if peer.too_slow:
-                self.dropped += 1
-                _log.warning(format_message("control-dropped", pid=peer.who.pid, uid=peer.who.uid))
+            client.abort()
+            if client in self._connections:
+                self._connections.remove(client)
+            if client.too_slow:
+                self.dropped_clients += 1
+                _log.warning(format_message("control-dropped", pid=client.caller.pid, uid=client.caller.uid))
 
 
-def _note(method: str, params: Status | Event) -> bytes:
-    return msgspec.json.encode(Response(method=method, params=msgspec.Raw(msgspec.json.encode(params)))) + b"\n"
+def _encode_notification(method: str, params: ClusterStatus | ClusterEvent) -> bytes:
+    return msgspec.json.encode(RpcResponse(method=method, params=msgspec.Raw(msgspec.json.encode(params)))) + b"\n"
 
 
-def _refuse(sock: socket.socket, number: int, code: str, **args: object) -> None:
+def _reject_client(sock: socket.socket, rpc_code: int, code: str, **args: object) -> None:
     """Say why, as far as the new socket's buffer takes it, and close."""
-    error = RpcError(code=number, message=coded(code, **args), data=code)
+    error = RpcError(code=rpc_code, message=coded(code, **args), data=code)
     with sock, contextlib.suppress(OSError):
-        sock.send(msgspec.json.encode(Response(id=None, error=error)) + b"\n")
+        sock.send(msgspec.json.encode(RpcResponse(id=None, error=error)) + b"\n")

@@ -17,7 +17,7 @@ from typing import NoReturn
 from msgspec import Struct
 
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import Group, Status
+from hbcore.api.schema import ClusterStatus, GroupStatus
 from hbcore.messages import format_message
 
 DONE, FAILED, BAD_PARAMETER, TIMEOUT, UNKNOWN = 0, 1, 11, 12, 13
@@ -86,7 +86,7 @@ def without(asked: Asked, error: ControlError) -> Answer:
     return Answer(FAILED, (format_message("cl-stopped"),))
 
 
-def answer(asked: Asked, status: Status) -> Answer:
+def answer(asked: Asked, status: ClusterStatus) -> Answer:
     """Pure: what the line is answered by this status. Raises Wrong."""
     return COMMANDS[asked.command].answer(asked, status)
 
@@ -94,7 +94,7 @@ def answer(asked: Asked, status: Status) -> Answer:
 # -- the sub-commands --------------------------------------------------------------------------------------------------
 
 
-def _hbstatus(asked: Asked, status: Status) -> Answer:
+def _hbstatus(asked: Asked, status: ClusterStatus) -> Answer:
     lines = [format_message("cl-running")]
     if asked.verbose:
         lines += ["", format_message("cl-version", version=status.version), format_message("cl-managed"), ""]
@@ -102,14 +102,14 @@ def _hbstatus(asked: Asked, status: Status) -> Answer:
     return Answer(DONE, tuple(lines))
 
 
-def _listnodes(asked: Asked, status: Status) -> Answer:
+def _listnodes(asked: Asked, status: ClusterStatus) -> Answer:
     names = ([] if asked.ping else _nodes(status)) + ([] if asked.normal else _pings(status))
     if asked.verbose:
         return Answer(DONE, tuple(_described(names, status)))
     return Answer(DONE, (format_message("cl-nodes"), *(f"\t{name}" for name in names)) if asked.human else tuple(names))
 
 
-def _described(names: Sequence[str], status: Status) -> list[str]:
+def _described(names: Sequence[str], status: ClusterStatus) -> list[str]:
     lines = []
     for name in names:
         lines.append(f"{name}\t{_state(name, status)}\t(nodetype: {_kind(name, status)})")
@@ -118,35 +118,35 @@ def _described(names: Sequence[str], status: Status) -> list[str]:
     return lines
 
 
-def _nodestatus(asked: Asked, status: Status) -> Answer:
+def _nodestatus(asked: Asked, status: ClusterStatus) -> Answer:
     name = _known(asked.words[0], status)
     state = _state(name, status)
     code = DONE if state in ("active", "up", "ping") else FAILED
     return _said(asked, code, state, "cl-is-node", name=name, kind=_kind(name, status), state=state)
 
 
-def _nodetype(asked: Asked, status: Status) -> Answer:
+def _nodetype(asked: Asked, status: ClusterStatus) -> Answer:
     name = _known(asked.words[0], status)
     kind = _kind(name, status)
     return _said(asked, DONE, kind, "cl-is-type", name=name, kind=kind)
 
 
-def _nodeweight(asked: Asked, status: Status) -> Answer:
+def _nodeweight(asked: Asked, status: ClusterStatus) -> Answer:
     name = _known(asked.words[0], status)
     return _said(asked, DONE, DEFAULT_WEIGHT, "cl-is-weight", name=name, value=DEFAULT_WEIGHT)
 
 
-def _nodesite(asked: Asked, status: Status) -> Answer:
+def _nodesite(asked: Asked, status: ClusterStatus) -> Answer:
     return _said(asked, DONE, "", "cl-is-site", name=_known(asked.words[0], status))
 
 
-def _listhblinks(asked: Asked, status: Status) -> Answer:
+def _listhblinks(asked: Asked, status: ClusterStatus) -> Answer:
     name = _known(asked.words[0], status)
     lines = [f"\t{link}" + (f"\t{_link(name, link, status)}" if asked.verbose else "") for link in _links(name, status)]
     return Answer(DONE, (format_message("cl-listed", name=name), *lines) if asked.human else tuple(lines))
 
 
-def _hblinkstatus(asked: Asked, status: Status) -> Answer:
+def _hblinkstatus(asked: Asked, status: ClusterStatus) -> Answer:
     name, link = _known(asked.words[0], status), asked.words[1]
     links = _links(name, status)
     if link not in links:
@@ -164,13 +164,13 @@ def _hblinkstatus(asked: Asked, status: Status) -> Answer:
     )
 
 
-def _clientstatus(asked: Asked, status: Status) -> Answer:
+def _clientstatus(asked: Asked, status: ClusterStatus) -> Answer:
     name, client = _known(asked.words[0], status), asked.words[1]
     line = format_message("cl-is-client", client=client, name=name, state="offline") if asked.human else "offline"
     return Answer(FAILED, (line,), format_message("cl-no-clients", client=client))
 
 
-def _rscstatus(asked: Asked, status: Status) -> Answer:
+def _rscstatus(asked: Asked, status: ClusterStatus) -> Answer:
     held, partly = holding(status)
     note = ""
     if partly:
@@ -179,7 +179,7 @@ def _rscstatus(asked: Asked, status: Status) -> Answer:
     return Answer(DONE, (format_message("cl-is-holding", state=held) if asked.human else held,), note)
 
 
-def holding(status: Status) -> tuple[str, bool]:
+def holding(status: ClusterStatus) -> tuple[str, bool]:
     """heartbeat's word for what this node holds, and whether it says more or less than is so: heartbeat moved only the
     local and the foreign groups as a whole, hbcored moves single ones.
     """
@@ -201,7 +201,7 @@ def holding(status: Status) -> tuple[str, bool]:
     return whole, sorted(g.name for g in mine) != sorted(g.name for g in meant)
 
 
-def _hbparameter(asked: Asked, status: Status) -> Answer:
+def _hbparameter(asked: Asked, status: ClusterStatus) -> Answer:
     told = _parameters(status)
     if not asked.name:
         raise Wrong(format_message("cl-no-name", known=", ".join(told)))
@@ -211,7 +211,7 @@ def _hbparameter(asked: Asked, status: Status) -> Answer:
     return _said(asked, DONE, value, "cl-is-parameter", name=asked.name, value=value)
 
 
-def _parameters(status: Status) -> dict[str, str]:
+def _parameters(status: ClusterStatus) -> dict[str, str]:
     """As they would be written in ha.cf: seconds bare, or ms."""
     told = {value.option: value.value.removesuffix(" s").replace(" ms", "ms") for value in status.values}
     return {**told, "cluster": status.cluster, "hbversion": status.version, "node": " ".join(_nodes(status))}
@@ -220,15 +220,15 @@ def _parameters(status: Status) -> dict[str, str]:
 # -- what is what ------------------------------------------------------------------------------------------------------
 
 
-def _nodes(status: Status) -> list[str]:
+def _nodes(status: ClusterStatus) -> list[str]:
     return [node.name for node in status.nodes]
 
 
-def _pings(status: Status) -> list[str]:
+def _pings(status: ClusterStatus) -> list[str]:
     return [ping.name for ping in status.pings]
 
 
-def _known(given: str, status: Status) -> str:
+def _known(given: str, status: ClusterStatus) -> str:
     names = _nodes(status) + _pings(status)
     if given.lower() in names:
         return given.lower()
@@ -236,11 +236,11 @@ def _known(given: str, status: Status) -> str:
     raise Wrong(format_message("cl-no-node", name=given[:64], near=near[0] if near else "-"))
 
 
-def _kind(name: str, status: Status) -> str:
+def _kind(name: str, status: ClusterStatus) -> str:
     return "ping" if name in _pings(status) else "normal"
 
 
-def _state(name: str, status: Status) -> str:
+def _state(name: str, status: ClusterStatus) -> str:
     """heartbeat's words. A node that was never heard is `init` until initdead has passed."""
     for ping in status.pings:
         if ping.name == name:
@@ -253,21 +253,21 @@ def _state(name: str, status: Status) -> str:
     return "up" if node.state == "joining" else "active"
 
 
-def _links(name: str, status: Status) -> list[str]:
+def _links(name: str, status: ClusterStatus) -> list[str]:
     """A ping node is its own link, as it was; the links of this node are those that lead to the other."""
     if name in _pings(status):
         return [name]
     return list(dict.fromkeys(link.name for link in status.links if name in (link.peer, status.node)))
 
 
-def _link(name: str, link: str, status: Status) -> str:
+def _link(name: str, link: str, status: ClusterStatus) -> str:
     if name in _pings(status):
         return "up" if _state(name, status) == "ping" else "dead"
     found = next((known for known in status.links if known.name == link and known.peer == name), None)
     return "up" if found is not None and found.state in ("up", "late") else "dead"
 
 
-def _here(group: Group, status: Status) -> bool:
+def _here(group: GroupStatus, status: ClusterStatus) -> bool:
     return group.node == status.node
 
 
@@ -278,7 +278,7 @@ def _said(asked: Asked, code: int, value: str, sentence: str, /, **args: str) ->
 class Command(Struct, frozen=True):
     """`least`, `most`: how many words it takes."""
 
-    answer: Callable[[Asked, Status], Answer]
+    answer: Callable[[Asked, ClusterStatus], Answer]
     least: int = 0
     most: int = 0
 

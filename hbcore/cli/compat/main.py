@@ -18,7 +18,7 @@ from hbcore import reopen_closed_streams
 from hbcore.messages import format_message, i18n
 
 if TYPE_CHECKING:
-    from hbcore.api.schema import Status
+    from hbcore.api.schema import ClusterStatus
 
 DONE, FAILED = 0, 1
 SCOPES = ("all", "local", "foreign", "failback")
@@ -71,7 +71,7 @@ def _moved(name: str, command: str, words: Sequence[str], *, serve: bool = False
     return DONE if hbctl.main([command, *words, "--yes"], name) == DONE else FAILED
 
 
-def _asked(name: str) -> Status | None:
+def _asked(name: str) -> ClusterStatus | None:
     """None where no daemon answers, which is told with the order itself."""
     from hbcore.admin import local_daemon
     from hbcore.api.client.public import ControlError

@@ -18,8 +18,8 @@ from msgspec.structs import replace
 from hbcore.admin.change.receive import SECRET, File, Looked, Offer, Seen, Take, Taken
 from hbcore.admin.check.preflight import examine, failed, own_name, render
 from hbcore.admin.remote_hbctl import Conversation
-from hbcore.api.client.public import ControlError, Target, parse_host
-from hbcore.api.sanitize import clean
+from hbcore.api.client.public import ConnectionTarget, ControlError, parse_host
+from hbcore.api.sanitize import sanitize_text
 from hbcore.cli.render import difference
 from hbcore.config.load import FILES, PARTS
 from hbcore.messages import format_message
@@ -70,26 +70,26 @@ def bring(args: argparse.Namespace, config: Path, names: Sequence[str]) -> int:
 
 
 async def propagate(
-    target: Target, files: Sequence[File], args: argparse.Namespace, *, start: bool = False
+    target: ConnectionTarget, files: Sequence[File], args: argparse.Namespace, *, start: bool = False
 ) -> Taken:  # fmt: skip
     """One node: offer, show, ask, replace, and where it is wished start hbcored. `error` of the result: a sentence,
     where it has not got them all.
     """
-    from hbcore.api.client.ssh import remote, wire_for
+    from hbcore.api.client.ssh import build_remote_command, create_ssh_transport
     from hbcore.cli.prompts import asker
 
     ask = asker()
-    wire = wire_for(target, remote("receive"), ask)
+    wire = create_ssh_transport(target, build_remote_command("receive"), ask)
     try:
         link = Conversation(wire, str(target), "propagate-unlike")
         await link.open()
         seen = await link.call(Offer(list(files)), Seen)
         if seen.error:
-            return Taken(error=f"{target}: {clean(seen.error, 500)}")
+            return Taken(error=f"{target}: {sanitize_text(seen.error, 500)}")
         changed = show(str(target), files, seen)
         if seen.refused:
             print(format_message("propagate-wrong", node=target))
-            _tell(clean(line, 500) for line in seen.wrong)
+            _tell(sanitize_text(line, 500) for line in seen.wrong)
             return Taken(error=format_message("propagate-kept", node=target))
         if not changed:
             print(format_message("propagate-nothing", node=target))
@@ -99,15 +99,15 @@ async def propagate(
         elif not args.yes and not _agreed(target, changed, seen):
             return Taken(error=format_message("propagate-kept", node=target))
         taken = await link.call(Take(True, start=start), Taken)
-        names, where = ", ".join(taken.replaced), clean(seen.dir, 300)
+        names, where = ", ".join(taken.replaced), sanitize_text(seen.dir, 300)
         if taken.replaced:
             print(format_message("propagate-done", node=target, names=names, dir=where))
         if taken.kept:
             print(format_message("propagate-copies", node=target, names=", ".join(taken.kept)))
-        return replace(taken, error=f"{target}: {clean(taken.error, 500)}" if taken.error else "")
+        return replace(taken, error=f"{target}: {sanitize_text(taken.error, 500)}" if taken.error else "")
     finally:
         wire.close()
-        await wire.closed()
+        await wire.wait_closed()
 
 
 def show(node: str, files: Sequence[File], seen: Seen) -> list[str]:
@@ -129,8 +129,8 @@ def show(node: str, files: Sequence[File], seen: Seen) -> list[str]:
     return changed
 
 
-def _agreed(target: Target, names: Sequence[str], seen: Seen) -> bool:
-    where = clean(seen.dir, 300)
+def _agreed(target: ConnectionTarget, names: Sequence[str], seen: Seen) -> bool:
+    where = sanitize_text(seen.dir, 300)
     sys.stdout.flush()
     sys.stderr.write(format_message("propagate-ask", node=target, names=", ".join(names), dir=where) + " ")
     sys.stderr.flush()

@@ -20,7 +20,7 @@ from hbcore.agents import metadata
 from hbcore.agents.exit_status import Kind
 from hbcore.agents.lookup import LDIRECTORD, UNIT_DIRS, Agent, Places, find
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import Written
+from hbcore.api.schema import GroupConfigInfo
 from hbcore.cli import confirm, parser, remote_argv
 from hbcore.cli.configure import config
 from hbcore.config.edit import group_edit, haresources_edit, ldirectord_edit
@@ -110,7 +110,7 @@ def _balanced(args: argparse.Namespace, before: bytes | None, servers: Sequence[
         raise ControlError(why.code, path=LDIRECTORD_CF, **why.args_of) from None
 
 
-def written(folder: Path, versions: Versions, name: str) -> Written:
+def written(folder: Path, versions: Versions, name: str) -> GroupConfigInfo:
     """A group as the files have it. Raises ControlError."""
     files = _files(versions.present())
     place, found = _find(name, files)
@@ -123,7 +123,7 @@ def written(folder: Path, versions: Versions, name: str) -> Written:
             "note": _readable_note(haresources_edit.note(files.haresources, place, nodes)), "weight": weight,
             "title": said.title if said else "",
         },
-        Written,
+        GroupConfigInfo,
     )  # fmt: skip
 
 

@@ -12,9 +12,9 @@ from collections.abc import Iterator
 
 import msgspec
 
-from hbcore.api.client.public import ControlError, Target, connect
-from hbcore.api.client.transport import Ask
-from hbcore.api.schema import Applied, Drafted, Settled
+from hbcore.api.client.public import ConnectionTarget, ControlError, connect
+from hbcore.api.client.transport import HostKeyPrompt
+from hbcore.api.schema import ApplyResult, DraftResult, SettleResult
 from hbcore.cli import render
 from hbcore.cli.operate.actions import told
 from hbcore.cli.operate.status import put_json, put_lines
@@ -23,22 +23,22 @@ from hbcore.messages import format_message
 SETTLED_S = 120.0
 
 
-async def change(args: argparse.Namespace, target: Target, ask: Ask | None) -> int:
+async def change(args: argparse.Namespace, target: ConnectionTarget, ask: HostKeyPrompt | None) -> int:
     """Exit code: 0 also where the group is there and still starts. Raises ControlError."""
-    applied, settled = Applied(), None
-    async with connect(target, tool=args.tool, ask=ask) as client:
+    applied, settled = ApplyResult(), None
+    async with connect(target, tool=args.tool, host_key_prompt=ask) as client:
         able = client.hello.abilities
         if able is None or able.engine != "pacemaker":
             raise ControlError("only-here", command=f"group {args.act}")
-        drafted = await client.draft(args.words)
+        drafted = await client.draft_change(args.words)
         wrong = any(one.severity == "error" for there in drafted.found.values() for one in there)
         if not args.json:
             put_lines(list(lines(drafted)))
         going = drafted.refused is None and not wrong and bool(drafted.files) and not args.dry_run
         if going and _agreed(args):
-            applied = await client.apply(args.words, drafted.base, args.reason)
+            applied = await client.apply_change(args.words, drafted.base, args.reason)
             if applied.ticket:
-                settled = await client.settled(applied.ticket, SETTLED_S)
+                settled = await client.wait_settled(applied.ticket, SETTLED_S)
     refused = drafted.refused or applied.refused
     if args.json:
         put_json({**msgspec.to_builtins(drafted), "refused": refused, "settled": settled})
@@ -53,7 +53,7 @@ async def change(args: argparse.Namespace, target: Target, ask: Ask | None) -> i
     return _exit(args, drafted, settled, wrong or refused is not None)
 
 
-def lines(drafted: Drafted) -> Iterator[str]:
+def lines(drafted: DraftResult) -> Iterator[str]:
     """What would change, what follows from it, and what is to say about it."""
     for name, difference in drafted.files.items():
         yield from (name, *(f"  {line}" for line in difference))
@@ -73,7 +73,7 @@ def _agreed(args: argparse.Namespace) -> bool:
     return sys.stdin.readline().strip().lower() in ("y", "yes")
 
 
-def _exit(args: argparse.Namespace, drafted: Drafted, settled: Settled | None, failed: bool) -> int:
+def _exit(args: argparse.Namespace, drafted: DraftResult, settled: SettleResult | None, failed: bool) -> int:
     if failed or (settled is not None and settled.done and not settled.ok):
         return 1
     return 0 if args.dry_run or settled is not None or not drafted.files else 1

@@ -19,7 +19,7 @@ from hbcore.admin.change.reload_keys import reread
 from hbcore.admin.check.preflight import own_name
 from hbcore.admin.remote_hbctl import Conversation
 from hbcore.api.client.public import ControlError, parse_host
-from hbcore.api.sanitize import clean
+from hbcore.api.sanitize import sanitize_text
 from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.config.load import load
 from hbcore.config.parsers import authkeys
@@ -83,27 +83,27 @@ async def _put(node: str, text: str, before: str = "") -> str:
 
     Raises ControlError where the node does not take it.
     """
-    from hbcore.api.client.ssh import remote, wire_for
+    from hbcore.api.client.ssh import build_remote_command, create_ssh_transport
     from hbcore.cli.prompts import asker
 
-    wire = wire_for(parse_host(node), remote("receive"), asker())
+    wire = create_ssh_transport(parse_host(node), build_remote_command("receive"), asker())
     try:
         link = Conversation(wire, node, "propagate-unlike")
         await link.open()
         seen = await link.call(Offer([File(SECRET, text.encode())]), Seen)
         if seen.error or seen.refused:
-            raise ControlError("key-kept", node=node, why=clean(seen.error or _first(seen.wrong), 500))
+            raise ControlError("key-kept", node=node, why=sanitize_text(seen.error or _first(seen.wrong), 500))
         if not before:
             return seen.files[0].digest
         if seen.files[0].digest != before:
             raise ControlError("key-kept", node=node, why=format_message("review-changed", name=SECRET))
         taken = await link.call(Take(True, reread=True), Taken)
         if taken.error:
-            raise ControlError("key-kept", node=node, why=clean(taken.error, 500))
+            raise ControlError("key-kept", node=node, why=sanitize_text(taken.error, 500))
         return before
     finally:
         wire.close()
-        await wire.closed()
+        await wire.wait_closed()
 
 
 def _first(lines: Sequence[str]) -> str:

@@ -18,9 +18,9 @@ import msgspec
 from hbcore.admin.doctor import rules
 from hbcore.admin.doctor.facts import Ask, Clock, Facts
 from hbcore.admin.doctor.rules import Finding
-from hbcore.api.client.target import Target, parse_host
+from hbcore.api.client.target import ConnectionTarget, parse_host
 from hbcore.api.errors import ControlError
-from hbcore.api.sanitize import MalformedError, decode
+from hbcore.api.sanitize import MalformedMessageError, decode
 from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.messages import format_message
 from hbcore.model.config import Severity
@@ -70,7 +70,7 @@ def serve() -> int:
             break
         try:
             what = decode(line, Ask).what
-        except MalformedError:
+        except MalformedMessageError:
             return 1
         answer = Clock(time.time_ns()) if what == "clock" else collect.facts(folder)
         sys.stdout.buffer.write(msgspec.json.encode(answer) + b"\n")
@@ -78,7 +78,7 @@ def serve() -> int:
     return 0
 
 
-def _peers(named: str, here: Facts) -> list[Target]:
+def _peers(named: str, here: Facts) -> list[ConnectionTarget]:
     """The one that is named, else every other node of ha.cf. Raises ControlError."""
     others = [name for name in here.nodes if name != here.node]
     if not named and (not others or here.node not in here.nodes):
@@ -86,19 +86,19 @@ def _peers(named: str, here: Facts) -> list[Target]:
     return [parse_host(name) for name in ([named] if named else others)]
 
 
-def _ask(target: Target) -> tuple[Facts, int, int]:
+def _ask(target: ConnectionTarget) -> tuple[Facts, int, int]:
     """Its facts, its clock minus ours, and how wrong that may be, nanoseconds. Raises ControlError."""
     import asyncio
 
     return asyncio.run(_talk(target))
 
 
-async def _talk(target: Target) -> tuple[Facts, int, int]:
+async def _talk(target: ConnectionTarget) -> tuple[Facts, int, int]:
     from hbcore.admin.remote_hbctl import Conversation
-    from hbcore.api.client.ssh import remote, wire_for
+    from hbcore.api.client.ssh import build_remote_command, create_ssh_transport
     from hbcore.cli.prompts import asker
 
-    wire = wire_for(target, remote("facts"), asker())
+    wire = create_ssh_transport(target, build_remote_command("facts"), asker())
     try:
         conversation = Conversation(wire, str(target), "doctor-unlike")
         await conversation.open()
@@ -109,7 +109,7 @@ async def _talk(target: Target) -> tuple[Facts, int, int]:
         return facts, clock.unix_ns - before - half, half
     finally:
         wire.close()
-        await wire.closed()
+        await wire.wait_closed()
 
 
 def _good(here: Facts, looked: list[Facts]) -> list[str]:

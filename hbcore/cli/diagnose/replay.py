@@ -16,7 +16,7 @@ from msgspec import Struct, field
 
 from hbcore import __version__
 from hbcore.api.errors import ControlError
-from hbcore.api.sanitize import clean
+from hbcore.api.sanitize import sanitize_text
 from hbcore.cli.operate.status import moment, put_json, put_lines
 from hbcore.engine import checkpoint
 from hbcore.engine.engine import Engine
@@ -76,7 +76,7 @@ def replay(args: argparse.Namespace) -> int:
         if args.json:
             put_json({"same": played.same, **{name: getattr(played, name) for name in played.__struct_fields__}})
         else:
-            put_lines([clean(line, SHOWN) for line in _lines(played)])
+            put_lines([sanitize_text(line, SHOWN) for line in _lines(played)])
     return 0 if same else 1
 
 

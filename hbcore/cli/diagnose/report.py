@@ -17,9 +17,9 @@ import msgspec
 
 from hbcore.admin.report.collect import Told, gather
 from hbcore.admin.report.timeline import Fault, Outage, Story, tell
-from hbcore.api.client.public import ControlError, Target, connect
-from hbcore.api.client.transport import Ask
-from hbcore.api.schema import Status
+from hbcore.api.client.public import ConnectionTarget, ControlError, connect
+from hbcore.api.client.transport import HostKeyPrompt
+from hbcore.api.schema import ClusterStatus
 from hbcore.cli import render
 from hbcore.cli.operate.status import moment, put_json, put_lines
 from hbcore.messages import format_message
@@ -34,11 +34,11 @@ MOST_EVENTS = 60  # on the page; --json has all
 QUIET = ("alert-sent", "alert-end-sent", "clients-told", "heartbeat-late", "claiming", "said-again")
 
 
-async def report(args: argparse.Namespace, target: Target, ask: Ask | None) -> int:
+async def report(args: argparse.Namespace, target: ConnectionTarget, ask: HostKeyPrompt | None) -> int:
     now = time.time()
     since, until = moment(args.since, now), moment(args.until, now) if args.until else now
-    async with connect(target, tool="hbctl", ask=ask) as client:
-        status = await client.status()
+    async with connect(target, tool="hbctl", host_key_prompt=ask) as client:
+        status = await client.get_status()
         told = await gather(client, status, since, until)
     if not told.views:
         raise ControlError("report-nothing", next(iter(told.missing.values()), ""))
@@ -79,7 +79,7 @@ def _without(value: Any) -> Any:
 # -- the page ----------------------------------------------------------------------------------------------------------
 
 
-def page(story: Story, told: Told, status: Status, since: float, until: float) -> Iterator[str]:
+def page(story: Story, told: Told, status: ClusterStatus, since: float, until: float) -> Iterator[str]:
     called = {group.name: group.called for group in status.groups}
     yield format_message(
         "report-head",
@@ -114,7 +114,7 @@ def _part(code: str, lines: Sequence[str]) -> Iterator[str]:
         yield from (f"  {line}" for line in lines)
 
 
-def _verdict(story: Story, status: Status) -> str:
+def _verdict(story: Story, status: ClusterStatus) -> str:
     """Whether one has to get up."""
     missing = [group for group in status.groups if group.wanted == "started" and group.state != "started"]
     kinds = {"unknown": "unsure", "starting": "moving", "stopping": "moving"}
@@ -129,7 +129,7 @@ def _verdict(story: Story, status: Status) -> str:
     )
 
 
-def _now(status: Status) -> list[str]:
+def _now(status: ClusterStatus) -> list[str]:
     lines = []
     for group in status.groups:
         code = {
@@ -146,7 +146,7 @@ def _now(status: Status) -> list[str]:
     return lines
 
 
-def _to_do(story: Story, status: Status, called: Mapping[str, str]) -> Iterator[str]:
+def _to_do(story: Story, status: ClusterStatus, called: Mapping[str, str]) -> Iterator[str]:
     """What is worst comes first."""
     for group in status.groups:
         if group.state != "started" and group.wanted == "started":
@@ -182,7 +182,7 @@ def _look_back(fault: Fault, called: Mapping[str, str]) -> str:
     )
 
 
-def _lost(story: Story, status: Status, called: Mapping[str, str], until: float) -> list[str]:
+def _lost(story: Story, status: ClusterStatus, called: Mapping[str, str], until: float) -> list[str]:
     """How long services were gone by faults, and whether data may be damaged."""
     outages = [one for fault in story.faults for one in fault.outages]
     lines = []
@@ -209,7 +209,7 @@ def _title(fault: Fault, called: Mapping[str, str]) -> str:
     return format_message(code, about=called.get(fault.about, fault.about), node=fault.node)
 
 
-def _about(fault: Fault, status: Status, called: Mapping[str, str], until: float) -> Iterator[str]:
+def _about(fault: Fault, status: ClusterStatus, called: Mapping[str, str], until: float) -> Iterator[str]:
     there = "-service" if fault.kind == "service" else ""
     if fault.until is None:
         yield format_message(f"report-lasts{there}", span=format_duration(until - fault.since))

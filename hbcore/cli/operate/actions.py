@@ -14,15 +14,15 @@ import sys
 import msgspec
 
 from hbcore.admin import name_matching
-from hbcore.api.client.public import Client, ControlError, Target, connect
-from hbcore.api.client.transport import Ask
-from hbcore.api.schema import Action, Outcome, Plan, Settled, Status
+from hbcore.api.client.public import ApiClient, ConnectionTarget, ControlError, connect
+from hbcore.api.client.transport import HostKeyPrompt
+from hbcore.api.schema import Action, ActionPlan, ActionResponse, ClusterStatus, SettleResult
 from hbcore.cli import render
 from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.messages import format_message
 
 
-def build(args: argparse.Namespace, status: Status) -> Action:
+def build(args: argparse.Namespace, status: ClusterStatus) -> Action:
     """The request that the line means, with full names. Raises ControlError for names that mean nothing here."""
     nodes = [node.name for node in status.nodes]
     node = getattr(args, "node", None)
@@ -53,12 +53,12 @@ def build(args: argparse.Namespace, status: Status) -> Action:
     )
 
 
-async def whatif(args: argparse.Namespace, target: Target, ask: Ask | None) -> int:
+async def whatif(args: argparse.Namespace, target: ConnectionTarget, ask: HostKeyPrompt | None) -> int:
     """What would follow if machines died, or could not be reached."""
-    async with connect(target, tool=args.tool, ask=ask) as client:
-        known = [one.name for one in (await client.status()).nodes]
+    async with connect(target, tool=args.tool, host_key_prompt=ask) as client:
+        known = [one.name for one in (await client.get_status()).nodes]
         node, *also = dict.fromkeys(name_matching.resolve("node", one, known, prefix=True) for one in args.nodes)
-        plan = await client.plan(Action(verb="if-off", node=node, also=also, tool=args.tool))
+        plan = await client.plan_action(Action(verb="if-off", node=node, also=also, tool=args.tool))
     if args.json:
         put_json(plan)
     else:
@@ -66,28 +66,28 @@ async def whatif(args: argparse.Namespace, target: Target, ask: Ask | None) -> i
     return 0 if plan.refused is None else 1
 
 
-async def act(args: argparse.Namespace, target: Target, ask: Ask | None) -> int:
-    async with connect(target, tool=args.tool, ask=ask) as client:
-        action = build(args, await client.status())
+async def act(args: argparse.Namespace, target: ConnectionTarget, ask: HostKeyPrompt | None) -> int:
+    async with connect(target, tool=args.tool, host_key_prompt=ask) as client:
+        action = build(args, await client.get_status())
         if args.dry_run:
-            return show_plan(args, await client.plan(action))
+            return show_plan(args, await client.plan_action(action))
         if interactive(args):
-            plan = await client.plan(action)
+            plan = await client.plan_action(action)
             if plan.refused is None and plan.level >= 2:
                 if not confirm(plan, action):
                     return 1
                 action = msgspec.structs.replace(action, generation=plan.generation)
         elif action.verb == "force-quorum" and not args.yes:
             raise ControlError("force-unconfirmed")
-        outcome = await client.act(action)
+        outcome = await client.execute_action(action)
         settled = await _settle(args, client, outcome)
     return _report(args, outcome, settled)
 
 
-async def _settle(args: argparse.Namespace, client: Client, outcome: Outcome) -> Settled | None:
+async def _settle(args: argparse.Namespace, client: ApiClient, outcome: ActionResponse) -> SettleResult | None:
     if not args.wait or not outcome.accepted:
         return None
-    return await client.settled(outcome.ticket, args.timeout)
+    return await client.wait_settled(outcome.ticket, args.timeout)
 
 
 def interactive(args: argparse.Namespace) -> bool:
@@ -95,7 +95,7 @@ def interactive(args: argparse.Namespace) -> bool:
     return not args.yes and not args.json and sys.stdin.isatty() and sys.stderr.isatty()
 
 
-def confirm(plan: Plan, action: Action) -> bool:
+def confirm(plan: ActionPlan, action: Action) -> bool:
     """Show the plan and return whether the user confirms it."""
     put_lines(render.plan_lines(plan, render.Paint(sys.stdout)))
     if _agreed(plan, action):
@@ -104,7 +104,7 @@ def confirm(plan: Plan, action: Action) -> bool:
     return False
 
 
-def show_plan(args: argparse.Namespace, plan: Plan) -> int:
+def show_plan(args: argparse.Namespace, plan: ActionPlan) -> int:
     """Print the result of --dry-run and return its exit code."""
     if args.json:
         put_json(plan)
@@ -115,7 +115,7 @@ def show_plan(args: argparse.Namespace, plan: Plan) -> int:
     return 0 if plan.refused is None else 1
 
 
-def _agreed(plan: Plan, action: Action) -> bool:
+def _agreed(plan: ActionPlan, action: Action) -> bool:
     """Level 2: y. Level 3 and 4: the name of what is meant, typed."""
     name = action.group or action.node or ""
     question = (
@@ -127,7 +127,7 @@ def _agreed(plan: Plan, action: Action) -> bool:
     return answer.lower() in ("y", "yes") if plan.level == 2 else answer != "" and answer == name
 
 
-def _report(args: argparse.Namespace, outcome: Outcome, settled: Settled | None) -> int:
+def _report(args: argparse.Namespace, outcome: ActionResponse, settled: SettleResult | None) -> int:
     good = outcome.accepted and (settled is None or (settled.done and settled.ok))
     if args.json:
         put_json({**msgspec.to_builtins(outcome), "settled": settled})
@@ -145,7 +145,7 @@ def _report(args: argparse.Namespace, outcome: Outcome, settled: Settled | None)
     return 0 if good else 1
 
 
-def told(settled: Settled) -> list[str]:
+def told(settled: SettleResult) -> list[str]:
     """What came of an order, and after how long."""
     code = "act-settled" if settled.done and settled.ok else "act-failed" if settled.done else "act-waiting"
     return [format_message(code, time=render.millis(settled.elapsed_ms)), *(f"  {said.text}" for said in settled.said)]

@@ -12,9 +12,9 @@ import sys
 from collections.abc import Iterator
 
 from hbcore.admin import name_matching
-from hbcore.api.client.public import ControlError, Target, connect
-from hbcore.api.client.transport import Ask
-from hbcore.api.schema import Agent, Output, Parameter
+from hbcore.api.client.public import ConnectionTarget, ControlError, connect
+from hbcore.api.client.transport import HostKeyPrompt
+from hbcore.api.schema import AgentDetails, AgentParameter, OperationOutput
 from hbcore.cli import render
 from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.messages import format_message
@@ -22,12 +22,12 @@ from hbcore.messages.i18n import _
 from hbcore.messages.time_format import format_datetime
 
 
-async def output(args: argparse.Namespace, target: Target, ask: Ask | None) -> int:
+async def output(args: argparse.Namespace, target: ConnectionTarget, ask: HostKeyPrompt | None) -> int:
     """Exit 1 where nothing is kept."""
-    async with connect(target, tool=args.tool, ask=ask) as client:
-        status = await client.status()
+    async with connect(target, tool=args.tool, host_key_prompt=ask) as client:
+        status = await client.get_status()
         group, resource = name_matching.resource(args.resource, args.group, status)
-        found = await client.output(group, resource, args.operation)
+        found = await client.get_output(group, resource, args.operation)
     if args.json:
         put_json(found)
     elif not found:
@@ -37,7 +37,7 @@ async def output(args: argparse.Namespace, target: Target, ask: Ask | None) -> i
     return 0 if found else 1
 
 
-def output_lines(one: Output, node: str) -> Iterator[str]:
+def output_lines(one: OperationOutput, node: str) -> Iterator[str]:
     code = "output-head" if one.exit is None else "output-head-exit"
     yield format_message(
         code, at=format_datetime(one.at), operation=one.operation, resource=one.resource, node=node,
@@ -46,13 +46,13 @@ def output_lines(one: Output, node: str) -> Iterator[str]:
     yield from (f"  {line}" for line in one.lines or [one.said])
 
 
-async def agents(args: argparse.Namespace, target: Target, ask: Ask | None) -> int:
+async def agents(args: argparse.Namespace, target: ConnectionTarget, ask: HostKeyPrompt | None) -> int:
     try:
-        async with connect(target, tool=args.tool, ask=ask) as client:
+        async with connect(target, tool=args.tool, host_key_prompt=ask) as client:
             if args.act is None:
                 fencing = args.kind == "stonith"
-                return _listed(args, await client.agents(None if fencing else args.kind, fencing=fencing))
-            return _described(args, await client.agent(args.agent))
+                return _listed(args, await client.list_agents(None if fencing else args.kind, fencing=fencing))
+            return _described(args, await client.describe_agent(args.agent))
     except ControlError as error:
         if error.code != "no-daemon" or args.socket:
             raise
@@ -69,7 +69,7 @@ def _listed(args: argparse.Namespace, found: list[str]) -> int:
     return 0
 
 
-def _described(args: argparse.Namespace, found: Agent) -> int:
+def _described(args: argparse.Namespace, found: AgentDetails) -> int:
     if args.json:
         put_json(found)
     else:
@@ -79,7 +79,7 @@ def _described(args: argparse.Namespace, found: Agent) -> int:
     return 0 if found.problem is None else 1
 
 
-def agent_lines(found: Agent) -> Iterator[str]:
+def agent_lines(found: AgentDetails) -> Iterator[str]:
     if found.path:
         yield format_message("agent-at", name=found.name, kind=found.kind or "-", path=found.path)
     if found.short:
@@ -92,7 +92,7 @@ def agent_lines(found: Agent) -> Iterator[str]:
             yield from _parameter(parameter)
 
 
-def _parameter(one: Parameter) -> Iterator[str]:
+def _parameter(one: AgentParameter) -> Iterator[str]:
     code = "agent-parameter" if one.default is None else "agent-parameter-default"
     yield format_message(code, name=one.name, type=one.type, default=one.default)
     if text := one.about or one.short:

@@ -15,10 +15,10 @@ from typing import Literal
 
 from msgspec import Struct, structs
 
-from hbcore.api.analysis.health import MAX_AGE_S
-from hbcore.api.analysis.health import health as health_of
-from hbcore.api.client.public import Client, ControlError, compared
-from hbcore.api.schema import Status
+from hbcore.api.analysis.health import MAX_STATUS_AGE_S
+from hbcore.api.analysis.health import evaluate_health as health_of
+from hbcore.api.client.public import ApiClient, ControlError, add_split_brain_alarms
+from hbcore.api.schema import ClusterStatus
 from hbcore.cli.hbctl import EXITS, NO_DAEMON
 from hbcore.cli.operate.metrics import question
 from hbcore.cli.operate.status import put_json
@@ -49,10 +49,10 @@ class Health(Struct, frozen=True):
 
 
 def health(args: argparse.Namespace) -> int:
-    async def look(client: Client) -> Health:
-        status = await client.status()
+    async def look(client: ApiClient) -> Health:
+        status = await client.get_status()
         age_s = None if args.host else time.time() - status.at  # another machine has another clock
-        return judged(await compared(client, status, args.host or args.socket or "", "hbctl"), age_s)
+        return judged(await add_split_brain_alarms(client, status, args.host or args.socket or "", "hbctl"), age_s)
 
     try:
         found = asyncio.run(question(args, look))
@@ -65,13 +65,13 @@ def health(args: argparse.Namespace) -> int:
     return found.state
 
 
-def judged(status: Status, age_s: float | None) -> Health:
+def judged(status: ClusterStatus, age_s: float | None) -> Health:
     """`age_s`: None where it is not known."""
-    result = health_of(status, stale=age_s is not None and age_s > MAX_AGE_S)
+    result = health_of(status, stale=age_s is not None and age_s > MAX_STATUS_AGE_S)
     online = sum(1 for node in status.nodes if node.state == "online")
     started = sum(1 for group in status.groups if group.state == "started")
     figures = [
-        *([Figure("age", max(0.0, age_s), "s", critical=MAX_AGE_S)] if age_s is not None else []),
+        *([Figure("age", max(0.0, age_s), "s", critical=MAX_STATUS_AGE_S)] if age_s is not None else []),
         Figure("nodes_online", online, most=len(status.nodes)),
         Figure("groups_started", started, most=len(status.groups)),
         Figure("alarms", len(status.all_alarms)),

@@ -7,18 +7,18 @@ import sys
 import time
 from collections.abc import Iterator, Sequence
 
-from hbcore.api.client.public import Target, connect
-from hbcore.api.client.transport import Ask
+from hbcore.api.client.public import ConnectionTarget, connect
+from hbcore.api.client.transport import HostKeyPrompt
 from hbcore.api.schema import LvsDirector, LvsServer, LvsService
 from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.cli.render import Paint, format_duration, table
 from hbcore.messages import format_message
 
 
-async def status(args: argparse.Namespace, target: Target, ask: Ask | None) -> int:
+async def status(args: argparse.Namespace, target: ConnectionTarget, ask: HostKeyPrompt | None) -> int:
     """Exit 1 where there is no load balancer."""
-    async with connect(target, tool="hbctl", ask=ask) as client:
-        found = await client.directors()
+    async with connect(target, tool="hbctl", host_key_prompt=ask) as client:
+        found = await client.get_directors()
     if args.json:
         put_json(found)
     else:

@@ -17,7 +17,7 @@ from typing import TypeVar
 
 from hbcore.admin.metrics import prometheus
 from hbcore.admin.metrics.prometheus import Metric
-from hbcore.api.client.public import Client, ControlError, Target, connect, parse, parse_host
+from hbcore.api.client.public import ApiClient, ConnectionTarget, ControlError, connect, parse_host, parse_target
 from hbcore.api.schema import LvsDirector
 from hbcore.cli.hbctl import DONE, EXITS, NO_DAEMON
 from hbcore.host.storage import atomic_file
@@ -56,24 +56,27 @@ async def asked(args: argparse.Namespace) -> list[Metric]:
         return prometheus.silence(time.time())
 
 
-async def _told(client: Client) -> list[Metric]:
-    status = await client.status()
+async def _told(client: ApiClient) -> list[Metric]:
+    status = await client.get_status()
     found: list[LvsDirector] = []
     offered = client.hello.abilities is not None and "directors" in client.hello.abilities.answers
     if offered and any(part.name.startswith(DIRECTOR_AGENTS) for group in status.groups for part in group.resources):
         with contextlib.suppress(ControlError, TimeoutError):  # the other nodes are asked, too, and may be down
             async with asyncio.timeout(DIRECTORS_S):
-                found = await client.directors()
+                found = await client.get_directors()
     return prometheus.metrics(status, [one for one in found if one.node == status.node])
 
 
-async def question(args: argparse.Namespace, ask: Callable[[Client], Awaitable[T]]) -> T:
+async def question(args: argparse.Namespace, ask: Callable[[ApiClient], Awaitable[T]]) -> T:
     """To the daemon that `args` name, as somebody who may only look. Raises ControlError, within LIMIT_S."""
     from hbcore.cli.prompts import asker
 
-    target: Target = parse_host(args.host) if args.host else parse(args.socket)
+    target: ConnectionTarget = parse_host(args.host) if args.host else parse_target(args.socket)
     try:
-        async with asyncio.timeout(LIMIT_S), connect(target, tool="hbctl", role="viewer", ask=asker()) as client:
+        async with (
+            asyncio.timeout(LIMIT_S),
+            connect(target, tool="hbctl", role="viewer", host_key_prompt=asker()) as client,
+        ):
             return await ask(client)
     except TimeoutError:
         raise ControlError("no-answer", where=target, seconds=LIMIT_S) from None

@@ -16,7 +16,7 @@ from pathlib import Path
 from hbcore.admin import local_daemon
 from hbcore.admin.check.preflight import examine, failed, own_name, render
 from hbcore.api.client.public import ControlError
-from hbcore.api.schema import Event
+from hbcore.api.schema import ClusterEvent
 from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.host.process import instance_lock
 from hbcore.messages import format_message
@@ -44,10 +44,10 @@ def restart(args: argparse.Namespace) -> int:
     return 0
 
 
-def _told(since_s: float) -> list[Event]:
+def _told(since_s: float) -> list[ClusterEvent]:
     """What hbcored says of the restart; nothing where it does not answer."""
     try:
-        events = local_daemon.ask(lambda client: client.events(since_s))
+        events = local_daemon.ask(lambda client: client.get_events(since_s))
     except ControlError:
         return []
     return [event for event in events if event.code.startswith(EVENT_PREFIX)]

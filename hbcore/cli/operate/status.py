@@ -17,9 +17,18 @@ from typing import Any
 
 import msgspec
 
-from hbcore.api.client.public import Connected, ControlError, EventSeen, Lost, Session, Snapshot, Target, connect
-from hbcore.api.client.transport import Ask
-from hbcore.api.schema import Status
+from hbcore.api.client.public import (
+    ClientSession,
+    Connected,
+    ConnectionTarget,
+    ControlError,
+    Disconnected,
+    EventUpdate,
+    StatusUpdate,
+    connect,
+)
+from hbcore.api.client.transport import HostKeyPrompt
+from hbcore.api.schema import ClusterStatus
 from hbcore.cli import render
 from hbcore.messages import format_message
 from hbcore.messages.time_format import format_datetime, parse_timestamp
@@ -39,24 +48,24 @@ def put_lines(lines: list[str]) -> None:
     sys.stdout.flush()
 
 
-async def status(args: argparse.Namespace, target: Target, ask: Ask | None) -> int:
-    async with connect(target, tool="hbctl", ask=ask) as client:
-        found = await client.status()
+async def status(args: argparse.Namespace, target: ConnectionTarget, ask: HostKeyPrompt | None) -> int:
+    async with connect(target, tool="hbctl", host_key_prompt=ask) as client:
+        found = await client.get_status()
     if args.json:
         put_json(found)
     else:
-        age = time.time() - found.at if target.local and found.at else None
+        age = time.time() - found.at if target.is_local and found.at else None
         if age is not None and age < -1:  # the clock was set back since
             age = None
         put_lines(render.status_lines(found, render.Paint(sys.stdout), age))
     return 0
 
 
-async def events(args: argparse.Namespace, target: Target, ask: Ask | None) -> int:
+async def events(args: argparse.Namespace, target: ConnectionTarget, ask: HostKeyPrompt | None) -> int:
     since = moment(args.since, time.time()) if args.since else None
-    async with connect(target, tool="hbctl", ask=ask) as client:
-        found = await client.events(since, args.limit)
-        known = await client.status()
+    async with connect(target, tool="hbctl", host_key_prompt=ask) as client:
+        found = await client.get_events(since, args.limit)
+        known = await client.get_status()
         able = client.hello.abilities
         if since is not None and able is not None and "past" in able.answers:
             from hbcore.admin.report.collect import gather  # also of before the daemons began
@@ -86,11 +95,11 @@ def moment(text: str, now: float) -> float:
     return found
 
 
-async def watch(args: argparse.Namespace, target: Target, ask: Ask | None) -> int:
+async def watch(args: argparse.Namespace, target: ConnectionTarget, ask: HostKeyPrompt | None) -> int:
     """Until interrupted. Ends at once where there was never a connection."""
-    session = Session(target, tool="hbctl", ask=ask, history=10)
-    before: Status | None = None
-    async for item in session.news():
+    session = ClientSession(target, tool="hbctl", host_key_prompt=ask, backlog_events=10)
+    before: ClusterStatus | None = None
+    async for item in session.stream_updates():
         match item:
             case Connected(hello):
                 _line(
@@ -99,14 +108,14 @@ async def watch(args: argparse.Namespace, target: Target, ask: Ask | None) -> in
                     time.time(),
                     format_message("watch-connected", node=hello.node, cluster=hello.cluster),
                 )
-            case Lost(code, text, retry, _):
+            case Disconnected(code, text, retry, _):
                 if before is None or retry is None:
                     await session.close()
                     raise ControlError(code, text)
                 _line(args, "lost", time.time(), f"{text} {format_message('watch-retry', seconds=f'{retry:.1f}')}")
-            case EventSeen(event):
+            case EventUpdate(event):
                 put_json({"event": event}) if args.json else put_lines([render.event_line(event)])
-            case Snapshot(now, _):
+            case StatusUpdate(now, _):
                 for what, name, old, new in changes(before, now) if before is not None else ():
                     if args.json:
                         put_json({"change": {"at": now.at, "what": what, "name": name, "old": old, "new": new}})
@@ -129,7 +138,7 @@ def _line(args: argparse.Namespace, kind: str, at: float, text: str) -> None:
     put_json({kind: {"at": at, "text": text}}) if args.json else put_lines([f"{format_datetime(at)}   {text}"])
 
 
-def changes(before: Status, after: Status) -> Iterator[tuple[str, str, str, str]]:
+def changes(before: ClusterStatus, after: ClusterStatus) -> Iterator[tuple[str, str, str, str]]:
     """(what, name, old state, new state) of all that changed; "" where it was or is not there."""
     old, new = _states(before), _states(after)
     for key in [*old, *(key for key in new if key not in old)]:
@@ -137,7 +146,7 @@ def changes(before: Status, after: Status) -> Iterator[tuple[str, str, str, str]
             yield (*key, old.get(key, ""), new.get(key, ""))
 
 
-def _states(status: Status) -> dict[tuple[str, str], str]:
+def _states(status: ClusterStatus) -> dict[tuple[str, str], str]:
     states = {("protection", status.cluster): str(status.protection.level)}
     states |= {("node", n.name): str(n.state) for n in status.nodes}
     states |= {("link", f"{link.name} to {link.peer}"): str(link.state) for link in status.links}

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import msgspec
 
-from hbcore.api.client.relay import greet, refusal
+from hbcore.api.client.relay import encode_refusal, open_control_socket
 from hbcore.api.errors import ControlError
 from hbcore.api.schema import HelloParams, Role
 
@@ -24,9 +24,11 @@ _CHUNK = 65536
 def run(path: Path, role: Role | None) -> None:
     """Until one side ends. Raises ControlError after saying it on standard output too."""
     try:
-        sock, hello = greet(path, HelloParams(role=role, tool="hbctl stdio", ssh=os.environ.get("SSH_CONNECTION", "")))
+        sock, hello = open_control_socket(
+            path, HelloParams(role=role, tool="hbctl stdio", ssh=os.environ.get("SSH_CONNECTION", ""))
+        )
     except ControlError as error:
-        _write(refusal(error))
+        _write(encode_refusal(error))
         raise
     with sock:
         _write(msgspec.json.encode(hello) + b"\n")

@@ -16,8 +16,8 @@ import time
 from pathlib import Path
 
 from hbcore.admin import local_daemon
-from hbcore.api.client.public import Client, ControlError, Target, connect
-from hbcore.api.schema import Action, Group, Plan, Status
+from hbcore.api.client.public import ApiClient, ConnectionTarget, ControlError, connect
+from hbcore.api.schema import Action, ActionPlan, ClusterStatus, GroupStatus
 from hbcore.cli import render
 from hbcore.cli.operate import actions
 from hbcore.cli.operate.restart import UNIT
@@ -42,7 +42,7 @@ def stop(args: argparse.Namespace) -> int:
     """
     runtime = Path(os.environ.get("HBCORE_RUNTIME", "/run/hbcore"))
     if args.dry_run:
-        return actions.show_plan(args, local_daemon.ask(lambda client: client.plan(SHUTDOWN)))
+        return actions.show_plan(args, local_daemon.ask(lambda client: client.plan_action(SHUTDOWN)))
     try:
         pid = instance_lock.holder(runtime)
     except PermissionError:
@@ -72,7 +72,7 @@ def stop(args: argparse.Namespace) -> int:
     return 0 if args.force or before is None or _survived(before, found) else 1
 
 
-def _survived(before: Status, after: dict[str, Group]) -> bool:
+def _survived(before: ClusterStatus, after: dict[str, GroupStatus]) -> bool:
     """True if this node's groups are confirmed to run elsewhere, and no other group was found to have gone down."""
     for group in before.groups:
         now = after.get(group.name)
@@ -84,7 +84,7 @@ def _survived(before: Status, after: dict[str, Group]) -> bool:
     return True
 
 
-def _preview(args: argparse.Namespace) -> tuple[Status | None, Plan | None]:
+def _preview(args: argparse.Namespace) -> tuple[ClusterStatus | None, ActionPlan | None]:
     """Return the status and the plan. The plan is None if --force overrides a refusal.
 
     Raises ControlError stop-refused if a group would go down or hbcored cannot tell.
@@ -92,7 +92,7 @@ def _preview(args: argparse.Namespace) -> tuple[Status | None, Plan | None]:
     status = None
     try:
         status = local_daemon.status()
-        plan = local_daemon.ask(lambda client: client.plan(SHUTDOWN))
+        plan = local_daemon.ask(lambda client: client.plan_action(SHUTDOWN))
         if plan.refused is None:
             return status, plan
         reason = plan.refused.text
@@ -105,8 +105,8 @@ def _preview(args: argparse.Namespace) -> tuple[Status | None, Plan | None]:
 
 
 async def _stop_and_observe(
-    runtime: Path, before: Status | None, *, safe: bool, timeout_s: float
-) -> tuple[int, Status | None]:
+    runtime: Path, before: ClusterStatus | None, *, safe: bool, timeout_s: float
+) -> tuple[int, ClusterStatus | None]:
     """Stop hbcored. Return the milliseconds that took, and another node's status afterwards if one answers."""
     async with contextlib.AsyncExitStack() as stack:
         # Connect first: the node channel accepts no new connections once hbcored has stopped.
@@ -120,7 +120,7 @@ async def _stop_and_observe(
         return took_ms, None
 
 
-async def _connect_peer(stack: contextlib.AsyncExitStack, runtime: Path, status: Status) -> Client | None:
+async def _connect_peer(stack: contextlib.AsyncExitStack, runtime: Path, status: ClusterStatus) -> ApiClient | None:
     """Connect to any other live node through the node channel."""
     nodes = [node.name for node in status.nodes if node.heard == "two-way" and node.unreachable is None]
     with contextlib.suppress(TimeoutError):
@@ -128,7 +128,7 @@ async def _connect_peer(stack: contextlib.AsyncExitStack, runtime: Path, status:
             while nodes:
                 for node in nodes:
                     with contextlib.suppress(ControlError):
-                        target = Target(socket=path_to(runtime, node))
+                        target = ConnectionTarget(socket=path_to(runtime, node))
                         return await stack.enter_async_context(connect(target, tool="hbctl"))
                 await asyncio.sleep(PEER_POLL_S)
     return None
@@ -170,11 +170,11 @@ def _signal(runtime: Path) -> int:
     return pid
 
 
-async def _settle(peer: Client, before: Status, *, safe: bool, deadline: float) -> Status:
+async def _settle(peer: ApiClient, before: ClusterStatus, *, safe: bool, deadline: float) -> ClusterStatus:
     """Poll `peer` until the groups have settled, and return its last status. `safe`: no outage was predicted."""
     active = time.monotonic()
     while True:
-        status = await peer.status()
+        status = await peer.get_status()
         now = time.monotonic()
         noticed = all(node.heard != "two-way" for node in status.nodes if node.name == before.node)
         elsewhere = {group.name for group in status.groups if group.state == "started" and group.node != before.node}
@@ -188,12 +188,12 @@ async def _settle(peer: Client, before: Status, *, safe: bool, deadline: float) 
         await asyncio.sleep(PEER_POLL_S)
 
 
-def _running(status: Status) -> set[str]:
+def _running(status: ClusterStatus) -> set[str]:
     """Return the names of the groups that are started or starting on any node."""
     return {group.name for group in status.groups if group.state in ("started", "starting")}
 
 
-def _describe(name: str, group: Group | None) -> str:
+def _describe(name: str, group: GroupStatus | None) -> str:
     if group is None or group.state == "unknown":
         return format_message("stop-group-unknown", group=name)
     if group.state == "started":

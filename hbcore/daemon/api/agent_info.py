@@ -7,17 +7,19 @@ from __future__ import annotations
 
 from hbcore.agents.catalog import Entry
 from hbcore.api import schema
-from hbcore.api.errors import said
+from hbcore.api.errors import make_message
 
 
-def described(name: str, found: Entry) -> schema.Agent:
+def described(name: str, found: Entry) -> schema.AgentDetails:
     """`name`: as it was asked for."""
     fields = [
-        schema.Parameter(name=p.name, required=p.required, type=p.kind, default=p.default, short=p.short, about=p.about)
+        schema.AgentParameter(
+            name=p.name, required=p.required, type=p.kind, default=p.default, short=p.short, about=p.about
+        )
         for p in found.description.parameters
     ]
-    return schema.Agent(
+    return schema.AgentDetails(
         name=name, kind=found.cls, path=found.path, short=found.description.short,
         about=list(found.description.about), parameters=fields,
-        problem=said(found.code, **found.args) if found.code else None,
+        problem=make_message(found.code, **found.args) if found.code else None,
     )  # fmt: skip

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterable, Iterator
 
-from hbcore.api.analysis.health import alarm_state
+from hbcore.api.analysis.health import classify_alarm
 from hbcore.api.schema import Alarm
 from hbcore.messages.coded_text import coded
 from hbcore.model.heartbeat import AlarmFlag
@@ -59,7 +59,7 @@ def summarize(alarms: Iterable[Alarm], groups: Container[str]) -> AlarmFlag:
     """Return the flags for a node's own alarms, except those of its state disk. `groups` has the group names."""
     flags = AlarmFlag(0)
     for alarm in alarms:
-        critical = alarm_state(alarm) == "critical"
+        critical = classify_alarm(alarm) == "critical"
         if alarm.code in _FLAG_BY_CODE:
             flags |= _FLAG_BY_CODE[alarm.code]
         elif alarm.about in groups:

@@ -18,8 +18,8 @@ from msgspec.structs import replace
 from hbcore.agents.catalog import Catalogue
 from hbcore.agents.output import Outputs
 from hbcore.api import schema
-from hbcore.api.errors import said
-from hbcore.api.schema import Action, Actor, Event, Outcome, Said, Settled, Status
+from hbcore.api.errors import make_message
+from hbcore.api.schema import Action, ActionResponse, ActorInfo, ClusterEvent, ClusterStatus, Message, SettleResult
 from hbcore.daemon.api.agent_info import described
 from hbcore.daemon.api.config_worker import ConfigFiles
 from hbcore.daemon.api.peer_clients import OtherNodes
@@ -41,7 +41,7 @@ LINE = 1000  # characters of one line of output: fewer bytes than sanitise.MAX_T
 ACKNOWLEDGE = "acknowledge"  # a verb of Action that the engine does not know: it changes nothing in the cluster
 
 
-ABILITIES = schema.Abilities(
+ABILITIES = schema.BackendCapabilities(
     engine="hbcore",
     verbs=[*(verb.value for verb in planner.PLANNERS), ACKNOWLEDGE],
     edits=["add", "edit", "delete"],
@@ -56,8 +56,8 @@ class Backend:
         self,
         engine: Engine,
         journal: Journal,
-        current: Callable[[], Status],
-        judge: Callable[[events.Event], None],
+        current: Callable[[], ClusterStatus],
+        judge: Callable[[get_events.Event], None],
         outputs: Outputs,
         catalogue: Catalogue,
         others: OtherNodes,
@@ -79,20 +79,20 @@ class Backend:
         self._waiting = 0
 
     @property
-    def abilities(self) -> schema.Abilities:
+    def capabilities(self) -> schema.BackendCapabilities:
         return ABILITIES
 
-    def status(self) -> Status:
+    def get_status(self) -> ClusterStatus:
         return self._current()
 
-    def events(self, since: float | None, limit: int, *, own: bool) -> list[Event]:
-        return self._journal.since(since, limit, own=own)
+    def get_events(self, since: float | None, limit: int, *, local_only: bool) -> list[ClusterEvent]:
+        return self._journal.since(since, limit, own=local_only)
 
-    async def output(self, asked: schema.OutputParams, *, own: bool) -> list[schema.Output]:
-        elsewhere = [] if own else await self._others.output(asked)
-        return sorted([*self._output(asked), *elsewhere], key=lambda one: one.at)
+    async def get_output(self, params: schema.OutputParams, *, local_only: bool) -> list[schema.OperationOutput]:
+        elsewhere = [] if local_only else await self._others.output(params)
+        return sorted([*self._output(params), *elsewhere], key=lambda one: one.at)
 
-    def _output(self, asked: schema.OutputParams) -> list[schema.Output]:
+    def _output(self, asked: schema.OutputParams) -> list[schema.OperationOutput]:
         found = self._outputs.of(asked.group, asked.resource, asked.operation or "")
         fields = [
             {
@@ -102,89 +102,89 @@ class Backend:
             }
             for one in found
         ]  # fmt: skip
-        return msgspec.convert(fields, list[schema.Output])
+        return msgspec.convert(fields, list[schema.OperationOutput])
 
-    async def directors(self, *, own: bool) -> list[schema.LvsDirector]:
+    async def get_directors(self, *, local_only: bool) -> list[schema.LvsDirector]:
         here = [replace(one, node=self._engine.state.node_name) for one in await self._directors.show()]
-        return here if own else [*here, *await self._others.directors()]
+        return here if local_only else [*here, *await self._others.directors()]
 
-    async def past(self, asked: schema.PastParams) -> schema.Past | msgspec.Raw:
-        if asked.node in ("", self._engine.state.node_name):
-            return await self._chronicle.read(asked.at)
-        return await self._others.past(asked)
+    async def get_history(self, params: schema.HistoryParams) -> schema.HistorySegment | msgspec.Raw:
+        if params.node in ("", self._engine.state.node_name):
+            return await self._chronicle.read(params.at)
+        return await self._others.past(params)
 
-    async def agents(self, asked: schema.AgentsParams) -> list[str]:
-        return [] if asked.fencing else await self._catalogue.names(asked.kind or "")
+    async def list_agents(self, params: schema.AgentsParams) -> list[str]:
+        return [] if params.fencing else await self._catalogue.names(params.kind or "")
 
-    async def agent(self, name: str) -> schema.Agent:
+    async def describe_agent(self, name: str) -> schema.AgentDetails:
         return described(name, await self._catalogue.show(name))
 
-    async def plan(self, action: Action) -> schema.Plan:
+    async def plan_action(self, action: Action) -> schema.ActionPlan:
         return self._planned(action)[1]
 
-    def _planned(self, action: Action) -> tuple[CommandPlan | None, schema.Plan]:
+    def _planned(self, action: Action) -> tuple[CommandPlan | None, schema.ActionPlan]:
         """As the engine has it, None where it is refused; and as it is shown."""
         if action.verb == ACKNOWLEDGE:
             return None, self._harmless(action)
         order = self._order(action)
-        if isinstance(order, Said):
+        if isinstance(order, Message):
             return None, self._refused(action, order)
         plan = self._engine.plan(clock.now_ns(), order)
         only_planned = plan.refused or order.verb in PREVIEW_ONLY
         return None if only_planned else plan, self._shown(action, plan)
 
-    async def act(self, action: Action, actor: Actor) -> Outcome:
+    async def execute_action(self, action: Action, actor: ActorInfo) -> ActionResponse:
         """Nothing can happen between the plan and its beginning: there is no wait in between."""
         if action.verb == ACKNOWLEDGE and action.alarm:
             ours = {f"{alarm.code} {alarm.about}": alarm.coded for alarm in self._current().all_alarms}
             text = ours.get(action.alarm) or coded("alarm-of-all", about=action.alarm.partition(" ")[2])
             args = (("alarm", split_first_sentence(text)[0]),)
             self._journal.write(LogEvent(SEEN, args, about=action.alarm, actor=_who(action, actor)))
-            return Outcome(accepted=True, plan=self._harmless(action))
+            return ActionResponse(accepted=True, plan=self._harmless(action))
         plan, shown = self._planned(action)
         if plan is None:
-            refused = shown.refused or said("only-planned")
-            return Outcome(accepted=False, plan=msgspec.structs.replace(shown, refused=refused))
+            refused = shown.refused or make_message("only-planned")
+            return ActionResponse(accepted=False, plan=msgspec.structs.replace(shown, refused=refused))
         if action.generation is not None and action.generation != self._engine.generation:
-            stale = msgspec.structs.replace(shown, refused=said("state-changed"))
-            return Outcome(accepted=False, plan=stale)
+            stale = msgspec.structs.replace(shown, refused=make_message("state-changed"))
+            return ActionResponse(accepted=False, plan=stale)
         self._tickets += 1
         self._judge(events.CommandReceived(self._tickets, plan, _who(action, actor)))
-        return Outcome(accepted=True, plan=shown, ticket=self._tickets)
+        return ActionResponse(accepted=True, plan=shown, ticket=self._tickets)
 
-    async def settled(self, ticket: int, timeout_s: float) -> Settled:
+    async def wait_settled(self, command_id: int, timeout_s: float) -> SettleResult:
         """Wait until the command's postcondition is met or has failed, at most `timeout_s`."""
         self._waiting += 1
         try:
-            return await self._settled(ticket, time.monotonic() + timeout_s)
+            return await self._settled(command_id, time.monotonic() + timeout_s)
         finally:
             self._waiting -= 1
 
-    async def _settled(self, ticket: int, end: float) -> Settled:
+    async def _settled(self, ticket: int, end: float) -> SettleResult:
         while True:
             found = self._engine.pending_commands.get(ticket)
             if found is None:
-                return Settled(done=True, ok=False, said=[said("no-such-ticket", ticket=str(ticket))])
+                return SettleResult(done=True, ok=False, said=[make_message("no-such-ticket", ticket=str(ticket))])
             left_s = end - time.monotonic()
             if found.finished_ns or left_s <= 0:
-                return Settled(
+                return SettleResult(
                     done=bool(found.finished_ns),
                     ok=bool(found.done_ns),
-                    said=[said(unmet.code, **dict(unmet.args)) for unmet in found.unmet],
+                    said=[make_message(unmet.code, **dict(unmet.args)) for unmet in found.unmet],
                     elapsed_ms=((found.finished_ns or clock.now_ns()) - found.started_ns) / 1e6,
                 )
             await asyncio.sleep(min(left_s, POLL_S * max(1.0, self._waiting / TOGETHER)))
 
-    async def files(self, method: str, params: schema.Struct) -> Any:
+    async def handle_config_request(self, method: str, params: schema.ApiStruct) -> Any:
         return await self._config_files.ask(method, params)
 
     # -- translation ---------------------------------------------------------------------------------------------------
 
-    def _order(self, action: Action) -> Command | Said:
+    def _order(self, action: Action) -> Command | Message:
         """As the engine has it, or what is wrong with it."""
         config = self._engine.state.config
         if action.verb not in planner.PLANNERS:
-            return said("unknown-verb", verb=action.verb, known=", ".join(planner.PLANNERS))
+            return make_message("unknown-verb", verb=action.verb, known=", ".join(planner.PLANNERS))
         order = Command(
             CommandVerb(action.verb), action.node or "", action.group or "", action.scope,
             device=action.verb == "fence" and not action.confirm_off, also=tuple(action.also),
@@ -193,21 +193,23 @@ class Backend:
             return replace(order, other=action.resource or "")
         for node in (action.node, *action.also):
             if node and node not in config.nodes:
-                return said("no-such-node", node=node, known=", ".join(config.nodes))
+                return make_message("no-such-node", node=node, known=", ".join(config.nodes))
         if action.resource and (group := self._engine.state.groups.get(order.group)):
             known = [member.resource.name for member in group.lifecycle.resources]
             if action.resource not in known:
-                return said("no-such-resource", group=group.name, resource=action.resource, known=", ".join(known))
+                return make_message(
+                    "no-such-resource", group=group.name, resource=action.resource, known=", ".join(known)
+                )
         return order
 
-    def _refused(self, action: Action, why: Said) -> schema.Plan:
-        return schema.Plan(
+    def _refused(self, action: Action, why: Message) -> schema.ActionPlan:
+        return schema.ActionPlan(
             action=action.verb, command=_command(action), generation=self._engine.generation, effects=[], warnings=[],
             refused=why, level=0,
         )  # fmt: skip
 
-    def _harmless(self, action: Action) -> schema.Plan:
-        return schema.Plan(
+    def _harmless(self, action: Action) -> schema.ActionPlan:
+        return schema.ActionPlan(
             action=action.verb, command=_command(action), generation=self._engine.generation, effects=[], warnings=[],
             refused=None, level=1,
         )  # fmt: skip
@@ -220,33 +222,33 @@ class Backend:
             return {"group": name, "peer": peer}
         return group_message_args(state, group, {}, clock.now_ns(), peer)
 
-    def _shown(self, action: Action, plan: CommandPlan) -> schema.Plan:
+    def _shown(self, action: Action, plan: CommandPlan) -> schema.ActionPlan:
         if plan.refused:
             args = dict(plan.refused_args)
             if "why" in args:
                 peer = args.get("other", args.get("node", ""))
                 args["why"] = coded(f"why-{args['why']}", **self._message_args(args.get("group", ""), peer) | args)
-            return self._refused(action, said(plan.refused, **args))
+            return self._refused(action, make_message(plan.refused, **args))
         effects = []
         for line in plan.steps:
             args = dict(line.args)
             text = None
             if line.code:
                 known = f"why-{line.code}" if line.kind == "blocked" else line.code
-                text = said(known, **self._message_args(line.subject, args.get("node", "")) | args)
+                text = make_message(known, **self._message_args(line.subject, args.get("node", "")) | args)
             fields = {
                 "kind": line.kind, "subject": line.subject, "node": line.node or None, "to": line.to or None,
                 "outage_ms": line.outage_ns / 1e6 if line.outage_ns >= 0 else None, "said": text,
             }  # fmt: skip
-            effects.append(msgspec.convert(fields, schema.Effect))
-        return schema.Plan(
+            effects.append(msgspec.convert(fields, schema.PlannedEffect))
+        return schema.ActionPlan(
             action=action.verb, command=_command(action), generation=self._engine.generation, effects=effects,
-            warnings=[said(code, **dict(args)) for code, args in plan.warnings], refused=None, level=plan.level,
+            warnings=[make_message(code, **dict(args)) for code, args in plan.warnings], refused=None, level=plan.level,
             undo=plan.undo,
         )  # fmt: skip
 
 
-def _who(action: Action, actor: Actor) -> events.Actor:
+def _who(action: Action, actor: ActorInfo) -> events.Actor:
     return events.Actor(
         actor.uid if actor.uid is not None else -1, actor.login if actor.login is not None else -1, actor.name,
         actor.ssh, actor.tool, action.reason or actor.reason,

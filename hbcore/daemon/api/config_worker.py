@@ -14,8 +14,8 @@ from pathlib import Path
 import msgspec
 
 from hbcore import low_priority_argv
-from hbcore.api.errors import ControlError, unrefused
-from hbcore.api.schema import Nothing, Struct
+from hbcore.api.errors import ControlError, check_helper_reply
+from hbcore.api.schema import ApiStruct, EmptyPayload
 from hbcore.daemon.state_writer import Told
 from hbcore.host.process import instance_lock
 from hbcore.host.process.run import told
@@ -60,17 +60,17 @@ class ConfigFiles:
             "HBCORE_RUNNING": running,
         }  # fmt: skip
 
-    async def ask(self, method: str, params: Struct) -> msgspec.Raw | Nothing:
+    async def ask(self, method: str, params: ApiStruct) -> msgspec.Raw | EmptyPayload:
         """One of methods.FILES. Raises ControlError, OSError, TimeoutError."""
         if method == "load":
             instance_lock.signal_holder(self._runtime, signal.SIGUSR2)
-            return Nothing()
+            return EmptyPayload()
         async with self._slots:
             try:
                 answer = await self._run(method, msgspec.json.encode(params))
             except TimeoutError:
                 raise ControlError("files-late", seconds=f"{PATIENCE_S:g}") from None
-        return unrefused(answer)
+        return check_helper_reply(answer)
 
     async def watch(self, told: Told) -> None:
         """Tell when hbctl changed the files, also one that died in the middle of it: the other nodes look then."""
@@ -105,9 +105,9 @@ class ConfigFiles:
         if caught.definition not in ("", self._running):
             await asyncio.sleep(CHANGE_S)  # this daemon ends meanwhile where somebody loads it
             told("files-unloaded", {}, "info")
-            await self.ask("load", Nothing())
+            await self.ask("load", EmptyPayload())
         elif caught.taken:
-            await self.ask("load", Nothing())
+            await self.ask("load", EmptyPayload())
 
     async def _run(self, method: str, said: bytes) -> bytes:
         """Half a change is worse than one that nobody waits for. After "apply" the process goes on: it loads the files,

@@ -18,9 +18,17 @@ from typing import TypeVar
 import msgspec
 
 from hbcore import low_priority_argv
-from hbcore.api.client.public import Client, Connected, ControlError, EventSeen, Lost, Session, Target
-from hbcore.api.errors import said
-from hbcore.api.schema import Event, LvsDirector, Output, OutputParams, PastParams, Said
+from hbcore.api.client.public import (
+    ApiClient,
+    ClientSession,
+    Connected,
+    ConnectionTarget,
+    ControlError,
+    Disconnected,
+    EventUpdate,
+)
+from hbcore.api.errors import make_message
+from hbcore.api.schema import ClusterEvent, HistoryParams, LvsDirector, Message, OperationOutput, OutputParams
 from hbcore.daemon.state_writer import Told
 from hbcore.host.process.run import end
 from hbcore.model.config import ClusterConfig, Media
@@ -42,7 +50,7 @@ class OtherNodes:
     """One per daemon. `unreachable`: by node, why nothing of it is known here."""
 
     def __init__(
-        self, node: str, config: ClusterConfig, keys: Keyring, runtime: Path, *, heard: Callable[[Event], None],
+        self, node: str, config: ClusterConfig, keys: Keyring, runtime: Path, *, heard: Callable[[ClusterEvent], None],
         met: Callable[[str], None], told: Told,
     ) -> None:  # fmt: skip
         """`node`: this one. `heard` gets each event of another node, `met` the name of one that can be asked again."""
@@ -56,8 +64,8 @@ class OtherNodes:
         self._nodes = [name for name in config.nodes if name != node]
         self._addresses: dict[str, list[tuple[str, int]]] = {}
         self._writer: asyncio.StreamWriter | None = None  # to the process
-        self._sessions: dict[str, Session] = {}
-        self._lost: dict[str, tuple[float, Said]] = {}  # by node: since when (monotonic seconds), and why
+        self._sessions: dict[str, ClientSession] = {}
+        self._lost: dict[str, tuple[float, Message]] = {}  # by node: since when (monotonic seconds), and why
 
     def beat_from(self, sources: Mapping[str, Mapping[str, str]]) -> None:
         """By node and link, from which address its heartbeats come."""
@@ -71,7 +79,7 @@ class OtherNodes:
             self._tell_addresses()
 
     @property
-    def unreachable(self) -> dict[str, Said]:
+    def unreachable(self) -> dict[str, Message]:
         """By node, why it cannot be asked. One that only starts anew is back before anybody has to know."""
         now = time.monotonic()
         return {node: why for node, (since, why) in self._lost.items() if now - since > PATIENCE_S}
@@ -82,18 +90,18 @@ class OtherNodes:
             self._keys = keys
             self._end()
 
-    async def output(self, asked: OutputParams) -> list[Output]:
+    async def output(self, asked: OutputParams) -> list[OperationOutput]:
         """What the other nodes have of it."""
-        return await self._asked(lambda client: client.output(asked.group, asked.resource, asked.operation))
+        return await self._asked(lambda client: client.get_output(asked.group, asked.resource, asked.operation))
 
-    async def past(self, asked: PastParams) -> msgspec.Raw:
+    async def past(self, asked: HistoryParams) -> msgspec.Raw:
         """What one of them wrote down. Raises ControlError."""
         session = self._sessions.get(asked.node)
         if session is None or session.client is None:
             raise ControlError("past-unheard", node=asked.node)
         try:
             async with asyncio.timeout(ANSWER_S):
-                return await session.client.past_untouched(asked.at)
+                return await session.client.get_raw_history(asked.at)
         except TimeoutError:
             raise ControlError("past-unheard", node=asked.node) from None
         except ControlError as error:
@@ -101,13 +109,13 @@ class OtherNodes:
 
     async def directors(self) -> list[LvsDirector]:
         """Their load balancers."""
-        return await self._asked(Client.directors)
+        return await self._asked(ApiClient.get_directors)
 
-    async def _asked(self, question: Callable[[Client], Awaitable[list[T]]]) -> list[T]:
+    async def _asked(self, question: Callable[[ApiClient], Awaitable[list[T]]]) -> list[T]:
         """Who does not answer is left out."""
         clients = [session.client for session in self._sessions.values() if session.client is not None]
 
-        async def of(client: Client) -> list[T]:
+        async def of(client: ApiClient) -> list[T]:
             with contextlib.suppress(ControlError, TimeoutError):
                 async with asyncio.timeout(ANSWER_S):
                     return await question(client)
@@ -147,7 +155,7 @@ class OtherNodes:
                     told = reason
                     self._told("channel-ended", {"reason": reason}, "error")
             else:
-                self._lost = {node: (float("-inf"), said("channel-crc")) for node in self._nodes}
+                self._lost = {node: (float("-inf"), make_message("channel-crc")) for node in self._nodes}
             await asyncio.sleep(AGAIN_S)
 
     async def _live(self) -> int:
@@ -204,18 +212,18 @@ class OtherNodes:
             self._writer = None
 
     async def _follow(self, node: str) -> None:
-        session = self._sessions[node] = Session(
-            Target(socket=path_to(self._runtime, node)), tool="hbcored", backoff_s=BACKOFF_S
+        session = self._sessions[node] = ClientSession(
+            ConnectionTarget(socket=path_to(self._runtime, node)), tool="hbcored", backoff_s=BACKOFF_S
         )
-        async for item in session.news():
+        async for item in session.stream_updates():
             match item:
                 case Connected():
                     self._lost.pop(node, None)
                     self._met(node)
-                case Lost(code, text) if self._keys.signing_key.secret:
+                case Disconnected(code, text) if self._keys.signing_key.secret:
                     known = code.startswith("channel-")
-                    why = Said(code=code, text=text) if known else said("channel-lost", node=node)
+                    why = Message(code=code, text=text) if known else make_message("channel-lost", node=node)
                     since, _ = self._lost.get(node, (time.monotonic(), why))
                     self._lost[node] = since, why
-                case EventSeen(event) if event.node == node:
+                case EventUpdate(event) if event.node == node:
                     self._heard(event)

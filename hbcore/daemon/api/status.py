@@ -18,8 +18,8 @@ from msgspec.structs import replace
 
 from hbcore import __version__
 from hbcore.api import schema
-from hbcore.api.errors import said
-from hbcore.api.schema import API, Alarm, Event, LvsDirector, Protection, Said
+from hbcore.api.errors import make_message
+from hbcore.api.schema import API_VERSION, Alarm, ClusterEvent, LvsDirector, Message, Protection
 from hbcore.config.mounts import Mount
 from hbcore.daemon.api import alarm_summary
 from hbcore.daemon.drivers.fencing import Answer
@@ -83,11 +83,11 @@ class Extra(Struct):
     lost: list[Kept] = field(default_factory=list)
     failures: Mapping[tuple[str, str], str] = field(default_factory=dict)  # journal.Journal.failures
     there: dict[str, tuple[str, str, float | None]] = field(default_factory=dict)  # state, node, since: _there_since
-    unreachable: Mapping[str, Said] = field(default_factory=dict)  # by node: other_nodes.OtherNodes.unreachable
-    seen: Mapping[str, Event] = field(default_factory=dict)  # journal.Journal.seen
+    unreachable: Mapping[str, Message] = field(default_factory=dict)  # by node: other_nodes.OtherNodes.unreachable
+    seen: Mapping[str, ClusterEvent] = field(default_factory=dict)  # journal.Journal.seen
 
 
-def snapshot(engine: Engine, extra: Extra, now_ns: int) -> schema.Status:
+def snapshot(engine: Engine, extra: Extra, now_ns: int) -> schema.ClusterStatus:
     """One immutable Status of this moment."""
     state = engine.state
     shields = {g.name: _protection(state, g, extra, now_ns) for g in state.groups.values()}
@@ -98,7 +98,7 @@ def snapshot(engine: Engine, extra: Extra, now_ns: int) -> schema.Status:
     peer_alarms = _reported_alarms(state, alarms, extra, now_ns)
     unrelated = {name: unrelated_links(state, peer, extra.own) for name, peer in state.peers.items()}
     fields = {
-        "api": API,
+        "api": API_VERSION,
         "cluster": state.config.cluster,
         "node": state.node_name,
         "coordinator": None,
@@ -133,7 +133,7 @@ def snapshot(engine: Engine, extra: Extra, now_ns: int) -> schema.Status:
         "counters": dict(extra.counters),
         "pending": sum(1 for t in engine.pending_commands.values() if not t.finished_ns),
     }
-    return msgspec.convert(fields, schema.Status)
+    return msgspec.convert(fields, schema.ClusterStatus)
 
 
 def alarm_flags(state: EngineState, extra: Extra, now_ns: int) -> AlarmFlag:
@@ -172,15 +172,17 @@ def _node(state: EngineState, name: str, extra: Extra, now_ns: int) -> dict[str,
     rule = state.overrides.get("mode", name)
     if shown == "standby" and rule is not None:
         code = "standby-because" if rule.reason else "standby-by"
-        why.append(said(code, by=rule.by or "-", reason=rule.reason))
+        why.append(make_message(code, by=rule.by or "-", reason=rule.reason))
     if peer is not None and peer.left:
-        why.append(said("node-stopped", node=name))
+        why.append(make_message("node-stopped", node=name))
     if peer is not None and contact is PeerState.LOST and (peer.fenced or state.is_confirmed_off(peer)):
-        why.append(said("declared-off", node=name))
+        why.append(make_message("declared-off", node=name))
     if peer is None:
         unverified = list(_unverified(state, extra))
     else:
-        unverified = [said("unverified-peer", node=name)] if AlarmFlag.UNVERIFIED in _peer_flags(peer, now_ns) else []
+        unverified = (
+            [make_message("unverified-peer", node=name)] if AlarmFlag.UNVERIFIED in _peer_flags(peer, now_ns) else []
+        )
     return {
         "name": name,
         "state": shown,
@@ -196,17 +198,17 @@ def _node(state: EngineState, name: str, extra: Extra, now_ns: int) -> dict[str,
     }
 
 
-def _unverified(state: EngineState, extra: Extra) -> Iterator[Said]:
+def _unverified(state: EngineState, extra: Extra) -> Iterator[Message]:
     """Yield this node's periodic checks that have no current result."""
     if not extra.disk_probed:
-        yield said("unverified-disk", node=state.node_name)
+        yield make_message("unverified-disk", node=state.node_name)
     if not extra.fencing_probed:
-        yield said("unverified-fencing", node=state.node_name)
+        yield make_message("unverified-fencing", node=state.node_name)
     for file, director in extra.directors.items() if not state.is_witness else ():
         if director is None or any(
             server.state == "unknown" for service in director.services for server in service.servers
         ):
-            yield said("unverified-director", node=state.node_name, file=file)
+            yield make_message("unverified-director", node=state.node_name, file=file)
 
 
 def _peer_flags(peer: PeerView, now_ns: int) -> AlarmFlag:
@@ -262,7 +264,7 @@ def _ping(state: EngineState, name: str, now_ns: int) -> dict[str, object]:
 
 def _protection(state: EngineState, group: Group, extra: Extra, now_ns: int) -> Protection:
     found = find_protection_gaps(state, group, extra.key_bits, now_ns)
-    spelled = [Said(code=code, text=coded(f"hole-{code}", **dict(args))) for code, args in found]
+    spelled = [Message(code=code, text=coded(f"hole-{code}", **dict(args))) for code, args in found]
     return msgspec.convert(
         {"level": protection_level(found, group, uses_majority=state.uses_majority), "holes": spelled}, Protection
     )
@@ -285,7 +287,7 @@ def _group(state: EngineState, group: Group, shield: Protection, extra: Extra, n
         "why": _why(state, group, at, extra, now_ns),
         "resources": [_resource(state, group, m, at, since, now_ns) for m in group.lifecycle.resources],
         "weight": definition.weight.value,
-        "weight_why": said(definition.weight_why, of=definition.weight_of),
+        "weight_why": make_message(definition.weight_why, of=definition.weight_of),
         "epoch": group.ownership.epoch,
         "since": since,
         "wanted": "started" if state.is_enabled(group.name) else "stopped",
@@ -311,7 +313,7 @@ def _needs_operator(state: EngineState, group: Group, owner: str) -> bool:
     )
 
 
-def _failover_blocker(state: EngineState, group: Group, owner: str, now_ns: int) -> Said | None:
+def _failover_blocker(state: EngineState, group: Group, owner: str, now_ns: int) -> Message | None:
     """Return why no other node could take the group over if `owner` failed now; None if one could.
 
     Constraints are ignored, because the related groups would move too. State disks and fence devices raise alarms.
@@ -319,11 +321,13 @@ def _failover_blocker(state: EngineState, group: Group, owner: str, now_ns: int)
     name = group.definition.title or group.name
     standbys = [node for node in group.definition.prefer if node != owner]
     if all(state.find_blocker(node, group, now_ns, CONSTRAINT_BLOCKERS) for node in standbys):
-        return said("failover-no-standby", group=name, nodes=abbreviate_names(standbys) or "-")
+        return make_message("failover-no-standby", group=name, nodes=abbreviate_names(standbys) or "-")
     if state.uses_majority:
         survivors = (node for node in quorum.two_way_nodes(state, now_ns) if node != owner)
         if (votes := quorum.count_electors(state, group, survivors)) < state.majority:
-            return said("failover-no-votes", group=name, node=owner, votes=str(votes), needed=str(state.majority))
+            return make_message(
+                "failover-no-votes", group=name, node=owner, votes=str(votes), needed=str(state.majority)
+            )
     return None
 
 
@@ -409,18 +413,23 @@ def group_message_args(
     }
 
 
-def _why(state: EngineState, group: Group, at: str, extra: Extra, now_ns: int) -> list[Said]:
+def _why(state: EngineState, group: Group, at: str, extra: Extra, now_ns: int) -> list[Message]:
     """Why it is where it is, or why it is not here."""
     args = _args(state, group, extra, now_ns)
     if group.phase is GroupPhase.BLOCKED:
-        return [said("group-blocked", **args)]
+        return [make_message("group-blocked", **args)]
     if group.phase is GroupPhase.STOPPING:
-        fails = [said("why-stop-fails", **args)] if any(m.stop_failures for m in group.lifecycle.resources) else []
-        return [*fails, said("stopping-because", why=coded(f"why-{group.lifecycle.stop_reason[0]}", **args), **args)]
+        fails = (
+            [make_message("why-stop-fails", **args)] if any(m.stop_failures for m in group.lifecycle.resources) else []
+        )
+        return [
+            *fails,
+            make_message("stopping-because", why=coded(f"why-{group.lifecycle.stop_reason[0]}", **args), **args),
+        ]
     if group.phase is GroupPhase.PROBING and (holder := state.find_resource_holder(group)):
-        return [said("why-resource-held", holder=holder.name, node=state.node_name)]
+        return [make_message("why-resource-held", holder=holder.name, node=state.node_name)]
     written = next((one for one in state.config.groups if one.name == group.name), group.definition)
-    later = [said("why-later", group=group.name)] if written.resources != group.definition.resources else []
+    later = [make_message("why-later", group=group.name)] if written.resources != group.definition.resources else []
     if group.is_owner:
         code = choose_placement(state, group, now_ns).code
         waits = (
@@ -428,9 +437,9 @@ def _why(state: EngineState, group: Group, at: str, extra: Extra, now_ns: int) -
         )
         if waits and state.is_enabled(group.name):
             code = controller.find_exclusion_blocker(state, group, now_ns) or code
-        out = [*later, *([said(f"why-{code}", **args)] if code else [])]
+        out = [*later, *([make_message(f"why-{code}", **args)] if code else [])]
         if group.decision == "O7":
-            out.append(said("why-alone-no-control", **args))
+            out.append(make_message("why-alone-no-control", **args))
         return out
     code = _why_not(state, group, now_ns)
     if not code and at in state.peers:
@@ -438,7 +447,7 @@ def _why(state: EngineState, group: Group, at: str, extra: Extra, now_ns: int) -
     codes = [code] if code else []
     if any(_failed(peer, group) for name, peer in state.peers.items() if name != at):
         codes.append("start-failed-peer")
-    return [said(f"why-{code}", **args) for code in dict.fromkeys(codes)]
+    return [make_message(f"why-{code}", **args) for code in dict.fromkeys(codes)]
 
 
 def _why_not(state: EngineState, group: Group, now_ns: int) -> str:
@@ -596,7 +605,7 @@ def _alarms(state: EngineState, extra: Extra, now_ns: int) -> list[Alarm]:
     )
 
 
-def _seen(event: Event) -> dict[str, object]:
+def _seen(event: ClusterEvent) -> dict[str, object]:
     code, _, about = event.about.partition(" ")
     actor = event.actor
     by = (actor.name or str(actor.uid)) if actor is not None else "-"

@@ -19,7 +19,7 @@ from hbcore.agents.exit_status import Kind
 from hbcore.agents.lookup import NO_FILE, Agent, Places, find
 from hbcore.agents.respawn import Children, Told
 from hbcore.agents.runner import Finding
-from hbcore.api.errors import said
+from hbcore.api.errors import make_message
 from hbcore.api.schema import LvsDirector
 from hbcore.lvs import control_socket
 from hbcore.messages.coded_text import join_reasons, with_ref
@@ -104,7 +104,9 @@ class Directors:
         try:
             return await control_socket.ask(self._doors[file], "status", SHOWN_S)
         except TimeoutError:
-            return LvsDirector(file=str(file), troubles=[said("director-silent", path=file, seconds=f"{SHOWN_S:g}")])
+            return LvsDirector(
+                file=str(file), troubles=[make_message("director-silent", path=file, seconds=f"{SHOWN_S:g}")]
+            )
 
     async def ask(self, file: Path, operation: str, timeout_s: float) -> Finding:
         """As agents.Runner.run: start, stop or status."""

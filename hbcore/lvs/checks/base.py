@@ -8,7 +8,7 @@ import ssl
 import regex
 from msgspec import Struct
 
-from hbcore.api.sanitize import clean
+from hbcore.api.sanitize import sanitize_text
 
 MAX_BODY = 256 * 1024
 SEARCH_S = 0.05
@@ -79,7 +79,7 @@ def fits(check: Check, text: bytes) -> bool:
 def quoted(text: bytes | str) -> str:
     """What a server said, fit for a sentence."""
     data = os.fsencode(text) if isinstance(text, str) else text
-    return clean(data.decode("utf-8", "replace"), MAX_SAID)
+    return sanitize_text(data.decode("utf-8", "replace"), MAX_SAID)
 
 
 def reason(error: OSError) -> str:

@@ -9,7 +9,7 @@ import time
 import msgspec
 import pytest
 
-from hbcore.api.client.public import Question
+from hbcore.api.client.public import UnknownHostKey
 from hbtui.demo import Demo, LabState, NodeState, Seen
 from tests.support.processes.tree import alive, children_of
 from tests.support.tui.pilot import window
@@ -90,7 +90,7 @@ async def test_a_lab_that_cannot_start_is_said() -> None:
 
 
 async def test_an_unknown_host_key_is_asked_and_nothing_is_the_default() -> None:
-    question = Question(host="hb1", port=22, kind="ssh-ed25519", fingerprint="SHA256:abc[/x]")
+    question = UnknownHostKey(host="hb1", port=22, key_type="ssh-ed25519", fingerprint="SHA256:abc[/x]")
     async with window() as it:
         for keys, answer in ((["enter"], "abort"), (["escape"], "abort"), (["o"], "once"), (["w"], "save")):
             asked = asyncio.create_task(it.app.ask_host_key(question))

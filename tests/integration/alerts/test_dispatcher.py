@@ -16,7 +16,7 @@ from hbcore.alerts import delivery, dispatcher, incidents
 from hbcore.alerts.compose import Errand, Message, written
 from hbcore.alerts.dispatcher import Alerts, Kept
 from hbcore.alerts.incidents import CALM_S, TAKEN, TURN_S
-from hbcore.api.schema import Acknowledged, Alarm, Event, Status
+from hbcore.api.schema import Acknowledgment, Alarm, ClusterEvent, ClusterStatus
 from hbcore.config.parsers import hbcore_yaml
 from hbcore.model.config import AlertTarget, Severity, SourceLocation
 from hbcore.model.effects import LogEvent
@@ -45,7 +45,9 @@ def alarm(code: str, about: str, severity: str = "critical", text: str = "") -> 
 LOST = alarm("alarm-lost", "node1")
 
 
-def status(heard: dict[str, str], *alarms: Alarm, me: str = "", quorate: bool = True, group: str = "started") -> Status:
+def status(
+    heard: dict[str, str], *alarms: Alarm, me: str = "", quorate: bool = True, group: str = "started"
+) -> ClusterStatus:
     me = me or next(name for name, how in heard.items() if how == "self")
     nodes = [{"name": name, "state": "online", "heard": how} for name, how in heard.items()]
     shield = {"level": "address", "holes": []}
@@ -57,7 +59,7 @@ def status(heard: dict[str, str], *alarms: Alarm, me: str = "", quorate: bool = 
         "quorum": {"quorate": quorate, "votes": 1, "expected": 2, "mode": "classic"}, "nodes": nodes, "links": [],
         "groups": groups, "rules": [], "at": 1060.0, "alarms": msgspec.to_builtins(alarms),
     }  # fmt: skip
-    return msgspec.convert(fields, Status)
+    return msgspec.convert(fields, ClusterStatus)
 
 
 def test_a_lost_node_is_told_once_and_once_that_it_is_back() -> None:
@@ -152,7 +154,7 @@ def test_of_nodes_that_see_the_same_the_first_one_tells_it_and_another_one_where
 
 
 def test_two_nodes_that_lost_each_other_have_one_incident_and_so_has_a_minority() -> None:
-    def about(seen: Status) -> str:
+    def about(seen: ClusterStatus) -> str:
         ((_, one),) = Watch().see(seen, 5)
         return one.about
 
@@ -268,7 +270,9 @@ async def test_what_another_node_told_is_not_told_again(tmp_path: Path, hurry: N
     )  # fmt: skip
     job = asyncio.create_task(one.run())
     await async_until(lambda: [note.code for note in notes] == ["alert-failed"])
-    event = Event(id=1, at=1001.0, node="node1", code="alert-sent", text="message sent: x", about="node1 - node2")
+    event = ClusterEvent(
+        id=1, at=1001.0, node="node1", code="alert-sent", text="message sent: x", about="node1 - node2"
+    )
     one.hear(event)
     kept = tmp_path / "alerts.json"
     await async_until(lambda: not msgspec.json.decode(kept.read_bytes(), type=Kept).waiting)
@@ -291,7 +295,7 @@ def test_a_file_of_secrets_that_others_may_read_is_not_used(secret: Path) -> Non
 
 def test_what_somebody_has_acknowledged_is_told_only_where_a_service_stops_by_it() -> None:
     failed = alarm("why-start-failed-here", "web")
-    seen = Acknowledged(code=failed.code, about=failed.about, by="root", at=failed.since + 2, reason="disk is full")
+    seen = Acknowledgment(code=failed.code, about=failed.about, by="root", at=failed.since + 2, reason="disk is full")
     for mark, told in ((seen, 0), (msgspec.structs.replace(seen, at=failed.since - 60), 1)):
         watch = Watch()
         assert len(watch.see(msgspec.structs.replace(status(PAIR, failed), acknowledged=[mark]), 600)) == told

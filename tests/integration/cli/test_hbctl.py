@@ -17,7 +17,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from hbcore.api.server.server import Server
+from hbcore.api.server.server import ApiServer
 from hbcore.messages import command_aliases
 from tests.support.api.hbctl import HBCTL, NODE1, NODE2, Served, runtime, served
 from tests.support.api.memory_backend import Cluster, status
@@ -207,7 +207,7 @@ def test_an_alarm_that_no_node_sees_alone_can_be_acknowledged(served: Served) ->
     (served.runtime / "nodes").mkdir()
     other = Cluster()
     other.now = replace(status(NODE2), node=NODE2)
-    server = Server(other, served.runtime / "nodes" / NODE2)
+    server = ApiServer(other, served.runtime / "nodes" / NODE2)
     served.run(server.start())
     try:
         done = served.hbctl("ack", "--reason", "I am at it")

@@ -9,9 +9,9 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from hbcore.api.analysis.status_delta import WHOLE, after, changes, statuses, steady
+from hbcore.api.analysis.status_delta import REPLACED_FIELDS, apply_delta, compute_delta, replay_records, stabilize
 from hbcore.api.errors import ControlError
-from hbcore.api.schema import Changes, Event, Past, Record, Status
+from hbcore.api.schema import ClusterEvent, ClusterStatus, HistoryRecord, HistorySegment, StatusDelta
 from hbcore.daemon.api.status import Extra, snapshot
 from hbcore.daemon.event_log import Journal
 from hbcore.history import quota, store
@@ -23,12 +23,12 @@ from tests.support.net.netns import in_namespace
 from tests.support.wait import until
 
 
-def status_of(lone: Lone) -> Status:
+def status_of(lone: Lone) -> ClusterStatus:
     return snapshot(lone.engine, Extra(), lone.now)
 
 
-def event(number: int) -> Event:
-    return Event(id=number, at=time.time(), node="node2", code="x", text=f"event {number}")
+def event(number: int) -> ClusterEvent:
+    return ClusterEvent(id=number, at=time.time(), node="node2", code="x", text=f"event {number}")
 
 
 class Daemon:
@@ -40,7 +40,7 @@ class Daemon:
         self.chronicle = Chronicle("node1", folder, folder / "run")
         self.generation = 0
 
-    def look(self, status: Status) -> None:
+    def look(self, status: ClusterStatus) -> None:
         self.generation += 1
         self.chronicle.look(self.generation, lambda: status)
         assert self.chronicle._outlet.drained(60)
@@ -48,39 +48,41 @@ class Daemon:
     def parts(self) -> list[Path]:
         return sorted((self.state / quota.HISTORY).iterdir())
 
-    def past(self, at: float) -> Past:
+    def past(self, at: float) -> HistorySegment:
         assert self.chronicle._outlet.drained(60)
-        return msgspec.json.decode(read(self.state / quota.HISTORY, "node1", at), type=Past)
+        return msgspec.json.decode(read(self.state / quota.HISTORY, "node1", at), type=HistorySegment)
 
 
 def test_a_cluster_at_rest_has_nothing_to_write_down() -> None:
     lone = owner()
-    before = steady(status_of(lone), None)
+    before = stabilize(status_of(lone), None)
     lone.now += 100_000_000
     lone.step(lone.beat(epoch=4))
     now = status_of(lone)
     assert now != before, "its moment and its ages are others"
-    assert changes(before, steady(now, before)) is None
+    assert compute_delta(before, stabilize(now, before)) is None
 
 
 def test_what_changed_is_enough_to_have_the_whole_again() -> None:
     lone = owner()
-    before = steady(status_of(lone), None)
+    before = stabilize(status_of(lone), None)
     lone.now += 60_000_000_000
     lone.step()
-    now = steady(status_of(lone), before)
-    changed = changes(before, now)
+    now = stabilize(status_of(lone), before)
+    changed = compute_delta(before, now)
     assert changed is not None and changed.nodes[-1].heard == "one-way" and not changed.groups[1:]
-    assert after(before, changed, now.at) == now
+    assert apply_delta(before, changed, now.at) == now
     with pytest.raises(ValueError):
-        changes(before, replace(now, groups=[]))
+        compute_delta(before, replace(now, groups=[]))
 
 
 def test_nothing_that_a_status_says_is_forgotten() -> None:
     """A new field has to be kept, or named here as one that is not."""
     left = {"api", "cluster", "node", "coordinator", "generation", "at", "counters", "pending"}
     assert (
-        set(Status.__struct_fields__) - left == set(Changes.__struct_fields__) == {*WHOLE, "nodes", "links", "groups"}
+        set(ClusterStatus.__struct_fields__) - left
+        == set(StatusDelta.__struct_fields__)
+        == {*REPLACED_FIELDS, "nodes", "links", "groups"}
     )
 
 
@@ -97,7 +99,7 @@ def test_the_status_and_the_events_of_a_moment_are_found_again(tmp_path: Path) -
     past = daemon.past(first.at)
     assert [r.event.id for r in past.records if r.event] == [1, 2]
     assert past.records[0].booted and past.until is None and past.before is None
-    known = {found.at: [node.heard for node in found.nodes] for _, found in statuses(past.records) if found}
+    known = {found.at: [node.heard for node in found.nodes] for _, found in replay_records(past.records) if found}
     assert known == {first.at: ["self", "two-way"], second.at: ["self", "one-way"]}
 
 
@@ -123,7 +125,9 @@ async def test_after_a_boot_a_node_still_knows_what_happened_before(tmp_path: Pa
 def test_a_real_node_tells_what_it_wrote_down_before_its_boot() -> None:
     def prepare(place: Path) -> None:
         (place / "state" / quota.HISTORY).mkdir()
-        record = msgspec.json.encode(Record(at=1000.0, event=replace(event(7), at=1000.0, node="node1", code="old")))
+        record = msgspec.json.encode(
+            HistoryRecord(at=1000.0, event=replace(event(7), at=1000.0, node="node1", code="old"))
+        )
         (place / "state" / quota.HISTORY / f"{int(time.time() * 1000) - 5000:013d}").write_bytes(record + b"\n")
 
     with running(prepare=prepare) as node:
@@ -165,7 +169,7 @@ def test_it_stays_within_its_size_and_its_time(tmp_path: Path, monkeypatch: pyte
     past = daemon.past(time.time())
     assert past.before is not None
     assert [r.event.id for r in past.records if r.event][-1] == 2999
-    assert next(status for _, status in statuses(daemon.past(0).records)) is not None, "each part begins whole"
+    assert next(status for _, status in replay_records(daemon.past(0).records)) is not None, "each part begins whole"
     begun, at = [], 0.0
     while (until := daemon.past(at).until) is not None:
         begun.append(until)

@@ -34,11 +34,11 @@ async def test_an_older_look_that_ends_last_changes_nothing(tmp_path: Path, monk
 
     cluster("first", 0)
     backend = await Backend.begin()
-    assert backend.status().coordinator == "first"
+    assert backend.get_status().coordinator == "first"
     cluster("second", 1)
     late = asyncio.create_task(backend.look())
     await asyncio.sleep(0.5)
     cluster("third", 0)
     await backend.look()
     await late
-    assert backend.status().coordinator == "third"
+    assert backend.get_status().coordinator == "third"

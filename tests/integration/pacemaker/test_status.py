@@ -18,7 +18,7 @@ from xml.etree.ElementTree import Element
 
 import pytest
 
-from hbcore.api.schema import Group, Status
+from hbcore.api.schema import ClusterStatus, GroupStatus
 from hbcore.pacemaker import history, tools
 from hbcore.pacemaker.cib import groups
 from hbcore.pacemaker.snapshot import STATUS, Picture
@@ -65,7 +65,7 @@ def parsed(text: str) -> Element:
     return found
 
 
-def seen(path: Path) -> Status:
+def seen(path: Path) -> ClusterStatus:
     """The status that a cluster with this CIB would have."""
     cib = parsed(path.read_text())
     return status_of(Picture(crm_mon(path), cib, {}), history.operations(cib), time.time())
@@ -74,14 +74,14 @@ def seen(path: Path) -> Status:
 def made(
     place: Path, resources: str, constraints: str = "", options: str = "", quorum: int = 1, history: str = "",
     tickets: str = "",
-) -> Status:  # fmt: skip
+) -> ClusterStatus:  # fmt: skip
     path = place / "cib.xml"
     parts = {"resources": resources, "constraints": constraints, "options": options, "history": history}
     path.write_text(CIB.format(quorum=quorum, tickets=tickets, **parts))
     return seen(path)
 
 
-def why(group: Group) -> str:
+def why(group: GroupStatus) -> str:
     return " ".join(said.text for said in [*group.why, *(one for part in group.resources for one in part.why)])
 
 

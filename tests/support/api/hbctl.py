@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 
-from hbcore.api.server.server import Server
+from hbcore.api.server.server import ApiServer
 from tests.support.api.memory_backend import Cluster, status
 from tests.support.forking import run_module
 from tests.support.paths import ROOT
@@ -31,7 +31,7 @@ class Served:
         self.runtime = runtime
         self.cluster = Cluster()
         self.loop = asyncio.new_event_loop()
-        self.server = Server(self.cluster, runtime / "hbcore.sock")
+        self.server = ApiServer(self.cluster, runtime / "hbcore.sock")
         self._thread = threading.Thread(target=self.loop.run_forever, daemon=True)
         self._thread.start()
         self.run(self.server.start())
@@ -41,7 +41,7 @@ class Served:
 
     def publish(self, owner: str) -> None:
         self.cluster.now = status(owner)
-        self.loop.call_soon_threadsafe(self.server.publish, self.cluster.now)
+        self.loop.call_soon_threadsafe(self.server.publish_status, self.cluster.now)
 
     def close(self) -> None:
         self.run(self.server.close())

@@ -20,30 +20,35 @@ from hbcore.daemon.api.backend import ABILITIES
 LEVEL = {"online": 1, "group-clear": 1, "group-start": 1, "group-stop": 3, "fence": 4}
 
 
-def status(owner: str = "node1.xiaofei.com") -> schema.Status:
+def status(owner: str = "node1.xiaofei.com") -> schema.ClusterStatus:
     nodes = ["node1.xiaofei.com", "node2.xiaofei.com"]
-    hole = schema.Said(code="H2", text="every direct path cut while both reach the control")
+    hole = schema.Message(code="H2", text="every direct path cut while both reach the control")
     classic = schema.Protection(level="classic", holes=[hole])
-    vip = schema.Resource(
+    vip = schema.ResourceStatus(
         name="192.168.100.100", agent="address", state="started", node=owner, failcount=0, detail="eth0:0"
     )
-    web = schema.Resource(name="httpd", agent="script", state="started", node=owner, failcount=0)
+    web = schema.ResourceStatus(name="httpd", agent="script", state="started", node=owner, failcount=0)
     parts = [vip, web]
-    why = [schema.Said(code="why-first-in-prefer", text=f"{owner} comes first in haresources")]
-    return schema.Status(
-        api=schema.API,
+    why = [schema.Message(code="why-first-in-prefer", text=f"{owner} comes first in haresources")]
+    return schema.ClusterStatus(
+        api=schema.API_VERSION,
         cluster="web",
         node=nodes[0],
         coordinator=None,
         generation=7,
         quorum=schema.Quorum(quorate=True, votes=2, expected=2, mode="classic"),
         protection=classic,
-        nodes=[schema.Node(name=nodes[0], state="online"), schema.Node(name=nodes[1], state="online", heard="two-way")],
+        nodes=[
+            schema.NodeStatus(name=nodes[0], state="online"),
+            schema.NodeStatus(name=nodes[1], state="online", heard="two-way"),
+        ],
         links=[
-            schema.Link(name="eth0", peer=nodes[1], state="up", rtt_ms=0.4, reason=None, media="mcast", age_ms=40.0)
+            schema.LinkStatus(
+                name="eth0", peer=nodes[1], state="up", rtt_ms=0.4, reason=None, media="mcast", age_ms=40.0
+            )
         ],
         groups=[
-            schema.Group(
+            schema.GroupStatus(
                 name="vip", state="started", node=owner, prefer=nodes, protection=classic, why=why, resources=parts
             )
         ],
@@ -58,87 +63,94 @@ class Cluster:
     def __init__(self) -> None:
         self.now = status()
         self.acted: list[schema.Action] = []
-        self.actors: list[schema.Actor] = []
+        self.actors: list[schema.ActorInfo] = []
         self.log = [
-            schema.Event(id=n, at=1000.0 + n, node=self.now.node, code="x", text=f"event {n}") for n in range(1, 6)
+            schema.ClusterEvent(id=n, at=1000.0 + n, node=self.now.node, code="x", text=f"event {n}")
+            for n in range(1, 6)
         ]
         self.hang = False
-        self.abilities = ABILITIES
+        self.capabilities = ABILITIES
 
-    def status(self) -> schema.Status:
+    def get_status(self) -> schema.ClusterStatus:
         return msgspec.structs.replace(self.now, at=time.time())
 
-    def events(self, since: float | None, limit: int, *, own: bool) -> list[schema.Event]:
+    def get_events(self, since: float | None, limit: int, *, local_only: bool) -> list[schema.ClusterEvent]:
         return [e for e in self.log if since is None or e.at >= since][-limit:]
 
-    async def output(self, asked: schema.OutputParams, *, own: bool) -> list[schema.Output]:
+    async def get_output(self, params: schema.OutputParams, *, local_only: bool) -> list[schema.OperationOutput]:
         lines = ["Starting httpd", "", "port 80 is taken"]
-        made = schema.Output(
-            group=asked.group, resource=asked.resource, operation="start", outcome="failed", exit=7, said="failed",
+        made = schema.OperationOutput(
+            group=params.group, resource=params.resource, operation="start", outcome="failed", exit=7, said="failed",
             at=1000.0, took_ms=12.0, lines=lines,
         )  # fmt: skip
-        return [made] if asked.resource == "httpd" and asked.operation in (None, "start") else []
+        return [made] if params.resource == "httpd" and params.operation in (None, "start") else []
 
-    async def directors(self, *, own: bool) -> list[schema.LvsDirector]:
+    async def get_directors(self, *, local_only: bool) -> list[schema.LvsDirector]:
         server = schema.LvsServer(place="10.0.0.1:80", state="up", since=1000.0, said="It answered as it should.")
         return [schema.LvsDirector(node="node1", services=[schema.LvsService(place="10.0.0.100:80", servers=[server])])]
 
-    async def past(self, asked: schema.PastParams) -> schema.Past:
-        return schema.Past(node=asked.node or self.now.node, records=[schema.Record(at=1000.0, whole=self.now)])
+    async def get_history(self, params: schema.HistoryParams) -> schema.HistorySegment:
+        return schema.HistorySegment(
+            node=params.node or self.now.node, records=[schema.HistoryRecord(at=1000.0, whole=self.now)]
+        )
 
-    async def files(self, method: str, params: schema.Struct) -> list[schema.Version] | schema.Written:
+    async def handle_config_request(
+        self, method: str, params: schema.ApiStruct
+    ) -> list[schema.ConfigVersionInfo] | schema.GroupConfigInfo:
         """What a viewer may ask."""
         if method == "written":
-            return schema.Written(home="node1", resources=["httpd"])
-        return [schema.Version(id="1", digest="1")]
+            return schema.GroupConfigInfo(home="node1", resources=["httpd"])
+        return [schema.ConfigVersionInfo(id="1", digest="1")]
 
-    async def agents(self, asked: schema.AgentsParams) -> list[str]:
+    async def list_agents(self, params: schema.AgentsParams) -> list[str]:
         listed = {"script": ["Filesystem"], "ocf": ["ocf:heartbeat:Filesystem"]}
-        return [name for one, some in listed.items() for name in some if asked.kind in (None, one)]
+        return [name for one, some in listed.items() for name in some if params.kind in (None, one)]
 
-    async def agent(self, name: str) -> schema.Agent:
-        problem = None if "Filesystem" in name else schema.Said(code="agent-not-here", text=f"there is no {name}")
-        device = schema.Parameter(name="device", required=True, type="string", default=None, short="device", about="")
-        slow = schema.Parameter(
+    async def describe_agent(self, name: str) -> schema.AgentDetails:
+        problem = None if "Filesystem" in name else schema.Message(code="agent-not-here", text=f"there is no {name}")
+        device = schema.AgentParameter(
+            name="device", required=True, type="string", default=None, short="device", about=""
+        )
+        slow = schema.AgentParameter(
             name="slow", required=False, type="boolean", default="false", short="", about="wait long"
         )
-        return schema.Agent(
+        return schema.AgentDetails(
             name=name, kind="ocf", path="" if problem else "/usr/lib/ocf/x", short="" if problem else "Mounts",
             about=[], parameters=[] if problem else [device, slow], problem=problem,
         )  # fmt: skip
 
-    async def plan(self, action: schema.Action) -> schema.Plan:
-        refused = schema.Said(code="no-such-node", text="no such node") if action.node == "nowhere" else None
+    async def plan_action(self, action: schema.Action) -> schema.ActionPlan:
+        refused = schema.Message(code="no-such-node", text="no such node") if action.node == "nowhere" else None
         if action.generation not in (None, self.now.generation):
-            refused = schema.Said(code="state-changed", text="The state changed since the plan was made.")
+            refused = schema.Message(code="state-changed", text="The state changed since the plan was made.")
         if action.verb == "fence" and not action.confirm_off:
-            refused = schema.Said(code="fence-no-device", text="no fence device: --confirm-off")
+            refused = schema.Message(code="fence-no-device", text="no fence device: --confirm-off")
         here = self.now.groups[0].node
-        move = schema.Effect(kind="move", subject="vip", node=here, to="node2.xiaofei.com", outage_ms=40.0)
-        return schema.Plan(
+        move = schema.PlannedEffect(kind="move", subject="vip", node=here, to="node2.xiaofei.com", outage_ms=40.0)
+        return schema.ActionPlan(
             action=action.verb,
             command=f"hbctl {action.verb}",
             generation=self.now.generation,
             effects=[move],
-            warnings=[schema.Said(code="w", text="node2 is then alone")],
+            warnings=[schema.Message(code="w", text="node2 is then alone")],
             refused=refused,
             level=LEVEL.get(action.verb, 2),
             undo="hbctl online",
         )
 
-    async def act(self, action: schema.Action, actor: schema.Actor) -> schema.Outcome:
-        plan = await self.plan(action)
+    async def execute_action(self, action: schema.Action, actor: schema.ActorInfo) -> schema.ActionResponse:
+        plan = await self.plan_action(action)
         if plan.refused is not None:
-            return schema.Outcome(accepted=False, plan=plan)
+            return schema.ActionResponse(accepted=False, plan=plan)
         self.acted.append(action)
         self.actors.append(actor)
-        return schema.Outcome(accepted=True, plan=plan, ticket=len(self.acted))
+        return schema.ActionResponse(accepted=True, plan=plan, ticket=len(self.acted))
 
-    async def settled(self, ticket: int, timeout_s: float) -> schema.Settled:
+    async def wait_settled(self, command_id: int, timeout_s: float) -> schema.SettleResult:
         if self.hang:
             await asyncio.sleep(timeout_s)
-        said = [schema.Said(code="waiting", text="httpd is still stopping")] if self.hang else []
-        return schema.Settled(done=not self.hang, ok=not self.hang, said=said, elapsed_ms=12.0)
+        said = [schema.Message(code="waiting", text="httpd is still stopping")] if self.hang else []
+        return schema.SettleResult(done=not self.hang, ok=not self.hang, said=said, elapsed_ms=12.0)
 
 
 class Raw:

@@ -19,7 +19,7 @@ from typing import Any
 
 import pytest
 
-from hbcore.api.server.server import Server
+from hbcore.api.server.server import ApiServer
 from tests.support import programs
 from tests.support.api.memory_backend import Cluster
 from tests.support.cluster.queries import until
@@ -63,7 +63,7 @@ class Place:
         self.loop = asyncio.new_event_loop()
         self._thread = threading.Thread(target=self.loop.run_forever, daemon=True)
         self._thread.start()
-        self.server = Server(self.cluster, directory / "hbcore.sock")
+        self.server = ApiServer(self.cluster, directory / "hbcore.sock")
         self.run(self.server.start())
 
     def run(self, job: Any) -> Any:

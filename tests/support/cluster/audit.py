@@ -12,7 +12,7 @@ from pathlib import Path
 
 import msgspec
 
-from hbcore.api.schema import Record
+from hbcore.api.schema import HistoryRecord
 from hbcore.cli.diagnose.replay import play, playable
 from hbcore.history import quota
 from hbcore.history.quota import RECORDINGS
@@ -85,7 +85,7 @@ class Auditor:
         assert atomic_file.read(folder / node_state.INCARNATION, node_state.INCARNATION_FORMAT, int) is not None
         for part in (folder / quota.HISTORY).iterdir():
             first, whole, _ = part.read_bytes().partition(b"\n")
-            assert not whole or msgspec.json.decode(first, type=Record).whole is not None, part
+            assert not whole or msgspec.json.decode(first, type=HistoryRecord).whole is not None, part
 
     def _decisions(self, folder: Path) -> None:
         """What was done to the cluster can be played again, and is decided the same."""

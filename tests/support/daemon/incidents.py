@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from hbcore.alerts.incidents import Book, Incident, judge
-from hbcore.api.schema import Alarm, Status
+from hbcore.api.schema import Alarm, ClusterStatus
 
 
 class Watch:
@@ -16,7 +16,7 @@ class Watch:
         self.now = 100.0
         self.planned = planned
 
-    def see(self, seen: Status, seconds: int, taken: Sequence[Alarm] = ()) -> list[tuple[int, Incident]]:
+    def see(self, seen: ClusterStatus, seconds: int, taken: Sequence[Alarm] = ()) -> list[tuple[int, Incident]]:
         """What is told in that time, and after how many seconds."""
         told = []
         for second in range(1, seconds + 1):

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections import Counter
 
-from hbcore.api.analysis.health import health
-from hbcore.api.schema import Status
+from hbcore.api.analysis.health import evaluate_health
+from hbcore.api.schema import ClusterStatus
 from hbcore.daemon.api.status import Extra, alarm_flags, snapshot
 from hbcore.model.config import MS, SECOND, GroupDef
 from hbcore.model.events import AlarmsChanged
@@ -16,7 +16,7 @@ from hbcore.sim.cluster.world import World
 INTERVAL_NS = 500 * MS
 
 
-def status_of(machine: Machine) -> Status | None:
+def status_of(machine: Machine) -> ClusterStatus | None:
     """Return the status that the machine's daemon would give now, or None if it would not answer."""
     if machine.engine is None or not machine.awake or machine.hung:
         return None
@@ -55,7 +55,7 @@ class HealthObserver:
                 continue
             faulty = {group.name for group in machine.config.groups if not self._runs_once(group)}
             self.counts["faulty"] += len(faulty)
-            state = health(status).state
+            state = evaluate_health(status).state
             self.counts[state] += 1
             if state == "ok":
                 wrong += [(machine.name, g.name) for g in status.groups if g.wanted == "started" and g.name in faulty]

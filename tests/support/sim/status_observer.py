@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from msgspec import Struct, field
 
-from hbcore.api.analysis.split_brain import Contradiction, View, judge, view_of
+from hbcore.api.analysis.split_brain import Contradiction, NodeView, build_node_view, find_contradictions
 from hbcore.daemon.api.status import Extra, snapshot
 from hbcore.model.config import MS, SECOND
 from hbcore.sim.cluster.machine import Machine
@@ -32,7 +32,7 @@ class Window:
     """`sure`: each contradiction that ever was, with when it was sure first; `seen`: all that were seen at all."""
 
     def __init__(self, world: World, seed: int = 0) -> None:
-        self.views: dict[str, View] = {}
+        self.views: dict[str, NodeView] = {}
         self.found: tuple[Contradiction, ...] = ()
         self.sure: dict[tuple[str, tuple[str, str], str], int] = {}
         self.seen = 0
@@ -55,20 +55,22 @@ class Window:
         if changed or now - watched.said_ns >= SECOND:
             watched.generation, watched.said_ns = engine.generation, now
             status = snapshot(engine, watched.extra, machine.now)
-            self._world.later(int(self._way.u01() * LATE_NS), lambda: self._arrive(view_of(status, self._now_s)))
+            self._world.later(
+                int(self._way.u01() * LATE_NS), lambda: self._arrive(build_node_view(status, self._now_s))
+            )
 
     @property
     def _now_s(self) -> float:
         return self._world.now / SECOND
 
-    def _arrive(self, view: View) -> None:
+    def _arrive(self, view: NodeView) -> None:
         self.views[view.node] = view
         self._judge()
 
     def _judge(self) -> None:
         before = {one.key for one in self.found}
-        self.found = judge(list(self.views.values()), self.found, self._now_s)
+        self.found = find_contradictions(list(self.views.values()), self.found, self._now_s)
         self.seen += len({one.key for one in self.found} - before)
         for one in self.found:
-            if one.sure:
+            if one.confirmed:
                 self.sure.setdefault(one.key, self._world.now)

@@ -17,57 +17,60 @@ from typing import Any
 import msgspec
 
 from hbcore.api.schema import (
-    API,
-    Abilities,
+    API_VERSION,
     Action,
-    Actor,
-    Agent,
+    ActionPlan,
+    ActionResponse,
+    ActorInfo,
+    AgentDetails,
     AgentsParams,
     Alarm,
-    Effect,
-    Event,
-    Group,
-    Link,
+    ApiStruct,
+    BackendCapabilities,
+    ClusterEvent,
+    ClusterStatus,
+    EffectiveSetting,
+    GroupStatus,
+    HistoryParams,
+    HistoryRecord,
+    HistorySegment,
+    LinkStatus,
+    LocationOverride,
     LvsDirector,
-    Node,
-    Outcome,
-    Output,
+    Message,
+    NodeStatus,
+    OperationOutput,
     OutputParams,
-    Past,
-    PastParams,
-    Ping,
-    Plan,
+    PingNodeStatus,
+    PlannedEffect,
     Protection,
     Quorum,
-    Record,
-    Resource,
-    Rule,
-    Said,
-    Settled,
-    Status,
-    Struct,
-    Value,
+    ResourceStatus,
+    SettleResult,
 )
-from hbcore.api.server.server import Server
+from hbcore.api.server.server import ApiServer
 from hbcore.daemon.api.backend import ABILITIES
 
 ONE, TWO = "node1.xiaofei.com", "node2.xiaofei.com"
 HOLES = [
-    Said(code="H1", text="H1: a paused or isolated peer is presumed dead; heavy groups and groups without an address."),
-    Said(code="H2", text="H2: every direct path cut while both still reach 192.168.100.254 gives two owners."),
-    Said(code="H6", text="H6: no guard yet: with everything of ours frozen or killed, the address keeps answering."),
-    Said(code="H7", text="H7: the key in authkeys has 64 bit; under 128 bit heartbeats can be forged."),
+    Message(
+        code="H1", text="H1: a paused or isolated peer is presumed dead; heavy groups and groups without an address."
+    ),
+    Message(code="H2", text="H2: every direct path cut while both still reach 192.168.100.254 gives two owners."),
+    Message(code="H6", text="H6: no guard yet: with everything of ours frozen or killed, the address keeps answering."),
+    Message(code="H7", text="H7: the key in authkeys has 64 bit; under 128 bit heartbeats can be forged."),
 ]
 LEVEL = {"online": 1, "group-clear": 2, "group-start": 1, "group-stop": 3, "fence": 4}
 
 
-def group(name: str, owner: str | None, prefer: list[str], since: float, *parts: tuple[str, str, str]) -> Group:
+def group(name: str, owner: str | None, prefer: list[str], since: float, *parts: tuple[str, str, str]) -> GroupStatus:
     state = "started" if owner else "stopped"
     resources = [
-        Resource(name=n, agent=a, state=state, node=owner, failcount=0, detail=d, since=since) for n, a, d in parts
+        ResourceStatus(name=n, agent=a, state=state, node=owner, failcount=0, detail=d, since=since)
+        for n, a, d in parts
     ]
-    why = [Said(code="why-home", text=f"{prefer[0]} comes first in haresources")]
-    return Group(
+    why = [Message(code="why-home", text=f"{prefer[0]} comes first in haresources")]
+    return GroupStatus(
         name=name,
         state="started" if owner else "stopped",
         node=owner,
@@ -76,21 +79,21 @@ def group(name: str, owner: str | None, prefer: list[str], since: float, *parts:
         why=why,
         resources=resources,
         weight="light",
-        weight_why=Said(code="weight-known-light", text="all its resources may run twice for a moment"),
+        weight_why=Message(code="weight-known-light", text="all its resources may run twice for a moment"),
         epoch=3,
         since=since,
     )
 
 
-def two_nodes(at: float | None = None) -> Status:
+def two_nodes(at: float | None = None) -> ClusterStatus:
     """The tutorial's cluster, healthy, as node1 sees it."""
     at = time.time() if at is None else at
     parts = (
         ("192.168.100.100", "address", "192.168.100.100/24 eth0:0"),
         ("httpd", "script", "/etc/ha.d/resource.d/httpd"),
     )
-    return Status(
-        api=API,
+    return ClusterStatus(
+        api=API_VERSION,
         cluster="web",
         node=ONE,
         coordinator=None,
@@ -98,27 +101,29 @@ def two_nodes(at: float | None = None) -> Status:
         quorum=Quorum(quorate=True, votes=2, expected=2, mode="classic"),
         protection=Protection(level="classic", holes=HOLES),
         nodes=[
-            Node(name=ONE, state="online", heard="self", version="0.2.0", incarnation=1795340511, control="ok"),
-            Node(name=TWO, state="online", heard="two-way", version="0.2.0", incarnation=1795340513, control="ok"),
+            NodeStatus(name=ONE, state="online", heard="self", version="0.2.0", incarnation=1795340511, control="ok"),
+            NodeStatus(
+                name=TWO, state="online", heard="two-way", version="0.2.0", incarnation=1795340513, control="ok"
+            ),
         ],
-        links=[Link(name="eth0", peer=TWO, state="up", rtt_ms=0.41, reason=None, media="mcast", age_ms=41.0)],
+        links=[LinkStatus(name="eth0", peer=TWO, state="up", rtt_ms=0.41, reason=None, media="mcast", age_ms=41.0)],
         groups=[group("192.168.100.100", ONE, [ONE, TWO], at - 11_220, *parts)],
         rules=[],
         at=at,
         version="0.2.0",
-        pings=[Ping(name="192.168.100.254", state="up", rtt_ms=0.3, age_ms=80.0)],
+        pings=[PingNodeStatus(name="192.168.100.254", state="up", rtt_ms=0.3, age_ms=80.0)],
         values=[
-            Value(option="keepalive", value="100 ms", source="ours", heartbeats="1 s"),
-            Value(option="warntime", value="250 ms", source="ours", heartbeats="10 s"),
-            Value(option="deadtime", value="500 ms", source="ours", heartbeats="30 s"),
-            Value(option="initdead", value="12 s", source="ours", heartbeats="60 s"),
-            Value(option="auto_failback", value="on", source="ours", heartbeats="legacy"),
-            Value(option="mcast", value="eth0 225.100.0.1:694", source="file"),
+            EffectiveSetting(option="keepalive", value="100 ms", source="ours", heartbeats="1 s"),
+            EffectiveSetting(option="warntime", value="250 ms", source="ours", heartbeats="10 s"),
+            EffectiveSetting(option="deadtime", value="500 ms", source="ours", heartbeats="30 s"),
+            EffectiveSetting(option="initdead", value="12 s", source="ours", heartbeats="60 s"),
+            EffectiveSetting(option="auto_failback", value="on", source="ours", heartbeats="legacy"),
+            EffectiveSetting(option="mcast", value="eth0 225.100.0.1:694", source="file"),
         ],
     )
 
 
-def many(nodes: int, groups: int, each: int) -> Status:
+def many(nodes: int, groups: int, each: int) -> ClusterStatus:
     """A big cluster: `groups` groups of `each` resources on `nodes` nodes."""
     names = [f"n{number:02}.example.org" for number in range(1, nodes + 1)]
     base = two_nodes(time.time())
@@ -130,8 +135,8 @@ def many(nodes: int, groups: int, each: int) -> Status:
     return msgspec.structs.replace(
         base,
         node=names[0],
-        nodes=[Node(name=n, state="online", heard="two-way" if n != names[0] else "self") for n in names],
-        links=[Link(name="eth0", peer=n, state="up", rtt_ms=0.3, reason=None, media="ucast") for n in names[1:]],
+        nodes=[NodeStatus(name=n, state="online", heard="two-way" if n != names[0] else "self") for n in names],
+        links=[LinkStatus(name="eth0", peer=n, state="up", rtt_ms=0.3, reason=None, media="ucast") for n in names[1:]],
         groups=made,
     )
 
@@ -139,97 +144,99 @@ def many(nodes: int, groups: int, each: int) -> Status:
 class Cluster:
     """A `hbcore.api.backend.ClusterBackend`. `step_s`: how long a stop and a start take each."""
 
-    def __init__(self, status: Status, step_s: float = 0.15, abilities: Abilities = ABILITIES) -> None:
+    def __init__(self, status: ClusterStatus, step_s: float = 0.15, abilities: BackendCapabilities = ABILITIES) -> None:
         self.now = status
-        self.abilities = abilities
+        self.capabilities = abilities
         self.step_s = step_s
-        self.acted: list[tuple[Action, Actor]] = []
-        self.log: list[Event] = []
-        self.written: list[Record] = []
+        self.acted: list[tuple[Action, ActorInfo]] = []
+        self.log: list[ClusterEvent] = []
+        self.written: list[HistoryRecord] = []
         self.balanced: list[LvsDirector] = []
-        self.server: Server | None = None
+        self.server: ApiServer | None = None
         self._ids = itertools.count(1)
         self._tickets: dict[int, asyncio.Task[None]] = {}
         self.say("node", f"{status.node} joined the cluster", about=status.node)
 
     # --- what the server asks ---
 
-    def status(self) -> Status:
+    def get_status(self) -> ClusterStatus:
         return msgspec.structs.replace(self.now, at=time.time(), pending=self._pending())
 
-    def events(self, since: float | None, limit: int, *, own: bool) -> list[Event]:
+    def get_events(self, since: float | None, limit: int, *, local_only: bool) -> list[ClusterEvent]:
         return [event for event in self.log if since is None or event.at >= since][-limit:]
 
-    async def output(self, asked: OutputParams, *, own: bool) -> list[Output]:
+    async def get_output(self, params: OutputParams, *, local_only: bool) -> list[OperationOutput]:
         return []  # nothing was started since this daemon began
 
-    async def directors(self, *, own: bool) -> list[LvsDirector]:
+    async def get_directors(self, *, local_only: bool) -> list[LvsDirector]:
         return self.balanced
 
-    async def files(self, method: str, params: Struct) -> Struct:
+    async def handle_config_request(self, method: str, params: ApiStruct) -> ApiStruct:
         raise NotImplementedError(method)
 
-    async def agents(self, asked: AgentsParams) -> list[str]:
+    async def list_agents(self, params: AgentsParams) -> list[str]:
         return []
 
-    async def agent(self, name: str) -> Agent:
-        problem = Said(code="agent-not-here", text=f"there is no {name} on this node")
-        return Agent(name=name, kind="", path="", short="", about=[], parameters=[], problem=problem)
+    async def describe_agent(self, name: str) -> AgentDetails:
+        problem = Message(code="agent-not-here", text=f"there is no {name} on this node")
+        return AgentDetails(name=name, kind="", path="", short="", about=[], parameters=[], problem=problem)
 
-    async def plan(self, action: Action) -> Plan:
+    async def plan_action(self, action: Action) -> ActionPlan:
         refused = None
         if action.generation not in (None, self.now.generation):
-            refused = Said(code="state-changed", text="The state changed since the plan was made.")
+            refused = Message(code="state-changed", text="The state changed since the plan was made.")
         if action.node is not None and action.node not in [node.name for node in self.now.nodes]:
-            refused = Said(code="no-such-node", text=f"There is no node {action.node}.")
+            refused = Message(code="no-such-node", text=f"There is no node {action.node}.")
         words = ["hbctl", action.verb.replace("group-", "group "), action.group, action.node]
-        return Plan(
+        return ActionPlan(
             action=action.verb,
             command=" ".join(word for word in words if word),
             generation=self.now.generation,
             effects=self.effects(action),
-            warnings=[Said(code="alone", text="node1 is then the only node that can run anything")],
+            warnings=[Message(code="alone", text="node1 is then the only node that can run anything")],
             refused=refused,
             level=LEVEL.get(action.verb, 2),
             undo=self.undo(action),
         )
 
-    async def act(self, action: Action, actor: Actor) -> Outcome:
-        plan = await self.plan(action)
+    async def execute_action(self, action: Action, actor: ActorInfo) -> ActionResponse:
+        plan = await self.plan_action(action)
         if plan.refused is not None:
-            return Outcome(accepted=False, plan=plan)
+            return ActionResponse(accepted=False, plan=plan)
         self.acted.append((action, actor))
         ticket = len(self.acted)
         self._tickets[ticket] = asyncio.create_task(self._run(plan.effects, action, actor))
-        return Outcome(accepted=True, plan=plan, ticket=ticket)
+        return ActionResponse(accepted=True, plan=plan, ticket=ticket)
 
-    async def past(self, asked: PastParams) -> Past:
+    async def get_history(self, params: HistoryParams) -> HistorySegment:
         """`written`: what was written down, all of it in one part."""
-        return Past(node=asked.node or self.now.node, records=self.written)
+        return HistorySegment(node=params.node or self.now.node, records=self.written)
 
-    async def settled(self, ticket: int, timeout_s: float) -> Settled:
+    async def wait_settled(self, command_id: int, timeout_s: float) -> SettleResult:
         start = time.monotonic()
-        done, _ = await asyncio.wait({self._tickets[ticket]}, timeout=timeout_s)
+        done, _ = await asyncio.wait({self._tickets[command_id]}, timeout=timeout_s)
         elapsed = (time.monotonic() - start) * 1000
-        said = [] if done else [Said(code="waiting", text="httpd is still stopping")]
-        return Settled(done=bool(done), ok=bool(done), said=said, elapsed_ms=elapsed)
+        said = [] if done else [Message(code="waiting", text="httpd is still stopping")]
+        return SettleResult(done=bool(done), ok=bool(done), said=said, elapsed_ms=elapsed)
 
     # --- the little world ---
 
-    def effects(self, action: Action) -> list[Effect]:
+    def effects(self, action: Action) -> list[PlannedEffect]:
         found = (
-            [Effect(kind="mode", subject=action.node, to="standby")] if action.verb == "standby" and action.node else []
+            [PlannedEffect(kind="mode", subject=action.node, to="standby")]
+            if action.verb == "standby" and action.node
+            else []
         )
         if action.verb == "online" and action.node:
-            found.append(Effect(kind="mode", subject=action.node, to="online"))
+            found.append(PlannedEffect(kind="mode", subject=action.node, to="online"))
         for one in self.now.groups:
             to = self._destination(action, one)
             if action.verb == "group-stop" and action.group == one.name:
-                found.append(Effect(kind="stop", subject=one.name, node=one.node))
+                found.append(PlannedEffect(kind="stop", subject=one.name, node=one.node))
             elif action.verb == "group-start" and action.group == one.name:
-                found.append(Effect(kind="start", subject=one.name, node=one.prefer[0]))
+                found.append(PlannedEffect(kind="start", subject=one.name, node=one.prefer[0]))
             elif to is not None and to != one.node:
-                found.append(Effect(kind="move", subject=one.name, node=one.node, to=to, outage_ms=38.0))
+                found.append(PlannedEffect(kind="move", subject=one.name, node=one.node, to=to, outage_ms=38.0))
         return found
 
     def undo(self, action: Action) -> str:
@@ -243,7 +250,7 @@ class Cluster:
                 return f"hbctl group start {action.group}"
         return ""
 
-    def _destination(self, action: Action, one: Group) -> str | None:
+    def _destination(self, action: Action, one: GroupStatus) -> str | None:
         other = next((n for n in one.prefer if n != one.node), None)
         match action.verb:
             case "standby" | "if-off":
@@ -256,7 +263,7 @@ class Cluster:
                 return one.prefer[0] if one.name == action.group else None
         return None
 
-    async def _run(self, effects: list[Effect], action: Action, actor: Actor) -> None:
+    async def _run(self, effects: list[PlannedEffect], action: Action, actor: ActorInfo) -> None:
         self.say("config", f"{action.verb} {action.node or action.group} asked for", actor=actor)
         for effect in effects:
             match effect.kind:
@@ -302,10 +309,12 @@ class Cluster:
 
     def publish(self) -> None:
         if self.server is not None:
-            self.server.publish(self.status())
+            self.server.publish_status(self.get_status())
 
-    def say(self, kind: Any, text: str, about: str = "", actor: Actor | None = None, severity: Any = "info") -> None:
-        event = Event(
+    def say(
+        self, kind: Any, text: str, about: str = "", actor: ActorInfo | None = None, severity: Any = "info"
+    ) -> None:
+        event = ClusterEvent(
             id=next(self._ids),
             at=time.time(),
             node=self.now.node,
@@ -318,37 +327,37 @@ class Cluster:
         )
         self.log.append(event)
         if self.server is not None:
-            self.server.announce(event)
+            self.server.publish_event(event)
 
     def _pending(self) -> int:
         return sum(not task.done() for task in self._tickets.values())
 
 
-def troubled(at: float | None = None) -> Status:
+def troubled(at: float | None = None) -> ClusterStatus:
     """The same cluster after a takeover with a pin, a link that is one-way and an alarm."""
     base = two_nodes(at)
     moved = group("192.168.100.100", TWO, [ONE, TWO], base.at - 42, *_parts(base))
-    moved = msgspec.structs.replace(moved, why=[Said(code="why-pinned", text=f"pinned to {TWO}")])
+    moved = msgspec.structs.replace(moved, why=[Message(code="why-pinned", text=f"pinned to {TWO}")])
     return msgspec.structs.replace(
         base,
         groups=[moved],
-        rules=[Rule(group=moved.name, node=TWO, kind="pin", by="root", at="2026-11-22T09:00:00Z",
+        rules=[LocationOverride(group=moved.name, node=TWO, kind="pin", by="root", at="2026-11-22T09:00:00Z",
                     expires="2026-11-22T17:00:00Z", reason="kernel update")],
-        links=[Link(name="eth0", peer=TWO, state="one-way", rtt_ms=None, reason="node2 does not hear us", media="mcast",
+        links=[LinkStatus(name="eth0", peer=TWO, state="one-way", rtt_ms=None, reason="node2 does not hear us", media="mcast",
                     age_ms=90.0, late=12)],
         alarms=[Alarm(code="one-way", text="node2.xiaofei.com is heard one-way on every link", since=base.at - 40,
                       about=TWO, severity="critical")],
     )  # fmt: skip
 
 
-def _parts(status: Status) -> list[tuple[str, str, str]]:
+def _parts(status: ClusterStatus) -> list[tuple[str, str, str]]:
     return [(r.name, r.agent, r.detail) for r in status.groups[0].resources]
 
 
 @contextlib.asynccontextmanager
-async def serving(cluster: Cluster, path: Path) -> AsyncIterator[Server]:
+async def serving(cluster: Cluster, path: Path) -> AsyncIterator[ApiServer]:
     """`cluster` behind a real control server at `path`, publishing once a second."""
-    server = Server(cluster, path)
+    server = ApiServer(cluster, path)
     await server.start()
     cluster.server = server
 
@@ -366,6 +375,6 @@ async def serving(cluster: Cluster, path: Path) -> AsyncIterator[Server]:
         cluster.server = None
 
 
-async def serve_forever(path: Path, status: Status) -> None:
+async def serve_forever(path: Path, status: ClusterStatus) -> None:
     async with serving(Cluster(status), path):
         await asyncio.Event().wait()

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from hbcore.api.schema import Status
+from hbcore.api.schema import ClusterStatus
 from tests.support.tui.memory_cluster import Cluster, many, serving, troubled, two_nodes
 from tests.support.tui.untrusted_status import hostile_status
 
@@ -19,17 +19,17 @@ from tests.support.tui.untrusted_status import hostile_status
 class Lively(Cluster):
     """Each status has new latencies, and a group that failed a moment ago: what a big cluster tells in a second."""
 
-    def status(self) -> Status:
+    def get_status(self) -> ClusterStatus:
         links = [replace(one, rtt_ms=random.uniform(0.2, 0.6)) for one in self.now.links]
         groups = list(self.now.groups)
         place = random.randrange(len(groups))
         parts = [replace(one, since=time.time(), failcount=one.failcount + 1) for one in groups[place].resources]
         groups[place] = replace(groups[place], resources=parts)
         self.now = replace(self.now, links=links, groups=groups)
-        return super().status()
+        return super().get_status()
 
 
-SCENES: dict[str, Callable[[], Status]] = {
+SCENES: dict[str, Callable[[], ClusterStatus]] = {
     "big": lambda: many(64, 400, 5),
     "healthy": two_nodes,
     "troubled": troubled,

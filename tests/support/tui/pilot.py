@@ -14,7 +14,7 @@ from textual import events
 from textual.keys import _character_to_key
 from textual.pilot import Pilot
 
-from hbcore.api.schema import Role, Status
+from hbcore.api.schema import ClusterStatus, Role
 from hbtui.app import HbApp
 from hbtui.views.glyphs import Glyphs
 from tests.support.tui.memory_cluster import Cluster, serving, two_nodes
@@ -78,7 +78,7 @@ class Window(Struct):
 @contextlib.asynccontextmanager
 async def window(
     size: tuple[int, int] = WIDE,
-    status: Status | None = None,
+    status: ClusterStatus | None = None,
     *,
     role: Role | None = None,
     keys: Mapping[str, str] | None = None,

@@ -6,7 +6,7 @@ from typing import Any
 
 import msgspec
 
-from hbcore.api.schema import Status
+from hbcore.api.schema import ClusterStatus
 from tests.support.tui.memory_cluster import troubled
 
 # Words of the protocol: another word here is another state, tried on its own below.
@@ -28,10 +28,10 @@ def spoiled(value: Any, text: str) -> Any:
 CLOSED = {"level", "kind", "severity", "weight", "wanted", "source", "takeover"}
 
 
-def hostile_status(text: str) -> Status:
+def hostile_status(text: str) -> ClusterStatus:
     plain = msgspec.to_builtins(troubled())
     made = spoiled(plain, text)
     for kind in ("nodes", "links", "groups", "pings"):
         for new, old in zip(made[kind], plain[kind], strict=True):
             new["state"] = old["state"]
-    return msgspec.convert(made, Status)
+    return msgspec.convert(made, ClusterStatus)

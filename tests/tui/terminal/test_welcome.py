@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.api.client.public import hosts
+from hbcore.api.client.public import list_ssh_hosts
 from tests.support.tui.pilot import window
 from tests.support.tui.terminal import node
 from tests.support.tui.tmux import NARROW, Tmux
@@ -25,9 +25,9 @@ def nowhere(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 def test_hosts_are_those_that_a_person_named(nowhere: Path) -> None:
-    assert hosts() == ["hb1", "hb2"]
+    assert list_ssh_hosts() == ["hb1", "hb2"]
     (nowhere / "more").write_text(f"Include {nowhere}/config\n")
-    assert hosts() == ["hb1"], "a file that includes itself ends"
+    assert list_ssh_hosts() == ["hb1"], "a file that includes itself ends"
 
 
 def test_it_goes_where_one_chooses(nowhere: Path) -> None:

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from hbcore.api.json_schema import breaks, exported, main
+from hbcore.api.json_schema import export_schema, find_breaking_changes, main
 from tests.support.paths import ROOT
 
 API = ROOT / "docs/reference/api.json"
@@ -18,11 +18,11 @@ Schema = dict[str, Any]
 
 
 def test_nothing_that_programs_rely_on_has_changed() -> None:
-    assert breaks(json.loads(API.read_text()), exported()) == []
+    assert find_breaking_changes(json.loads(API.read_text()), export_schema()) == []
 
 
 def test_the_exported_file_is_complete() -> None:
-    assert breaks(exported(), json.loads(API.read_text())) == [], (
+    assert find_breaking_changes(export_schema(), json.loads(API.read_text())) == [], (
         "run: python -m hbcore.api.json_schema docs/reference/api.json"
     )
 
@@ -74,25 +74,25 @@ def _forget(schema: Schema) -> None:
     ],
 )  # fmt: skip
 def test_each_incompatible_change_is_named(change: Callable[[Schema], None], word: str) -> None:
-    new = copy.deepcopy(exported())
+    new = copy.deepcopy(export_schema())
     change(new)
-    (found,) = breaks(exported(), new)
+    (found,) = find_breaking_changes(export_schema(), new)
     assert word in found
     new["api"] = "2.0"
-    assert breaks(exported(), new) == []
+    assert find_breaking_changes(export_schema(), new) == []
 
 
 def test_additions_are_compatible() -> None:
-    new = copy.deepcopy(exported())
+    new = copy.deepcopy(export_schema())
     new["types"]["Status"]["properties"]["mood"] = {"type": "string"}
     new["types"]["Status"]["required"].append("mood")
     new["types"]["Action"]["properties"]["hint"] = {"type": "string"}
     new["methods"]["sing"] = new["methods"]["ping"]
-    assert breaks(exported(), new) == []
+    assert find_breaking_changes(export_schema(), new) == []
 
 
 def test_the_file_is_not_overwritten_by_a_breaking_schema(tmp_path: Path) -> None:
-    old = copy.deepcopy(exported())
+    old = copy.deepcopy(export_schema())
     old["types"]["Node"]["properties"]["mood"] = {"type": "string"}
     path = tmp_path / "api.json"
     path.write_text(json.dumps(old))
@@ -100,4 +100,4 @@ def test_the_file_is_not_overwritten_by_a_breaking_schema(tmp_path: Path) -> Non
     assert json.loads(path.read_text()) == old
     path.unlink()
     assert main([str(path)]) == 0
-    assert breaks(json.loads(path.read_text()), exported()) == []
+    assert find_breaking_changes(json.loads(path.read_text()), export_schema()) == []

@@ -13,8 +13,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hbcore.admin.change.receive import File, Offer
-from hbcore.api.sanitize import MAX_TEXT, MalformedError, clean, decode
-from hbcore.api.schema import Event, Said, Status
+from hbcore.api.sanitize import MAX_TEXT_BYTES, MalformedMessageError, decode, sanitize_text
+from hbcore.api.schema import ClusterEvent, ClusterStatus, Message
 from tests.support.api.memory_backend import status
 
 HARMFUL = "\x00\x07\x1b\n\r\t\x7f\x80\x9b\x9d\u061c\u200e\u200f\u2028\u2029\u202e\u2066\u2069\ufeff"
@@ -22,32 +22,32 @@ HARMFUL = "\x00\x07\x1b\n\r\t\x7f\x80\x9b\x9d\u061c\u200e\u200f\u2028\u2029\u202
 
 @given(st.text(), st.integers(4, 300))
 def test_clean_leaves_no_control_and_keeps_the_bound(text: str, limit: int) -> None:
-    after = clean(text, limit)
+    after = sanitize_text(text, limit)
     assert not any(c in HARMFUL or unicodedata.category(c) == "Cc" for c in after)
     assert len(after.encode("utf-8", "replace")) <= limit
-    assert clean(after, limit) == after
+    assert sanitize_text(after, limit) == after
 
 
 @pytest.mark.parametrize("char", HARMFUL)
 @pytest.mark.parametrize("escape", [True, False])
 def test_every_harmful_character_is_gone_whichever_way_it_was_written(char: str, escape: bool) -> None:
     if not escape and char in "\x00\x07\x1b\n\r\t":
-        with pytest.raises(MalformedError):
-            decode(f'{{"code":"a{char}b","text":"t"}}'.encode(), Said)
+        with pytest.raises(MalformedMessageError):
+            decode(f'{{"code":"a{char}b","text":"t"}}'.encode(), Message)
         return
     line = json.dumps({"code": f"a{char}b", "text": "t"}, ensure_ascii=escape).encode()
-    assert decode(line, Said).code == "a b"
+    assert decode(line, Message).code == "a b"
 
 
 def test_ordinary_text_passes_unchanged_in_any_script() -> None:
     text = 'naïve "quoted" 节点一 ✔ → é ½ ö'
-    assert decode(msgspec.json.encode(Said(code="x", text=text)), Said).text == text
+    assert decode(msgspec.json.encode(Message(code="x", text=text)), Message).text == text
 
 
-@pytest.mark.parametrize("text", ["x" * (MAX_TEXT + 1), '"' * 5000, "é" * 5000])
+@pytest.mark.parametrize("text", ["x" * (MAX_TEXT_BYTES + 1), '"' * 5000, "é" * 5000])
 def test_no_string_is_longer_than_the_bound(text: str) -> None:
-    said = decode(msgspec.json.encode(Said(code="x", text=text)), Said)
-    assert 0 < len(said.text.encode()) <= MAX_TEXT
+    said = decode(msgspec.json.encode(Message(code="x", text=text)), Message)
+    assert 0 < len(said.text.encode()) <= MAX_TEXT_BYTES
 
 
 def test_a_file_that_is_sent_is_no_text_and_stays_whole() -> None:
@@ -58,22 +58,22 @@ def test_a_file_that_is_sent_is_no_text_and_stays_whole() -> None:
 
 def test_both_ways_of_decoding_agree() -> None:
     plain = msgspec.json.encode(status())
-    assert decode(plain, Status) == decode(plain.replace(b'"web"', b'"w\\u0065b"'), Status)
+    assert decode(plain, ClusterStatus) == decode(plain.replace(b'"web"', b'"w\\u0065b"'), ClusterStatus)
 
 
 @pytest.mark.parametrize(
     "line", [b"[" * 100_000, b'{"a":' * 100_000, b'"\xff"', b'"\\ud800"', b"", b"nul", b"1e999999"]
 )
 def test_what_is_no_message_is_malformed_and_nothing_worse(line: bytes) -> None:
-    with pytest.raises(MalformedError):
-        decode(line, Status)
+    with pytest.raises(MalformedMessageError):
+        decode(line, ClusterStatus)
 
 
 @given(st.binary(max_size=400))
 def test_bytes_of_any_kind_are_a_message_or_malformed(line: bytes) -> None:
     try:
-        decode(line, Event)
-    except MalformedError:
+        decode(line, ClusterEvent)
+    except MalformedMessageError:
         pass
 
 
@@ -98,7 +98,7 @@ def test_a_status_with_bytes_changed_is_a_status_or_malformed(changes: list[tupl
     for place, byte in changes:
         line[place] = byte
     try:
-        found = decode(bytes(line), Status)
-    except MalformedError:
+        found = decode(bytes(line), ClusterStatus)
+    except MalformedMessageError:
         return
     assert not any(set(text) & set(HARMFUL) for text in _strings(msgspec.to_builtins(found)))

@@ -12,7 +12,17 @@ from msgspec.structs import replace
 
 from hbcore.admin.name_matching import resolve
 from hbcore.api.client.public import ControlError
-from hbcore.api.schema import Actor, Alarm, Effect, Event, Ping, Plan, Rule, Said, Value
+from hbcore.api.schema import (
+    ActionPlan,
+    ActorInfo,
+    Alarm,
+    ClusterEvent,
+    EffectiveSetting,
+    LocationOverride,
+    Message,
+    PingNodeStatus,
+    PlannedEffect,
+)
 from hbcore.cli import render
 from hbcore.cli.operate.status import changes, moment
 from tests.support.api.memory_backend import status
@@ -70,12 +80,12 @@ def test_everything_a_status_knows_is_shown() -> None:
         status(),
         at=NOW,
         pending=2,
-        pings=[Ping(name="192.168.100.254", state="up", rtt_ms=0.2)],
+        pings=[PingNodeStatus(name="192.168.100.254", state="up", rtt_ms=0.2)],
         alarms=[Alarm(code="a", text="the VIP answers elsewhere", since=NOW - 75, about="vip", severity="critical")],
-        rules=[Rule(group="vip", node="node1", kind="pin", by="root", at="t", expires="2026-11-23", reason="why")],
-        values=[Value(option="keepalive", value="100 ms", source="ours", heartbeats="1 s")],
+        rules=[LocationOverride(group="vip", node="node1", kind="pin", by="root", at="t", expires="2026-11-23", reason="why")],
+        values=[EffectiveSetting(option="keepalive", value="100 ms", source="ours", heartbeats="1 s")],
         groups=[msgspec.structs.replace(status().groups[0], since=NOW - 3600, wanted="stopped",
-                                        weight_why=Said(code="w", text="httpd may run twice"))],
+                                        weight_why=Message(code="w", text="httpd may run twice"))],
     )  # fmt: skip
     text = "\n".join(render.status_lines(full, PLAIN, 0.31))
     for part in (
@@ -90,15 +100,21 @@ def test_everything_a_status_knows_is_shown() -> None:
 
 
 def test_an_event_names_who_and_the_tools_own_words_in_brackets() -> None:
-    actor = Actor(uid=1000, login=1000, name="xiaofei", ssh="192.0.2.7 5 192.0.2.1 22", tool="hbctl", reason="update")
-    event = Event(id=1, at=NOW, node="node1", code="c", text="node1 goes standby", severity="warning", actor=actor)
+    actor = ActorInfo(
+        uid=1000, login=1000, name="xiaofei", ssh="192.0.2.7 5 192.0.2.1 22", tool="hbctl", reason="update"
+    )
+    event = ClusterEvent(
+        id=1, at=NOW, node="node1", code="c", text="node1 goes standby", severity="warning", actor=actor
+    )
     assert render.event_line(event) == (
         "2026-11-22 12:00:00 ! node1  node1 goes standby  by xiaofei (hbctl, 192.0.2.7): update"
     )
 
 
 def test_events_stand_in_columns() -> None:
-    events = [Event(id=1, at=NOW, node=node, code="c", text="is up", severity="info") for node in ("n1", "node-two")]
+    events = [
+        ClusterEvent(id=1, at=NOW, node=node, code="c", text="is up", severity="info") for node in ("n1", "node-two")
+    ]
     first, second = (render.event_line(event, 8) for event in events)
     assert first.index("is up") == second.index("is up")
 
@@ -114,10 +130,10 @@ def test_long_lines_go_on_below_further_in_and_lose_nothing() -> None:
 
 def test_what_the_planner_says_stands_below_the_effect() -> None:
     effects = [
-        Effect(kind="move", subject="web", node="n1", to="n2", outage_ms=16.4),
-        Effect(kind="mode", subject="n1", node="n1", said=Said(code="c", text="takes nothing")),
+        PlannedEffect(kind="move", subject="web", node="n1", to="n2", outage_ms=16.4),
+        PlannedEffect(kind="mode", subject="n1", node="n1", said=Message(code="c", text="takes nothing")),
     ]
-    plan = Plan(
+    plan = ActionPlan(
         action="standby", generation=1, effects=effects, warnings=[], undo="hbctl online n1", refused=None, level=2,
         command="hbctl standby n1",
     )  # fmt: skip
@@ -128,7 +144,7 @@ def test_what_the_planner_says_stands_below_the_effect() -> None:
 
 
 def test_an_operators_stop_is_said_once() -> None:
-    why = [Said(code="why-stopped-by-operator", text="stopped by the operator")]
+    why = [Message(code="why-stopped-by-operator", text="stopped by the operator")]
     stopped = msgspec.structs.replace(status().groups[0], wanted="stopped", state="stopped", why=why)
     text = "\n".join(render.status_lines(msgspec.structs.replace(status(), groups=[stopped]), PLAIN, 0.0))
     assert text.count("stopped by") == 1
@@ -154,5 +170,5 @@ def test_many_addresses_side_by_side_have_one_line() -> None:
     assert re.search(r"10\.0\.0\.1 to 10\.0\.0\.29 +started +29 addresses", text)
     assert re.search(r"10\.0\.0\.30 +failed", text) and re.search(r"10\.0\.0\.31 to 10\.0\.0\.40", text)
     assert "httpd" in text and "10.0.0.2 " not in text
-    stops = [Effect(kind="stop", subject=one.name, node="node1") for one in reversed(many)]
+    stops = [PlannedEffect(kind="stop", subject=one.name, node="node1") for one in reversed(many)]
     assert render.effect_lines(stops, PLAIN) == ["  stop  10.0.0.40 to 10.0.0.1  node1  40 addresses"]

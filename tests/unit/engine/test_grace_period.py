@@ -11,7 +11,7 @@ from collections.abc import Callable
 import pytest
 from msgspec.structs import replace
 
-from hbcore.api.analysis.health import health
+from hbcore.api.analysis.health import evaluate_health
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MS, SECOND, ClusterConfig, FenceDevice, OnFail, ResourcePolicy
 from hbcore.model.events import Actor, CommandReceived
@@ -67,7 +67,7 @@ def seconds_until(play: Play, condition: Callable[[], object], limit_s: float = 
 
 
 def health_states(play: Play) -> set[str]:
-    return {health(status).state for machine in play.world.machines if (status := status_of(machine))}
+    return {evaluate_health(status).state for machine in play.world.machines if (status := status_of(machine))}
 
 
 def unplug(play: Play, *numbers: int) -> None:
@@ -418,7 +418,11 @@ def test_rebooted_nodes_cannot_confirm_off_an_owner_that_answers(config: Cluster
     assert play.node(2).order("fence", "node1") == "fence-answers"
     status = status_of(play.node(2))
     assert status is not None
-    assert (status.groups[0].state, status.groups[0].node, health(status).state) == ("unknown", "node1", "critical")
+    assert (status.groups[0].state, status.groups[0].node, evaluate_health(status).state) == (
+        "unknown",
+        "node1",
+        "critical",
+    )
     play.node(1).power_off()
     run_exclusively(play, 3)
     assert play.node(2).order("fence", "node1") == ""

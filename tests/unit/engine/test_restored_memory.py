@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.api.analysis.health import health
-from hbcore.api.schema import Status
+from hbcore.api.analysis.health import evaluate_health
+from hbcore.api.schema import ClusterStatus
 from hbcore.sim.cluster.machine import Snapshot
 from hbcore.sim.majority_scenario import controlled, fenceable
 from tests.support.engine.majority import Play, database, run_exclusively, running
@@ -30,7 +30,7 @@ def take_snapshot(play: Play, node: int) -> Snapshot:
     return snapshot
 
 
-def statuses(play: Play) -> list[Status]:
+def statuses(play: Play) -> list[ClusterStatus]:
     return [status for machine in play.world.machines if (status := status_of(machine))]
 
 
@@ -40,7 +40,7 @@ def assert_recovers(play: Play, owner: str) -> None:
     run_exclusively(play, 4)
     assert {node.state for status in statuses(play) for node in status.nodes} == {"online"}
     run_exclusively(play, PAST_ALL_DELAYS_S)
-    assert {health(status).state for status in statuses(play)} == {"ok"}
+    assert {evaluate_health(status).state for status in statuses(play)} == {"ok"}
     assert (running(play), play.judge.counts["starts"], play.judge.counts["switched off"]) == ([owner], starts, 0)
 
 

@@ -10,8 +10,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from rich.cells import cell_len
 
-from hbcore.api.client.public import Seen, view_of
-from hbcore.api.schema import Effect, Group, Said, Status
+from hbcore.api.client.public import PeerPollState, build_node_view
+from hbcore.api.schema import ClusterStatus, GroupStatus, Message, PlannedEffect
 from hbtui import keymap
 from hbtui.state import filter
 from hbtui.state.node_views import Opinions
@@ -179,7 +179,9 @@ def test_a_moved_group_shows_home_and_pin() -> None:
 def test_folded_groups_show_one_row_unless_something_is_wrong() -> None:
     status = many(2, 3, 4)
     assert len(group_rows(status, View(UNICODE, folded=lambda name: True))) == 3
-    broken = msgspec.structs.replace(status.groups[0], state="blocked", why=[Said(code="w", text="fence or confirm")])
+    broken = msgspec.structs.replace(
+        status.groups[0], state="blocked", why=[Message(code="w", text="fence or confirm")]
+    )
     status = msgspec.structs.replace(status, groups=[broken, *status.groups[1:]])
     rows = text_of(group_rows(status, View(UNICODE, folded=lambda name: True)))
     assert "BLOCKED" in rows[0] and "fence or confirm" in rows[1]
@@ -224,7 +226,7 @@ def test_every_glyph_is_one_cell(glyphs: Glyphs) -> None:
 
 @pytest.mark.parametrize("make", [two_nodes, troubled])
 def test_every_row_has_a_detail(make: object) -> None:
-    status: Status = make()  # type: ignore[operator]
+    status: ClusterStatus = make()  # type: ignore[operator]
     cluster, view = Cluster(status), View(UNICODE)
     rows = [*node_rows(status, view), *group_rows(status, view), *event_rows(cluster.log, view, [])]
     for row in rows:
@@ -294,15 +296,18 @@ def test_alarms_worst_first_and_counted() -> None:
 
 def test_effects_are_done_when_the_status_shows_them() -> None:
     status = two_nodes()
-    group: Group = status.groups[0]
-    stop, start = Effect(kind="stop", subject=group.name, node=ONE), Effect(kind="start", subject=group.name, node=TWO)
-    move = Effect(kind="move", subject=group.name, node=ONE, to=TWO)
+    group: GroupStatus = status.groups[0]
+    stop, start = (
+        PlannedEffect(kind="stop", subject=group.name, node=ONE),
+        PlannedEffect(kind="start", subject=group.name, node=TWO),
+    )
+    move = PlannedEffect(kind="move", subject=group.name, node=ONE, to=TWO)
     assert [effect_done(e, status) for e in (stop, start, move)] == [False, False, False]
     on_two = msgspec.structs.replace(status, groups=[msgspec.structs.replace(group, node=TWO)])
     assert [effect_done(e, on_two) for e in (stop, start, move)] == [True, True, True]
     unknown = msgspec.structs.replace(status, groups=[msgspec.structs.replace(group, state="unknown", node=TWO)])
     assert effect_done(move, unknown) is False, "unknown is not started"
-    assert effect_done(Effect(kind="rule", subject=group.name), status) is None
+    assert effect_done(PlannedEffect(kind="rule", subject=group.name), status) is None
 
 
 # --- keymap ---
@@ -330,7 +335,7 @@ def test_stale_status_is_unknown_and_the_history_bar_uses_a_live_source() -> Non
 
 def test_alarms_of_other_nodes_are_listed_when_the_source_is_stale() -> None:
     other = msgspec.structs.replace(troubled(), node=TWO)
-    opinions = Opinions(beside={TWO: Seen(TWO, view_of(other, 100.0))})
+    opinions = Opinions(beside={TWO: PeerPollState(TWO, build_node_view(other, 100.0))})
     dead = Source("x", phase="lost", node=ONE, status=two_nodes(), received=50.0)
     known = opinions.alarms(Store({"x": dead}), dead, 100.3)
     assert [one.alarm.code for one in known] == [alarm.code for alarm in other.alarms] != []

@@ -14,8 +14,8 @@ from hbcore.alerts.compose import Message, written
 from hbcore.alerts.incidents import Incident
 from hbcore.api import schema
 from hbcore.api.client.translate import translate
-from hbcore.api.errors import ControlError, said
-from hbcore.api.sanitize import MAX_TEXT, MalformedError, decode
+from hbcore.api.errors import ControlError, make_message
+from hbcore.api.sanitize import MAX_TEXT_BYTES, MalformedMessageError, decode
 from hbcore.daemon.event_log import Journal
 from hbcore.messages import CATALOG, format_message, i18n
 from hbcore.messages.coded_text import MAX_DEPTH, MAX_SIZE, MessageRef, coded, join_reasons, ref_of, render
@@ -44,7 +44,7 @@ def test_translation_does_not_depend_on_the_senders_wording(monkeypatch: pytest.
     with monkeypatch.context() as sender:
         sender.setitem(CATALOG, "alarm-unheard", "{reason}: nothing from {node} on {link}")
         sender.setitem(CATALOG, "link-is-down", "dead")
-        sent = said("alarm-unheard", node="node2", link="eth0", reason=coded("link-is-down"))
+        sent = make_message("alarm-unheard", node="node2", link="eth0", reason=coded("link-is-down"))
     assert sent.text == "dead: nothing from node2 on eth0"
     with i18n.use_language(ZH):
         expected = format_message("alarm-unheard", node="node2", link="eth0", reason=format_message("link-is-down"))
@@ -52,17 +52,19 @@ def test_translation_does_not_depend_on_the_senders_wording(monkeypatch: pytest.
 
 
 def test_only_messages_are_translated() -> None:
-    link = schema.Link(name="eth0", peer="late", state="late", rtt_ms=None, reason=coded("link-is-late"))
+    link = schema.LinkStatus(name="eth0", peer="late", state="late", rtt_ms=None, reason=coded("link-is-late"))
     assert receive(replace(status(), links=[link])).links == [replace(link, reason="最近一次心跳已晚于 warntime")]
     assert translate(link) is link
 
 
 def test_free_text_stays_even_if_it_reads_like_a_message() -> None:
-    assert format_message("link-is-down") in receive(said("alert-also", text=format_message("link-is-down"))).text
+    assert (
+        format_message("link-is-down") in receive(make_message("alert-also", text=format_message("link-is-down"))).text
+    )
 
 
 def test_joined_reasons_are_translated() -> None:
-    sent = schema.Said(code="x", text=join_reasons([coded("link-is-late"), "exit 1"]))
+    sent = schema.Message(code="x", text=join_reasons([coded("link-is-late"), "exit 1"]))
     assert sent.text == f"{format_message('link-is-late')}; exit 1"
     assert receive(sent).text == "最近一次心跳已晚于 warntime；exit 1"
 
@@ -72,7 +74,7 @@ def test_unused_arguments_are_not_sent() -> None:
 
 
 def test_event_without_a_reference_loads_and_stays_english() -> None:
-    event = decode(b'{"id":1,"at":1,"node":"a","code":"link-is-down","text":"stored"}', schema.Event)
+    event = decode(b'{"id":1,"at":1,"node":"a","code":"link-is-down","text":"stored"}', schema.ClusterEvent)
     assert receive(event).text == "stored" and b"_ref" not in msgspec.json.encode(event)
 
 
@@ -80,7 +82,7 @@ def test_failure_is_translated_inside_a_later_reason() -> None:
     journal = Journal("node1", None, lambda event: None)
     args = ("group", "web"), ("resource", "httpd"), ("detail", coded("alert-silent", seconds="5"))
     journal.write(LogEvent("start-failed", args, about="web"))
-    sent = said("why-stop-fails", failed_here=journal.failures["node1", "web"])
+    sent = make_message("why-stop-fails", failed_here=journal.failures["node1", "web"])
     assert sent.text.startswith("httpd did not start on node1: no answer within 5 s")
     assert set(re.findall(r"[a-z]\w+", receive(sent).text)) == {"httpd", "node1"}
 
@@ -113,29 +115,33 @@ def test_alert_is_translated_by_the_process_that_sends_it() -> None:
 )
 def test_unusable_reference_falls_back_to_the_english_text(ref: MessageRef) -> None:
     assert render(ref) is None
-    assert receive(schema.Said(code="x", text="English", text_ref=ref)).text == "English"
+    assert receive(schema.Message(code="x", text="English", text_ref=ref)).text == "English"
 
 
 def test_oversized_reference_is_not_kept() -> None:
     line = msgspec.json.encode({"code": "x", "text": "t", "text_ref": nest(MAX_DEPTH)})
-    assert decode(line, schema.Said) == schema.Said(code="x", text="t")
-    with pytest.raises(MalformedError):
-        decode(b'{"code":"x","text":"t","text_ref":' + b'{"code":"x","args":{"a":' * 100_000, schema.Said)
+    assert decode(line, schema.Message) == schema.Message(code="x", text="t")
+    with pytest.raises(MalformedMessageError):
+        decode(b'{"code":"x","text":"t","text_ref":' + b'{"code":"x","args":{"a":' * 100_000, schema.Message)
 
 
 def test_repeated_argument_cannot_inflate_a_text() -> None:
     ref = nest(0)
     for _ in range(MAX_DEPTH - 1):
         ref = {"code": "alarm-link", "args": {"node": "n", "link": "l", "left": ref}}
-    assert MAX_TEXT - 4 < len(receive(schema.Said(code="x", text="t", text_ref=ref)).text.encode()) <= MAX_TEXT
+    assert (
+        MAX_TEXT_BYTES - 4
+        < len(receive(schema.Message(code="x", text="t", text_ref=ref)).text.encode())
+        <= MAX_TEXT_BYTES
+    )
 
 
 @pytest.mark.parametrize("value", ["{node.__class__}", "{0:>999999999}", "%s %(a)s", "{"])
 def test_argument_is_inserted_literally(value: str) -> None:
-    assert receive(said("mode-online", node=value)).text == f"{value} 又可以运行资源组"
+    assert receive(make_message("mode-online", node=value)).text == f"{value} 又可以运行资源组"
 
 
 @pytest.mark.parametrize(("count", "text"), [(1, "1 node"), ("1", "1 node"), (0, "0 nodes"), ("x", "x nodes")])
 def test_count_selects_the_plural_form(count: object, text: str) -> None:
-    sent = said("tui-nodes", count=count)
+    sent = make_message("tui-nodes", count=count)
     assert (sent.text, receive(sent).text) == (text, f"{count} 个节点")

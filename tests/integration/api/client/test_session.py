@@ -14,10 +14,19 @@ import msgspec
 import pytest
 
 from hbcore.api.client import connection
-from hbcore.api.client.public import Connected, ControlError, EventSeen, Lost, News, Session, Snapshot, connect
+from hbcore.api.client.public import (
+    ClientSession,
+    Connected,
+    ControlError,
+    Disconnected,
+    EventUpdate,
+    SessionUpdate,
+    StatusUpdate,
+    connect,
+)
 from hbcore.api.client.session import BACKOFF_LOCAL_S
-from hbcore.api.schema import Action, Event
-from hbcore.api.server.server import Server
+from hbcore.api.schema import Action, ClusterEvent
+from hbcore.api.server.server import ApiServer
 from tests.support.api.memory_backend import Cluster, status
 from tests.support.lvs.servers import serving, silent
 
@@ -33,17 +42,17 @@ class Window:
     """Collects a session's news as a screen would."""
 
     def __init__(self, path: Path, backoff_s: Sequence[float] = ()) -> None:
-        self.session = Session(str(path), tool="test", backoff_s=backoff_s)
-        self.news: list[News] = []
+        self.session = ClientSession(str(path), tool="test", backoff_s=backoff_s)
+        self.news: list[SessionUpdate] = []
         self._changed = asyncio.Event()
         self._task = asyncio.create_task(self._follow())
 
     async def _follow(self) -> None:
-        async for item in self.session.news():
+        async for item in self.session.stream_updates():
             self.news.append(item)
             self._changed.set()
 
-    async def until(self, wanted: Callable[[News], bool]) -> News:
+    async def until(self, wanted: Callable[[SessionUpdate], bool]) -> SessionUpdate:
         """The first item of this kind among those not yet taken."""
         async with asyncio.timeout(60):
             while True:
@@ -65,21 +74,21 @@ async def window(path: Path) -> AsyncIterator[Window]:
     await made.close()
 
 
-async def serve(path: Path, cluster: Cluster) -> Server:
-    server = Server(cluster, path)
+async def serve(path: Path, cluster: Cluster) -> ApiServer:
+    server = ApiServer(cluster, path)
     await server.start()
     return server
 
 
-def is_snapshot(item: News) -> bool:
-    return isinstance(item, Snapshot)
+def is_snapshot(item: SessionUpdate) -> bool:
+    return isinstance(item, StatusUpdate)
 
 
 async def test_a_daemon_that_comes_later_goes_and_comes_again(path: Path, window: Window) -> None:
-    lost = await window.until(lambda n: isinstance(n, Lost))
-    assert isinstance(lost, Lost) and lost.code == "no-daemon" and lost.retry_in_s == BACKOFF_LOCAL_S[0]
-    second = await window.until(lambda n: isinstance(n, Lost))
-    assert isinstance(second, Lost) and (second.attempt, second.retry_in_s) == (2, BACKOFF_LOCAL_S[1])
+    lost = await window.until(lambda n: isinstance(n, Disconnected))
+    assert isinstance(lost, Disconnected) and lost.code == "no-daemon" and lost.retry_in_s == BACKOFF_LOCAL_S[0]
+    second = await window.until(lambda n: isinstance(n, Disconnected))
+    assert isinstance(second, Disconnected) and (second.attempt, second.retry_in_s) == (2, BACKOFF_LOCAL_S[1])
     cluster = Cluster()
     server = await serve(path, cluster)
     hello = await window.until(lambda n: isinstance(n, Connected))
@@ -87,8 +96,8 @@ async def test_a_daemon_that_comes_later_goes_and_comes_again(path: Path, window
     await window.until(is_snapshot)
     assert window.session.client is not None
     await server.close()
-    gone = await window.until(lambda n: isinstance(n, Lost))
-    assert isinstance(gone, Lost) and gone.attempt == 1
+    gone = await window.until(lambda n: isinstance(n, Disconnected))
+    assert isinstance(gone, Disconnected) and gone.attempt == 1
     assert window.session.client is None
     server = await serve(path, cluster)
     await window.until(is_snapshot)
@@ -100,27 +109,27 @@ async def test_each_event_comes_once_also_those_of_the_time_apart(path: Path, wi
     server = await serve(path, cluster)
     seen: list[int] = []
 
-    def event(item: News) -> bool:
-        if isinstance(item, EventSeen):
+    def event(item: SessionUpdate) -> bool:
+        if isinstance(item, EventUpdate):
             seen.append(item.event.id)
         return bool(seen) and seen[-1] == want
 
-    def happen(number: int) -> Event:
-        made = Event(id=number, at=1000.0 + number, node="node1.xiaofei.com", code="x", text="t")
+    def happen(number: int) -> ClusterEvent:
+        made = ClusterEvent(id=number, at=1000.0 + number, node="node1.xiaofei.com", code="x", text="t")
         cluster.log.append(made)
         return made
 
     want = 5
     await window.until(event)
-    server.announce(happen(6))
+    server.publish_event(happen(6))
     want = 6
     await window.until(event)
     await server.close()
-    await window.until(lambda n: isinstance(n, Lost))
+    await window.until(lambda n: isinstance(n, Disconnected))
     happen(7)
     happen(8)
     server = await serve(path, cluster)
-    server.announce(happen(9))
+    server.publish_event(happen(9))
     want = 9
     await window.until(event)
     assert seen == [1, 2, 3, 4, 5, 6, 7, 8, 9]
@@ -132,11 +141,11 @@ async def test_news_follow_the_daemon(path: Path, window: Window) -> None:
     server = await serve(path, cluster)
     await window.until(is_snapshot)
     cluster.now, before = status("node2.xiaofei.com"), time.monotonic()
-    server.publish(cluster.now)
-    now = await window.until(lambda n: isinstance(n, Snapshot) and n.status.groups[0].node == "node2.xiaofei.com")
-    assert isinstance(now, Snapshot) and before <= now.received <= time.monotonic()
+    server.publish_status(cluster.now)
+    now = await window.until(lambda n: isinstance(n, StatusUpdate) and n.status.groups[0].node == "node2.xiaofei.com")
+    assert isinstance(now, StatusUpdate) and before <= now.received_at <= time.monotonic()
     client = window.session.client
-    assert client is not None and (await client.act(Action(verb="standby"))).accepted
+    assert client is not None and (await client.execute_action(Action(verb="standby"))).accepted
     await server.close()
 
 
@@ -146,22 +155,22 @@ async def test_a_window_that_looks_away_gets_the_newest_snapshot_and_all_events(
         notes = client.subscribe()
         await anext(notes)
         for number in range(50):
-            server.publish(msgspec.structs.replace(status(), generation=number))
-            server.announce(Event(id=number, at=1.0, node="n", code="c", text="t"))
+            server.publish_status(msgspec.structs.replace(status(), generation=number))
+            server.publish_event(ClusterEvent(id=number, at=1.0, node="n", code="c", text="t"))
             await asyncio.sleep(0.001)
         for _ in range(2):  # answers pass by one status, and the second one by none
             await client.ping()
         got = [await anext(notes) for _ in range(51)]
-    assert [n.event.id for n in got if isinstance(n, EventSeen)] == list(range(50))
-    assert [n.status.generation for n in got if isinstance(n, Snapshot)] == [49]
+    assert [n.event.id for n in got if isinstance(n, EventUpdate)] == list(range(50))
+    assert [n.status.generation for n in got if isinstance(n, StatusUpdate)] == [49]
     await server.close()
 
 
 async def test_waking_tries_at_once(path: Path) -> None:
     window = Window(path, backoff_s=(3600,))
-    await window.until(lambda n: isinstance(n, Lost))
+    await window.until(lambda n: isinstance(n, Disconnected))
     server = await serve(path, Cluster())
-    window.session.wake()
+    window.session.retry_now()
     await window.until(lambda n: isinstance(n, Connected))
     await window.close()
     await server.close()
@@ -207,7 +216,7 @@ async def test_what_is_not_a_daemon_of_ours_is_named_in_a_sentence(
     async with _impostor(path, *lines):
         with pytest.raises(ControlError) as error:
             async with connect(str(path)) as client:
-                await client.status()
+                await client.get_status()
         assert error.value.code == code and words in str(error.value)
         assert "\x1b" not in str(error.value) and "{" not in str(error.value).replace("{}", "")
 
@@ -220,7 +229,7 @@ async def test_noise_before_the_hello_and_news_of_a_newer_minor_are_passed_over(
 
 
 async def test_a_daemon_that_says_nothing_is_named(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(connection, "HELLO_S", 0.2)
+    monkeypatch.setattr(connection, "HELLO_TIMEOUT_S", 0.2)
     async with _impostor(path):
         with pytest.raises(ControlError) as error:
             async with connect(str(path)):
@@ -233,14 +242,14 @@ async def test_who_waits_hears_of_the_end(path: Path) -> None:
     cluster.hang = True
     server = await serve(path, cluster)
     async with connect(str(path)) as client:
-        waiting = asyncio.create_task(client.settled(1, 30.0))
+        waiting = asyncio.create_task(client.wait_settled(1, 30.0))
         await asyncio.sleep(0.05)
         await server.close()
         with pytest.raises(ControlError) as error:
             await waiting
         assert error.value.code == "lost"
         with pytest.raises(ControlError):
-            await client.status()
+            await client.get_status()
 
 
 async def test_a_call_has_its_time(path: Path) -> None:

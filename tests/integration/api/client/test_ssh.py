@@ -20,11 +20,19 @@ from typing import Any
 
 import pytest
 
-from hbcore.api.client.public import Connected, ControlError, Lost, Question, Session, Snapshot, connect
-from hbcore.api.client.ssh_config import settings
-from hbcore.api.client.ssh_paramiko import AUTH_S
+from hbcore.api.client.public import (
+    ClientSession,
+    Connected,
+    ControlError,
+    Disconnected,
+    StatusUpdate,
+    UnknownHostKey,
+    connect,
+)
+from hbcore.api.client.ssh_config import load_ssh_settings
+from hbcore.api.client.ssh_paramiko import AUTH_TIMEOUT_S
 from hbcore.api.client.target import parse_host
-from hbcore.api.client.transport import SSH_CONNECT_S
+from hbcore.api.client.transport import SSH_CONNECT_TIMEOUT_S
 from hbcore.api.schema import Action
 from tests.support.api.memory_backend import status
 from tests.support.api.sshd import HBCTL, LONG_S, USER, Place, _keygen, place
@@ -46,14 +54,14 @@ def way(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> str:
 async def test_look_act_and_follow_from_afar(place: Place, way: str) -> None:
     async with connect("node1", tool="hbtui") as client:
         assert client.hello.node == "node1.xiaofei.com" and client.hello.role == "admin"
-        assert (await client.status()).cluster == "web"
-        assert (await client.act(Action(verb="standby", reason="from afar"))).accepted
+        assert (await client.get_status()).cluster == "web"
+        assert (await client.execute_action(Action(verb="standby", reason="from afar"))).accepted
         notes = client.subscribe()
-        assert isinstance(await anext(notes), Snapshot)
-        place.loop.call_soon_threadsafe(place.server.publish, status("node2.xiaofei.com"))
+        assert isinstance(await anext(notes), StatusUpdate)
+        place.loop.call_soon_threadsafe(place.server.publish_status, status("node2.xiaofei.com"))
         async with asyncio.timeout(LONG_S):
             note = await anext(notes)
-        assert isinstance(note, Snapshot) and note.status.groups[0].node == "node2.xiaofei.com"
+        assert isinstance(note, StatusUpdate) and note.status.groups[0].node == "node2.xiaofei.com"
     (actor,) = place.cluster.actors
     assert (actor.uid, actor.tool, actor.reason) == (os.geteuid(), "hbtui", "from afar")
     assert actor.ssh.startswith("127.0.0.1 ") and actor.ssh.endswith(f" 127.0.0.1 {place.port}")
@@ -71,7 +79,7 @@ async def test_a_forced_command_makes_a_viewer_whatever_is_asked(place: Place, w
     async with connect("node1", role="admin") as client:
         assert client.hello.role == "viewer"
         with pytest.raises(ControlError) as error:
-            await client.act(Action(verb="standby"))
+            await client.execute_action(Action(verb="standby"))
         assert error.value.code == "role-too-low"
     assert place.cluster.acted == []
 
@@ -123,7 +131,7 @@ async def test_each_way_to_fail_has_its_sentence(
         async with connect(target):
             pass
     assert error.value.code in codes, str(error.value)
-    assert time.monotonic() - start < AUTH_S and "{" not in str(error.value), "it was told, not given up"
+    assert time.monotonic() - start < AUTH_TIMEOUT_S and "{" not in str(error.value), "it was told, not given up"
 
 
 # -- host keys (ssh itself guards its own; these are paramiko's)
@@ -147,15 +155,15 @@ async def test_an_unknown_host_is_refused_where_nobody_can_be_asked(place: Place
 @pytest.mark.parametrize("answer", ["once", "save", "abort"])
 async def test_a_person_decides_on_an_unknown_host(place: Place, answer: str) -> None:
     place.known.write_text("")
-    asked: list[Question] = []
+    asked: list[UnknownHostKey] = []
 
-    async def ask(question: Question) -> str:
+    async def ask(question: UnknownHostKey) -> str:
         asked.append(question)
         return answer
 
     async def look() -> None:
-        async with connect("node1", ask=ask) as client:
-            await client.status()
+        async with connect("node1", host_key_prompt=ask) as client:
+            await client.get_status()
 
     saved = place.dir / "state" / "hbtui" / "known_hosts"
     if answer == "abort":
@@ -165,7 +173,7 @@ async def test_a_person_decides_on_an_unknown_host(place: Place, answer: str) ->
     else:
         await look()
         await look()
-    want = Question(host="127.0.0.1", port=place.port, kind="ssh-ed25519", fingerprint=_fingerprint(place))
+    want = UnknownHostKey(host="127.0.0.1", port=place.port, key_type="ssh-ed25519", fingerprint=_fingerprint(place))
     assert asked == [want] * (2 if answer == "once" else 1)
     assert saved.exists() == (answer == "save") and place.known.read_text() == ""
     if answer == "save":
@@ -176,11 +184,11 @@ async def test_a_changed_host_key_is_never_accepted(place: Place, way: str) -> N
     _keygen(place.dir / "other")
     place.know(place.dir / "other.pub")
 
-    async def trusting(question: Question) -> str:
+    async def trusting(question: UnknownHostKey) -> str:
         return "save"
 
     with pytest.raises(ControlError) as error:
-        async with connect("node1", ask=trusting):
+        async with connect("node1", host_key_prompt=trusting):
             pass
     if way == "paramiko":
         assert error.value.code == "host-key-changed"
@@ -198,7 +206,7 @@ async def test_the_agents_key_is_used_and_named_when_refused(place: Place, monke
         subprocess.run(["ssh-add", "-q", str(place.dir / "key")], env=env, check=True, stderr=subprocess.DEVNULL)
         (place.dir / "key").unlink()  # only the agent still has it; key.pub names it for IdentitiesOnly
         async with connect("node1") as client:
-            await client.status()
+            await client.get_status()
         (place.dir / "authorized_keys").write_text("")
         with pytest.raises(ControlError, match="agent SHA256:"):
             async with connect("node1"):
@@ -223,7 +231,7 @@ async def test_a_jump_host_is_jumped_over(place: Place, way: str) -> None:
     text = place.config.read_text().replace("Host node1", "Host behind")
     place.config.write_text(text)
     async with connect("behind") as client:
-        assert (await client.status()).cluster == "web"
+        assert (await client.get_status()).cluster == "web"
 
 
 async def test_jumps_without_end_are_refused(place: Place) -> None:
@@ -248,17 +256,17 @@ async def test_a_proxy_command_and_an_alias_are_honoured(place: Place, way: str)
     kind, blob = (place.dir / "host.pub").read_text().split()[:2]
     place.known.write_text(f"the-node {kind} {blob}\n")
     async with connect("node1") as client:
-        await client.status()
+        await client.get_status()
 
 
 def test_settings_are_the_same_from_ssh_and_from_the_parser(place: Place, monkeypatch: pytest.MonkeyPatch) -> None:
     place.configure("  ProxyJump a.example, b@c:7\n  HostKeyAlias x")
-    asked = [settings(parse_host(name)) for name in ("node1", "me@node1:99", "elsewhere")]
+    asked = [load_ssh_settings(parse_host(name)) for name in ("node1", "me@node1:99", "elsewhere")]
     with monkeypatch.context() as without_ssh:
         without_ssh.setenv("PATH", "/nonexistent")
-        assert [settings(parse_host(name)) for name in ("node1", "me@node1:99", "elsewhere")] == asked
-    assert (asked[0].host, asked[0].port, asked[0].name) == ("127.0.0.1", place.port, "x")
-    assert asked[0].jumps[1] == "b@c:7" and (asked[1].user, asked[1].port) == ("me", 99)
+        assert [load_ssh_settings(parse_host(name)) for name in ("node1", "me@node1:99", "elsewhere")] == asked
+    assert (asked[0].host, asked[0].port, asked[0].host_key_name) == ("127.0.0.1", place.port, "x")
+    assert asked[0].jump_hosts[1] == "b@c:7" and (asked[1].user, asked[1].port) == ("me", 99)
 
 
 # -- time
@@ -273,14 +281,14 @@ async def _until(news: Any, wanted: Callable[[Any], bool]) -> Any:
 
 
 async def test_a_session_comes_back_when_the_node_does(place: Place, way: str) -> None:
-    session = Session("node1", tool="test")
-    news = session.news()
-    await _until(news, lambda n: isinstance(n, Snapshot))
+    session = ClientSession("node1", tool="test")
+    news = session.stream_updates()
+    await _until(news, lambda n: isinstance(n, StatusUpdate))
     await asyncio.to_thread(place.cut)
-    lost = await _until(news, lambda n: isinstance(n, Lost))
+    lost = await _until(news, lambda n: isinstance(n, Disconnected))
     assert lost.retry_in_s is not None and 0.4 < lost.retry_in_s < 0.6
     await asyncio.to_thread(place.start)
-    session.wake()
+    session.retry_now()
     await _until(news, lambda n: isinstance(n, Connected))
     await session.close()
 
@@ -289,13 +297,13 @@ async def test_leaving_does_not_wait_for_a_host_that_does_not_answer(way: str) -
     with socket.socket() as deaf:
         deaf.bind(("127.0.0.1", 0))
         deaf.listen()
-        session = Session(f"127.0.0.1:{deaf.getsockname()[1]}")
-        news = session.news()
+        session = ClientSession(f"127.0.0.1:{deaf.getsockname()[1]}")
+        news = session.stream_updates()
         waiting = asyncio.ensure_future(anext(news))
         await asyncio.sleep(0.5)
         start = time.monotonic()
         await session.close()
-        assert time.monotonic() - start < SSH_CONNECT_S / 2
+        assert time.monotonic() - start < SSH_CONNECT_TIMEOUT_S / 2
         waiting.cancel()
 
 
@@ -313,7 +321,7 @@ def test_the_process_ends_at_once_while_ssh_still_hangs(tmp_path: Path) -> None:
         done = subprocess.run(
             [sys.executable, "-c", code], env=env, capture_output=True, text=True, timeout=LONG_S, check=True
         )
-        assert time.monotonic() - float(done.stdout) < SSH_CONNECT_S / 2
+        assert time.monotonic() - float(done.stdout) < SSH_CONNECT_TIMEOUT_S / 2
         assert done.stderr == ""
 
 

@@ -7,33 +7,36 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.api.client.target import Target, parse, parse_host
+from hbcore.api.client.target import ConnectionTarget, parse_host, parse_target
 from hbcore.api.errors import ControlError
 
 
 @pytest.mark.parametrize(
     ("text", "want"),
     [
-        ("node1", Target(host="node1")),
-        ("root@node1", Target(host="node1", user="root")),
-        ("root@node1:2222", Target(host="node1", user="root", port=2222)),
-        ("node1.xiaofei.com:22", Target(host="node1.xiaofei.com", port=22)),
-        ("fe80::1%eth0", Target(host="fe80::1%eth0")),
-        ("root@[2001:db8::1]:2222", Target(host="2001:db8::1", user="root", port=2222)),
-        ("[::1]", Target(host="::1")),
-        ("root@[192.0.2.1]:2222", Target(host="192.0.2.1", user="root", port=2222)),  # as ssh -G writes ProxyJump
-        ("a@b@node1", Target(host="node1", user="a@b")),
-        ("/run/x.sock", Target(socket=Path("/run/x.sock"))),
-        ("./x", Target(socket=Path("./x"))),
+        ("node1", ConnectionTarget(host="node1")),
+        ("root@node1", ConnectionTarget(host="node1", user="root")),
+        ("root@node1:2222", ConnectionTarget(host="node1", user="root", port=2222)),
+        ("node1.xiaofei.com:22", ConnectionTarget(host="node1.xiaofei.com", port=22)),
+        ("fe80::1%eth0", ConnectionTarget(host="fe80::1%eth0")),
+        ("root@[2001:db8::1]:2222", ConnectionTarget(host="2001:db8::1", user="root", port=2222)),
+        ("[::1]", ConnectionTarget(host="::1")),
+        (
+            "root@[192.0.2.1]:2222",
+            ConnectionTarget(host="192.0.2.1", user="root", port=2222),
+        ),  # as ssh -G writes ProxyJump
+        ("a@b@node1", ConnectionTarget(host="node1", user="a@b")),
+        ("/run/x.sock", ConnectionTarget(socket=Path("/run/x.sock"))),
+        ("./x", ConnectionTarget(socket=Path("./x"))),
     ],
 )
-def test_targets(text: str, want: Target) -> None:
-    assert parse(text) == want
+def test_targets(text: str, want: ConnectionTarget) -> None:
+    assert parse_target(text) == want
 
 
 def test_a_target_writes_itself_as_it_is_read() -> None:
     for text in ("node1", "root@node1:2222", "root@[2001:db8::1]:2222", "/run/x.sock"):
-        assert parse(str(parse(text))) == parse(text)
+        assert parse_target(str(parse_target(text))) == parse_target(text)
 
 
 @pytest.mark.parametrize(
@@ -49,20 +52,20 @@ def test_no_targets(text: str) -> None:
 
 def test_a_long_path_is_named_with_its_length() -> None:
     with pytest.raises(ControlError, match="120 bytes"):
-        parse("/" + "x" * 119)
-    assert parse("/" + "x" * 106).socket is not None
+        parse_target("/" + "x" * 119)
+    assert parse_target("/" + "x" * 106).socket is not None
 
 
 def test_a_socket_without_a_slash_is_a_socket(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     with socket.socket(socket.AF_UNIX) as sock:
         sock.bind("node1")
-        assert parse("node1").local
-    assert not parse("node2").local
+        assert parse_target("node1").is_local
+    assert not parse_target("node2").is_local
 
 
 def test_nothing_is_the_local_daemon(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("HBCORE_RUNTIME", raising=False)
-    assert parse(None).socket == Path("/run/hbcore/hbcore.sock")
+    assert parse_target(None).socket == Path("/run/hbcore/hbcore.sock")
     monkeypatch.setenv("HBCORE_RUNTIME", "/x")
-    assert parse("").socket == Path("/x/hbcore.sock")
+    assert parse_target("").socket == Path("/x/hbcore.sock")

@@ -25,11 +25,11 @@ from hbcore.agents.lookup import Places
 from hbcore.agents.output import Outputs
 from hbcore.api import sanitize
 from hbcore.api.client.public import ControlError, connect
-from hbcore.api.methods import LONGEST
-from hbcore.api.schema import Action, Plan, Role, Status
+from hbcore.api.methods import MAX_REQUEST_BYTES
+from hbcore.api.schema import Action, ActionPlan, ClusterStatus, Role
 from hbcore.api.server import server
-from hbcore.api.server.connection import Peer
-from hbcore.api.server.server import KEPT_FOR_ADMIN, MAX_CLIENTS, Server
+from hbcore.api.server.connection import ClientConnection
+from hbcore.api.server.server import MAX_CLIENTS, RESERVED_ADMIN_SLOTS, ApiServer
 from hbcore.daemon.api.backend import Backend
 from hbcore.daemon.api.config_worker import ConfigFiles
 from hbcore.daemon.api.peer_clients import OtherNodes
@@ -63,18 +63,18 @@ class Watched(Cluster):
         self.turn += 1
         asyncio.get_running_loop().call_soon(self.count)
 
-    async def plan(self, action: Action) -> Plan:
+    async def plan_action(self, action: Action) -> ActionPlan:
         begun = asyncio.get_running_loop().time()
         while (now := asyncio.get_running_loop().time()) - begun < self.spin_s:
             pass
         self.last_s = now - begun
         self.busy_s += self.last_s
         self.turns.append(self.turn)
-        return await super().plan(action)
+        return await super().plan_action(action)
 
-    def status(self) -> Status:
+    def get_status(self) -> ClusterStatus:
         self.asked += 1
-        return super().status()
+        return super().get_status()
 
 
 @pytest.fixture
@@ -87,7 +87,7 @@ def path() -> Iterator[Path]:
 @pytest.fixture
 async def cluster(path: Path) -> AsyncIterator[Watched]:
     made = Watched()
-    serving = Server(made, path)
+    serving = ApiServer(made, path)
     await serving.start()
     yield made
     await serving.close()
@@ -117,17 +117,17 @@ async def test_a_request_is_as_long_as_the_role_may_send(cluster: Watched, path:
         await client.ask(VIEWER.replace("viewer", role))
         for more in (0, 1):
             line = json.dumps({"id": 2, "method": "ping", "x": ""})
-            line = line.replace('""', '"' + "x" * (LONGEST[role] - len(line) - 1 + more) + '"')
+            line = line.replace('""', '"' + "x" * (MAX_REQUEST_BYTES[role] - len(line) - 1 + more) + '"')
             answer = await client.ask(line)
             assert answer.get("result") == (None if more else {})
-        assert answer["error"]["data"] == "line-too-long" and str(LONGEST[role]) in answer["error"]["message"]
+        assert answer["error"]["data"] == "line-too-long" and str(MAX_REQUEST_BYTES[role]) in answer["error"]["message"]
         assert await client.reader.read() == b""
 
 
 async def test_our_own_client_names_the_bound_it_met(cluster: Watched, path: Path) -> None:
     async with connect(str(path), role="viewer") as client:
         with pytest.raises(ControlError) as error:
-            await client.plan(Action(verb="standby", reason="x" * LONGEST["viewer"]))
+            await client.plan_action(Action(verb="standby", reason="x" * MAX_REQUEST_BYTES["viewer"]))
     assert error.value.code == "line-too-long"
 
 
@@ -136,7 +136,7 @@ def test_only_what_a_message_has_room_for_is_cleaned() -> None:
 
     def seen(frame: FrameType, event: str, _: Any) -> None:
         nonlocal cleaned
-        cleaned += event == "call" and frame.f_code is sanitize.clean.__code__
+        cleaned += event == "call" and frame.f_code is sanitize.sanitize_text.__code__
 
     line = b'{"verb":"stand\\nby","more":[' + b'"\\n",' * 3000 + b"1]}"
     sys.setprofile(seen)
@@ -204,7 +204,7 @@ async def test_a_client_that_reads_no_answers_has_little_waiting(cluster: Watche
             before = cluster.asked
             await asyncio.sleep(0.1)
     kernels = 512 << 10  # the socket's buffer, and what asyncio holds for it
-    assert cluster.asked * size < Peer.MAX_ANSWERS + kernels
+    assert cluster.asked * size < ClientConnection.PAUSE_READING_BYTES + kernels
 
 
 async def test_a_thousand_who_wait_for_the_same_do_not_look_a_thousand_times_as_often(tmp_path: Path) -> None:
@@ -228,7 +228,7 @@ async def test_a_thousand_who_wait_for_the_same_do_not_look_a_thousand_times_as_
         ConfigFiles(tmp_path, tmp_path, NAMES[0], ""), Directors(engine.state.config, tmp_path, tmp_path, {}, print),
         Chronicle(NAMES[0], tmp_path, tmp_path),
     )  # fmt: skip
-    waiting = [asyncio.create_task(backend.settled(7, 0.5)) for _ in range(1000)]
+    waiting = [asyncio.create_task(backend.wait_settled(7, 0.5)) for _ in range(1000)]
     assert not any(settled.done for settled in await asyncio.gather(*waiting))
     assert looks <= 3 * len(waiting), "at once, at the end, and hardly between"
 
@@ -245,7 +245,7 @@ async def test_who_says_nothing_gives_its_place_to_a_newcomer(
         with pytest.raises(ControlError, match=str(MAX_CLIENTS)):
             async with connect(str(path)):
                 pass
-        monkeypatch.setattr(server, "QUIET_S", 0.0)
+        monkeypatch.setattr(server, "EVICT_IDLE_AFTER_S", 0.0)
         for _, client in zip(range(3), silent, strict=False):
             newcomer = await stack.enter_async_context(raw(path))
             assert "result" in await newcomer.ask('{"id":1,"method":"subscribe"}')
@@ -258,10 +258,10 @@ async def test_viewers_do_not_take_the_places_kept_for_admins(cluster: Watched, 
         for client in clients:
             await client.ask('{"id":2,"method":"subscribe"}')
         async with contextlib.AsyncExitStack() as stack:
-            for _ in range(KEPT_FOR_ADMIN):
+            for _ in range(RESERVED_ADMIN_SLOTS):
                 admin = await stack.enter_async_context(connect(str(path)))
                 assert admin.hello.role == "admin"
             async with connect(str(path)) as one_more:  # in the place of the last viewer
                 assert one_more.hello.role == "admin"
-        for client in itertools.islice(clients, MAX_CLIENTS - KEPT_FOR_ADMIN - 1):
+        for client in itertools.islice(clients, MAX_CLIENTS - RESERVED_ADMIN_SLOTS - 1):
             assert "result" in await client.ask('{"id":3,"method":"ping"}')

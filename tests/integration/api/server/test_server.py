@@ -22,13 +22,13 @@ import msgspec
 import pytest
 
 from hbcore.api.client.public import ControlError, connect
-from hbcore.api.methods import LONGEST, METHODS
-from hbcore.api.schema import Action, Event, Response, Role, Status
+from hbcore.api.methods import MAX_REQUEST_BYTES, METHODS
+from hbcore.api.schema import Action, ClusterEvent, ClusterStatus, Role, RpcResponse
 from hbcore.api.server import auth
-from hbcore.api.server.auth import Caller, role_of
-from hbcore.api.server.connection import Peer
+from hbcore.api.server.auth import CallerCredentials, resolve_role
+from hbcore.api.server.connection import ClientConnection
 from hbcore.api.server.listener import listen
-from hbcore.api.server.server import KEPT_FOR_ADMIN, MAX_CLIENTS, Server
+from hbcore.api.server.server import MAX_CLIENTS, RESERVED_ADMIN_SLOTS, ApiServer
 from tests.support.api.client_probe import PROBE
 from tests.support.api.memory_backend import Cluster, raw, status
 from tests.support.wait import async_until
@@ -51,14 +51,14 @@ def cluster() -> Cluster:
 
 
 @pytest.fixture
-async def server(cluster: Cluster, path: Path) -> AsyncIterator[Server]:
-    made = Server(cluster, path)
+async def server(cluster: Cluster, path: Path) -> AsyncIterator[ApiServer]:
+    made = ApiServer(cluster, path)
     await made.start()
     yield made
     await made.close()
 
 
-async def test_the_first_line_is_the_hello(server: Server, path: Path) -> None:
+async def test_the_first_line_is_the_hello(server: ApiServer, path: Path) -> None:
     reader, writer = await asyncio.open_unix_connection(path)
     hello = json.loads(await reader.readline())
     assert hello["product"] == "hbcore" and hello["api"] == "1.0" and hello["role"] == "admin"
@@ -66,20 +66,20 @@ async def test_the_first_line_is_the_hello(server: Server, path: Path) -> None:
     writer.close()
 
 
-async def test_every_method_of_the_table_answers_its_type(server: Server, path: Path, cluster: Cluster) -> None:
+async def test_every_method_of_the_table_answers_its_type(server: ApiServer, path: Path, cluster: Cluster) -> None:
     async with connect(str(path), tool="test") as client:
-        assert (await client.status()).cluster == "web"
-        assert [event.id for event in await client.events(since=1003.0)] == [3, 4, 5]
-        assert [event.id for event in await client.events(limit=2)] == [4, 5]
-        assert (await client.plan(Action(verb="standby"))).level == 2
-        (output,) = await client.output("vip", "httpd")
+        assert (await client.get_status()).cluster == "web"
+        assert [event.id for event in await client.get_events(since=1003.0)] == [3, 4, 5]
+        assert [event.id for event in await client.get_events(limit=2)] == [4, 5]
+        assert (await client.plan_action(Action(verb="standby"))).level == 2
+        (output,) = await client.get_output("vip", "httpd")
         assert (output.operation, output.exit, output.lines) == ("start", 7, ["Starting httpd", "", "port 80 is taken"])
-        assert await client.output("vip", "httpd", "stop") == []
-        assert await client.agents("ocf") == ["ocf:heartbeat:Filesystem"] and len(await client.agents()) == 2
-        described = await client.agent("ocf:heartbeat:Filesystem")
+        assert await client.get_output("vip", "httpd", "stop") == []
+        assert await client.list_agents("ocf") == ["ocf:heartbeat:Filesystem"] and len(await client.list_agents()) == 2
+        described = await client.describe_agent("ocf:heartbeat:Filesystem")
         assert [p.name for p in described.parameters] == ["device", "slow"] and described.problem is None
-        outcome = await client.act(Action(verb="standby", node="node2.xiaofei.com", reason="update"))
-        assert outcome.accepted and (await client.settled(outcome.ticket)).ok
+        outcome = await client.execute_action(Action(verb="standby", node="node2.xiaofei.com", reason="update"))
+        assert outcome.accepted and (await client.wait_settled(outcome.ticket)).ok
         begun = time.monotonic()
         assert 0 < await client.ping() <= time.monotonic() - begun
     assert cluster.acted[0].reason == "update"
@@ -103,7 +103,7 @@ async def test_every_method_of_the_table_answers_its_type(server: Server, path: 
     ],
 )
 async def test_a_wrong_request_is_answered_and_harms_nothing(
-    server: Server, path: Path, cluster: Cluster, line: str, code: str
+    server: ApiServer, path: Path, cluster: Cluster, line: str, code: str
 ) -> None:
     async with raw(path) as client:
         assert (await client.ask(line))["error"]["data"] == code
@@ -111,24 +111,24 @@ async def test_a_wrong_request_is_answered_and_harms_nothing(
     assert cluster.acted == []
 
 
-async def test_a_line_over_the_bound_ends_only_its_own_connection(server: Server, path: Path) -> None:
+async def test_a_line_over_the_bound_ends_only_its_own_connection(server: ApiServer, path: Path) -> None:
     async with raw(path) as other, raw(path) as client:
-        client.writer.write(b"x" * (LONGEST["admin"] + 10))
+        client.writer.write(b"x" * (MAX_REQUEST_BYTES["admin"] + 10))
         assert (await client.read())["error"]["data"] == "line-too-long"
         assert await client.reader.read() == b""
         assert "result" in await other.ask('{"id":2,"method":"ping"}')
 
 
 async def test_a_failing_backend_is_an_error_not_an_end(
-    server: Server, path: Path, cluster: Cluster, caplog: pytest.LogCaptureFixture
+    server: ApiServer, path: Path, cluster: Cluster, caplog: pytest.LogCaptureFixture
 ) -> None:
     async def broken(ticket: int, timeout_s: float) -> Any:
         raise RuntimeError("secret detail")
 
-    cluster.settled = broken  # type: ignore[method-assign]
+    cluster.wait_settled = broken  # type: ignore[method-assign]
     async with connect(str(path)) as client:
         with pytest.raises(ControlError) as error:
-            await client.settled(1)
+            await client.wait_settled(1)
         assert error.value.code == "control-internal" and "secret" not in str(error.value)
         await client.ping()
     assert "secret detail" in caplog.text
@@ -138,40 +138,42 @@ async def test_a_failing_backend_is_an_error_not_an_end(
 
 
 def test_roles() -> None:
-    def who(uid: int, *gids: int) -> Caller:
-        return Caller(1, uid, frozenset(gids), None, "")
+    def who(uid: int, *gids: int) -> CallerCredentials:
+        return CallerCredentials(1, uid, frozenset(gids), None, "")
 
     groups: dict[int, Role] = {77: "operator", 78: "viewer"}
-    assert role_of(who(0, 0), groups) == "admin"
-    assert role_of(who(os.geteuid(), 5), {}) == "admin"
-    assert role_of(who(54321, 5, 77), groups) == role_of(who(54321, 78, 77), groups) == "operator"
-    assert role_of(who(54321, 5, 78), groups) == "viewer"
-    assert role_of(who(54321, 5), groups) is None
-    assert role_of(who(54321, 77), {}) is None
+    assert resolve_role(who(0, 0), groups) == "admin"
+    assert resolve_role(who(os.geteuid(), 5), {}) == "admin"
+    assert resolve_role(who(54321, 5, 77), groups) == resolve_role(who(54321, 78, 77), groups) == "operator"
+    assert resolve_role(who(54321, 5, 78), groups) == "viewer"
+    assert resolve_role(who(54321, 5), groups) is None
+    assert resolve_role(who(54321, 77), {}) is None
 
 
 @pytest.mark.parametrize("asked", ["viewer", "operator", "admin"])
-async def test_a_role_only_goes_down(server: Server, path: Path, asked: str) -> None:
+async def test_a_role_only_goes_down(server: ApiServer, path: Path, asked: str) -> None:
     async with raw(path) as client:
         for role, want in ((asked, asked), ("admin", asked)):
             hello = await client.ask('{"id":1,"method":"hello","params":{"role":"ROLE"}}'.replace("ROLE", role))
             assert hello["result"]["role"] == want
 
 
-async def test_a_viewer_can_do_nothing_but_look(server: Server, path: Path, cluster: Cluster) -> None:
+async def test_a_viewer_can_do_nothing_but_look(server: ApiServer, path: Path, cluster: Cluster) -> None:
     async with raw(path) as client:
         await client.ask('{"id":1,"method":"hello","params":{"role":"viewer"}}')
         for name, method in METHODS.items():
             params = {"verb": "standby", "ticket": 1, "timeout_s": 0, "group": "vip", "resource": "httpd", "name": "x",
                       "at": 0}  # fmt: skip
             answer = await client.ask(json.dumps({"id": 3, "method": name, "params": params}))
-            assert ("error" in answer) == (method.least != "viewer")
+            assert ("error" in answer) == (method.min_role != "viewer")
             if name == "subscribe":
                 assert "result" in answer
     assert cluster.acted == []
 
 
-async def test_an_order_that_belongs_to_the_files_is_for_admins(server: Server, path: Path, cluster: Cluster) -> None:
+async def test_an_order_that_belongs_to_the_files_is_for_admins(
+    server: ApiServer, path: Path, cluster: Cluster
+) -> None:
     act = json.dumps({"id": 3, "method": "act", "params": {"verb": "group-inherit", "group": "x y"}})
     async with raw(path) as client:
         assert "result" in await client.ask(act)
@@ -181,7 +183,7 @@ async def test_an_order_that_belongs_to_the_files_is_for_admins(server: Server, 
 
 
 async def test_the_actor_is_the_kernels_word_and_the_tools_word_is_bounded(
-    server: Server, path: Path, cluster: Cluster
+    server: ApiServer, path: Path, cluster: Cluster
 ) -> None:
     async with raw(path) as client:
         for address in ("192.0.2.7 50000 192.0.2.1 22", "198.51.100.1 1 2 3"):
@@ -206,7 +208,7 @@ async def test_the_kernel_names_all_groups_of_the_caller(path: Path, count: int)
         loop = asyncio.get_running_loop()
         there, _ = await loop.sock_accept(sock)
         with there:
-            who = auth.caller(there)
+            who = auth.read_credentials(there)
             there.sendall(b'{"error":1}\n')
         await child
     assert who.gids == {65534, *groups} and who.uid == 65534 and who.name == "nobody"
@@ -215,7 +217,7 @@ async def test_the_kernel_names_all_groups_of_the_caller(path: Path, count: int)
 def test_the_kernel_names_the_other_end() -> None:
     here, there = socket.socketpair()
     with here, there:
-        who = auth.caller(here)
+        who = auth.read_credentials(here)
     assert (who.pid, who.uid) == (os.getpid(), os.geteuid())
     assert set(os.getgroups()) | {os.getegid()} == set(who.gids)
 
@@ -234,7 +236,7 @@ async def _as(uid: int, groups: list[int], path: Path) -> tuple[int, list[dict[s
 async def test_members_of_the_group_operate_and_others_are_kept_out(path: Path, cluster: Cluster) -> None:
     nobody, daemon, games = 65534, 1, 60  # uid and gids that every Debian has
     path.parent.chmod(0o750)  # as hbcored makes it
-    made = Server(cluster, path, groups={"daemon": "operator", "games": "viewer"})
+    made = ApiServer(cluster, path, group_roles={"daemon": "operator", "games": "viewer"})
     await made.start()
     assert stat.S_IMODE(path.stat().st_mode) == 0o660 and path.stat().st_gid == daemon
     code, lines = await _as(nobody, [games], path)
@@ -260,9 +262,9 @@ def test_without_the_group_the_socket_is_its_owners_alone(path: Path) -> None:
 # -- the socket file
 
 
-async def test_a_second_daemon_does_not_take_the_socket(server: Server, path: Path, cluster: Cluster) -> None:
+async def test_a_second_daemon_does_not_take_the_socket(server: ApiServer, path: Path, cluster: Cluster) -> None:
     with pytest.raises(ControlError) as error:
-        await Server(cluster, path).start()
+        await ApiServer(cluster, path).start()
     assert error.value.code == "control-busy"
     async with connect(str(path)) as client:
         await client.ping()
@@ -272,7 +274,7 @@ async def test_a_stale_socket_is_replaced_and_a_file_is_not(path: Path, cluster:
     with socket.socket(socket.AF_UNIX) as dead:
         dead.bind(str(path))
         dead.listen()
-    made = Server(cluster, path)
+    made = ApiServer(cluster, path)
     await made.start()
     async with connect(str(path)) as client:
         await client.ping()
@@ -280,15 +282,15 @@ async def test_a_stale_socket_is_replaced_and_a_file_is_not(path: Path, cluster:
     assert not path.exists()
     path.write_text("mine")
     with pytest.raises(ControlError) as error:
-        await Server(cluster, path).start()
+        await ApiServer(cluster, path).start()
     assert error.value.code == "control-path-taken" and path.read_text() == "mine"
 
 
 async def test_closing_leaves_a_successors_socket_alone(path: Path, cluster: Cluster) -> None:
-    old = Server(cluster, path)
+    old = ApiServer(cluster, path)
     await old.start()
     path.unlink()
-    new = Server(cluster, path)
+    new = ApiServer(cluster, path)
     await new.start()
     await old.close()
     async with connect(str(path)) as client:
@@ -298,15 +300,15 @@ async def test_closing_leaves_a_successors_socket_alone(path: Path, cluster: Clu
 
 async def test_a_path_the_kernel_would_cut_is_refused(cluster: Cluster, tmp_path: Path) -> None:
     with pytest.raises(ControlError, match="at most 107"):
-        await Server(cluster, tmp_path / ("x" * 120)).start()
+        await ApiServer(cluster, tmp_path / ("x" * 120)).start()
     with pytest.raises(ControlError, match="No such file"):
-        await Server(cluster, tmp_path / "none" / "s").start()
+        await ApiServer(cluster, tmp_path / "none" / "s").start()
 
 
 # -- bounds
 
 
-async def test_too_many_clients_are_told_so(server: Server, path: Path) -> None:
+async def test_too_many_clients_are_told_so(server: ApiServer, path: Path) -> None:
     async with contextlib.AsyncExitStack() as stack:
         for _ in range(MAX_CLIENTS):
             await stack.enter_async_context(raw(path))
@@ -314,32 +316,32 @@ async def test_too_many_clients_are_told_so(server: Server, path: Path) -> None:
             async with connect(str(path)):
                 pass
         assert error.value.code == "too-many-clients"
-        assert server.clients == MAX_CLIENTS
-    assert 0 < KEPT_FOR_ADMIN < MAX_CLIENTS
+        assert server.client_count == MAX_CLIENTS
+    assert 0 < RESERVED_ADMIN_SLOTS < MAX_CLIENTS
 
 
 async def test_requests_that_wait_are_bounded_and_do_not_block_others(
-    server: Server, path: Path, cluster: Cluster
+    server: ApiServer, path: Path, cluster: Cluster
 ) -> None:
     cluster.hang = True
     async with raw(path) as client:
-        for number in range(Peer.MAX_FLIGHT + 1):
+        for number in range(ClientConnection.MAX_IN_FLIGHT + 1):
             client.writer.write(b'{"id":%d,"method":"settled","params":{"ticket":1,"timeout_s":3600}}\n' % number)
         assert (await client.read())["error"]["data"] == "too-many-requests"
         assert "result" in await client.ask('{"id":99,"method":"ping"}')
-    await async_until(lambda: server.clients == 0)  # what waited for a client that left is gone with it
+    await async_until(lambda: server.client_count == 0)  # what waited for a client that left is gone with it
 
 
-def _big(number: int) -> Status:
+def _big(number: int) -> ClusterStatus:
     return msgspec.structs.replace(status(), generation=number, counters={f"c{n:05}": n for n in range(20_000)})
 
 
-async def test_a_slow_reader_gets_the_newest_status_not_all(server: Server, path: Path) -> None:
+async def test_a_slow_reader_gets_the_newest_status_not_all(server: ApiServer, path: Path) -> None:
     async with raw(path) as client:
         await client.ask('{"id":1,"method":"subscribe"}')
         client.writer.transport.pause_reading()  # type: ignore[attr-defined]
         for number in range(100):
-            server.publish(_big(number))
+            server.publish_status(_big(number))
             await asyncio.sleep(0)
         await asyncio.sleep(0.1)
         client.writer.transport.resume_reading()  # type: ignore[attr-defined]
@@ -347,40 +349,42 @@ async def test_a_slow_reader_gets_the_newest_status_not_all(server: Server, path
         while not seen or seen[-1] < 99:
             seen.append((await client.read())["params"]["generation"])
     assert len(seen) < 20 and seen == sorted(seen)
-    assert server.dropped == 0
+    assert server.dropped_clients == 0
 
 
-async def test_a_reader_that_stops_is_dropped_at_a_bound_of_memory(server: Server, path: Path) -> None:
-    event = Event(id=1, at=1.0, node="n", code="c", text="t" * 4000)
+async def test_a_reader_that_stops_is_dropped_at_a_bound_of_memory(server: ApiServer, path: Path) -> None:
+    event = ClusterEvent(id=1, at=1.0, node="n", code="c", text="t" * 4000)
     async with raw(path) as stuck, raw(path) as good:
         for client in (stuck, good):
             await client.ask('{"id":1,"method":"subscribe"}')
         stuck.writer.transport.pause_reading()  # type: ignore[attr-defined]
         got = 0
         for number in range(1, 3000):
-            server.announce(msgspec.structs.replace(event, id=number))
+            server.publish_event(msgspec.structs.replace(event, id=number))
             while got < number:
                 got = (await good.read())["params"]["id"]
-            if server.dropped:
+            if server.dropped_clients:
                 break
-        assert server.dropped == 1 and server.clients == 1
-        assert number * 4000 < Peer.MAX_QUEUE + (1 << 20), "the queue's bound, the kernel's buffer and no more"
+        assert server.dropped_clients == 1 and server.client_count == 1
+        assert number * 4000 < ClientConnection.MAX_QUEUE_BYTES + (1 << 20), (
+            "the queue's bound, the kernel's buffer and no more"
+        )
 
 
 async def test_a_reader_that_takes_nothing_for_long_is_dropped(
-    server: Server, path: Path, monkeypatch: pytest.MonkeyPatch
+    server: ApiServer, path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(Peer, "STALL_S", 0.3)
+    monkeypatch.setattr(ClientConnection, "STALL_TIMEOUT_S", 0.3)
     async with raw(path) as client:
         await client.ask('{"id":1,"method":"subscribe"}')
         client.writer.transport.pause_reading()  # type: ignore[attr-defined]
-        while not server.dropped:
-            server.publish(_big(1))
+        while not server.dropped_clients:
+            server.publish_status(_big(1))
             await asyncio.sleep(0.05)
-    assert server.dropped == 1
+    assert server.dropped_clients == 1
 
 
-async def test_a_client_that_asks_without_reading_is_asked_to_wait(server: Server, path: Path) -> None:
+async def test_a_client_that_asks_without_reading_is_asked_to_wait(server: ApiServer, path: Path) -> None:
     async with raw(path) as client:
         client.writer.transport.pause_reading()  # type: ignore[attr-defined]
         for number in range(4_000):
@@ -389,11 +393,11 @@ async def test_a_client_that_asks_without_reading_is_asked_to_wait(server: Serve
             await other.ping()
         client.writer.transport.resume_reading()  # type: ignore[attr-defined]
         numbers = [(await client.read())["id"] for _ in range(4_000)]
-    assert numbers == list(range(4_000)) and server.dropped == 0
+    assert numbers == list(range(4_000)) and server.dropped_clients == 0
 
 
 async def test_answers_still_leave_when_the_client_only_half_closes(
-    server: Server, path: Path, cluster: Cluster
+    server: ApiServer, path: Path, cluster: Cluster
 ) -> None:
     async with raw(path) as client:
         client.writer.write(b'{"id":1,"method":"act","params":{"verb":"standby"}}\n{"id":2,"method":"ping"}\n')
@@ -403,21 +407,21 @@ async def test_answers_still_leave_when_the_client_only_half_closes(
     assert len(cluster.acted) == 1
 
 
-async def test_a_status_is_encoded_once_for_all(server: Server, path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_status_is_encoded_once_for_all(server: ApiServer, path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async with contextlib.AsyncExitStack() as stack:
         clients = [await stack.enter_async_context(raw(path)) for _ in range(10)]
         for client in clients:
             await client.ask('{"id":1,"method":"subscribe"}')
         lines: list[bytes] = []
-        send = Peer.send_status
+        send = ClientConnection.send_status
 
-        def seen(peer: Peer, line: bytes) -> None:
+        def seen(peer: ClientConnection, line: bytes) -> None:
             lines.append(line)
             send(peer, line)
 
-        monkeypatch.setattr(Peer, "send_status", seen)
-        server.publish(status())
+        monkeypatch.setattr(ClientConnection, "send_status", seen)
+        server.publish_status(status())
         for client in clients:
             assert (await client.read())["method"] == "status"
     assert len(lines) == 10 and len({id(line) for line in lines}) == 1
-    assert msgspec.json.decode(lines[0], type=Response).method == "status"
+    assert msgspec.json.decode(lines[0], type=RpcResponse).method == "status"

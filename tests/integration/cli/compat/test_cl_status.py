@@ -31,11 +31,11 @@ def served() -> Iterator[Served]:
     directory = Path(tempfile.mkdtemp(prefix="cl-"))
     made = Served(directory)
     values = [
-        schema.Value(option="keepalive", value="100 ms", source="ours"),
-        schema.Value(option="deadtime", value="1.5 s", source="file"),
-        schema.Value(option="auto_failback", value="on", source="ours"),
+        schema.EffectiveSetting(option="keepalive", value="100 ms", source="ours"),
+        schema.EffectiveSetting(option="deadtime", value="1.5 s", source="file"),
+        schema.EffectiveSetting(option="auto_failback", value="on", source="ours"),
     ]
-    pings = [schema.Ping(name=PING, state="up"), schema.Ping(name="192.168.100.253", state="down")]
+    pings = [schema.PingNodeStatus(name=PING, state="up"), schema.PingNodeStatus(name="192.168.100.253", state="down")]
     made.cluster.now = msgspec.structs.replace(made.cluster.now, values=values, pings=pings, version="1.2")
     yield made
     made.close()
@@ -142,12 +142,12 @@ def test_one_who_is_no_daemon(served: Served) -> None:
     assert (asking.returncode, said) == (13, "") and "not as hbcored does" in note
 
 
-def changed(**fields: Any) -> schema.Status:
+def changed(**fields: Any) -> schema.ClusterStatus:
     return msgspec.structs.replace(status(), **fields)
 
 
-def heard(how: str, state: Any = "offline") -> list[schema.Node]:
-    return [schema.Node(name=NODE1, state="online"), schema.Node(name=NODE2, state=state, heard=how)]
+def heard(how: str, state: Any = "offline") -> list[schema.NodeStatus]:
+    return [schema.NodeStatus(name=NODE1, state="online"), schema.NodeStatus(name=NODE2, state=state, heard=how)]
 
 
 @pytest.mark.parametrize(
@@ -164,7 +164,7 @@ def test_a_link_heard_one_way_is_not_called_up() -> None:
     assert (found.lines, found.code) == (("dead",), cl_status.FAILED) and "does not receive ours" in found.note
 
 
-def groups(*owners: str | None, state: Any = "started") -> list[schema.Group]:
+def groups(*owners: str | None, state: Any = "started") -> list[schema.GroupStatus]:
     """At home on node1, node2, node1, ... ; `owners`: where each is."""
     one = status().groups[0]
     homes = ([NODE1, NODE2], [NODE2, NODE1])

@@ -33,7 +33,7 @@ from hbcore.admin.doctor.facts import (
     User,
 )
 from hbcore.admin.doctor.rules import Finding, alone, sorted_findings, together, wrong
-from hbcore.api.sanitize import MalformedError, decode
+from hbcore.api.sanitize import MalformedMessageError, decode
 from hbcore.cli.diagnose.doctor import _text
 from hbcore.config.load import load
 from hbcore.host import procfs
@@ -340,7 +340,7 @@ def test_facts_are_answered_as_asked_and_nothing_else(tmp_path: Path) -> None:
 @pytest.mark.parametrize("changed", [{"addresses": ["x"] * 257}, {"uname": "x" * 1001}, {"held": [7]}, {"node": None}])
 def test_facts_out_of_bounds_are_refused(changed: dict[str, Any]) -> None:
     raw = msgspec.json.encode({**msgspec.to_builtins(WELL), **changed})
-    with pytest.raises(MalformedError):
+    with pytest.raises(MalformedMessageError):
         decode(raw, Facts)
 
 

@@ -9,8 +9,8 @@ from subprocess import run
 import pytest
 from msgspec.structs import replace
 
-from hbcore.api.analysis.health import health
-from hbcore.api.schema import Alarm, Quorum, Status
+from hbcore.api.analysis.health import evaluate_health
+from hbcore.api.schema import Alarm, ClusterStatus, Quorum
 from hbcore.cli.operate.health import CRITICAL, OK, UNKNOWN, WARNING, judged, line
 from tests.support.api.hbctl import HBCTL, Served, runtime, served
 from tests.support.api.memory_backend import status
@@ -23,25 +23,25 @@ FIGURE = re.compile(r"[a-z_]+=[0-9.]+s?;[0-9.]*;[0-9.]*;[0-9.]*;[0-9.]*")
 
 
 def test_health_of_the_rest() -> None:
-    assert health(two_nodes()).state == "ok" and health(troubled()).state == "critical"
+    assert evaluate_health(two_nodes()).state == "ok" and evaluate_health(troubled()).state == "critical"
     status = two_nodes()
     for node_state in ("standby", "offline", "unclean", "joining", "maintenance"):
         node = replace(status.nodes[1], state=node_state)
-        assert health(replace(status, nodes=[status.nodes[0], node])).state == "warning"
+        assert evaluate_health(replace(status, nodes=[status.nodes[0], node])).state == "warning"
     down = replace(status.pings[0], state="down")
-    assert health(replace(status, pings=[down])).state == "warning"
+    assert evaluate_health(replace(status, pings=[down])).state == "warning"
     quorum = replace(status.quorum, quorate=False)
-    assert health(replace(status, quorum=quorum)).state == "critical"
+    assert evaluate_health(replace(status, quorum=quorum)).state == "critical"
 
 
-def alarming(severity: str, text: str = "node2 | is lost", about: str = "") -> Status:
+def alarming(severity: str, text: str = "node2 | is lost", about: str = "") -> ClusterStatus:
     found = [
         Alarm(code="a", text=text, since=1.0, about=about, severity="critical" if severity == "critical" else "warning")
     ]
     return replace(status(), alarms=found)
 
 
-def group(state: str, wanted: str = "started") -> Status:
+def group(state: str, wanted: str = "started") -> ClusterStatus:
     now = status()
     return replace(now, groups=[replace(now.groups[0], state=state, wanted=wanted)])
 
@@ -59,10 +59,10 @@ def group(state: str, wanted: str = "started") -> Status:
     ],
 )
 def test_health_of_groups(state: str, wanted: str, expected: str) -> None:
-    assert health(group(state, wanted)).state == expected
+    assert evaluate_health(group(state, wanted)).state == expected
 
 
-def away(state: str) -> Status:
+def away(state: str) -> ClusterStatus:
     """The other node has it."""
     now = status()
     return replace(now, nodes=[now.nodes[0], replace(now.nodes[1], state=state)])
@@ -87,7 +87,7 @@ def away(state: str) -> Status:
         (replace(status(), quorum=Quorum(quorate=False, votes=1, expected=3, mode="")), 0.1, CRITICAL, "1 of 3"),
     ],
 )  # fmt: skip
-def test_the_worst_comes_first(now: Status, age: float | None, state: int, word: str) -> None:
+def test_the_worst_comes_first(now: ClusterStatus, age: float | None, state: int, word: str) -> None:
     found = judged(now, age)
     said = line(found)
     assert found.state == state and word in said
@@ -96,7 +96,7 @@ def test_the_worst_comes_first(now: Status, age: float | None, state: int, word:
     assert "|" not in text + figures and all(FIGURE.fullmatch(one) for one in figures.split(" "))
     assert ("age=" in figures) == (age is not None)
     if age is None or age < 1:
-        assert (health(now).state == "ok") == (found.state == OK), "hbtui --once says the same"
+        assert (evaluate_health(now).state == "ok") == (found.state == OK), "hbtui --once says the same"
 
 
 def test_what_a_check_gets(served: Served) -> None:

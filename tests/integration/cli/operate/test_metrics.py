@@ -23,15 +23,15 @@ from hbcore.admin.metrics.http_server import Door
 from hbcore.admin.metrics.prometheus import Metric, Sample
 from hbcore.api.schema import (
     Alarm,
-    Link,
+    ClusterStatus,
+    FenceDeviceStatus,
+    LinkStatus,
+    LocationOverride,
     LvsDirector,
     LvsServer,
     LvsService,
-    Node,
-    Ping,
-    PowerSwitch,
-    Rule,
-    Status,
+    NodeStatus,
+    PingNodeStatus,
 )
 from hbcore.messages import CATALOG
 from tests.support.api.hbctl import HBCTL, NODE1, NODE2, Served, runtime, served
@@ -63,7 +63,7 @@ def read(text: str) -> dict[str, float]:
     return found
 
 
-def full() -> Status:
+def full() -> ClusterStatus:
     """With something of everything."""
     now = status()
     return replace(
@@ -71,17 +71,20 @@ def full() -> Status:
         at=1_700_000_000.25,
         cluster="linux-ha",
         counters={"accepted": 7},
-        nodes=[Node(name=NODE1, state="online", control="ok"), Node(name=NODE2, state="offline", control="none")],
-        links=[
-            Link(name="eth0", peer=NODE2, state="down", rtt_ms=None, reason="cut", age_ms=4000.0, late=3),
-            Link(name="eth1", peer=NODE2, state="up", rtt_ms=0.5, reason=None),
+        nodes=[
+            NodeStatus(name=NODE1, state="online", control="ok"),
+            NodeStatus(name=NODE2, state="offline", control="none"),
         ],
-        pings=[Ping(name="192.168.100.254", state="up", rtt_ms=0.25)],
+        links=[
+            LinkStatus(name="eth0", peer=NODE2, state="down", rtt_ms=None, reason="cut", age_ms=4000.0, late=3),
+            LinkStatus(name="eth1", peer=NODE2, state="up", rtt_ms=0.5, reason=None),
+        ],
+        pings=[PingNodeStatus(name="192.168.100.254", state="up", rtt_ms=0.25)],
         alarms=[Alarm(code="alarm-lost", text='"node2"\\ is | lost', since=1.0, about="vip", severity="critical")],
-        rules=[Rule(group="vip", node=NODE2, kind="ban", by="", at="", expires=None, reason=None)],
+        rules=[LocationOverride(group="vip", node=NODE2, kind="ban", by="", at="", expires=None, reason=None)],
         power=[
-            PowerSwitch(node=NODE1, agent="fence_ipmilan"),
-            PowerSwitch(node=NODE2, agent="fence_ipmilan", asked=1_699_999_990.0, error="no answer"),
+            FenceDeviceStatus(node=NODE1, agent="fence_ipmilan"),
+            FenceDeviceStatus(node=NODE2, agent="fence_ipmilan", asked=1_699_999_990.0, error="no answer"),
         ],
         groups=[replace(now.groups[0], title="shop")],
     )

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from hbcore.admin.report.collect import Told, together
 from hbcore.admin.report.timeline import Story, View, tell
-from hbcore.api.schema import Alarm, Event, Record, Status
+from hbcore.api.schema import Alarm, ClusterEvent, ClusterStatus, HistoryRecord
 from hbcore.cli.diagnose.report import page
 from hbcore.messages.coded_text import coded
 from tests.support.api.memory_backend import status
@@ -19,13 +19,13 @@ GROUP = status().groups[0].name
 START, END = 1000.0, 2000.0
 
 
-def event(at: float, node: str, code: str, about: str = GROUP, **args: str) -> Event:
-    return Event(
+def event(at: float, node: str, code: str, about: str = GROUP, **args: str) -> ClusterEvent:
+    return ClusterEvent(
         id=int(at * 10), at=at, node=node, code=code, text=coded(code, group=about, node=about, **args), about=about
     )
 
 
-def seen(by: str, heard: str = "two-way", *alarms: Alarm) -> Status:
+def seen(by: str, heard: str = "two-way", *alarms: Alarm) -> ClusterStatus:
     """The cluster as `by` sees it."""
     found = status()
     nodes = [replace(node, heard="self" if node.name == by else heard) for node in found.nodes]
@@ -36,7 +36,7 @@ def lost(at: float) -> Alarm:
     return Alarm(code="alarm-lost", text="it is lost", since=at, about=ONE, severity="critical")
 
 
-def told(views: Sequence[View], *events: Event) -> tuple[Story, str]:
+def told(views: Sequence[View], *events: ClusterEvent) -> tuple[Story, str]:
     story = tell(views, events, START, END)
     return story, "\n".join(page(story, Told(list(views), list(events), {}), seen(TWO), START, END))
 
@@ -87,8 +87,12 @@ def test_clocks_that_differ_change_no_order() -> None:
     """node1's is half a minute ahead, and node2 kept its events, too."""
     failed, started = event(1130, ONE, "resource-failed"), event(1101, TWO, "group-started")
     alarm = Alarm(code="alarm-disk", text="x", since=1130, about=ONE)
-    own = [Record(at=1030, whole=seen(ONE, "two-way", alarm)), Record(at=1130, event=failed)]
-    theirs = [Record(at=1000, whole=seen(TWO)), Record(at=1101, event=started), Record(at=1130, event=failed)]
+    own = [HistoryRecord(at=1030, whole=seen(ONE, "two-way", alarm)), HistoryRecord(at=1130, event=failed)]
+    theirs = [
+        HistoryRecord(at=1000, whole=seen(TWO)),
+        HistoryRecord(at=1101, event=started),
+        HistoryRecord(at=1130, event=failed),
+    ]
     found = together({ONE: own, TWO: theirs}, {}, {ONE: 30.0})
     assert [(one.node, one.at) for one in found.events] == [(ONE, 1100), (TWO, 1101)]
     ((at, status),) = found.views[0].steps

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from hbcore.api.analysis.health import health
+from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.schema import LvsDirector, LvsServer, LvsService
 from hbcore.daemon.api.status import Extra, alarm_flags, snapshot
 from hbcore.engine.groups.log_buffer import abbreviate_names
@@ -98,20 +98,20 @@ def test_real_servers_decide_health_on_both_nodes(
     service = LvsService(place="10.0.0.1:80", servers=[LvsServer(place="10.0.0.2:80", state=s) for s in servers])
     lone, extra = healthy_owner(), Extra(directors={"lb.cf": LvsDirector(serving=serving, services=[service])})
     status = snapshot(lone.engine, extra, lone.now)
-    assert health(status).state == expected
+    assert evaluate_health(status).state == expected
     sent = Watch().see(replace(status, nodes=sorted(status.nodes, key=lambda node: node.heard != "self")), 70)
     assert [second - 1 for second, _ in sent] == ([alert_s] if alert_s else [])
     peer = healthy_owner(alarm_flags(lone.engine.state, extra, lone.now))
-    assert health(snapshot(peer.engine, Extra(), peer.now)).state == expected
+    assert evaluate_health(snapshot(peer.engine, Extra(), peer.now)).state == expected
 
 
 @pytest.mark.parametrize("extra", [Extra(disk_probed=False), Extra(fencing_probed=False), Extra(directors={"f": None})])
 def test_unverified_precondition_is_unknown(extra: Extra) -> None:
     lone = healthy_owner()
-    assert health(snapshot(lone.engine, extra, lone.now)).state == "unknown"
+    assert evaluate_health(snapshot(lone.engine, extra, lone.now)).state == "unknown"
 
 
 def test_group_that_also_runs_on_the_peer_is_critical() -> None:
     lone = healthy_owner(state=GroupRunState.STARTED)
-    result = health(snapshot(lone.engine, Extra(), lone.now))
+    result = evaluate_health(snapshot(lone.engine, Extra(), lone.now))
     assert (result.state, result.problems[0].code) == ("critical", "alarm-duplicate")

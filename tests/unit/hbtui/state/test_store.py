@@ -7,8 +7,8 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from hbcore.api.client.public import ControlError, way_to
-from hbcore.api.schema import Event
+from hbcore.api.client.public import ControlError, resolve_node_target
+from hbcore.api.schema import ClusterEvent
 from hbtui.state.store import EVENTS_KEPT, STALE_S, Store
 from tests.support.tui.memory_cluster import ONE, TWO, many, two_nodes
 
@@ -54,8 +54,8 @@ def test_histories_follow_the_links_that_exist() -> None:
     assert store.curves.of(ONE)[f"link:{TWO}/eth0"].cells(16.0, 2) == (0.41, float("inf"))
 
 
-def event(number: int, at: float, node: str = ONE) -> Event:
-    return Event(id=number, at=at, node=node, code="x", text=f"event {number}")
+def event(number: int, at: float, node: str = ONE) -> ClusterEvent:
+    return ClusterEvent(id=number, at=at, node=node, code="x", text=f"event {number}")
 
 
 def test_events_come_once_each_and_in_order_of_time() -> None:
@@ -70,8 +70,10 @@ def test_events_come_once_each_and_in_order_of_time() -> None:
 
 
 def test_the_way_to_a_node_that_no_target_names() -> None:
-    assert way_to("node2.example.org", "/run/hbcore/hbcore.sock").socket == Path("/run/hbcore/nodes/node2.example.org")
-    assert str(way_to("node2", "admin@node1:2222")) == "admin@node2:2222"
+    assert resolve_node_target("node2.example.org", "/run/hbcore/hbcore.sock").socket == Path(
+        "/run/hbcore/nodes/node2.example.org"
+    )
+    assert str(resolve_node_target("node2", "admin@node1:2222")) == "admin@node2:2222"
     for name in ("../../etc/x", "-oProxyCommand=x", "a b"):
         with pytest.raises(ControlError):
-            way_to(name, "root@node1")
+            resolve_node_target(name, "root@node1")

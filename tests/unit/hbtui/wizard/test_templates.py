@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.api.schema import Parameter, Service, Surveyed
+from hbcore.api.schema import AgentParameter, NodeInventory, ServiceInfo
 from hbtui.wizard import choices, templates
 from hbtui.wizard.form import Sheet
 from hbtui.wizard.templates import KINDS, TEMPLATES
@@ -69,8 +69,8 @@ def test_a_changed_group_is_said_by_what_differs() -> None:
 
 
 def test_an_agents_parameters_are_fields_and_what_it_does_not_know_stays() -> None:
-    def known(name: str, *, required: bool = False) -> Parameter:
-        return Parameter(name=name, required=required, type="string", default=None, short="", about="")
+    def known(name: str, *, required: bool = False) -> AgentParameter:
+        return AgentParameter(name=name, required=required, type="string", default=None, short="", about="")
 
     text = "ocf:heartbeat:mysql::user=me::datadri=/srv"
     part = templates.of_agent(text, [known("config", required=True), known("user")])
@@ -101,8 +101,8 @@ def test_a_value_leads_to_others() -> None:
 
 
 def test_the_web_server_that_all_nodes_have_and_no_group_uses() -> None:
-    def node(name: str, *words: str) -> Surveyed:
-        return Surveyed(node=name, services=[Service(word=word) for word in words], disks=[])
+    def node(name: str, *words: str) -> NodeInventory:
+        return NodeInventory(node=name, services=[ServiceInfo(word=word) for word in words], disks=[])
 
     both = [
         node("node1", "mine", "systemd:apache2", "systemd:nginx"),
