@@ -8,7 +8,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from hbcore.api.errors import ControlError
-from hbcore.config.load import load
+from hbcore.config.load import load_config
 from hbcore.messages import format_message
 from hbcore.model.config import ClusterConfig, Problem, Severity
 from hbcore.model.keys import Keyring
@@ -22,7 +22,7 @@ def readable(path: Path, command: str) -> tuple[ClusterConfig, Keyring, tuple[Pr
     if not path.exists():
         raise ControlError("no-such-path", path=path)
     path = path.parent if path.is_file() else path
-    loaded = load(path.absolute())
+    loaded = load_config(path.absolute())
     if loaded.config is None or loaded.keys is None:
         wrong = next(problem for problem in loaded.problems if problem.severity is Severity.ERROR)
         place = path.absolute() / wrong.location.file  # which is the directory itself where that is missing

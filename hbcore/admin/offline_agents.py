@@ -16,7 +16,7 @@ from hbcore.agents.lookup import Places
 from hbcore.agents.script import environment
 from hbcore.api.schema import AgentDetails
 from hbcore.cli.parser import default_config
-from hbcore.config.parsers.haresources import UNITS
+from hbcore.config.parsers.haresources import UNIT_SUFFIXES
 from hbcore.daemon.api.agent_info import described
 
 
@@ -34,4 +34,4 @@ async def show(word: str) -> AgentDetails:
 def _catalogue() -> Iterator[Catalogue]:
     node, config = os.uname().nodename.lower(), Path(default_config())
     with tempfile.TemporaryDirectory() as scratch:
-        yield Catalogue(Places(config), UNITS, environment(node, config, {}), Path(scratch))
+        yield Catalogue(Places(config), UNIT_SUFFIXES, environment(node, config, {}), Path(scratch))

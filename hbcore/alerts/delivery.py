@@ -24,9 +24,9 @@ from msgspec import Struct
 
 from hbcore.alerts.compose import Errand, Message, Reached
 from hbcore.api.errors import ControlError
-from hbcore.config.load import MAX_FILE, OPTIONAL, load
-from hbcore.config.parsers.alert_targets import in_file
-from hbcore.config.syntax.lines import Findings
+from hbcore.config.load import HBCORE_YAML, MAX_FILE_BYTES, load_config
+from hbcore.config.parsers.alert_targets import parse_target_file
+from hbcore.config.syntax.lines import ProblemReport
 from hbcore.messages import format_message, i18n
 from hbcore.messages.coded_text import coded, localize, ref_of
 from hbcore.messages.time_format import format_duration, format_time
@@ -99,7 +99,7 @@ def opened(targets: Sequence[AlertTarget]) -> Iterator[AlertTarget]:
             yield target
             continue
         try:
-            yield from in_file(target.to, secret(target.to)) or [target]
+            yield from parse_target_file(target.to, secret(target.to)) or [target]
         except Unusable:
             yield target
 
@@ -110,7 +110,7 @@ def secret(path: str) -> str:
         with open(path, "rb") as file:
             if os.fstat(file.fileno()).st_mode & 0o077:
                 raise PermissionError(1, "others may read it: chmod 600")
-            return file.read(MAX_FILE).decode("utf-8", "replace")
+            return file.read(MAX_FILE_BYTES).decode("utf-8", "replace")
     except OSError as error:
         raise Unusable(coded("alert-file", path=path, why=error.strerror)) from None
 
@@ -223,9 +223,9 @@ def test(args: argparse.Namespace) -> int:
     from hbcore.cli.operate.status import put_json, put_lines
 
     folder = Path(args.config)
-    draft = load(folder).draft
+    draft = load_config(folder).draft
     if draft is None or not draft.alerts:
-        raise ControlError("alert-none", path=folder / OPTIONAL)
+        raise ControlError("alert-none", path=folder / HBCORE_YAML)
     body = format_message("alert-test-body", node=os.uname().nodename)
     found = deliver(Errand(draft.alerts, (Message("", format_message("alert-test"), (body,), time.time()),)))
     if args.json:
@@ -244,15 +244,15 @@ def problems(targets: Sequence[AlertTarget]) -> tuple[Problem, ...]:
     """For `hbctl check`. Nothing is sent."""
     found: list[Problem] = []
     for target in opened(targets):
-        told = Findings(target.location.file)
+        told = ProblemReport(target.location.file)
         try:
             address = understood(target)
         except Unusable as error:
             told.warning(target.location.line, "alert-unusable", why=str(error.args[0]))
         else:
-            if target.location.file == OPTIONAL and _veils(address):
+            if target.location.file == HBCORE_YAML and _veils(address):
                 told.warning(target.location.line, "alert-token")
-        found += told.close()
+        found += told.finish()
     return tuple(found)
 
 

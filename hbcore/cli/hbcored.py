@@ -20,7 +20,7 @@ from msgspec.structs import replace
 
 from hbcore import __version__, set_process_name
 from hbcore.admin.check.preflight import examine, render
-from hbcore.config.load import load
+from hbcore.config.load import load_config
 from hbcore.host import clock, procfs
 from hbcore.host.process import async_writer, instance_lock
 from hbcore.host.sd_notify import Notifier
@@ -212,7 +212,7 @@ def build() -> argparse.ArgumentParser:
 def _rereader(start: Start) -> Callable[[], tuple[Keyring | None, list[Told]]]:
     def reread() -> tuple[Keyring | None, list[Told]]:
         """SIGHUP: new keys where authkeys is right; other files are compared, not taken."""
-        loaded = load(start.config_dir, start.node)
+        loaded = load_config(start.config_dir, start.node)
         wrong = [p for p in loaded.problems if p.location.file == "authkeys" and p.severity is Severity.ERROR]
         notes = []
         if loaded.keys is None:

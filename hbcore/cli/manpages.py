@@ -73,15 +73,17 @@ def _hbcored(parser: argparse.ArgumentParser) -> Iterator[str]:
 def _ha_cf() -> Iterator[str]:
     yield _title("hbcore-ha.cf", 5, format_message("man-ha-cf-about"))
     yield _section("DESCRIPTION", _prose("man-ha-cf"))
-    honoured = sorted(ha_cf_directives.HONOURED)
+    honoured = sorted(ha_cf_directives.SUPPORTED)
     yield _section("DIRECTIVES", (_item(name, format_message(f"man-cf-{name}")) for name in honoured))
     examples = [ha_cf.EXAMPLES[name] for name in honoured if name in ha_cf.EXAMPLES]
     yield _section("EXAMPLES", [".nf\n", _text("\n".join(examples)), "\n.fi\n"])
-    idle = (_item(name, format_message(idle.why, option=name)) for name, idle in sorted(ha_cf_directives.IDLE.items()))
+    idle = (
+        _item(name, format_message(idle.code, option=name)) for name, idle in sorted(ha_cf_directives.IGNORED.items())
+    )
     yield _section("WITHOUT EFFECT", idle)
     yield _section(
         "REFUSED",
-        (_item(name, format_message(code, option=name)) for name, code in sorted(ha_cf_directives.REFUSED.items())),
+        (_item(name, format_message(code, option=name)) for name, code in sorted(ha_cf_directives.REJECTED.items())),
     )
     yield _see("hbcored(8)", "hbctl(8)")
 

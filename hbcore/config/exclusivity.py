@@ -9,10 +9,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from hbcore.config.mounts import is_share
+from hbcore.config.mounts import is_network_share
 from hbcore.model.config import Resource, Weight
 
-LIGHT_SCRIPTS = frozenset(
+NON_EXCLUSIVE_SCRIPTS = frozenset(
     {
         "httpd", "apache2", "apache", "nginx", "lighttpd", "haproxy", "squid", "Squid", "varnish", "named", "bind9",
         "ldirectord", "ipvsadm", "LVSSyncDaemonSwap", "SendArp", "MailTo", "Delay", "Dummy",
@@ -20,21 +20,21 @@ LIGHT_SCRIPTS = frozenset(
 )  # fmt: skip
 
 
-def weigh(resources: Sequence[Resource]) -> tuple[Weight, str, str]:
+def classify_group(resources: Sequence[Resource]) -> tuple[Weight, str, str]:
     """Weight, the code that says why, and the resource that decided (the first heavy one, else the first)."""
-    heavy = next((r for r in resources if not _light(r)), None)
-    if heavy is not None:
-        return Weight.HEAVY, "weight-unknown-agent", heavy.name
+    exclusive = next((r for r in resources if not _is_non_exclusive(r)), None)
+    if exclusive is not None:
+        return Weight.HEAVY, "weight-unknown-agent", exclusive.name
     return Weight.LIGHT, "weight-known-light", resources[0].name if resources else ""
 
 
-def _light(resource: Resource) -> bool:
-    if resource.agent == "address" or _plain(resource) in LIGHT_SCRIPTS:
+def _is_non_exclusive(resource: Resource) -> bool:
+    if resource.agent == "address" or _get_service_name(resource) in NON_EXCLUSIVE_SCRIPTS:
         return True
-    mounted = resource.filesystem
-    return mounted is not None and is_share(mounted[0])
+    filesystem = resource.filesystem
+    return filesystem is not None and is_network_share(filesystem[0])
 
 
-def _plain(resource: Resource) -> str:
+def _get_service_name(resource: Resource) -> str:
     """The service's own word, without its class."""
     return resource.kind.rpartition(":")[2].removesuffix(".service")

@@ -9,71 +9,81 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from hbcore.config.syntax.lines import Findings, Placed, nearest
+from hbcore.config.syntax.lines import LocatedWord, ProblemReport, find_closest
 from hbcore.model.config import LinkConfig, Media
 from hbcore.model.heartbeat import MAX_NODES, max_groups
 
-LEAST_NODES = 2
-MOST_NODES = MAX_NODES
-LEAST_RUNNERS = 2  # a takeover needs another node
+MIN_NODES = 2
+MAX_CLUSTER_NODES = MAX_NODES
+MIN_RESOURCE_NODES = 2  # a takeover needs another node
 
 
-def counted(nodes: Sequence[Placed], found: Findings, *, failed: bool) -> bool:
+def check_node_count(nodes: Sequence[LocatedWord], report: ProblemReport, *, has_errors: bool) -> bool:
     """Whether these are the nodes that are meant, as many as there may be. No other place refuses too many of them.
     `failed`: ha.cf has faulty lines, and one that is missing may stand there.
     """
-    if len(nodes) > MOST_NODES:
-        over = nodes[MOST_NODES]
-        found.error(over.line, "node-many", node=over.word, count=len(nodes), most=MOST_NODES)
-    elif len(nodes) == 1 and not failed:
-        found.error(nodes[0].line, "node-alone", node=nodes[0].word)
-    return LEAST_NODES <= len(nodes) <= MOST_NODES and not failed
+    if len(nodes) > MAX_CLUSTER_NODES:
+        first_excess = nodes[MAX_CLUSTER_NODES]
+        report.error(first_excess.line, "node-many", node=first_excess.word, count=len(nodes), most=MAX_CLUSTER_NODES)
+    elif len(nodes) == 1 and not has_errors:
+        report.error(nodes[0].line, "node-alone", node=nodes[0].word)
+    return MIN_NODES <= len(nodes) <= MAX_CLUSTER_NODES and not has_errors
 
 
-def meant(word: str, nodes: Sequence[str]) -> str | None:
+def suggest_node(word: str, nodes: Sequence[str]) -> str | None:
     """The node that a name which none has most likely means: with or without its domain, or misspelt."""
-    short = [node for node in nodes if node.partition(".")[0] == word.partition(".")[0]]
-    return short[0] if short else nearest(word, nodes, 0.5)
+    same_hostname = [node for node in nodes if node.partition(".")[0] == word.partition(".")[0]]
+    return same_hostname[0] if same_hostname else find_closest(word, nodes, 0.5)
 
 
-def unknown(word: str, nodes: Sequence[str], line: int, found: Findings) -> None:
+def report_unknown_node(word: str, nodes: Sequence[str], line: int, report: ProblemReport) -> None:
     """Tells that there is no such node, and which is meant."""
-    near = meant(word, nodes)
-    if near is None:
-        found.error(line, "group-node", node=word, nodes=", ".join(nodes))
+    suggestion = suggest_node(word, nodes)
+    if suggestion is None:
+        report.error(line, "group-node", node=word, nodes=", ".join(nodes))
     else:
-        found.error(line, "group-node-near", node=word, near=near)
+        report.error(line, "group-node-near", node=word, near=suggestion)
 
 
-def witnesses(named: Sequence[Placed], nodes: Sequence[str], found: Findings) -> tuple[str, ...]:
+def resolve_witnesses(entries: Sequence[LocatedWord], nodes: Sequence[str], report: ProblemReport) -> tuple[str, ...]:
     """The nodes that only vote, in the order of ha.cf; none where too few would be left to run groups."""
-    for one in named:
-        if one.word not in nodes:
-            unknown(one.word, nodes, one.line, found)
-    chosen = {one.word for one in named}
-    left = [node for node in nodes if node not in chosen]
-    if chosen and len(left) < LEAST_RUNNERS:
-        found.error(named[-1].line, "witness-many", left=", ".join(left) or "none")
+    for entry in entries:
+        if entry.word not in nodes:
+            report_unknown_node(entry.word, nodes, entry.line, report)
+    names = {entry.word for entry in entries}
+    resource_nodes = [node for node in nodes if node not in names]
+    if names and len(resource_nodes) < MIN_RESOURCE_NODES:
+        report.error(entries[-1].line, "witness-many", left=", ".join(resource_nodes) or "none")
         return ()
-    return tuple(node for node in nodes if node in chosen)
+    return tuple(node for node in nodes if node in names)
 
 
-def order(
-    home: str, wanted: Sequence[Placed], nodes: Sequence[str], witness: Sequence[str], found: Findings
+def build_preference_order(
+    preferred_node: str,
+    prefer: Sequence[LocatedWord],
+    nodes: Sequence[str],
+    witnesses: Sequence[str],
+    report: ProblemReport,
 ) -> tuple[str, ...]:
     """Who takes a group, the first first: its home, then the nodes that `prefer` names, then the others as in ha.cf."""
-    for place, one in enumerate(wanted):
-        if one.word not in nodes:
-            unknown(one.word, nodes, one.line, found)
-        elif one.word in witness:
-            found.error(one.line, "prefer-witness", node=one.word)
-        elif one.word == home and place:
-            found.warning(one.line, "prefer-home", node=home)
-    return tuple(dict.fromkeys((home, *(one.word for one in wanted), *(n for n in nodes if n not in witness))))
+    for index, entry in enumerate(prefer):
+        if entry.word not in nodes:
+            report_unknown_node(entry.word, nodes, entry.line, report)
+        elif entry.word in witnesses:
+            report.error(entry.line, "prefer-witness", node=entry.word)
+        elif entry.word == preferred_node and index:
+            report.warning(entry.line, "prefer-home", node=preferred_node)
+    return tuple(
+        dict.fromkeys((preferred_node, *(entry.word for entry in prefer), *(n for n in nodes if n not in witnesses)))
+    )
 
 
-def voting(
-    nodes: Sequence[Placed], witness: Sequence[str], links: Sequence[LinkConfig], groups: int, found: Findings
+def check_voting(
+    nodes: Sequence[LocatedWord],
+    witnesses: Sequence[str],
+    links: Sequence[LinkConfig],
+    group_count: int,
+    report: ProblemReport,
 ) -> None:
     """What more than two nodes need: ways that reach all of them, room for all groups in their heartbeats, and better
     an odd number of votes.
@@ -81,13 +91,13 @@ def voting(
     count = len(nodes)
     if count <= 2:
         return
-    if groups > (most := max_groups(count)):
-        found.error(nodes[-1].line, "group-many-nodes", count=count, groups=groups, limit=most)
+    if group_count > (limit := max_groups(count)):
+        report.error(nodes[-1].line, "group-many-nodes", count=count, groups=group_count, limit=limit)
     for link in links:
         if link.media is Media.SERIAL:
-            found.error(link.location.line, "serial-many", device=link.device, count=count)
+            report.error(link.location.line, "serial-many", device=link.device, count=count)
     if count % 2 == 0 and count < MAX_NODES:
-        found.note(
-            nodes[-1].line, "votes-even-witness" if witness else "votes-even", count=count, majority=count // 2 + 1,
-            less=count - 1, node="".join(witness[-1:]),
+        report.note(
+            nodes[-1].line, "votes-even-witness" if witnesses else "votes-even", count=count, majority=count // 2 + 1,
+            less=count - 1, node="".join(witnesses[-1:]),
         )  # fmt: skip

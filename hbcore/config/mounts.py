@@ -12,7 +12,7 @@ from msgspec import Struct
 from hbcore.model.config import GroupDef
 
 CLUSTER_FILE_SYSTEMS = ("gfs2", "ocfs2")  # several nodes may mount these at the same time
-BY = {"UUID": "by-uuid", "LABEL": "by-label", "PARTUUID": "by-partuuid", "PARTLABEL": "by-partlabel"}
+DISK_DIR_BY_TAG = {"UUID": "by-uuid", "LABEL": "by-label", "PARTUUID": "by-partuuid", "PARTLABEL": "by-partlabel"}
 
 
 class Mount(Struct, frozen=True):
@@ -20,33 +20,33 @@ class Mount(Struct, frozen=True):
 
     group: GroupDef
     device: str
-    folder: str
-    kind: str
+    directory: str
+    fstype: str
 
     @property
     def path(self) -> str:
-        return device_path(self.device)
+        return to_device_path(self.device)
 
     @property
-    def shared(self) -> bool:
-        return is_share(self.device)
+    def is_network_share(self) -> bool:
+        return is_network_share(self.device)
 
 
-def mounts(groups: Iterable[GroupDef]) -> Iterator[Mount]:
+def iter_mounts(groups: Iterable[GroupDef]) -> Iterator[Mount]:
     for group in groups:
         for resource in group.resources:
             if (parts := resource.filesystem) is not None:
                 yield Mount(group, *parts)
 
 
-def is_share(device: str) -> bool:
+def is_network_share(device: str) -> bool:
     """Another machine has the files: SERVER:/PATH of nfs(5), //SERVER/PATH of mount.cifs(8)."""
     return device.startswith("//") or (not device.startswith("/") and ":/" in device)
 
 
-def device_path(device: str) -> str:
+def to_device_path(device: str) -> str:
     """Of a device as mount(8) takes it, "" where it is of another machine, or none."""
-    kind, _, value = device.partition("=")
-    if kind in BY:
-        return f"/dev/disk/{BY[kind]}/{value.strip(chr(34))}"
+    tag, _, value = device.partition("=")
+    if tag in DISK_DIR_BY_TAG:
+        return f"/dev/disk/{DISK_DIR_BY_TAG[tag]}/{value.strip(chr(34))}"
     return device if device.startswith("/") and not device.startswith("//") else ""

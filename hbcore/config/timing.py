@@ -13,8 +13,8 @@ from collections.abc import Callable, Mapping
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.config.syntax.lines import Findings
-from hbcore.config.syntax.values import show, spell
+from hbcore.config.syntax.lines import ProblemReport
+from hbcore.config.syntax.values import format_config_time, format_time
 from hbcore.engine.membership.peer import MAX_DEADTIME_MS
 from hbcore.model.config import MS, SECOND, AppliedDefault, Timing
 from hbcore.model.timing import PROFILES, STANDARD, compute_lease_timing
@@ -22,38 +22,38 @@ from hbcore.model.timing import PROFILES, STANDARD, compute_lease_timing
 MIN_KEEPALIVE_NS = 10 * MS  # half of profile fast; below it the machine does nothing else
 MAX_KEEPALIVE_NS = 600 * SECOND  # five of them fit into the longest deadtime
 MAX_DEADTIME_NS = MAX_DEADTIME_MS * MS  # the peer believes no longer one
-BEATS = 5  # profile standard hears five beats in a deadtime
+HEARTBEATS_PER_DEADTIME = 5  # profile standard hears five beats in a deadtime
 # heartbeat's own defaults, for `Chosen`
-HEARTBEATS_KEEPALIVE_NS = 1 * SECOND
-HEARTBEATS_DEADTIME_NS = 30 * SECOND
+LEGACY_KEEPALIVE_NS = 1 * SECOND
+LEGACY_DEADTIME_NS = 30 * SECOND
 
 
-class Source(Struct, frozen=True):
+class TimingSource(Struct, frozen=True):
     """What one file says of times (option -> nanoseconds, line), and where its problems go."""
 
     times: Mapping[str, tuple[int, int]]
-    found: Findings
+    report: ProblemReport
 
 
-class Said(Struct, frozen=True):
+class TimerSetting(Struct, frozen=True):
     """A time as written, and the place."""
 
     ns: int
     line: int
-    found: Findings
+    report: ProblemReport
 
     @property
-    def place(self) -> str:
-        return f"{self.found.file}:{self.line}"
+    def location(self) -> str:
+        return f"{self.report.file}:{self.line}"
 
 
-def complete(
-    ha: Source,
-    yaml: Source,
+def resolve(
+    ha: TimingSource,
+    yaml: TimingSource,
     profile: str = "",
     profile_line: int = 0,
-    standard: Timing = STANDARD,
-    name: str = "standard",
+    default: Timing = STANDARD,
+    default_name: str = "standard",
 ) -> tuple[Timing, tuple[AppliedDefault, ...]]:
     """All times from those given; problems go to the notebook of the file that is to be changed.
 
@@ -63,123 +63,171 @@ def complete(
     more than the lease allows. With neither: those of `standard`, which is
     called `name`.
     """
-    given = {option: Said(ns, line, ha.found) for option, (ns, line) in ha.times.items()}
+    settings = {option: TimerSetting(ns, line, ha.report) for option, (ns, line) in ha.times.items()}
     for option, (ns, line) in yaml.times.items():
-        if option in given:
-            yaml.found.error(line, "timing-twice", option=option, place=given[option].place)
+        if option in settings:
+            yaml.report.error(line, "timing-twice", option=option, place=settings[option].location)
         else:
-            given[option] = Said(ns, line, yaml.found)
-    if {"keepalive", "deadtime"} & given.keys():
-        standard, name = STANDARD, "standard"
-    base = PROFILES.get(profile, standard)
+            settings[option] = TimerSetting(ns, line, yaml.report)
+    if {"keepalive", "deadtime"} & settings.keys():
+        default, default_name = STANDARD, "standard"
+    base = PROFILES.get(profile, default)
     if profile:
         fixed = {"keepalive": base.keepalive_ns, "deadtime": base.deadtime_ns}
-        other = [(o, given[o]) for o, ns in fixed.items() if o in given and given[o].ns != ns]
-        if other:
-            theirs = " and ".join(f"{option} {spell(said.ns)} ({said.place})" for option, said in other)
-            keepalive, deadtime = map(spell, fixed.values())
-            yaml.found.error(
-                profile_line, "profile-other", profile=profile, keepalive=keepalive, deadtime=deadtime, theirs=theirs
+        conflicts = [(o, settings[o]) for o, ns in fixed.items() if o in settings and settings[o].ns != ns]
+        if conflicts:
+            conflict_text = " and ".join(
+                f"{option} {format_config_time(setting.ns)} ({setting.location})" for option, setting in conflicts
+            )
+            keepalive, deadtime = map(format_config_time, fixed.values())
+            yaml.report.error(
+                profile_line,
+                "profile-other",
+                profile=profile,
+                keepalive=keepalive,
+                deadtime=deadtime,
+                theirs=conflict_text,
             )
             return base, ()
-    timing = _fill(base, given, fixed=bool(profile))
-    _relations(timing, given, fixed=bool(profile))
-    return timing, _chosen(timing, given, profile or name)
+    timing = _apply_defaults(base, settings, has_profile=bool(profile))
+    _check_timers(timing, settings, has_profile=bool(profile))
+    return timing, _list_applied_defaults(timing, settings, profile or default_name)
 
 
-def _fill(base: Timing, given: Mapping[str, Said], *, fixed: bool) -> Timing:
-    said = {option: one.ns for option, one in given.items()}
-    keepalive, deadtime = said.get("keepalive", base.keepalive_ns), said.get("deadtime", base.deadtime_ns)
-    if not fixed and "deadtime" not in said and "keepalive" in said:
-        deadtime = max(base.deadtime_ns, BEATS * keepalive)
-    if not fixed and "keepalive" not in said and "deadtime" in said:
-        keepalive = _fifth(deadtime)
+def _apply_defaults(base: Timing, settings: Mapping[str, TimerSetting], *, has_profile: bool) -> Timing:
+    explicit = {option: setting.ns for option, setting in settings.items()}
+    keepalive, deadtime = explicit.get("keepalive", base.keepalive_ns), explicit.get("deadtime", base.deadtime_ns)
+    if not has_profile and "deadtime" not in explicit and "keepalive" in explicit:
+        deadtime = max(base.deadtime_ns, HEARTBEATS_PER_DEADTIME * keepalive)
+    if not has_profile and "keepalive" not in explicit and "deadtime" in explicit:
+        keepalive = _derive_keepalive(deadtime)
     return replace(
         base,
         keepalive_ns=keepalive,
-        warntime_ns=said.get("warntime", deadtime // 2),
+        warntime_ns=explicit.get("warntime", deadtime // 2),
         deadtime_ns=deadtime,
-        initdead_ns=said.get("initdead", max(base.initdead_ns, deadtime)),
-        deadping_ns=said.get("deadping", deadtime),
-        grace_ns=said.get("grace", base.grace_ns),
-        stop_allowance_ns=said.get("stop_allowance", base.stop_allowance_ns),
+        initdead_ns=explicit.get("initdead", max(base.initdead_ns, deadtime)),
+        deadping_ns=explicit.get("deadping", deadtime),
+        grace_ns=explicit.get("grace", base.grace_ns),
+        stop_allowance_ns=explicit.get("stop_allowance", base.stop_allowance_ns),
     )
 
 
-def _fifth(deadtime: int) -> int:
+def _derive_keepalive(deadtime: int) -> int:
     """The keepalive that a deadtime alone takes: a fifth of it, or less where the lease asks for that."""
-    wanted = max(MIN_KEEPALIVE_NS, min(HEARTBEATS_KEEPALIVE_NS, deadtime // BEATS))
-    return wanted if _holds(wanted, deadtime) else _longest_keepalive(wanted, deadtime) or wanted
+    keepalive = max(MIN_KEEPALIVE_NS, min(LEGACY_KEEPALIVE_NS, deadtime // HEARTBEATS_PER_DEADTIME))
+    return keepalive if _has_safe_lease(keepalive, deadtime) else _find_max_keepalive(keepalive, deadtime) or keepalive
 
 
-def _relations(timing: Timing, given: Mapping[str, Said], *, fixed: bool) -> None:
-    h, d = timing.keepalive_ns, timing.deadtime_ns
-    keepalive, deadtime = given.get("keepalive"), given.get("deadtime")
-    if keepalive and h < MIN_KEEPALIVE_NS:
-        h = MIN_KEEPALIVE_NS  # the rest is judged by what is offered instead
-        keepalive.found.error(keepalive.line, "keepalive-short", keepalive=spell(keepalive.ns), least=spell(h))
-    if keepalive and h > MAX_KEEPALIVE_NS:
-        h = MAX_KEEPALIVE_NS
-        keepalive.found.error(keepalive.line, "keepalive-long", keepalive=spell(keepalive.ns), most=spell(h))
-    if deadtime and d > MAX_DEADTIME_NS:
-        d = MAX_DEADTIME_NS
-        deadtime.found.error(deadtime.line, "deadtime-long", deadtime=spell(deadtime.ns), most=spell(d))
-    place = deadtime or keepalive
-    if place and not fixed and not _holds(h, d):
-        _unsafe(h, d, place, alone=keepalive is None)
-    if (said := given.get("initdead")) and said.ns < d:
-        said.found.error(said.line, "initdead-short", initdead=spell(said.ns), deadtime=spell(d))
-    if (said := given.get("grace")) and not d <= said.ns <= MAX_DEADTIME_NS:
-        said.found.error(said.line, "grace-range", grace=spell(said.ns), least=spell(d), most=spell(MAX_DEADTIME_NS))
-    if (said := given.get("deadping")) and said.ns <= 2 * h:
-        said.found.error(said.line, "deadping-short", deadping=spell(said.ns), least=spell(2 * h + MS))
-    if (said := given.get("warntime")) and not h < said.ns < d:
-        code = "warntime-late" if said.ns >= d else "warntime-early"
-        said.found.warning(said.line, code, warntime=spell(said.ns), write=spell(d // 2))
+def _check_timers(timing: Timing, settings: Mapping[str, TimerSetting], *, has_profile: bool) -> None:
+    keepalive_ns, deadtime_ns = timing.keepalive_ns, timing.deadtime_ns
+    keepalive, deadtime = settings.get("keepalive"), settings.get("deadtime")
+    if keepalive and keepalive_ns < MIN_KEEPALIVE_NS:
+        keepalive_ns = MIN_KEEPALIVE_NS  # the rest is judged by what is offered instead
+        keepalive.report.error(
+            keepalive.line,
+            "keepalive-short",
+            keepalive=format_config_time(keepalive.ns),
+            least=format_config_time(keepalive_ns),
+        )
+    if keepalive and keepalive_ns > MAX_KEEPALIVE_NS:
+        keepalive_ns = MAX_KEEPALIVE_NS
+        keepalive.report.error(
+            keepalive.line,
+            "keepalive-long",
+            keepalive=format_config_time(keepalive.ns),
+            most=format_config_time(keepalive_ns),
+        )
+    if deadtime and deadtime_ns > MAX_DEADTIME_NS:
+        deadtime_ns = MAX_DEADTIME_NS
+        deadtime.report.error(
+            deadtime.line,
+            "deadtime-long",
+            deadtime=format_config_time(deadtime.ns),
+            most=format_config_time(deadtime_ns),
+        )
+    culprit = deadtime or keepalive
+    if culprit and not has_profile and not _has_safe_lease(keepalive_ns, deadtime_ns):
+        _report_unsafe_lease(keepalive_ns, deadtime_ns, culprit, deadtime_only=keepalive is None)
+    if (setting := settings.get("initdead")) and setting.ns < deadtime_ns:
+        setting.report.error(
+            setting.line,
+            "initdead-short",
+            initdead=format_config_time(setting.ns),
+            deadtime=format_config_time(deadtime_ns),
+        )
+    if (setting := settings.get("grace")) and not deadtime_ns <= setting.ns <= MAX_DEADTIME_NS:
+        setting.report.error(
+            setting.line,
+            "grace-range",
+            grace=format_config_time(setting.ns),
+            least=format_config_time(deadtime_ns),
+            most=format_config_time(MAX_DEADTIME_NS),
+        )
+    if (setting := settings.get("deadping")) and setting.ns <= 2 * keepalive_ns:
+        setting.report.error(
+            setting.line,
+            "deadping-short",
+            deadping=format_config_time(setting.ns),
+            least=format_config_time(2 * keepalive_ns + MS),
+        )
+    if (setting := settings.get("warntime")) and not keepalive_ns < setting.ns < deadtime_ns:
+        code = "warntime-late" if setting.ns >= deadtime_ns else "warntime-early"
+        setting.report.warning(
+            setting.line, code, warntime=format_config_time(setting.ns), write=format_config_time(deadtime_ns // 2)
+        )
 
 
-def _unsafe(h: int, d: int, place: Said, *, alone: bool) -> None:
+def _report_unsafe_lease(keepalive_ns: int, deadtime_ns: int, setting: TimerSetting, *, deadtime_only: bool) -> None:
     """No safe lease: name the nearest deadtime and the nearest keepalive that have one."""
-    code = "deadtime-twice-keepalive" if d <= 2 * h else "deadtime-lease"
-    longer = _shortest_deadtime(h, d)
-    if alone:  # then the keepalive grows and shrinks with it
-        longer = MS * _first(lambda ms: _holds(_fifth(ms * MS), ms * MS), d // MS, longer // MS)
-    args = {"deadtime": spell(d), "keepalive": spell(h), "longer": spell(longer)}
-    shorter = None if alone else _longest_keepalive(h, d)
+    code = "deadtime-twice-keepalive" if deadtime_ns <= 2 * keepalive_ns else "deadtime-lease"
+    min_deadtime = _find_min_deadtime(keepalive_ns, deadtime_ns)
+    if deadtime_only:  # then the keepalive grows and shrinks with it
+        min_deadtime = MS * _bisect(
+            lambda ms: _has_safe_lease(_derive_keepalive(ms * MS), ms * MS), deadtime_ns // MS, min_deadtime // MS
+        )
+    args = {
+        "deadtime": format_config_time(deadtime_ns),
+        "keepalive": format_config_time(keepalive_ns),
+        "longer": format_config_time(min_deadtime),
+    }
+    max_keepalive = None if deadtime_only else _find_max_keepalive(keepalive_ns, deadtime_ns)
     fast = PROFILES["fast"]
-    if shorter is not None:
-        args["shorter"] = spell(shorter)
-    elif (h, d) == (fast.keepalive_ns, fast.deadtime_ns):
+    if max_keepalive is not None:
+        args["shorter"] = format_config_time(max_keepalive)
+    elif (keepalive_ns, deadtime_ns) == (fast.keepalive_ns, fast.deadtime_ns):
         code += "-fast"
     else:
         code += "-only"
-    place.found.error(place.line, code, **args)
+    setting.report.error(setting.line, code, **args)
 
 
-def _chosen(timing: Timing, given: Mapping[str, Said], profile: str) -> tuple[AppliedDefault, ...]:
+def _list_applied_defaults(
+    timing: Timing, settings: Mapping[str, TimerSetting], profile: str
+) -> tuple[AppliedDefault, ...]:
     """What the files left out: ours, and what heartbeat would have taken beside what the files do say."""
-    deadtime = given["deadtime"].ns if "deadtime" in given else HEARTBEATS_DEADTIME_NS
+    deadtime = settings["deadtime"].ns if "deadtime" in settings else LEGACY_DEADTIME_NS
     values = {
-        "keepalive": (timing.keepalive_ns, HEARTBEATS_KEEPALIVE_NS),
+        "keepalive": (timing.keepalive_ns, LEGACY_KEEPALIVE_NS),
         "warntime": (timing.warntime_ns, deadtime // 2),
-        "deadtime": (timing.deadtime_ns, HEARTBEATS_DEADTIME_NS),
-        "initdead": (timing.initdead_ns, _heartbeats_initdead(deadtime)),
+        "deadtime": (timing.deadtime_ns, LEGACY_DEADTIME_NS),
+        "initdead": (timing.initdead_ns, _compute_legacy_initdead(deadtime)),
         "deadping": (timing.deadping_ns, deadtime),
     }
     return tuple(
-        AppliedDefault(option, show(ours), show(theirs), profile)
-        for option, (ours, theirs) in values.items()
-        if option not in given
+        AppliedDefault(option, format_time(applied), format_time(legacy), profile)
+        for option, (applied, legacy) in values.items()
+        if option not in settings
     )
 
 
-def _heartbeats_initdead(deadtime: int) -> int:
+def _compute_legacy_initdead(deadtime: int) -> int:
     if deadtime > 10 * SECOND:
         return deadtime
     return 2 * deadtime if deadtime >= 6 * SECOND else 12 * SECOND
 
 
-def _holds(keepalive: int, deadtime: int) -> bool:
+def _has_safe_lease(keepalive: int, deadtime: int) -> bool:
     try:
         compute_lease_timing(Timing(keepalive_ns=keepalive, deadtime_ns=deadtime))
     except ValueError:
@@ -187,22 +235,24 @@ def _holds(keepalive: int, deadtime: int) -> bool:
     return deadtime > 2 * keepalive
 
 
-def _shortest_deadtime(keepalive: int, too_short: int) -> int:
+def _find_min_deadtime(keepalive: int, too_short: int) -> int:
     """The shortest deadtime above `too_short`, in whole milliseconds, that this keepalive can have."""
-    return MS * _first(lambda ms: _holds(keepalive, ms * MS), too_short // MS, (4 * keepalive + SECOND) // MS)
+    return MS * _bisect(lambda ms: _has_safe_lease(keepalive, ms * MS), too_short // MS, (4 * keepalive + SECOND) // MS)
 
 
-def _longest_keepalive(too_long: int, deadtime: int) -> int | None:
+def _find_max_keepalive(too_long: int, deadtime: int) -> int | None:
     """The longest keepalive, in whole milliseconds, that this deadtime can have; None where there is none."""
-    if not _holds(MIN_KEEPALIVE_NS, deadtime):
+    if not _has_safe_lease(MIN_KEEPALIVE_NS, deadtime):
         return None
-    over = _first(lambda ms: not _holds(ms * MS, deadtime), MIN_KEEPALIVE_NS // MS, -(-too_long // MS))
-    return (over - 1) * MS
+    first_unsafe_ms = _bisect(
+        lambda ms: not _has_safe_lease(ms * MS, deadtime), MIN_KEEPALIVE_NS // MS, -(-too_long // MS)
+    )
+    return (first_unsafe_ms - 1) * MS
 
 
-def _first(true: Callable[[int], bool], low: int, high: int) -> int:
+def _bisect(predicate: Callable[[int], bool], low: int, high: int) -> int:
     """The smallest n in low+1..high with true(n), which is false at low and true at high and flips once."""
     while high - low > 1:
         middle = (low + high) // 2
-        low, high = (low, middle) if true(middle) else (middle, high)
+        low, high = (low, middle) if predicate(middle) else (middle, high)
     return high

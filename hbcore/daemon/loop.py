@@ -23,7 +23,7 @@ from hbcore.agents.script import environment
 from hbcore.alerts.dispatcher import Alerts
 from hbcore.api.schema import ClusterEvent, ClusterStatus
 from hbcore.api.server.server import ApiServer
-from hbcore.config.parsers.haresources import UNITS
+from hbcore.config.parsers.haresources import UNIT_SUFFIXES
 from hbcore.daemon.api.backend import Backend
 from hbcore.daemon.api.config_worker import CHANGE_S, CHANGED, ConfigFiles
 from hbcore.daemon.api.peer_clients import OtherNodes
@@ -145,7 +145,7 @@ class Manager:
             tell=self._pipe.send, note=self._journal.write, leave=self._go,
         )  # fmt: skip
         self._children = Children(config.respawn, self._runtime / "children", surroundings, self._log)
-        catalogue = Catalogue(places, UNITS, surroundings, self._runner.scratch)
+        catalogue = Catalogue(places, UNIT_SUFFIXES, surroundings, self._runner.scratch)
         self._others = OtherNodes(
             hello.node,
             config,

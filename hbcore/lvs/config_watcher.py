@@ -11,7 +11,7 @@ from pathlib import Path
 
 from hbcore.api.schema import Message
 from hbcore.config.lvs import load
-from hbcore.config.lvs.model import Director
+from hbcore.config.lvs.model import DirectorConfig
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import Problem, Severity
 
@@ -21,7 +21,7 @@ class Source:
 
     def __init__(self, file: Path) -> None:
         self.file = file
-        self.director: Director | None = None
+        self.director: DirectorConfig | None = None
         self.troubles: list[Message] = []
         self._seen: object = None
         self._read: object = None

@@ -12,7 +12,13 @@ from socket import IPPROTO_TCP, IPPROTO_UDP
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.config.lvs.model import Forward, Place, Real, Virtual, placed
+from hbcore.config.lvs.model import (
+    ForwardingMethod,
+    LvsEndpoint,
+    RealServerConfig,
+    VirtualServiceConfig,
+    format_endpoint,
+)
 from hbcore.config.syntax.values import PORT_BY_SERVICE
 from hbcore.host.netlink.ipvs import (
     FORWARD,
@@ -40,59 +46,59 @@ class Change(Struct, frozen=True):
     to: Way | Manner | None = None
 
 
-def located(virtual: Virtual, addresses: Addresses) -> Virtual | None:
+def located(virtual: VirtualServiceConfig, addresses: Addresses) -> VirtualServiceConfig | None:
     """The same, with an address in the place of each name. Without the servers whose address nobody knows yet; None
     where it is the service's own.
     """
-    six = virtual.place.six if virtual.place else any(real.place.six for real in virtual.reals)
-    place = virtual.place and _located(virtual.place, addresses, six)
-    if virtual.place and not place:
+    six = virtual.endpoint.ipv6 if virtual.endpoint else any(real.endpoint.ipv6 for real in virtual.real_servers)
+    place = virtual.endpoint and _located(virtual.endpoint, addresses, six)
+    if virtual.endpoint and not place:
         return None
     six = ":" in place.host if place else six
 
-    def real(one: Real) -> Real | None:
-        found = _located(one.place, addresses, six)
-        return replace(one, place=found) if found else None
+    def real(one: RealServerConfig) -> RealServerConfig | None:
+        found = _located(one.endpoint, addresses, six)
+        return replace(one, endpoint=found) if found else None
 
-    reals = tuple(found for one in virtual.reals if (found := real(one)))
-    return replace(virtual, place=place, reals=reals, fallback=virtual.fallback and real(virtual.fallback))
+    reals = tuple(found for one in virtual.real_servers if (found := real(one)))
+    return replace(virtual, endpoint=place, real_servers=reals, fallback=virtual.fallback and real(virtual.fallback))
 
 
-def _located(place: Place, addresses: Addresses, six: bool) -> Place | None:
+def _located(place: LvsEndpoint, addresses: Addresses, six: bool) -> LvsEndpoint | None:
     """A name with addresses of both kinds takes one of the service's kind."""
     known = sorted(addresses.get(place.host, ()), key=lambda ip: (":" in ip) is not six)
-    return Place(known[0], place.port, name="" if known[0] == place.host else place.host) if known else None
+    return LvsEndpoint(known[0], place.port, hostname="" if known[0] == place.host else place.host) if known else None
 
 
 def called(service: Service) -> str:
     """As people read it, and as hbcore.config.lvs.model.called has it."""
     if service.mark:
         return f"mark {service.mark}"
-    return placed(service.ip, service.port) + "/udp" * (service.protocol == IPPROTO_UDP)
+    return format_endpoint(service.ip, service.port) + "/udp" * (service.protocol == IPPROTO_UDP)
 
 
-def service_of(virtual: Virtual) -> Service:
-    if virtual.place is None:
-        servers = (*virtual.reals, *([virtual.fallback] if virtual.fallback else []))
-        return Service(mark=virtual.mark, six=any(":" in real.place.host for real in servers))
-    place = virtual.place
+def service_of(virtual: VirtualServiceConfig) -> Service:
+    if virtual.endpoint is None:
+        servers = (*virtual.real_servers, *([virtual.fallback] if virtual.fallback else []))
+        return Service(mark=virtual.mark, six=any(":" in real.endpoint.host for real in servers))
+    place = virtual.endpoint
     return Service(place.host, place.port, PROTOCOLS[virtual.protocol], six=":" in place.host)
 
 
-def check_of(virtual: Virtual, real: Real) -> Check:
+def check_of(virtual: VirtualServiceConfig, real: RealServerConfig) -> Check:
     """The question for this server."""
     service = service_of(virtual)
     ip, port = (
-        real.place.host,
-        virtual.checkport or real.place.port or service.port or PORT_BY_SERVICE.get(virtual.service, 0),
+        real.endpoint.host,
+        virtual.checkport or real.endpoint.port or service.port or PORT_BY_SERVICE.get(virtual.service, 0),
     )
     external = virtual.checktype.startswith("external")
-    about = (service.ip, str(service.port)) if virtual.place else (str(virtual.mark), "0")
+    about = (service.ip, str(service.port)) if virtual.endpoint else (str(virtual.mark), "0")
     return Check(
         ip,
         port,
         virtual.service if virtual.checktype == "negotiate" else virtual.checktype,
-        virtual.connects,
+        virtual.connect_checks,
         virtual.checkinterval,
         virtual.timeout,
         virtual.checkcount,
@@ -111,12 +117,14 @@ def check_of(virtual: Virtual, real: Real) -> Check:
     )
 
 
-def servers_of(virtual: Virtual, healthy: Collection[Check], maintained: Collection[Place]) -> dict[Server, Way]:
+def servers_of(
+    virtual: VirtualServiceConfig, healthy: Collection[Check], maintained: Collection[LvsEndpoint]
+) -> dict[Server, Way]:
     """Those of this service that get connections now. If none is healthy, the fallback does. `maintained`: servers in
     maintenance, which keep the connections that they have.
     """
     up, down, drained = dict[Server, Way](), dict[Server, Way](), dict[Server, Way]()
-    for real in virtual.reals:
+    for real in virtual.real_servers:
         server = server_of(virtual, real)
         well = check_of(virtual, real) in healthy
         if is_drained(virtual, real, maintained):
@@ -131,14 +139,14 @@ def servers_of(virtual: Virtual, healthy: Collection[Check], maintained: Collect
     return {**down, **drained, **up}
 
 
-def is_drained(virtual: Virtual, real: Real, maintained: Collection[Place]) -> bool:
+def is_drained(virtual: VirtualServiceConfig, real: RealServerConfig, maintained: Collection[LvsEndpoint]) -> bool:
     """By its weight, or by its name or address in `maintained`, where port 0 is any."""
-    port = real.place.port or service_of(virtual).port
-    hosts = (real.place.host, *([real.place.name] if real.place.name else []))
-    return not real.weight or any(Place(host, one) in maintained for host in hosts for one in (0, port))
+    port = real.endpoint.port or service_of(virtual).port
+    hosts = (real.endpoint.host, *([real.endpoint.hostname] if real.endpoint.hostname else []))
+    return not real.weight or any(LvsEndpoint(host, one) in maintained for host in hosts for one in (0, port))
 
 
-def manner_of(virtual: Virtual, six: bool) -> Manner:
+def manner_of(virtual: VirtualServiceConfig, six: bool) -> Manner:
     flags = PERSISTENT * bool(virtual.persistent) | ONE_PACKET * virtual.ops
     for name in virtual.schedflags.split(","):
         flags |= SCHEDULER_FLAGS.get(name.strip(), 0)
@@ -164,11 +172,11 @@ def changes(now: Table, wanted: Table, ours: Collection[Service]) -> Iterator[Ch
             yield Change("del", service)
 
 
-def server_of(virtual: Virtual, real: Real) -> Server:
+def server_of(virtual: VirtualServiceConfig, real: RealServerConfig) -> Server:
     """The port can be another one only where the packets are rewritten."""
-    port = virtual.place.port if virtual.place else 0
-    return Server(real.place.host, (real.place.port if real.forward is Forward.MASQ else 0) or port)
+    port = virtual.endpoint.port if virtual.endpoint else 0
+    return Server(real.endpoint.host, (real.endpoint.port if real.forward is ForwardingMethod.MASQ else 0) or port)
 
 
-def _way(real: Real, weight: int) -> Way:
+def _way(real: RealServerConfig, weight: int) -> Way:
     return Way(FORWARD[real.forward], weight, real.lower, real.upper)

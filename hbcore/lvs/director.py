@@ -15,7 +15,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from hbcore.api.schema import Message
-from hbcore.config.lvs.model import Director, Place, Virtual, placed
+from hbcore.config.lvs.model import DirectorConfig, LvsEndpoint, VirtualServiceConfig, format_endpoint
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.host.netlink.ipvs import Entry, Service, Table
 from hbcore.lvs import desired_table
@@ -42,8 +42,8 @@ class Work:
 
     def __init__(self, source: Source, copying: Copying | None, told: Told, noted: Path | None = None) -> None:
         self.source, self.kernel = source, Kernel(copying)
-        self.virtuals: list[Virtual] = []
-        self.maintained: frozenset[Place] = frozenset()
+        self.virtuals: list[VirtualServiceConfig] = []
+        self.maintained: frozenset[LvsEndpoint] = frozenset()
         self.serving = False
         self.ready = asyncio.Event()  # for `start` and `stop`
         self._told = told
@@ -158,7 +158,7 @@ class Work:
         found: dict[tuple[bool, str], dict[str, None]] = {}
         for check, health in self._moved:
             why = said_of(health.last) if health.last and not health.up else ""
-            found.setdefault((bool(health.up), why), {})[placed(check.ip, check.port)] = None
+            found.setdefault((bool(health.up), why), {})[format_endpoint(check.ip, check.port)] = None
         for (up, why), servers in found.items():
             args = {"servers": abbreviate_names(list(servers)), "said": why}
             self._told("lvs-came" if up else "lvs-went", args, "info" if up else "warning")
@@ -166,13 +166,15 @@ class Work:
 
     def _locate(self) -> None:
         """Where the services and their servers are."""
-        director, self._folder = self.source.director or Director(), self.source.maintained()
+        director, self._folder = self.source.director or DirectorConfig(), self.source.maintained()
         self.maintained = frozenset(map(_place, self._folder))
-        self._names.follow(one.host for virtual in director.virtuals for one in _places(virtual))
-        found = [(one, desired_table.located(one, self._names.known)) for one in director.virtuals]
+        self._names.follow(one.host for virtual in director.services for one in _places(virtual))
+        found = [(one, desired_table.located(one, self._names.known)) for one in director.services]
         self.virtuals = [there for _, there in found if there]
         self._partly = {
-            desired_table.service_of(there) for one, there in found if there and len(there.reals) < len(one.reals)
+            desired_table.service_of(there)
+            for one, there in found
+            if there and len(there.real_servers) < len(one.real_servers)
         }
         self._ours.put(self._ours.services | self._named)
 
@@ -187,7 +189,7 @@ class Work:
         for virtual in self.virtuals:
             entry = self.kernel.table.get(desired_table.service_of(virtual))
             there = {server.ip for server, way in entry.servers.items() if way.weight} if entry else set[str]()
-            for real in virtual.reals:
+            for real in virtual.real_servers:
                 check = desired_table.check_of(virtual, real)
                 checks.add(check)
                 if check.ip in there:
@@ -208,7 +210,7 @@ class Work:
             servers = desired_table.servers_of(virtual, healthy, self.maintained)
             if service in self._partly and (entry := self._former.get(service)):
                 # a server whose name is still looked up stays: this process may be new, and the name server down
-                known = {one.place.host for one in (*virtual.reals, virtual.fallback) if one}
+                known = {one.endpoint.host for one in (*virtual.real_servers, virtual.fallback) if one}
                 servers |= {server: way for server, way in entry.servers.items() if server.ip not in known}
             yield service, Entry(desired_table.manner_of(virtual, service.six), servers)
 
@@ -218,14 +220,14 @@ def said_of(answer: Answer) -> str:
     return coded(answer.code, **dict(answer.args))
 
 
-def _places(virtual: Virtual) -> Iterator[Place]:
+def _places(virtual: VirtualServiceConfig) -> Iterator[LvsEndpoint]:
     """All that it names."""
-    yield from (one for one in (virtual.place, virtual.fallback and virtual.fallback.place) if one)
-    yield from (real.place for real in virtual.reals)
+    yield from (one for one in (virtual.endpoint, virtual.fallback and virtual.fallback.endpoint) if one)
+    yield from (real.endpoint for real in virtual.real_servers)
 
 
-def _place(name: str) -> Place:
+def _place(name: str) -> LvsEndpoint:
     """Of a file in `maintenancedir`: ADDRESS or ADDRESS:PORT, where the address may be a name."""
     host, _, port = name.rpartition(":")
     with_port = host and port.isdigit() and (host.startswith("[") or ":" not in host)
-    return Place(host.strip("[]"), int(port)) if with_port else Place(name.strip("[]"))
+    return LvsEndpoint(host.strip("[]"), int(port)) if with_port else LvsEndpoint(name.strip("[]"))

@@ -7,7 +7,7 @@ import shlex
 from collections.abc import Collection, Sequence
 from contextlib import suppress
 
-from hbcore.config.lvs.model import Virtual, placed
+from hbcore.config.lvs.model import VirtualServiceConfig, format_endpoint
 from hbcore.host.netlink.ipvs import Service
 from hbcore.lvs import desired_table
 from hbcore.lvs.checks.base import Check
@@ -23,11 +23,13 @@ class LastResort:
         self._told = set[Service]()  # that they have no server
         self._running = set[asyncio.Task[None]]()
 
-    def look(self, virtuals: Sequence[Virtual], healthy: Collection[Check], *, serving: bool) -> None:
+    def look(self, virtuals: Sequence[VirtualServiceConfig], healthy: Collection[Check], *, serving: bool) -> None:
         """`serving`: they are balanced here, else no program is needed."""
         for virtual in virtuals:
             service = desired_table.service_of(virtual)
-            lost = serving and not any(desired_table.check_of(virtual, real) in healthy for real in virtual.reals)
+            lost = serving and not any(
+                desired_table.check_of(virtual, real) in healthy for real in virtual.real_servers
+            )
             if not virtual.fallbackcommand or lost is (service in self._told):
                 continue
             (self._told.add if lost else self._told.remove)(service)
@@ -37,8 +39,8 @@ class LastResort:
             task.add_done_callback(self._running.discard)
 
 
-def _named(virtual: Virtual) -> str:
-    return placed(virtual.place.host, virtual.place.port) if virtual.place else str(virtual.mark)
+def _named(virtual: VirtualServiceConfig) -> str:
+    return format_endpoint(virtual.endpoint.host, virtual.endpoint.port) if virtual.endpoint else str(virtual.mark)
 
 
 async def _limited(argv: Sequence[str]) -> None:

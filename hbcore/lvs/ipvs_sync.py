@@ -22,7 +22,7 @@ from msgspec.structs import replace
 
 from hbcore.api.errors import make_message
 from hbcore.api.schema import Message
-from hbcore.config.lvs.model import placed
+from hbcore.config.lvs.model import format_endpoint
 from hbcore.host.netlink.ipvs import Balancer, Entry, Manner, Service, Table, Way
 from hbcore.host.storage import atomic_file
 from hbcore.lvs import desired_table
@@ -126,7 +126,7 @@ def _refused(change: desired_table.Change, error: OSError) -> Message:
     service, why = desired_table.called(change.service), os.strerror(error.errno or 0)
     if isinstance(change.to, Manner) and error.errno == errno.ENOENT:
         return make_message("lvs-no-scheduler", service=service, scheduler=change.to.scheduler)
-    server = placed(change.server.ip, change.server.port) if change.server else service
+    server = format_endpoint(change.server.ip, change.server.port) if change.server else service
     return make_message("lvs-refused", service=service, server=server, error=why)
 
 

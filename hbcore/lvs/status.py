@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from hbcore.api.schema import LvsDirector, LvsServer, LvsService
-from hbcore.config.lvs.model import Real, Virtual, called, placed
+from hbcore.config.lvs.model import RealServerConfig, VirtualServiceConfig, format_endpoint, format_service
 from hbcore.host.netlink.ipvs import Entry
 from hbcore.lvs import desired_table
 from hbcore.lvs.director import Work, said_of
@@ -21,17 +21,17 @@ def shown(work: Work) -> LvsDirector:
     )  # fmt: skip
 
 
-def _service(virtual: Virtual, work: Work) -> LvsService:
+def _service(virtual: VirtualServiceConfig, work: Work) -> LvsService:
     entry = work.kernel.table.get(desired_table.service_of(virtual))
-    place, name = called(virtual), called(virtual, named=True)
+    place, name = format_service(virtual), format_service(virtual, use_hostname=True)
     return LvsService(
         place=place, name=name if name != place else "", title=virtual.servicename, scheduler=virtual.scheduler,
         servers=[*_servers(virtual, work, entry), *_fallback(virtual, entry)],
     )  # fmt: skip
 
 
-def _servers(virtual: Virtual, work: Work, entry: Entry | None) -> Iterator[LvsServer]:
-    for real in virtual.reals:
+def _servers(virtual: VirtualServiceConfig, work: Work, entry: Entry | None) -> Iterator[LvsServer]:
+    for real in virtual.real_servers:
         health = work.watch.health.get(desired_table.check_of(virtual, real), Health())
         state = {None: "unknown", True: "up", False: "down"}[health.up]
         if desired_table.is_drained(virtual, real, work.maintained) and health.up:
@@ -40,14 +40,14 @@ def _servers(virtual: Virtual, work: Work, entry: Entry | None) -> Iterator[LvsS
         yield _server(virtual, real, entry, state=state, since=health.since_s or None, said=said)
 
 
-def _fallback(virtual: Virtual, entry: Entry | None) -> Iterator[LvsServer]:
+def _fallback(virtual: VirtualServiceConfig, entry: Entry | None) -> Iterator[LvsServer]:
     """Only while it gets connections."""
     if virtual.fallback and entry and desired_table.server_of(virtual, virtual.fallback) in entry.servers:
         yield _server(virtual, virtual.fallback, entry, state="fallback")
 
 
-def _server(virtual: Virtual, real: Real, entry: Entry | None, **more: object) -> LvsServer:
+def _server(virtual: VirtualServiceConfig, real: RealServerConfig, entry: Entry | None, **more: object) -> LvsServer:
     server = desired_table.server_of(virtual, real)
     connections = entry.connections.get(server, 0) if entry else None
-    place = placed(real.place.host, real.place.port or server.port)
-    return LvsServer(place=place, name=real.place.name, weight=real.weight, connections=connections, **more)  # type: ignore[arg-type]
+    place = format_endpoint(real.endpoint.host, real.endpoint.port or server.port)
+    return LvsServer(place=place, name=real.endpoint.hostname, weight=real.weight, connections=connections, **more)  # type: ignore[arg-type]

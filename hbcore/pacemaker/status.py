@@ -31,7 +31,7 @@ from hbcore.api.schema import (
     Quorum,
     ResourceStatus,
 )
-from hbcore.config.parsers.haresources import is_secret, without_secrets
+from hbcore.config.parsers.haresources import is_secret, mask_secrets
 from hbcore.messages.coded_text import coded
 from hbcore.pacemaker import history
 from hbcore.pacemaker.cib import constraints
@@ -259,7 +259,7 @@ def _detail(configured: Element | None) -> str:
     """The first parameter says most: an address, a device, a file. A password is never shown, also not within one."""
     pairs = configured.iterfind("instance_attributes/nvpair") if configured is not None else ()
     told = (pair.get("value", "") for pair in pairs if not is_secret(f"{pair.get('name')}="))
-    return without_secrets(next(told, ""))[:LONGEST]
+    return mask_secrets(next(told, ""))[:LONGEST]
 
 
 def _preferred(places: Sequence[Place]) -> list[str]:

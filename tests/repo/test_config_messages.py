@@ -15,9 +15,9 @@ from tests.support.paths import ROOT
 SOURCES = [path for package in ("config", "admin/check") for path in sorted((ROOT / "hbcore" / package).rglob("*.py"))]
 # Codes that are put together or looked up at run time, with what they are given.
 BUILT: dict[str, set[str]] = {
-    **{idle.why: {"option"} for idle in ha_cf_directives.IDLE.values()},
-    **{code: {"option"} for code in ha_cf_directives.REFUSED.values()},
-    **{code: set() for code in (*ldirectord.IDLE.values(), *ldirectord.STRANGE.values())},
+    **{idle.code: {"option"} for idle in ha_cf_directives.IGNORED.values()},
+    **{code: {"option"} for code in ha_cf_directives.REJECTED.values()},
+    **{code: set() for code in (*ldirectord.IGNORED.values(), *ldirectord.UNSUPPORTED_SERVICES.values())},
     "refused-stonith-agent": {"option", "type", "agent"},
     "refused-stonith-person": {"option", "type"},
     "refused-stonith-unsafe": {"option", "type"},

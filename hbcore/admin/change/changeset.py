@@ -21,7 +21,7 @@ from hbcore.admin.change.staging import examine_offered
 from hbcore.api.errors import ControlError
 from hbcore.api.schema import ConfigVersionInfo, ValidateConfigResult
 from hbcore.cli.render import difference
-from hbcore.config.edit.node_edit import Change
+from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.config.parsers import haresources
 from hbcore.host.storage.config_versions import (
     LDIRECTORD_CF,
@@ -46,7 +46,7 @@ class Draft(Struct, frozen=True):
     after: Texts
     cluster: Cluster | None
     found: Mapping[str, ValidateConfigResult]
-    nodes: Change | None = None
+    nodes: NodeEdit | None = None
     needs_quorum: bool = True
 
     @property
@@ -181,7 +181,7 @@ class Draft(Struct, frozen=True):
 
 def make(
     folder: Path, versions: Versions, before: Texts, after: Texts, *, only_here: bool = False,
-    nodes: Change | None = None, needs_quorum: bool = True,
+    nodes: NodeEdit | None = None, needs_quorum: bool = True,
 ) -> Draft:  # fmt: skip
     """Draft a change and validate it on every node that is up.
 

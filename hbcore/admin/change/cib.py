@@ -34,8 +34,8 @@ from hbcore.api.errors import ControlError
 from hbcore.api.schema import ApplyParams, ApplyResult, ConfigFinding, DraftResult, GroupConfigInfo, PlannedEffect
 from hbcore.cli.configure.group import line, parsed
 from hbcore.cli.render import difference
-from hbcore.config.parsers.haresources import UNITS, without_secrets
-from hbcore.config.syntax.lines import Findings
+from hbcore.config.parsers.haresources import UNIT_SUFFIXES, mask_secrets
+from hbcore.config.syntax.lines import ProblemReport
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import Problem, Resource
@@ -165,7 +165,7 @@ async def _change(words: Sequence[str]) -> GroupChange:
     effects += [one for one in planner.effects_of(interrupted, home, operations) if one not in effects]
     files = dict(_differences(before, after))
     digest = hashlib.sha256(msgspec.json.encode(files)).hexdigest()
-    shown = {name: [without_secrets(text) for text in texts] for name, texts in files.items()}
+    shown = {name: [mask_secrets(text) for text in texts] for name, texts in files.items()}
     return GroupChange(group, patch, shown, digest, effects, found, stops, status.node)
 
 
@@ -233,7 +233,7 @@ def _resource(wanted: Wanted) -> Resource | None:
         case "ocf":
             return Resource(kind, cls, f"{provider}:{kind}", given)
         case "systemd":
-            return Resource(kind, cls, kind if kind.endswith(UNITS) else f"{kind}.service")
+            return Resource(kind, cls, kind if kind.endswith(UNIT_SUFFIXES) else f"{kind}.service")
         case "lsb":
             return Resource(kind, "script", kind)
     return None
@@ -271,7 +271,7 @@ def _of_resources(before: Element, after: Element, group: str) -> Iterator[Confi
 
 
 def _judged(wanted: Wanted) -> Sequence[Problem]:
-    found, resource, agent = Findings(""), _resource(wanted), _agent(wanted)
+    found, resource, agent = ProblemReport(""), _resource(wanted), _agent(wanted)
     if isinstance(agent, Agent) and resource is not None:
         preflight.judge(agent, resource, 0, found)
     elif isinstance(agent, Missing) and agent.code == "script-missing":
@@ -283,7 +283,7 @@ def _judged(wanted: Wanted) -> Sequence[Problem]:
                 found.error(0, "pcmk-parameter", name=name)
     elif isinstance(agent, Missing):
         preflight.lost_agent(agent, 0, PLACES.config_dir, found)
-    return found.close()
+    return found.finish()
 
 
 async def _complaints(cib: Path) -> list[str]:

@@ -26,7 +26,7 @@ from hbcore.admin.change.staging import Wrong, content, staged
 from hbcore.admin.check.preflight import examine, failed, render
 from hbcore.api.sanitize import MalformedMessageError, decode
 from hbcore.cli.operate.restart import service_started
-from hbcore.config.load import PARTS, largest
+from hbcore.config.load import CONFIG_FILES, get_size_limit
 from hbcore.host.storage import atomic_file
 from hbcore.messages import format_message
 
@@ -104,10 +104,10 @@ def run() -> int:
 
 def _offered(offer: Offer) -> dict[str, bytes]:
     for file in offer.files:
-        if file.name not in PARTS:
+        if file.name not in CONFIG_FILES:
             raise Wrong(format_message("receive-name", name=file.name[:64]))
-        if len(file.data) > largest(file.name):
-            raise Wrong(format_message("receive-large", name=file.name, most=largest(file.name)))
+        if len(file.data) > get_size_limit(file.name):
+            raise Wrong(format_message("receive-large", name=file.name, most=get_size_limit(file.name)))
     return {file.name: file.data for file in offer.files}
 
 

@@ -27,7 +27,7 @@ from hbcore.api.schema import (
     ValidateConfigResult,
 )
 from hbcore.cli.operate import restart
-from hbcore.config.edit.node_edit import Change
+from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.messages.coded_text import join_sentences
 from hbcore.tunnel.protocol import path_to
 
@@ -208,7 +208,7 @@ class Cluster:
         if refused is not None:
             raise ControlError(refused.code, refused.coded)
 
-    def examine(self, files: Texts, nodes: Change | None = None) -> dict[str, ValidateConfigResult]:
+    def examine(self, files: Texts, nodes: NodeEdit | None = None) -> dict[str, ValidateConfigResult]:
         """By node. Raises ControlError: a node that is up cannot be asked, or lets itself only be looked at."""
         found = {}
         for node in list(self.others):
@@ -326,8 +326,8 @@ def _ended_nodes(status: ClusterStatus) -> list[str]:
     return [node.name for node in status.nodes if any(one.code in ("node-stopped", "declared-off") for one in node.why)]
 
 
-def told(nodes: Change | None) -> NodeChange | None:
+def told(nodes: NodeEdit | None) -> NodeChange | None:
     """As the API has it."""
     if nodes is None:
         return None
-    return NodeChange(add=nodes.add, drop=nodes.drop, ucast=list(nodes.ucast), gone=list(nodes.gone))
+    return NodeChange(add=nodes.add, drop=nodes.remove, ucast=list(nodes.ucast), gone=list(nodes.old_addresses))

@@ -21,7 +21,7 @@ from msgspec.structs import replace
 from hbcore.admin.check.ocf_validate import opinions
 from hbcore.admin.check.preflight import examine
 from hbcore.api.schema import ConfigFinding, ValidateConfigResult
-from hbcore.config.load import PARTS, largest
+from hbcore.config.load import CONFIG_FILES, get_size_limit
 from hbcore.host.storage.config_versions import Versions, digest
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import Problem
@@ -41,7 +41,7 @@ def staged(folder: Path, offered: Mapping[str, bytes | None]) -> Iterator[Path]:
     _tidy(place)
     with tempfile.TemporaryDirectory(prefix=PREFIX, dir=place) as made:
         staged = Path(made)
-        for name in PARTS:
+        for name in CONFIG_FILES:
             data = offered.get(name)
             if data is not None:
                 fd = os.open(staged / name, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
@@ -102,9 +102,9 @@ def content(path: Path) -> bytes | None:
     """What is there; raises Wrong where it is longer than any configuration: no copy of it could be kept."""
     try:
         with path.open("rb") as file:
-            data = file.read(largest(path.name) + 1)
+            data = file.read(get_size_limit(path.name) + 1)
     except FileNotFoundError:
         return None
-    if len(data) > largest(path.name):
-        raise Wrong(coded("receive-large", name=path, most=largest(path.name)))
+    if len(data) > get_size_limit(path.name):
+        raise Wrong(coded("receive-large", name=path, most=get_size_limit(path.name)))
     return data

@@ -183,9 +183,9 @@ def listed_here(kept: Versions, nodes: NodeChange | None) -> dict[str, bytes | N
     """This node's ha.cf with another list of nodes; nothing where that stays."""
     if nodes is None:
         return {}
-    change = node_edit.Change(nodes.add, nodes.drop, tuple(nodes.ucast), tuple(nodes.gone))
+    change = node_edit.NodeEdit(nodes.add, nodes.drop, tuple(nodes.ucast), tuple(nodes.gone))
     text = (kept.present()["ha.cf"] or b"").decode("utf-8", "surrogateescape")
-    return {"ha.cf": node_edit.in_ha_cf(text, change).encode("utf-8", "surrogateescape")}
+    return {"ha.cf": node_edit.edit_ha_cf(text, change).encode("utf-8", "surrogateescape")}
 
 
 def take(kept: Versions, version: ConfigVersionInfo, onto: str) -> InstallConfigResult:

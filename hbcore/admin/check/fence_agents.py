@@ -7,14 +7,14 @@ from __future__ import annotations
 
 import shutil
 
-from hbcore.config.syntax.lines import Findings
+from hbcore.config.syntax.lines import ProblemReport
 from hbcore.host.fence_agent_paths import FOLDERS, secret_of
 from hbcore.model.config import ClusterConfig, Problem
 
 
 def problems(config: ClusterConfig) -> tuple[Problem, ...]:
     """Warnings: without a device the groups still run, and the status has an alarm."""
-    found = Findings("hbcore.yaml")
+    found = ProblemReport("hbcore.yaml")
     for device in config.fencing:
         if shutil.which(device.agent, path=FOLDERS) is None:
             found.warning(device.location.line, "fencing-missing", agent=device.agent, node=device.node)
@@ -25,4 +25,4 @@ def problems(config: ClusterConfig) -> tuple[Problem, ...]:
                 found.warning(
                     device.location.line, "fencing-file", path=path, node=device.node, why=error.strerror or ""
                 )
-    return found.close()
+    return found.finish()

@@ -13,7 +13,7 @@ from pathlib import Path
 from hbcore.agents.exit_status import Kind
 from hbcore.agents.lookup import NO_FILE, Agent, Places, find
 from hbcore.config.lvs import load
-from hbcore.config.syntax.lines import Findings
+from hbcore.config.syntax.lines import ProblemReport
 from hbcore.daemon.drivers.lvs import TABLE
 from hbcore.model.config import ClusterConfig, GroupDef, Problem
 
@@ -22,7 +22,7 @@ def problems(config: ClusterConfig, folder: Path) -> tuple[Problem, ...]:
     """By file and line; a file of `folder` has its name alone."""
     groups: dict[Path, GroupDef] = {}
     found: list[Problem] = []
-    told = Findings("haresources")
+    told = ProblemReport("haresources")
     for group in config.groups:
         for resource in (one for one in group.resources if one.address is None):
             agent = find(resource, Places(folder))
@@ -35,26 +35,26 @@ def problems(config: ClusterConfig, folder: Path) -> tuple[Problem, ...]:
                 told.error(group.location.line, "lvs-shared", file=agent.path, other=groups[agent.path].name)
                 continue
             found += _of(agent.path, folder, group)
-    return (*told.close(), *(_kernel(next(iter(groups))) if groups else ()), *found)
+    return (*told.finish(), *(_kernel(next(iter(groups))) if groups else ()), *found)
 
 
 def _kernel(file: Path) -> tuple[Problem, ...]:
     """Whether this machine could balance; the module is loaded once it has to."""
-    found = Findings(file.name)
+    found = ProblemReport(file.name)
     if not TABLE.exists() and subprocess.run(["modprobe", "-nq", "ip_vs"], check=False).returncode:
         found.warning(0, "lvs-no-module", release=os.uname().release)
-    return found.close()
+    return found.finish()
 
 
 def _of(file: Path, folder: Path, group: GroupDef) -> Iterator[Problem]:
     name = str(file.relative_to(folder)) if file.is_relative_to(folder) else str(file)
     director, problems = load.load(folder, name)
     yield from problems
-    found, own = Findings(name), {address.ip for address in group.addresses}
-    for virtual in director.virtuals:
-        if own and virtual.place and is_address(virtual.place.host) and virtual.place.host not in own:
-            found.warning(virtual.line, "lvs-no-address", ip=virtual.place.host, group=group.name)
-    yield from found.close()
+    found, own = ProblemReport(name), {address.ip for address in group.addresses}
+    for virtual in director.services:
+        if own and virtual.endpoint and is_address(virtual.endpoint.host) and virtual.endpoint.host not in own:
+            found.warning(virtual.line, "lvs-no-address", ip=virtual.endpoint.host, group=group.name)
+    yield from found.finish()
 
 
 def is_address(host: str) -> bool:

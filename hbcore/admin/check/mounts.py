@@ -9,8 +9,8 @@ import os
 from collections.abc import Collection, Iterator
 from pathlib import Path
 
-from hbcore.config.mounts import device_path, mounts
-from hbcore.config.syntax.lines import Findings, nearest
+from hbcore.config.mounts import iter_mounts, to_device_path
+from hbcore.config.syntax.lines import ProblemReport, find_closest
 from hbcore.host.procfs import read
 from hbcore.model.config import ClusterConfig, GroupDef, Problem
 
@@ -24,24 +24,24 @@ KINDS = frozenset({  # that mount(8) and the agent know; a kernel without one of
 
 def problems(config: ClusterConfig, fstab: Path = FSTAB, kinds: Collection[str] | None = None) -> tuple[Problem, ...]:
     """On this node. `kinds`: file systems that it can mount; None: it is asked."""
-    found = Findings("haresources")
+    found = ProblemReport("haresources")
     at_boot = set(_mounted_at_boot(fstab))
     folders: dict[str, GroupDef] = {}
-    for mount in mounts(config.groups):
+    for mount in iter_mounts(config.groups):
         line = mount.group.location.line
-        if mount.kind and mount.kind not in KINDS:
+        if mount.fstype and mount.fstype not in KINDS:
             kinds = mountable() if kinds is None else kinds
-            if mount.kind not in kinds:
-                near = nearest(mount.kind, {*KINDS, *kinds}) or ""
-                found.warning(line, "mount-kind-near" if near else "mount-kind", kind=mount.kind, near=near)
-        other = folders.setdefault(mount.folder, mount.group)
-        if mount.folder and other is not mount.group:
-            found.warning(line, "mount-twice", folder=mount.folder, group=mount.group.name, other=other.name)
+            if mount.fstype not in kinds:
+                near = find_closest(mount.fstype, {*KINDS, *kinds}) or ""
+                found.warning(line, "mount-kind-near" if near else "mount-kind", kind=mount.fstype, near=near)
+        other = folders.setdefault(mount.directory, mount.group)
+        if mount.directory and other is not mount.group:
+            found.warning(line, "mount-twice", folder=mount.directory, group=mount.group.name, other=other.name)
         if mount.path and not os.path.exists(mount.path):
             found.warning(line, "disk-missing", device=mount.device, group=mount.group.name)
         elif mount.path and os.path.realpath(mount.path) in at_boot:
             found.warning(line, "disk-at-boot", device=mount.device, file=fstab)
-    return found.close()
+    return found.finish()
 
 
 def mountable(proc: Path = Path("/proc"), modules: Path | None = None, helpers: Path = Path("/sbin")) -> set[str]:
@@ -63,6 +63,6 @@ def _mounted_at_boot(fstab: Path) -> Iterator[str]:
     """Devices that fstab(5) mounts without being asked."""
     for line in read(fstab).splitlines() if fstab.is_file() else ():
         device, _, _, options, *_ = [*line.partition("#")[0].split(), "", "", "", ""]
-        path = device_path(device)
+        path = to_device_path(device)
         if path and "noauto" not in options.split(","):
             yield os.path.realpath(path)

@@ -19,8 +19,8 @@ from hbcore.agents import ocf, output
 from hbcore.agents.exit_status import Kind
 from hbcore.agents.lookup import Agent, Places, find
 from hbcore.agents.script import Run, environment
-from hbcore.config.mounts import mounts
-from hbcore.config.syntax.lines import Findings, shorten
+from hbcore.config.mounts import iter_mounts
+from hbcore.config.syntax.lines import ProblemReport, shorten
 from hbcore.model.config import SECOND, ClusterConfig, GroupDef, Problem, Resource
 
 LIMIT_NS = 10 * SECOND
@@ -43,8 +43,8 @@ def opinions(config: ClusterConfig, folder: Path, but: Collection[Resource] = ()
 
 async def _all(config: ClusterConfig, folder: Path, but: Collection[Resource]) -> tuple[Problem, ...]:
     places, turn = Places(folder), asyncio.Semaphore(AT_ONCE)
-    away = {mount.folder for mount in mounts(config.groups) if mount.folder} - mounted()
-    found = Findings("haresources")
+    away = {mount.directory for mount in iter_mounts(config.groups) if mount.directory} - mounted()
+    found = ProblemReport("haresources")
     with tempfile.TemporaryDirectory() as scratch:
         told = environment(os.uname().nodename.lower(), folder, {})
 
@@ -59,7 +59,7 @@ async def _all(config: ClusterConfig, folder: Path, but: Collection[Resource]) -
 
         asked = [(g, r) for g in config.groups for r in g.resources if r.address is None and r not in but]
         await asyncio.gather(*(ask(group, resource) for group, resource in asked))
-    return found.close()
+    return found.finish()
 
 
 async def _said(agent: Agent, resource: Resource, told: Mapping[str, str], scratch: Path, root: Path) -> str:

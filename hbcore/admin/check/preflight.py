@@ -25,10 +25,10 @@ from hbcore.admin.check import fence_agents, mounts, unicast
 from hbcore.agents import metadata, ocf
 from hbcore.agents.exit_status import Kind
 from hbcore.agents.lookup import UNIT_DIRS, Agent, Missing, Places, find
-from hbcore.config.load import load
+from hbcore.config.load import load_config
 from hbcore.config.parsers.haresources import is_secret
-from hbcore.config.syntax.lines import Findings, nearest
-from hbcore.config.syntax.values import show
+from hbcore.config.syntax.lines import ProblemReport, find_closest
+from hbcore.config.syntax.values import format_time
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.host.net import vip_placement
 from hbcore.host.net.procfs_net import (
@@ -88,7 +88,7 @@ def examine(config_dir: Path, node: str | None = None, *, here: bool = True, pro
     False for a configuration meant for another machine: only scripts beside it are found, none is missed.
     `proc`: where the kernel tells of routes, addresses and switches.
     """
-    loaded = load(config_dir, node)
+    loaded = load_config(config_dir, node)
     problems = list(loaded.problems)
     scripts: dict[str, Path] = {}
     config, draft = loaded.config, loaded.draft
@@ -105,9 +105,9 @@ def examine(config_dir: Path, node: str | None = None, *, here: bool = True, pro
         if here and me in config.nodes:
             problems += _scheduling(config)
         elif here:
-            elsewhere = Findings("ha.cf")
+            elsewhere = ProblemReport("ha.cf")
             elsewhere.note(0, "node-elsewhere", node=me)
-            problems += elsewhere.close()
+            problems += elsewhere.finish()
         if here and not failed(problems):
             problems += _users(config)
         if here and me in config.nodes and not failed(problems):
@@ -173,20 +173,20 @@ def as_json(problems: Iterable[Problem]) -> list[dict[str, str | int]]:
 
 def _told(config: ClusterConfig) -> list[Problem]:
     """Holes and choices a person should know of before the first start."""
-    ha = Findings("ha.cf")
+    ha = ProblemReport("ha.cf")
     if not config.pings:
         ha.warning(0, "no-control")
     if len(wires := {link.device for link in config.links}) == 1:
         ha.note(0, "one-link-of-many" if config.uses_majority else "one-link", device=next(iter(wires)))
     deadtime_ns = config.timing.deadtime_ns
     if deadtime_ns >= SLOW_NS and "deadtime" not in (c.option for c in config.applied_defaults):
-        ha.note(0, "deadtime-slow", deadtime=show(deadtime_ns), ours=show(STANDARD.deadtime_ns))
+        ha.note(0, "deadtime-slow", deadtime=format_time(deadtime_ns), ours=format_time(STANDARD.deadtime_ns))
     if other := [c for c in config.applied_defaults if c.value != c.heartbeat_default]:
         listed = ", ".join(f"{c.option} {c.value} ({c.heartbeat_default})" for c in other)
         ha.note(0, "chosen", profile=config.applied_defaults[0].profile, listed=listed)
     if config.logfile and not os.path.isdir(os.path.dirname(config.logfile)):
         ha.warning(0, "log-no-folder", path=config.logfile, folder=os.path.dirname(config.logfile))
-    res = Findings("haresources")
+    res = ProblemReport("haresources")
     for group in config.groups:
         why = format_message(group.weight_why, of=group.weight_of)
         if group.weight_why == "weight-unknown-agent":
@@ -195,16 +195,22 @@ def _told(config: ClusterConfig) -> list[Problem]:
             res.note(group.location.line, "group-weight", group=group.name, weight=group.weight, why=why)
         if config.presumes_stop(group):
             lease, allowance_ns = compute_lease_timing(config.timing), config.timing.stop_allowance_ns
-            delay = show(unfenced_takeover_ns(lease, lease.grace_ns, allowance_ns))
-            res.note(group.location.line, "unfenced-delay", group=group.name, delay=delay, allowance=show(allowance_ns))
+            delay = format_time(unfenced_takeover_ns(lease, lease.grace_ns, allowance_ns))
+            res.note(
+                group.location.line,
+                "unfenced-delay",
+                group=group.name,
+                delay=delay,
+                allowance=format_time(allowance_ns),
+            )
         if group.guard is GuardMode.OFF and group.can_be_gated:
             res.warning(group.location.line, "guard-off", group=group.name)
-    return [*ha.close(), *res.close()]
+    return [*ha.finish(), *res.finish()]
 
 
 def _secrets(config: ClusterConfig, config_dir: Path) -> tuple[Problem, ...]:
     """Passwords in a file that every user may read."""
-    found = Findings("haresources")
+    found = ProblemReport("haresources")
     path = config_dir / "haresources"
     with contextlib.suppress(OSError):
         if path.stat().st_mode & stat.S_IROTH:
@@ -212,11 +218,11 @@ def _secrets(config: ClusterConfig, config_dir: Path) -> tuple[Problem, ...]:
                 for resource in group.resources:
                     if any(map(is_secret, resource.args)):
                         found.warning(group.location.line, "secret-readable", resource=resource.name, path=path)
-    return found.close()
+    return found.finish()
 
 
 def _scripts(config: ClusterConfig, config_dir: Path, here: bool) -> tuple[dict[str, Path], tuple[Problem, ...]]:
-    found = Findings("haresources")
+    found = ProblemReport("haresources")
     places = Places(config_dir) if here else Places(config_dir, None, (), Path("/nonexistent"))
     scripts: dict[str, Path] = {}
     lost: set[str] = set()
@@ -230,16 +236,16 @@ def _scripts(config: ClusterConfig, config_dir: Path, here: bool) -> tuple[dict[
             elif resource.kind not in lost and (here or (resource.agent == "script" and agent.path)):
                 lost.add(resource.kind)
                 lost_agent(agent, group.location.line, config_dir, found)
-    return scripts, found.close()
+    return scripts, found.finish()
 
 
-def judge(agent: Agent, resource: Resource, line: int, found: Findings) -> None:
+def judge(agent: Agent, resource: Resource, line: int, found: ProblemReport) -> None:
     """What is wrong with an agent that is here, or with what it is given."""
     _trusted(agent.path, line, found)
     _parameters(agent, resource, line, found)
 
 
-def _patience(agent: Agent, resource: Resource, group: GroupDef, found: Findings) -> None:
+def _patience(agent: Agent, resource: Resource, group: GroupDef, found: ProblemReport) -> None:
     """Where a unit may take longer than we wait: a database that recovers may need that, and would start on no node."""
     if agent.kind is Kind.SYSTEMD and resource.policy.start_ns == DEFAULT_RESOURCE_POLICY.start_ns:
         seconds = metadata.granted(agent.path, UNIT_DIRS).get("start", 0)
@@ -255,14 +261,14 @@ def _patience(agent: Agent, resource: Resource, group: GroupDef, found: Findings
             )
 
 
-def _trusted(path: Path, line: int, found: Findings) -> None:
+def _trusted(path: Path, line: int, found: ProblemReport) -> None:
     """Root runs it."""
     with contextlib.suppress(OSError):
         if path.stat().st_mode & stat.S_IWOTH:
             found.warning(line, "script-open", path=path)
 
 
-def lost_agent(missing: Missing, line: int, config_dir: Path, found: Findings) -> None:
+def lost_agent(missing: Missing, line: int, config_dir: Path, found: ProblemReport) -> None:
     """Say what is there instead."""
     code = missing.code
     if code.endswith("-missing"):
@@ -278,12 +284,12 @@ def lost_agent(missing: Missing, line: int, config_dir: Path, found: Findings) -
     )
 
 
-def _parameters(agent: Agent, resource: Resource, line: int, found: Findings) -> None:
+def _parameters(agent: Agent, resource: Resource, line: int, found: ProblemReport) -> None:
     """An OCF agent takes its default for a parameter whose name is misspelt, and works on other data without a word."""
     known = metadata.declared(agent.path) if agent.kind is Kind.OCF else {}
     given = {arg.partition("=")[0] for arg in agent.args}
     for name in sorted(given - known.keys()) if known else ():
-        near = nearest(name, known)
+        near = find_closest(name, known)
         if near:
             found.error(line, "ocf-param-near", resource=resource.name, name=name, near=near)
         else:
@@ -297,27 +303,27 @@ def _parameters(agent: Agent, resource: Resource, line: int, found: Findings) ->
 
 def _programs(config: ClusterConfig) -> tuple[Problem, ...]:
     """What the `respawn` lines name, as heartbeat asked for at once."""
-    found = Findings("ha.cf")
+    found = ProblemReport("ha.cf")
     for wanted in config.respawn:
         program = wanted.argv[0]
         if not os.path.isfile(program) or not os.access(program, os.X_OK):
             found.error(wanted.location.line, "respawn-no-program", program=program)
-    return found.close()
+    return found.finish()
 
 
 def _users(config: ClusterConfig) -> tuple[Problem, ...]:
     """The users of `respawn` lines. libc may ask a directory service for them, which may start later than hbcored."""
-    found = Findings("ha.cf")
+    found = ProblemReport("ha.cf")
     for wanted in config.respawn:
         try:
             pwd.getpwnam(wanted.user)
         except KeyError:
-            near = nearest(wanted.user, [entry.pw_name for entry in pwd.getpwall()])
+            near = find_closest(wanted.user, [entry.pw_name for entry in pwd.getpwall()])
             found.warning(
                 wanted.location.line, "respawn-no-user-near" if near else "respawn-no-user", user=wanted.user,
                 program=wanted.argv[0], near=near or "",
             )  # fmt: skip
-    return found.close()
+    return found.finish()
 
 
 # -- what this machine tells ----------------------------------------------------------------------------------------
@@ -326,7 +332,7 @@ def _users(config: ClusterConfig) -> tuple[Problem, ...]:
 def _network(config: ClusterConfig, proc: Path) -> list[Problem]:
     devices = own_devices(proc)
     subnets = own_subnets(proc)
-    ha, res = Findings("ha.cf"), Findings("haresources")
+    ha, res = ProblemReport("ha.cf"), ProblemReport("haresources")
     for link in config.links:
         if not link.is_network:
             _line(link, ha)
@@ -370,7 +376,7 @@ def _network(config: ClusterConfig, proc: Path) -> list[Problem]:
                 _missing(
                     device, near, devices, "vip-device-missing", group.location.line, res, ip=abbreviate_names(ips)
                 )
-    return [*ha.close(), *res.close()]
+    return [*ha.finish(), *res.finish()]
 
 
 def _instead(device: str, config: ClusterConfig, devices: Sequence[str], subnets: Subnets) -> str:
@@ -383,7 +389,7 @@ def _instead(device: str, config: ClusterConfig, devices: Sequence[str], subnets
 
 
 def _missing(
-    device: str, near: str, devices: Sequence[str], code: str, line: int, found: Findings, **args: str
+    device: str, near: str, devices: Sequence[str], code: str, line: int, found: ProblemReport, **args: str
 ) -> None:  # fmt: skip
     """A network device that is not there may come (a bridge, a slow card), and is looked for all the time."""
     if real := name_behind(device):
@@ -410,7 +416,7 @@ def _within_reach(link: LinkConfig, subnets: Subnets) -> bool:
     return not here or target.is_link_local or any(target in net for net in here)
 
 
-def _line(link: LinkConfig, found: Findings) -> None:
+def _line(link: LinkConfig, found: ProblemReport) -> None:
     """A serial line. One that is not there may come (an adapter), and is looked for all the time."""
     try:
         if not stat.S_ISCHR(os.stat(link.device).st_mode):
@@ -422,17 +428,17 @@ def _line(link: LinkConfig, found: Findings) -> None:
 
 
 def _scheduling(config: ClusterConfig) -> tuple[Problem, ...]:
-    found = Findings("hbcore.yaml")
+    found = ProblemReport("hbcore.yaml")
     if needs_realtime(config.timing) and realtime.refused():
         found.error(0, "fast-needs-realtime")
-    return found.close()
+    return found.finish()
 
 
 def _fixed(config: ClusterConfig, proc: Path) -> tuple[Problem, ...]:
     """A virtual address that is this machine's own: it would leave with the group, and the machine with it. Its own is
     the one that gives it a subnet, and has no alias. (Of IPv6 none has an alias, so nothing is said.)
     """
-    found = Findings("haresources")
+    found = ProblemReport("haresources")
     virtual = {address.ip for group in config.groups for address in group.addresses}
     if not virtual & own_addresses(proc):
         return ()  # and no socket was opened for it
@@ -447,12 +453,12 @@ def _fixed(config: ClusterConfig, proc: Path) -> tuple[Problem, ...]:
             subnet = next((net for net, device in subnets if device == plain[ip] and ip_address(ip) in net), None)
             if subnet is not None and not any(ip_address(other) in subnet for other in others):
                 found.error(group.location.line, "vip-is-own", ip=ip, device=plain[ip], subnet=subnet)
-    return found.close()
+    return found.finish()
 
 
 def _answering(config: ClusterConfig, proc: Path) -> tuple[Problem, ...]:
     """A load balancer's address on lo, for which this machine answers beside the node that runs the group."""
-    found = Findings("haresources")
+    found = ProblemReport("haresources")
     if not {address.ip for group in config.groups for address in group.addresses} & own_addresses(proc):
         return ()  # and no socket was opened for it
     try:
@@ -465,7 +471,7 @@ def _answering(config: ClusterConfig, proc: Path) -> tuple[Problem, ...]:
             device = one.device or device_of(one.ip, subnets) or "all"
             if arp_ignore(device, proc) not in SILENT["arp_ignore"]:
                 found.warning(group.location.line, "vip-on-lo", ip=one.ip)
-    return found.close()
+    return found.finish()
 
 
 def _silent(device: str, ignore: int) -> int:
@@ -475,11 +481,11 @@ def _silent(device: str, ignore: int) -> int:
 
 def _unguarded(config: ClusterConfig) -> tuple[Problem, ...]:
     """What stands against the guard that groups require, on this machine."""
-    found = Findings("hbcore.yaml")
+    found = ProblemReport("hbcore.yaml")
     required = [group.name for group in config.groups if group.guard is GuardMode.REQUIRED]
     if required and (trouble := guard_trouble()):
         found.error(0, "guard-impossible", groups=", ".join(required), error=trouble)
-    return found.close()
+    return found.finish()
 
 
 def guard_trouble() -> str:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from hbcore.admin import local_daemon
 from hbcore.api.client.public import ControlError
-from hbcore.config.syntax.lines import Findings
+from hbcore.config.syntax.lines import ProblemReport
 from hbcore.model.config import ClusterConfig, Problem
 
 ASK_S = 3.0
@@ -20,7 +20,7 @@ def left_out(config: ClusterConfig) -> tuple[Problem, ...]:
         status = local_daemon.status(seconds=ASK_S)
     except ControlError:
         return ()
-    found = Findings("haresources")
+    found = ProblemReport("haresources")
     named = {group.name: group for group in config.groups}
     for group in status.groups:
         if group.name in named or all(r.state == "stopped" or r.node != status.node for r in group.resources):
@@ -31,4 +31,4 @@ def left_out(config: ClusterConfig) -> tuple[Problem, ...]:
             found.warning(0, "group-left-out", group=group.name)
         else:
             found.warning(now.location.line, "group-renamed", group=group.name, now=now.name)
-    return found.close()
+    return found.finish()

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from pathlib import Path
 
-from hbcore.config.syntax.lines import Findings
+from hbcore.config.syntax.lines import ProblemReport
 from hbcore.host.procfs import read
 from hbcore.model.config import ClusterConfig, Problem
 
@@ -23,7 +23,7 @@ def problems(config: ClusterConfig, me: str, own: Collection[str] = (), hosts: P
     Each other node is named equally often: on one device or on two, or each on a cable of its own. The file is either
     the same everywhere and names this node, too, or was written for this one.
     """
-    found = Findings("ha.cf")
+    found = ProblemReport("ha.cf")
     lines = [link for link in config.links if link.is_unicast]
     targets = {link.target for link in lines}
     count = len(config.nodes)
@@ -41,7 +41,7 @@ def problems(config: ClusterConfig, me: str, own: Collection[str] = (), hosts: P
         )
     else:
         found.error(last.location.line, "ucast-few", lines=len(lines), count=count)
-    return found.close()
+    return found.finish()
 
 
 def known(hosts: Path = HOSTS) -> dict[str, set[str]]:

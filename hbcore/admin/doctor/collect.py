@@ -38,8 +38,8 @@ from hbcore.agents.lookup import names_of
 from hbcore.api.client.public import ControlError
 from hbcore.api.schema import ClusterStatus
 from hbcore.cli.install.firewall import openings
-from hbcore.config.load import PARTS, load
-from hbcore.config.mounts import mounts
+from hbcore.config.load import CONFIG_FILES, load_config
+from hbcore.config.mounts import iter_mounts
 from hbcore.host.firewall import inspect_nftables
 from hbcore.host.net import procfs_net
 from hbcore.host.procfs import ROOT, children, programs, read, taken
@@ -62,7 +62,7 @@ def facts(folder: Path, root: Path = ROOT) -> Facts:
     uname = os.uname().nodename
     node = preflight.own_name()
     examined = preflight.examine(folder, node)
-    config = examined.config or load(folder).config
+    config = examined.config or load_config(folder).config
     unseen: list[str] = []
     status, trouble = _status()
     if trouble not in ("", "no-daemon"):
@@ -124,7 +124,7 @@ def checked(folder: Path, problems: Iterable[Problem]) -> list[Checked]:
 
 def digests(folder: Path) -> Iterator[FileSeen]:
     """Of the files that the two nodes should have alike."""
-    for name in PARTS:
+    for name in CONFIG_FILES:
         if text := read(folder / name, MOST_BYTES):
             digest = hashlib.sha256(text.encode("utf-8", "replace")).hexdigest()
             yield FileSeen(name, digest[: 4 if name == "authkeys" else 16])
@@ -211,20 +211,20 @@ def users(config: ClusterConfig) -> Iterator[User]:
 
 def folders(config: ClusterConfig, root: Path) -> Iterator[Folder]:
     """Mount points that are not there."""
-    for mount in mounts(config.groups):
-        if mount.folder.startswith("/") and not (root / mount.folder.lstrip("/")).is_dir():
-            yield Folder(mount.group.name, mount.folder)
+    for mount in iter_mounts(config.groups):
+        if mount.directory.startswith("/") and not (root / mount.directory.lstrip("/")).is_dir():
+            yield Folder(mount.group.name, mount.directory)
 
 
 def owners(config: ClusterConfig, root: Path) -> Iterator[Owner]:
     """Of what is mounted here and belongs to nobody. A program looks: the server of a share may hang."""
     at = {line.split()[4] for line in read(root / "proc/self/mountinfo").splitlines()}
-    for mount in mounts(config.groups):
-        if mount.folder in at:
-            listed = output(["find", mount.folder, "-maxdepth", "1", "-printf", "%U\\n"])
+    for mount in iter_mounts(config.groups):
+        if mount.directory in at:
+            listed = output(["find", mount.directory, "-maxdepth", "1", "-printf", "%U\\n"])
             for uid in sorted({int(line) for line in listed.splitlines()}):
                 if uid == NOBODY or not _is_known(uid):
-                    yield Owner(mount.group.name, mount.folder, uid)
+                    yield Owner(mount.group.name, mount.directory, uid)
 
 
 def _is_known(uid: int) -> bool:

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from hbcore.admin.explain import two_node
 from hbcore.admin.explain.model import HEAVY, LIGHT, Fault, View, hole
 from hbcore.admin.explain.monitoring import Said
-from hbcore.config.syntax.values import show
+from hbcore.config.syntax.values import format_time
 from hbcore.model.config import SECOND
 from hbcore.model.timing import WATCHDOG_NS, WATCHDOG_RESET_NS, address_lifetime_s
 
@@ -18,24 +18,24 @@ from hbcore.model.timing import WATCHDOG_NS, WATCHDOG_RESET_NS, address_lifetime
 def _power(view: View) -> Fault:
     deadtime_ns = view.lease.deadtime_ns
     here = view.of("m-light", "gated", "bare", after=view.deadtime)
-    here += view.of("m-light", "open", after=show(deadtime_ns + address_lifetime_s(view.lease) * SECOND))
+    here += view.of("m-light", "open", after=format_time(deadtime_ns + address_lifetime_s(view.lease) * SECOND))
     here += view.of("x-fenced", "fenced", grace=view.grace)
-    here += view.of("m-watched", "watched", after=show(deadtime_ns + view.lease.grace_ns + WATCHDOG_RESET_NS))
+    here += view.of("m-watched", "watched", after=format_time(deadtime_ns + view.lease.grace_ns + WATCHDOG_RESET_NS))
     here += view.of("m-waits", *HEAVY)
     return Fault("when-power", (*here, *two_node.waiting(view), *two_node.back(view)))
 
 
 def _frozen(view: View) -> Fault:
-    silent = show(view.lease.lease_ns + view.lease.token_ns)
+    silent = format_time(view.lease.lease_ns + view.lease.token_ns)
     here = view.of("m-silenced", "gated", silent=silent)
     here += view.of("m-expires", "open", valid=f"{address_lifetime_s(view.lease)} s")
     return Fault("when-frozen", (("m-as-power", {}), *here))
 
 
 def _minority(view: View) -> Fault:
-    here = view.of("m-minority-light", *LIGHT, "bare", lease=show(view.lease.lease_ns), majority=view.majority)
+    here = view.of("m-minority-light", *LIGHT, "bare", lease=format_time(view.lease.lease_ns), majority=view.majority)
     here += view.of(
-        "m-minority-watched", "watched", grace=view.grace, watchdog=show(WATCHDOG_NS), majority=view.majority
+        "m-minority-watched", "watched", grace=view.grace, watchdog=format_time(WATCHDOG_NS), majority=view.majority
     )
     here += view.of("m-minority-heavy", *HEAVY, "fenced")
     return Fault("when-minority", tuple(here))

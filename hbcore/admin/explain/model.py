@@ -8,8 +8,8 @@ from __future__ import annotations
 from msgspec import Struct
 
 from hbcore.admin.explain.monitoring import Said
-from hbcore.config.syntax.values import show
-from hbcore.config.timing import HEARTBEATS_DEADTIME_NS, HEARTBEATS_KEEPALIVE_NS
+from hbcore.config.syntax.values import format_time
+from hbcore.config.timing import LEGACY_DEADTIME_NS, LEGACY_KEEPALIVE_NS
 from hbcore.engine.groups.address_probe import ROUND_NS
 from hbcore.model.config import ClusterConfig, GroupDef, Weight
 from hbcore.model.timing import LeaseTiming, unfenced_takeover_ns
@@ -69,32 +69,34 @@ class View(Struct, frozen=True):
 
         A claim lasts for a round of ARP questions at least.
         """
-        return show(self.lease.deadtime_ns + max(self.lease.claim_ns, ROUND_NS))
+        return format_time(self.lease.deadtime_ns + max(self.lease.claim_ns, ROUND_NS))
 
     @property
     def unfenced_takeover(self) -> str:
         """The takeover delay of an exclusive group on two nodes without fencing."""
-        return show(unfenced_takeover_ns(self.lease, self.lease.grace_ns, self.config.timing.stop_allowance_ns))
+        return format_time(unfenced_takeover_ns(self.lease, self.lease.grace_ns, self.config.timing.stop_allowance_ns))
 
     @property
     def grace(self) -> str:
-        return show(self.lease.grace_ns)
+        return format_time(self.lease.grace_ns)
 
     @property
     def deadtime(self) -> str:
-        return show(self.lease.deadtime_ns)
+        return format_time(self.lease.deadtime_ns)
 
     @property
     def hb_deadtime_ns(self) -> int:
-        return HEARTBEATS_DEADTIME_NS if "deadtime" in self.left_out else self.lease.deadtime_ns
+        return LEGACY_DEADTIME_NS if "deadtime" in self.left_out else self.lease.deadtime_ns
 
     @property
     def hb_keepalive_ns(self) -> int:
-        return HEARTBEATS_KEEPALIVE_NS if "keepalive" in self.left_out else self.lease.keepalive_ns
+        return LEGACY_KEEPALIVE_NS if "keepalive" in self.left_out else self.lease.keepalive_ns
 
     def theirs(self, option: str, ours_ns: int) -> str:
         """What heartbeat would take for a time: its own where no file says it."""
-        return next((c.heartbeat_default for c in self.config.applied_defaults if c.option == option), show(ours_ns))
+        return next(
+            (c.heartbeat_default for c in self.config.applied_defaults if c.option == option), format_time(ours_ns)
+        )
 
 
 class Fault(Struct, frozen=True):

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 
-from hbcore.config.syntax.values import show
+from hbcore.config.syntax.values import format_time
 from hbcore.messages import format_message
 from hbcore.model.config import DEFAULT_RESOURCE_POLICY, GroupDef, OnFail, ResourcePolicy
 
@@ -27,7 +27,12 @@ def _fate(care: ResourcePolicy) -> Hashable:
 
 
 def _failing(care: ResourcePolicy, who: str) -> Said:
-    args = {"who": who, "every": show(care.monitor_ns), "restarts": care.restarts, "forget": show(care.forget_ns)}
+    args = {
+        "who": who,
+        "every": format_time(care.monitor_ns),
+        "restarts": care.restarts,
+        "forget": format_time(care.forget_ns),
+    }
     if not care.monitor_ns:
         return "x-service-never", args
     if care.on_fail is OnFail.IGNORE:
@@ -39,7 +44,7 @@ def _failing(care: ResourcePolicy, who: str) -> Said:
 
 def hanging(code: str, groups: Sequence[GroupDef], limit: Callable[[ResourcePolicy], int]) -> list[Said]:
     """When an operation that does not end has failed. `limit`: nanoseconds."""
-    return [(code, {"who": who, "limit": show(limit(care))}) for care, who in _alike(groups, limit)]
+    return [(code, {"who": who, "limit": format_time(limit(care))}) for care, who in _alike(groups, limit)]
 
 
 def _alike(groups: Sequence[GroupDef], by: Callable[[ResourcePolicy], Hashable]) -> list[tuple[ResourcePolicy, str]]:
@@ -70,6 +75,6 @@ def _fields(care: ResourcePolicy) -> Iterator[tuple[str, str, str]]:
     """By hbcore.yaml's names."""
     for name in ("monitor", "start", "stop", "status", "forget"):
         mine, ours = getattr(care, f"{name}_ns"), getattr(DEFAULT_RESOURCE_POLICY, f"{name}_ns")
-        yield name, show(mine) if mine else "never", show(ours)
+        yield name, format_time(mine) if mine else "never", format_time(ours)
     yield "restarts", str(care.restarts), str(DEFAULT_RESOURCE_POLICY.restarts)
     yield "on_fail", str(care.on_fail), str(DEFAULT_RESOURCE_POLICY.on_fail)

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from hbcore.admin.explain import monitoring
 from hbcore.admin.explain.model import HEAVY, LIGHT, Fault, View, hole
 from hbcore.admin.explain.monitoring import Said
-from hbcore.config.syntax.values import show
+from hbcore.config.syntax.values import format_time
 from hbcore.engine.groups.lifecycle import STOP_RETRIES
 from hbcore.engine.policy.fencing import FENCE_DELAY_NS
 from hbcore.model.config import MANUAL_TAKEOVER, SECOND
@@ -45,7 +45,7 @@ def _power(view: View) -> Fault:
     if view.config.pings:
         here.append(("x-power-ping", {**times, "ping": view.ping}))
     here += back(view)
-    heartbeat: list[Said] = [("hb-power", {"deadtime": show(view.hb_deadtime_ns)})]
+    heartbeat: list[Said] = [("hb-power", {"deadtime": format_time(view.hb_deadtime_ns)})]
     if "auto_failback" in view.left_out:
         heartbeat.append(("hb-power-legacy", {}))
     return Fault("when-power", tuple(here), tuple(heartbeat))
@@ -55,7 +55,7 @@ def waiting(view: View) -> list[Said]:
     """The groups that are not taken over at once."""
     return [
         ("x-power-by-order" if group.takeover_delay_ns == MANUAL_TAKEOVER else "x-power-later",
-         {"group": group.name, "after": show(group.takeover_delay_ns)})
+         {"group": group.name, "after": format_time(group.takeover_delay_ns)})
         for group in view.config.groups if group.takeover_delay_ns
     ]  # fmt: skip
 
@@ -64,7 +64,7 @@ def back(view: View) -> list[Said]:
     """What happens when the node returns."""
     config = view.config
     said: list[Said] = [
-        ("x-back-on" if config.auto_failback else "x-back-off", {"well": show(2 * view.lease.deadtime_ns)})
+        ("x-back-on" if config.auto_failback else "x-back-off", {"well": format_time(2 * view.lease.deadtime_ns)})
     ]
     if exceptions := [group.name for group in config.groups if config.has_auto_failback(group) != config.auto_failback]:
         said.append(("x-back-manual" if config.auto_failback else "x-back-auto", {"groups": ", ".join(exceptions)}))
@@ -72,7 +72,7 @@ def back(view: View) -> list[Said]:
 
 
 def _frozen(view: View) -> Fault:
-    silent = show(view.lease.lease_ns + view.lease.token_ns)
+    silent = format_time(view.lease.lease_ns + view.lease.token_ns)
     here = view.of("x-frozen-gated", "gated", silent=silent, takeover=view.takeover)
     here += view.of("x-frozen-open", "open", valid=f"{address_lifetime_s(view.lease)} s")
     here += view.of("x-frozen-bare", "bare") + view.of("x-frozen-heavy", *HEAVY)
@@ -81,15 +81,17 @@ def _frozen(view: View) -> Fault:
     holes = [hole("H4", heavy)] if heavy else []
     if unguarded:
         holes.append(hole("H6", unguarded, error="guard: off", seconds=address_lifetime_s(view.lease)))
-    return Fault("when-frozen", tuple(here), (("hb-frozen", {"deadtime": show(view.hb_deadtime_ns)}),), tuple(holes))
+    return Fault(
+        "when-frozen", tuple(here), (("hb-frozen", {"deadtime": format_time(view.hb_deadtime_ns)}),), tuple(holes)
+    )
 
 
 def process(view: View) -> Fault:
-    return Fault("when-process", (("x-process", {"hung": show(DAEMON_GRACE_NS)}),), (("hb-process", {}),))
+    return Fault("when-process", (("x-process", {"hung": format_time(DAEMON_GRACE_NS)}),), (("hb-process", {}),))
 
 
 def _paused(view: View) -> Fault:
-    heartbeat = (("hb-frozen", {"deadtime": show(view.hb_deadtime_ns)}),)
+    heartbeat = (("hb-frozen", {"deadtime": format_time(view.hb_deadtime_ns)}),)
     return Fault("when-paused", (("x-paused", {}),), heartbeat, (*_presumed(view, "H5"), *_twice(view)))
 
 
@@ -103,15 +105,15 @@ def one_link(view: View) -> Fault:
 def _all_links(view: View) -> Fault:
     here = view.of("x-cut-veto", *LIGHT) + view.of("x-cut-heavy", "heavy")
     here += view.of("x-cut-block", "bare", "heavy-bare") + view.of("x-fenced", "fenced", grace=view.grace)
-    here += view.of("x-fenced-both", "fenced", behind=show(FENCE_DELAY_NS))
-    times = {"lease": show(view.lease.lease_ns), "deadtime": view.deadtime, "takeover": view.takeover}
+    here += view.of("x-fenced-both", "fenced", behind=format_time(FENCE_DELAY_NS))
+    times = {"lease": format_time(view.lease.lease_ns), "deadtime": view.deadtime, "takeover": view.takeover}
     here.append(
         ("x-cut-ping", times | {"ping": view.ping, "grace": view.grace}) if view.config.pings else ("x-cut-gateway", {})
     )
     cut = _presumed(view, "H2", control=view.ping) if view.config.pings else _presumed(view, "H3")
     holes = [*cut, *_twice(view)]
-    restart = show(view.hb_deadtime_ns + SECOND)  # it sleeps so long, that the other may notice
-    heartbeat = ("hb-cut", {"deadtime": show(view.hb_deadtime_ns), "restart": restart})
+    restart = format_time(view.hb_deadtime_ns + SECOND)  # it sleeps so long, that the other may notice
+    heartbeat = ("hb-cut", {"deadtime": format_time(view.hb_deadtime_ns), "restart": restart})
     return Fault("when-all-links", tuple(here), (heartbeat,), tuple(holes))
 
 
@@ -124,8 +126,8 @@ def _card(view: View) -> Fault | None:
     here: Said = ("x-card-ping", ping) if view.config.pings else ("x-card-gateway", ping)
     if not (view.ipfail and view.config.pings):
         return Fault("when-card", (here,), (("hb-card", {}),))
-    deadping = show(view.hb_deadtime_ns if "deadping" in view.left_out else view.config.timing.deadping_ns)
-    damping = show(2 * view.hb_keepalive_ns)
+    deadping = format_time(view.hb_deadtime_ns if "deadping" in view.left_out else view.config.timing.deadping_ns)
+    damping = format_time(2 * view.hb_keepalive_ns)
     return Fault("when-card", (here,), (("hb-card-ipfail", {"deadping": deadping, "damping": damping}),))
 
 
@@ -141,7 +143,7 @@ def idle(view: View) -> Fault:
 
 def _boot(view: View) -> Fault:
     initdead = view.config.timing.initdead_ns
-    alone = {"initdead": show(initdead), "deadtime": view.deadtime}
+    alone = {"initdead": format_time(initdead), "deadtime": view.deadtime}
     theirs = {"initdead": view.theirs("initdead", initdead)}
     return Fault("when-boot", (("x-boot-both", {}), ("x-boot-alone", alone)), (("hb-boot", theirs),))
 

@@ -13,7 +13,7 @@ from hbcore.api.errors import ControlError
 from hbcore.cli import confirm, render
 from hbcore.cli.configure import config_copy
 from hbcore.cli.operate.status import put_json, put_lines
-from hbcore.config.load import PARTS
+from hbcore.config.load import CONFIG_FILES
 from hbcore.host.storage.config_versions import NAMES, SHARED, Texts, Version, Versions, digest
 from hbcore.messages import format_message
 from hbcore.messages.time_format import format_datetime
@@ -25,7 +25,7 @@ def history(args: argparse.Namespace) -> int:
     versions = Versions(folder)
     versions.finish()
     if args.act == "copy":
-        return config_copy.bring(args, Path(args.config), PARTS)
+        return config_copy.bring(args, Path(args.config), CONFIG_FILES)
     if args.act == "rollback":
         return confirm.change(args, versions, *_back(versions, numbered(folder, versions, args.version)))
     known = versions.all()

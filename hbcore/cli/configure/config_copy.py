@@ -21,7 +21,7 @@ from hbcore.admin.remote_hbctl import Conversation
 from hbcore.api.client.public import ConnectionTarget, ControlError, parse_host
 from hbcore.api.sanitize import sanitize_text
 from hbcore.cli.render import difference
-from hbcore.config.load import FILES, PARTS
+from hbcore.config.load import CONFIG_FILES, REQUIRED_FILES
 from hbcore.messages import format_message
 
 ALWAYS = ("ha.cf", SECRET)  # as heartbeat's did; haresources stayed out
@@ -30,7 +30,7 @@ DONE, FAILED = 0, 1
 
 def main(argv: Sequence[str] | None = None) -> int:
     args = _parse(sys.argv[1:] if argv is None else argv)
-    return bring(args, args.config, PARTS if args.all else ALWAYS)
+    return bring(args, args.config, CONFIG_FILES if args.all else ALWAYS)
 
 
 def bring(args: argparse.Namespace, config: Path, names: Sequence[str]) -> int:
@@ -47,7 +47,7 @@ def bring(args: argparse.Namespace, config: Path, names: Sequence[str]) -> int:
     if not targets:
         return _complain(format_message("propagate-nobody", node=node))
     paths = [config / name for name in names]
-    files = [File(path.name, path.read_bytes()) for path in paths if path.name in FILES or path.exists()]
+    files = [File(path.name, path.read_bytes()) for path in paths if path.name in REQUIRED_FILES or path.exists()]
 
     import asyncio
 

@@ -24,10 +24,10 @@ from hbcore.api.schema import GroupConfigInfo
 from hbcore.cli import confirm, parser, remote_argv
 from hbcore.cli.configure import config
 from hbcore.config.edit import group_edit, haresources_edit, ldirectord_edit
-from hbcore.config.edit.group_edit import Edit, Files
+from hbcore.config.edit.group_edit import GroupEdit, GroupFiles
 from hbcore.config.parsers import ha_cf, haresources, hbcore_yaml
 from hbcore.config.parsers.haresources import GroupLine
-from hbcore.config.parsers.hbcore_yaml import Tag
+from hbcore.config.parsers.hbcore_yaml import GroupOptions
 from hbcore.config.syntax import address
 from hbcore.host.storage.config_versions import LDIRECTORD_CF, Texts, Versions
 from hbcore.messages import format_message
@@ -56,7 +56,7 @@ def group(args: argparse.Namespace) -> int:
 
 def line(words: Sequence[str]) -> str:
     """The command line with these words behind `hbctl group`, for people and histories."""
-    return shlex.join(["hbctl", "group", *map(haresources.without_secrets, words)])
+    return shlex.join(["hbctl", "group", *map(haresources.mask_secrets, words)])
 
 
 def parsed(words: Sequence[str]) -> argparse.Namespace:
@@ -87,7 +87,7 @@ def changed(args: argparse.Namespace, folder: Path, versions: Versions) -> tuple
     nodes = [one.word for one in ha_cf.parse((before["ha.cf"] or b"").decode("utf-8", "replace"))[0].nodes]
     try:
         new = {"add": _added, "edit": _edited, "delete": _deleted}[args.act](args, old, nodes, folder)
-    except group_edit.Unsafe:
+    except group_edit.UnsafeEditError:
         raise ControlError("group-unsafe", act=args.act) from None
     after = {**before, "haresources": new.haresources.encode("utf-8", "surrogateescape")}
     if servers := getattr(args, "servers", ""):
@@ -99,15 +99,15 @@ def changed(args: argparse.Namespace, folder: Path, versions: Versions) -> tuple
 
 def _balanced(args: argparse.Namespace, before: bytes | None, servers: Sequence[str]) -> bytes:
     """ldirectord.cf with a service on the group's first address. Raises ControlError."""
-    addresses = [one.partition("/")[0] for one in args.resources if address.looks_like(one)]
+    addresses = [one.partition("/")[0] for one in args.resources if address.looks_like_ipv4(one)]
     addresses += [one.partition("/")[0] for one in args.resources if address.looks_like_ipv6(one)]
     if not addresses or not any(one.partition("::")[0] == LDIRECTORD for one in args.resources):
         raise ControlError("group-servers")
     text = (before or b"").decode("utf-8", "surrogateescape")
     try:
-        return ldirectord_edit.balanced(text, addresses[0], servers).encode("utf-8", "surrogateescape")
-    except ldirectord_edit.Unfit as why:
-        raise ControlError(why.code, path=LDIRECTORD_CF, **why.args_of) from None
+        return ldirectord_edit.add_service(text, addresses[0], servers).encode("utf-8", "surrogateescape")
+    except ldirectord_edit.LvsEditError as why:
+        raise ControlError(why.code, path=LDIRECTORD_CF, **why.message_args) from None
 
 
 def written(folder: Path, versions: Versions, name: str) -> GroupConfigInfo:
@@ -119,19 +119,21 @@ def written(folder: Path, versions: Versions, name: str) -> GroupConfigInfo:
     weight = "auto" if said is None or said.weight is None else str(said.weight)
     return msgspec.convert(
         {
-            "home": found.node, "resources": haresources_edit.words(files.haresources)[place][1:],
-            "note": _readable_note(haresources_edit.note(files.haresources, place, nodes)), "weight": weight,
+            "home": found.node, "resources": haresources_edit.list_words(files.haresources)[place][1:],
+            "note": _readable_note(haresources_edit.get_comment(files.haresources, place, nodes)), "weight": weight,
             "title": said.title if said else "",
         },
         GroupConfigInfo,
     )  # fmt: skip
 
 
-def _files(texts: Texts) -> Files:
-    return Files(*((texts[name] or b"").decode("utf-8", "surrogateescape") for name in ("haresources", "hbcore.yaml")))
+def _files(texts: Texts) -> GroupFiles:
+    return GroupFiles(
+        *((texts[name] or b"").decode("utf-8", "surrogateescape") for name in ("haresources", "hbcore.yaml"))
+    )
 
 
-def _readable(folder: Path, files: Files) -> None:
+def _readable(folder: Path, files: GroupFiles) -> None:
     problems: list[Problem] = [*haresources.parse(files.haresources)[1]]
     if files.yaml:
         problems += hbcore_yaml.parse(files.yaml)[1]
@@ -141,7 +143,7 @@ def _readable(folder: Path, files: Files) -> None:
             raise ControlError("group-wrong", where=where, what=format_message(one.code, **dict(one.args)))
 
 
-def _added(args: argparse.Namespace, old: Files, nodes: Sequence[str], folder: Path) -> Files:
+def _added(args: argparse.Namespace, old: GroupFiles, nodes: Sequence[str], folder: Path) -> GroupFiles:
     groups = haresources.parse(old.haresources)[0]
     if args.home:
         home = name_matching.resolve("node", args.home, nodes) if nodes else args.home
@@ -151,12 +153,12 @@ def _added(args: argparse.Namespace, old: Files, nodes: Sequence[str], folder: P
         raise ControlError("group-home", path=folder / "ha.cf")
     new = group_edit.add(old, [home, *map(_word, args.resources)], _line(args.note))
     new = _cared(args, new, len(groups), range(len(args.resources)), folder)
-    return group_edit.with_default_failback(new, len(groups), args.weight)
+    return group_edit.apply_default_failback(new, len(groups), args.weight)
 
 
-def _edited(args: argparse.Namespace, old: Files, nodes: Sequence[str], folder: Path) -> Files:
+def _edited(args: argparse.Namespace, old: GroupFiles, nodes: Sequence[str], folder: Path) -> GroupFiles:
     place, group = _find(args.group, old)
-    words = haresources_edit.words(old.haresources)[place][1:]
+    words = haresources_edit.list_words(old.haresources)[place][1:]
     dropped = [_resource(name, group, words) for name in args.drop]
     if len(set(dropped)) == len(words) and not args.add:
         raise ControlError("group-last-resource", group=group.name)
@@ -164,47 +166,47 @@ def _edited(args: argparse.Namespace, old: Files, nodes: Sequence[str], folder: 
         (_behind(word, group) if after is None else _resource(after, group, words), _word(word))
         for word, after in args.add
     ]
-    wanted = Edit(
-        home=name_matching.resolve("node", args.home, nodes) if args.home else "",
-        note=None if args.note is None else _line(args.note),
-        changed={_resource(name, group, words): _word(word) for name, word in args.changed},
-        dropped=dropped,
+    wanted = GroupEdit(
+        preferred_node=name_matching.resolve("node", args.home, nodes) if args.home else "",
+        comment=None if args.note is None else _line(args.note),
+        replaced={_resource(name, group, words): _word(word) for name, word in args.changed},
+        removed=dropped,
         added=added,
     )
     new = group_edit.edit(old, place, wanted)
     moved = {words[place] for place in dropped}
     fresh = {word for _, word in added if word not in moved} | {word for _, word in args.changed}
     now = haresources.parse(new.haresources)[0][place : place + 1]  # none where a new word is wrong
-    places = [n for group in now for n, one in enumerate(group.resources) if haresources.written(one) in fresh]
+    places = [n for group in now for n, one in enumerate(group.resources) if haresources.format_resource(one) in fresh]
     return _cared(args, new, place, places, folder)
 
 
-def _deleted(args: argparse.Namespace, old: Files, nodes: Sequence[str], folder: Path) -> Files:
+def _deleted(args: argparse.Namespace, old: GroupFiles, nodes: Sequence[str], folder: Path) -> GroupFiles:
     return group_edit.delete(old, _find(args.group, old)[0], keep_comments=args.keep_comments)
 
 
 def _title(given: str | None) -> str | None:
     """Raises ControlError for what is no name of a group."""
-    if given and hbcore_yaml.TITLE.fullmatch(given) is None:
+    if given and hbcore_yaml.TITLE_PATTERN.fullmatch(given) is None:
         raise ControlError("yaml-title", title=given)
     return given
 
 
-def _cared(args: argparse.Namespace, files: Files, place: int, fresh: Sequence[int], folder: Path) -> Files:
+def _cared(args: argparse.Namespace, files: GroupFiles, place: int, fresh: Sequence[int], folder: Path) -> GroupFiles:
     """With --care and --weight, and the times that the agents of new resources advise, where those are longer."""
     groups, problems = haresources.parse(files.haresources)
     if any(one.severity is Severity.ERROR for one in problems):
         return files  # the review says what is wrong
     group = groups[place]
     cares: dict[int, dict[str, str]] = {n: _advised(group.resources[n], folder) for n in fresh}
-    words = haresources_edit.words(files.haresources)[place][1:]
+    words = haresources_edit.list_words(files.haresources)[place][1:]
     for text in args.care:
         said = _CARE.fullmatch(text)
         if said is None:
             raise ControlError("group-care", given=text)
         cares.setdefault(_resource(said[1], group, words), {})[said[2]] = said[3]
     said_of = {n: care for n, care in cares.items() if care}
-    return group_edit.edit(files, place, Edit(weight=args.weight, title=_title(args.name), cares=said_of))
+    return group_edit.edit(files, place, GroupEdit(weight=args.weight, title=_title(args.name), policies=said_of))
 
 
 def _advised(resource: Resource, folder: Path) -> dict[str, str]:
@@ -217,7 +219,7 @@ def _advised(resource: Resource, folder: Path) -> dict[str, str]:
     return {word: str(advice[action]) for word, action, ours in _TIMES if advice.get(action, 0) * SECOND > ours}
 
 
-def _find(given: str, files: Files) -> tuple[int, GroupLine]:
+def _find(given: str, files: GroupFiles) -> tuple[int, GroupLine]:
     groups = haresources.parse(files.haresources)[0]
     titles = {tag.group: tag.title for tag in _tags(files)}
     known = [group.name for group in groups]
@@ -230,8 +232,8 @@ def _readable_note(note: str) -> str:
     return note.encode("utf-8", "surrogateescape").decode("utf-8", "replace")
 
 
-def _tags(files: Files) -> tuple[Tag, ...]:
-    return hbcore_yaml.parse(files.yaml)[0].tags if files.yaml else ()
+def _tags(files: GroupFiles) -> tuple[GroupOptions, ...]:
+    return hbcore_yaml.parse(files.yaml)[0].groups if files.yaml else ()
 
 
 def _resource(given: str, group: GroupLine, words: Sequence[str]) -> int:
@@ -244,14 +246,14 @@ def _resource(given: str, group: GroupLine, words: Sequence[str]) -> int:
 
 def _word(given: str) -> str:
     """Raises ControlError where haresources would read something else there: it has no quotes."""
-    if haresources_edit.words(f"node {given}\n") != [["node", given]]:
+    if haresources_edit.list_words(f"node {given}\n") != [["node", given]]:
         raise ControlError("group-word", given=given)
     return given
 
 
 def _behind(word: str, group: GroupLine) -> int:
     """An address goes behind the last one, anything else to the end."""
-    if address.looks_like(word) or address.looks_like_ipv6(word):
+    if address.looks_like_ipv4(word) or address.looks_like_ipv6(word):
         places = [place for place, resource in enumerate(group.resources) if resource.address is not None]
         return max(places, default=-1)  # before all that needs one
     return len(group.resources) - 1

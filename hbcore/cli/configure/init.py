@@ -23,10 +23,10 @@ from hbcore.admin.doctor.collect import resolved
 from hbcore.api.errors import ControlError
 from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.config.edit import group_edit
-from hbcore.config.load import FILES, OPTIONAL
+from hbcore.config.load import HBCORE_YAML, REQUIRED_FILES
 from hbcore.config.parsers.ha_cf_links import MCAST_EXAMPLE
 from hbcore.config.syntax import address, paste_artifacts, values
-from hbcore.config.syntax.values import Fault
+from hbcore.config.syntax.values import ParseFailure
 from hbcore.host.net import procfs_net
 from hbcore.messages import format_message
 from hbcore.messages.text_width import wrap_text
@@ -35,7 +35,7 @@ from hbcore.model.timing import STANDARD
 
 KEY_BYTES = 32  # 256 bits, as many as sha256 has
 WIDTH = 100
-MODES = {"ha.cf": 0o644, "authkeys": 0o600, "haresources": 0o644, OPTIONAL: 0o644}
+MODES = {"ha.cf": 0o644, "authkeys": 0o600, "haresources": 0o644, HBCORE_YAML: 0o644}
 
 
 class Wish(Struct, frozen=True):
@@ -55,7 +55,7 @@ class Wish(Struct, frozen=True):
 def init(args: argparse.Namespace) -> int:
     """Exit 1 where something stands against it; then nothing was written."""
     directory = Path(args.dir).absolute()
-    there = [name for name in (*FILES, OPTIONAL) if os.path.lexists(directory / name)]
+    there = [name for name in (*REQUIRED_FILES, HBCORE_YAML) if os.path.lexists(directory / name)]
     if there:
         raise ControlError("init-exists", files=", ".join(there), dir=directory)
     wish = wished(args)
@@ -99,14 +99,14 @@ def wished(args: argparse.Namespace, proc: Path = procfs_net.PROC) -> Wish:
     """From the options, and from this machine what they leave out. Raises ControlError naming the option."""
     if not args.peer:
         raise ControlError("init-no-peer")
-    node = _read("--node", args.node or os.uname().nodename, values.node)
-    witness = tuple(_read("--witness", name, values.node) for name in args.witness or ())
-    peers = tuple(dict.fromkeys((*(_read("--peer", name, values.node) for name in args.peer), *witness)))
+    node = _read("--node", args.node or os.uname().nodename, values.parse_node_name)
+    witness = tuple(_read("--witness", name, values.parse_node_name) for name in args.witness or ())
+    peers = tuple(dict.fromkeys((*(_read("--peer", name, values.parse_node_name) for name in args.peer), *witness)))
     if node in peers:
         raise ControlError("init-peer-self", peer=node)
     vip = _vip(args.address, procfs_net.own_subnets(proc)) if args.address else None
     route = procfs_net.default_route(proc)
-    ping = _read("--ping", args.ping, values.host_ipv4) if args.ping else route[0] if route else None
+    ping = _read("--ping", args.ping, values.parse_host_ipv4) if args.ping else route[0] if route else None
     wires = tuple(_wires(args, vip, route, proc))
     spec = "/".join(str(part) for part in (vip.ip, vip.prefix, vip.device, vip.broadcast) if part) if vip else None
     for service in args.service or ():
@@ -115,12 +115,12 @@ def wished(args: argparse.Namespace, proc: Path = procfs_net.PROC) -> Wish:
     return Wish(node, peers, witness, wires, ping, spec, tuple(args.service or ()))
 
 
-def _read(option: str, word: str, read: Callable[[str], str | Fault]) -> str:
-    if (found := paste_artifacts.trace(word)) is not None:
-        what = format_message(found.code, column=found.column, write=found.line, **found.args)
+def _read(option: str, word: str, read: Callable[[str], str | ParseFailure]) -> str:
+    if (found := paste_artifacts.find_artifact(word)) is not None:
+        what = format_message(found.code, column=found.column, write=found.corrected_line, **found.args)
         raise ControlError("init-option", option=option, what=what)
     value = read(word)
-    if isinstance(value, Fault):
+    if isinstance(value, ParseFailure):
         raise ControlError(
             "init-option", option=option, what=format_message(value.code, option=option, **dict(value.args))
         )
@@ -130,7 +130,7 @@ def _read(option: str, word: str, read: Callable[[str], str | Fault]) -> str:
 def _vip(spec: str, subnets: procfs_net.Subnets) -> Address:
     """The address with its mask and device, which the subnet tells where they are left out."""
     read = address.parse(spec)
-    if isinstance(read, Fault):
+    if isinstance(read, ParseFailure):
         raise ControlError(
             "init-option", option="--address", what=format_message(read.code, option="--address", **dict(read.args))
         )
@@ -150,7 +150,7 @@ def _wires(
         if device not in devices:
             raise ControlError("init-device", device=device, devices=", ".join(devices) or "-")
     for ip in args.peer_address or ():
-        yield _ucast(_read("--peer-address", ip, values.host_ipv4), vip, proc)
+        yield _ucast(_read("--peer-address", ip, values.parse_host_ipv4), vip, proc)
     if args.peer_address:
         return
     near = next((d for d in (vip and vip.device, route and route[1]) if d in devices), None)
@@ -176,7 +176,10 @@ def _ucast(ip: str, vip: Address | None, proc: Path) -> tuple[str, tuple[str, ..
 def compose(wish: Wish, key: str) -> dict[str, str]:
     """The files by name. `key`: hexadecimal."""
     nodes = (wish.node, *wish.peers)
-    times = {"keepalive": values.show(STANDARD.keepalive_ns), "deadtime": values.show(STANDARD.deadtime_ns)}
+    times = {
+        "keepalive": values.format_time(STANDARD.keepalive_ns),
+        "deadtime": values.format_time(STANDARD.deadtime_ns),
+    }
     links = dict.fromkeys(
         line
         for device, ends in wish.wires
@@ -199,14 +202,14 @@ def compose(wish: Wish, key: str) -> dict[str, str]:
     else:
         resources += ["", " ".join(group)]
     keys = [*_comment("file-keys"), "auth 1", f"1 sha256 {key}"]
-    files = dict(zip(FILES, (ha_cf, keys, resources), strict=True))
+    files = dict(zip(REQUIRED_FILES, (ha_cf, keys, resources), strict=True))
     if wish.witness:
-        files[OPTIONAL] = ["schema: 1", *_comment("file-yaml-witness"), f"witness: [{', '.join(wish.witness)}]"]
+        files[HBCORE_YAML] = ["schema: 1", *_comment("file-yaml-witness"), f"witness: [{', '.join(wish.witness)}]"]
     texts = {name: "\n".join(lines) + "\n" for name, lines in files.items()}
     if len(group) > 1:
-        written = group_edit.Files(texts["haresources"], texts.get(OPTIONAL, ""))
-        if yaml := group_edit.with_default_failback(written, 0).yaml:
-            texts[OPTIONAL] = yaml
+        written = group_edit.GroupFiles(texts["haresources"], texts.get(HBCORE_YAML, ""))
+        if yaml := group_edit.apply_default_failback(written, 0).yaml:
+            texts[HBCORE_YAML] = yaml
     return texts
 
 

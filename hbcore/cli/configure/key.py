@@ -21,7 +21,7 @@ from hbcore.admin.remote_hbctl import Conversation
 from hbcore.api.client.public import ControlError, parse_host
 from hbcore.api.sanitize import sanitize_text
 from hbcore.cli.operate.status import put_json, put_lines
-from hbcore.config.load import load
+from hbcore.config.load import load_config
 from hbcore.config.parsers import authkeys
 from hbcore.host.storage import atomic_file
 from hbcore.messages import format_message
@@ -38,7 +38,7 @@ def renew(args: argparse.Namespace) -> int:
     """
     folder = Path(args.config).absolute()
     me = own_name()
-    found = load(folder, me)
+    found = load_config(folder, me)
     if found.config is None or found.keys is None:
         raise ControlError("key-wrong-here", path=folder)
     path = (folder / SECRET).resolve()
@@ -69,9 +69,9 @@ def _put_here(path: Path, text: str, before: str, me: str) -> None:
 
 def steps(text: str, keys: Keyring, secret: str) -> list[str]:
     """authkeys after each step: with the new key; signing with it; without the others. Comments stay."""
-    number = min(set(range(1, authkeys.MAX_ID + 1)) - {key.id for key in keys.keys}, default=0)
+    number = min(set(range(1, authkeys.MAX_KEY_ID + 1)) - {key.id for key in keys.keys}, default=0)
     if not number:
-        raise ControlError("key-no-number", most=authkeys.MAX_ID)
+        raise ControlError("key-no-number", most=authkeys.MAX_KEY_ID)
     known = f"{text.rstrip()}\n{number} sha256 {secret}\n"
     signs = re.sub(r"(?m)^([ \t]*auth[ \t]+)[0-9]+", rf"\g<1>{number}", known, count=1)
     old = "|".join(str(key.id) for key in keys.keys)

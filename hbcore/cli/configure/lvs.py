@@ -48,13 +48,13 @@ def changed(args: argparse.Namespace, folder: Path, versions: Versions) -> tuple
     try:
         match args.act:
             case "drain":
-                new = ldirectord_edit.drained(old, args.server, args.service)
+                new = ldirectord_edit.drain_server(old, args.server, args.service)
             case "restore":
-                new = ldirectord_edit.restored(old, args.server, args.service)
+                new = ldirectord_edit.restore_server(old, args.server, args.service)
             case "remove":
-                new = ldirectord_edit.removed(old, args.server, args.service)
+                new = ldirectord_edit.remove_server(old, args.server, args.service)
             case _:
-                new = ldirectord_edit.added(old, args.server, args.service, args.forward, args.weight)
-    except ldirectord_edit.Unfit as why:
-        raise ControlError(why.code, path=folder / LDIRECTORD_CF, **why.args_of) from None
+                new = ldirectord_edit.add_server(old, args.server, args.service, args.forward, args.weight)
+    except ldirectord_edit.LvsEditError as why:
+        raise ControlError(why.code, path=folder / LDIRECTORD_CF, **why.message_args) from None
     return before, {**before, LDIRECTORD_CF: new.encode("utf-8", "surrogateescape")}

@@ -26,8 +26,8 @@ from hbcore.cli import confirm
 from hbcore.cli.configure import config_copy
 from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.config.edit import node_edit
-from hbcore.config.edit.node_edit import Change
-from hbcore.config.load import PARTS, load
+from hbcore.config.edit.node_edit import NodeEdit
+from hbcore.config.load import CONFIG_FILES, load_config
 from hbcore.config.parsers import ha_cf, haresources
 from hbcore.config.syntax import values
 from hbcore.host.storage.config_versions import Texts, Versions
@@ -54,7 +54,7 @@ def change(args: argparse.Namespace) -> int:
     before = _after(present, back, witness=False)
     wanted = _wanted(args, before)
     after = _after(before, wanted, witness=getattr(args, "witness", False))
-    if cluster is not None and wanted != Change():
+    if cluster is not None and wanted != NodeEdit():
         _refuse(cluster, wanted)
     steps = [(after, wanted)] if args.only_here else list(_steps(before, after, wanted, back))
     drafts = [
@@ -79,25 +79,25 @@ def change(args: argparse.Namespace) -> int:
     return 1 if refused else 0
 
 
-def _interrupted(present: Texts, cluster: Cluster | None) -> Change:
+def _interrupted(present: Texts, cluster: Cluster | None) -> NodeEdit:
     """What leads from the files back to the list that is in use: another change was written, and never loaded."""
     if cluster is None:
-        return Change()
+        return NodeEdit()
     written = _nodes(present)
     more, less = [n for n in written if n not in cluster.nodes], [n for n in cluster.nodes if n not in written]
     if len(more) > 1 or len(less) > 1:
         raise ControlError("node-other-list", nodes=", ".join(written), running=", ".join(cluster.nodes))
-    return Change("".join(less), "".join(more))
+    return NodeEdit("".join(less), "".join(more))
 
 
 def _nodes(texts: Texts) -> list[str]:
     return [one.word for one in ha_cf.parse((texts["ha.cf"] or b"").decode("utf-8", "replace"))[0].nodes]
 
 
-def _wanted(args: argparse.Namespace, before: Texts) -> Change:
+def _wanted(args: argparse.Namespace, before: Texts) -> NodeEdit:
     """Raises ControlError for what the files cannot have."""
     if args.act == "cancel":
-        return Change()
+        return NodeEdit()
     old = _nodes(before)
     add = _name(args.new) if args.act != "remove" else ""
     drop = name_matching.resolve("node", args.node, old) if args.act != "add" else ""
@@ -114,13 +114,13 @@ def _wanted(args: argparse.Namespace, before: Texts) -> Change:
     gone = targets.intersection(old_address)
     if drop and targets and not gone:
         raise ControlError("node-old-address", node=drop)
-    return Change(add, drop, ucast, tuple(sorted(gone)))
+    return NodeEdit(add, drop, ucast, tuple(sorted(gone)))
 
 
 def _name(given: str) -> str:
     """The node that an SSH target means. Raises ControlError for what cannot be a node's name."""
-    name = values.node(parse_host(given).host)
-    if isinstance(name, values.Fault):
+    name = values.parse_node_name(parse_host(given).host)
+    if isinstance(name, values.ParseFailure):
         raise ControlError("node-name", text=format_message(name.code, option="NODE", **dict(name.args)))
     return name
 
@@ -129,18 +129,18 @@ def _text(texts: Texts, name: str) -> str:
     return (texts[name] or b"").decode("utf-8", "surrogateescape")
 
 
-def _after(before: Texts, wanted: Change, *, witness: bool) -> Texts:
-    yaml = node_edit.in_yaml(_text(before, "hbcore.yaml"), wanted, witness=witness)
+def _after(before: Texts, wanted: NodeEdit, *, witness: bool) -> Texts:
+    yaml = node_edit.edit_yaml(_text(before, "hbcore.yaml"), wanted, witness=witness)
     made = {
-        "ha.cf": node_edit.in_ha_cf(_text(before, "ha.cf"), wanted),
-        "haresources": node_edit.in_haresources(_text(before, "haresources"), wanted),
-        "hbcore.yaml": node_edit.with_majority(yaml, wanted=False),
+        "ha.cf": node_edit.edit_ha_cf(_text(before, "ha.cf"), wanted),
+        "haresources": node_edit.edit_haresources(_text(before, "haresources"), wanted),
+        "hbcore.yaml": node_edit.set_majority(yaml, enabled=False),
     }
     changed = {name: text.encode("utf-8", "surrogateescape") for name, text in made.items() if text}
     return {**before, **changed}
 
 
-def _steps(before: Texts, after: Texts, nodes: Change, back: Change) -> Iterator[tuple[Texts, Change]]:
+def _steps(before: Texts, after: Texts, nodes: NodeEdit, back: NodeEdit) -> Iterator[tuple[Texts, NodeEdit]]:
     """Two nodes alone go by what the network tells them, and three by their votes. Between the two both nodes have to
     agree, so that no node ever goes by the one while another goes by the other. `back`: see _interrupted.
     """
@@ -149,27 +149,27 @@ def _steps(before: Texts, after: Texts, nodes: Change, back: Change) -> Iterator
         yield _agreeing(before), back
     if many and not stay_many:
         yield _agreeing(after), nodes
-        nodes = Change()
-    yield after, nodes if nodes != Change() else back
+        nodes = NodeEdit()
+    yield after, nodes if nodes != NodeEdit() else back
 
 
 def _agreeing(texts: Texts) -> Texts:
-    yaml = node_edit.with_majority(_text(texts, "hbcore.yaml"), wanted=True)
+    yaml = node_edit.set_majority(_text(texts, "hbcore.yaml"), enabled=True)
     return {**texts, "hbcore.yaml": yaml.encode("utf-8", "surrogateescape")}
 
 
-def _refuse(cluster: Cluster, wanted: Change) -> None:
+def _refuse(cluster: Cluster, wanted: NodeEdit) -> None:
     """Raise ControlError if the node to remove may be running, or if a remaining node is down.
 
     Under forced quorum, remaining nodes may be down if they have left cleanly, or are fenced or confirmed off.
     """
-    if wanted.drop == cluster.me:
-        raise ControlError("node-drop-me", node=wanted.drop)
-    if wanted.drop in cluster.others:
-        raise ControlError("node-drop-runs", node=wanted.drop)
-    if wanted.drop and wanted.drop not in cluster.ended:
-        raise ControlError("node-drop-unproved", node=wanted.drop)
-    down = [node for node in cluster.down if node != wanted.drop]
+    if wanted.remove == cluster.me:
+        raise ControlError("node-drop-me", node=wanted.remove)
+    if wanted.remove in cluster.others:
+        raise ControlError("node-drop-runs", node=wanted.remove)
+    if wanted.remove and wanted.remove not in cluster.ended:
+        raise ControlError("node-drop-unproved", node=wanted.remove)
+    down = [node for node in cluster.down if node != wanted.remove]
     if cluster.quorum_forced:
         if unconfirmed := [node for node in down if node not in cluster.ended]:
             raise ControlError("node-drop-unproved", node=unconfirmed[0])
@@ -178,13 +178,13 @@ def _refuse(cluster: Cluster, wanted: Change) -> None:
 
 
 def _carried_out(
-    args: argparse.Namespace, folder: Path, versions: Versions, steps: list[tuple[Texts, Change]], wanted: Change
+    args: argparse.Namespace, folder: Path, versions: Versions, steps: list[tuple[Texts, NodeEdit]], wanted: NodeEdit
 ) -> bool:
     """Whether a new node is heard."""
     new = bool(wanted.add) and not args.only_here and not args.no_copy
     if new:
         _copy(args, folder, steps[-1][0])
-    if wanted.drop and not args.only_here:
+    if wanted.remove and not args.only_here:
         _rest(folder)  # it may have left just now
     for number, (texts, nodes) in enumerate(steps):
         # The last step from three nodes to two must go through, or a pair that has just lost a node serves nothing.
@@ -208,13 +208,13 @@ def _carried_out(
     return new and _copy(args, folder, steps[-1][0], start=True) and _heard(wanted.add)
 
 
-def _take_back(args: argparse.Namespace, folder: Path, versions: Versions, agreeing: Texts, wanted: Change) -> None:
+def _take_back(args: argparse.Namespace, folder: Path, versions: Versions, agreeing: Texts, wanted: NodeEdit) -> None:
     """Two nodes that both had to agree for a third one go on as before."""
     _rest(folder)  # until a node that was lost counts as down
-    yaml = node_edit.with_majority(_text(agreeing, "hbcore.yaml"), wanted=False)
+    yaml = node_edit.set_majority(_text(agreeing, "hbcore.yaml"), enabled=False)
     before = {**agreeing, "hbcore.yaml": yaml.encode("utf-8", "surrogateescape")}
     targets = tuple(words.split()[-1] for words in wanted.ucast)
-    nodes = Change("", wanted.add, (), targets)
+    nodes = NodeEdit("", wanted.add, (), targets)
     step = changeset.make(folder, versions, versions.present(), before, nodes=nodes, needs_quorum=False)
     step.write(args.line, args.reason)
     step.load(together=True)
@@ -225,7 +225,7 @@ def _copy(args: argparse.Namespace, folder: Path, texts: Texts, *, start: bool =
     ControlError.
     """
     target = parse_host(args.new)
-    own = {name: (folder / name).read_bytes() for name in PARTS if name not in texts}
+    own = {name: (folder / name).read_bytes() for name in CONFIG_FILES if name not in texts}
     files = [File(name, data) for name, data in {**texts, **own}.items() if data is not None]
     with contextlib.redirect_stdout(sys.stderr if args.json else sys.stdout):
         taken = asyncio.run(config_copy.propagate(target, files, args, start=start))
@@ -246,7 +246,7 @@ def _settle(cluster: Cluster, folder: Path) -> None:
 
 def _rest(folder: Path) -> None:
     """For a deadtime, and some more."""
-    config = load(folder, None).config
+    config = load_config(folder, None).config
     time.sleep(0.5 + (config.timing.deadtime_ns / SECOND if config else 0))
 
 
@@ -267,11 +267,11 @@ def _hearing() -> set[str]:
         return set()
 
 
-def _told(args: argparse.Namespace, nodes: list[str], wanted: Change, *, heard: bool) -> Iterator[str]:
+def _told(args: argparse.Namespace, nodes: list[str], wanted: NodeEdit, *, heard: bool) -> Iterator[str]:
     yield format_message("node-listed", nodes=", ".join(nodes))
     if args.only_here:
         yield format_message("node-only-here")
     elif wanted.add and not heard:
         yield format_message("node-start", node=wanted.add)
-    if wanted.drop:
-        yield format_message("node-dropped", node=wanted.drop)
+    if wanted.remove:
+        yield format_message("node-dropped", node=wanted.remove)

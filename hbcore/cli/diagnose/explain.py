@@ -18,8 +18,8 @@ from hbcore.admin.explain.model import Fault, View, hole
 from hbcore.admin.explain.monitoring import Said
 from hbcore.admin.load_config import readable
 from hbcore.cli.operate.status import put_json, put_lines
-from hbcore.config.parsers.haresources import written
-from hbcore.config.syntax.values import show
+from hbcore.config.parsers.haresources import format_resource
+from hbcore.config.syntax.values import format_time
 from hbcore.messages import format_message
 from hbcore.model.config import GroupDef, LinkConfig, Media, Problem
 from hbcore.model.keys import MIN_STRONG_KEY_BITS
@@ -66,9 +66,12 @@ def _cluster(view: View) -> list[Said]:
     links = ", ".join(dict.fromkeys(_link(view, link) for link in config.links))
     said: list[Said] = [
         ("explain-cluster", {"cluster": config.cluster, "nodes": ", ".join(config.nodes)}),
-        ("explain-beat", {"keepalive": show(view.lease.keepalive_ns), "links": links, "deadtime": view.deadtime}),
+        (
+            "explain-beat",
+            {"keepalive": format_time(view.lease.keepalive_ns), "links": links, "deadtime": view.deadtime},
+        ),
         ("explain-ping", {"ping": view.ping}) if config.pings else ("explain-no-ping", {}),
-        ("explain-lease", {"lease": show(view.lease.lease_ns), "ticket": show(view.lease.token_ns)}),
+        ("explain-lease", {"lease": format_time(view.lease.lease_ns), "ticket": format_time(view.lease.token_ns)}),
     ]
     if config.uses_majority:
         said.append(("explain-votes", {"votes": len(config.nodes), "majority": view.majority, "spare": view.spare}))
@@ -80,7 +83,7 @@ def _cluster(view: View) -> list[Said]:
 def _link(view: View, link: LinkConfig) -> str:
     if not link.is_network:  # slower than the others, where it must be
         pace = send_interval_ns(frame_bytes(len(view.config.groups)), link.baud, view.lease.keepalive_ns)
-        return format_message("explain-line", device=link.device, baud=link.baud, pace=show(pace))
+        return format_message("explain-line", device=link.device, baud=link.baud, pace=format_time(pace))
     if link.media is Media.BCAST:
         return format_message("explain-link-all", device=link.device)
     return format_message("explain-link", device=link.device, target=link.target)
@@ -105,7 +108,7 @@ def _own(group: GroupDef) -> list[str]:
 
 def _resource(resource: Any) -> str:
     if resource.address is None or resource.args:
-        return written(resource)
+        return format_resource(resource)
     one = resource.address
     return "/".join(str(part) for part in (one.ip, one.prefix, one.device, one.broadcast) if part is not None)
 

@@ -163,13 +163,13 @@ def check(args: argparse.Namespace) -> int:
     from hbcore.admin.check.preflight import as_json, examine, failed, own_name, place, render
     from hbcore.admin.check.removed_groups import left_out
     from hbcore.alerts.delivery import problems as unreached
-    from hbcore.config.load import PARTS
+    from hbcore.config.load import CONFIG_FILES
 
     path = Path(args.path)
     if not path.exists():
         raise ControlError("no-such-path", path=path)
-    if path.is_file() and path.name not in PARTS:
-        raise ControlError("not-a-part", path=path, names=", ".join(PARTS))
+    if path.is_file() and path.name not in CONFIG_FILES:
+        raise ControlError("not-a-part", path=path, names=", ".join(CONFIG_FILES))
     folder = path.parent if path.is_file() else path
     in_use = folder.resolve() == Path(os.environ.get("HBCORE_CONFIG", "/etc/ha.d")).resolve()
     here = args.node in (None, os.uname().nodename.lower())  # another node's devices are not to be looked for here

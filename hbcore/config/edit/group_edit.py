@@ -18,39 +18,39 @@ from hbcore.config.parsers import haresources
 from hbcore.config.parsers.haresources import GroupLine
 from hbcore.model.config import Resource, Severity, Weight
 
-Cares = Mapping[int, Mapping[str, str]]  # a resource's place in its group -> word of hbcore.yaml -> value
+PolicyOptions = Mapping[int, Mapping[str, str]]  # a resource's place in its group -> word of hbcore.yaml -> value
 
 
-class Unsafe(Exception):
+class UnsafeEditError(Exception):
     """The text would have come out other than wanted. It is a fault of ours."""
 
 
-class Files(Struct, frozen=True):
+class GroupFiles(Struct, frozen=True):
     """The texts; `yaml` is "" where there is no such file."""
 
     haresources: str
     yaml: str = ""
 
 
-class Edit(Struct, frozen=True):
+class GroupEdit(Struct, frozen=True):
     """Changes of a group that is there. Resources are known by their place in it, from 0; None and "": as it is.
 
     `changed`: place -> its new word; `added`: (place of the resource before it, word); `weight` "auto": by
     what it runs; `title` "": none. `cares`: by the places after the change. `failback`: "auto" or "manual".
     """
 
-    home: str = ""
-    note: str | None = None
+    preferred_node: str = ""
+    comment: str | None = None
     weight: str = ""
     title: str | None = None
     failback: str | None = None
-    changed: Mapping[int, str] = field(default_factory=dict)
-    dropped: Sequence[int] = ()
+    replaced: Mapping[int, str] = field(default_factory=dict)
+    removed: Sequence[int] = ()
     added: Sequence[tuple[int, str]] = ()
-    cares: Cares = field(default_factory=dict)
+    policies: PolicyOptions = field(default_factory=dict)
 
 
-class _Row(Struct):
+class _GroupDraft(Struct):
     """A group in the making: its node and resources as written, and the names that hbcore.yaml knows them by, "" for
     what is new there.
     """
@@ -60,13 +60,13 @@ class _Row(Struct):
     names: list[str]
 
 
-def add(files: Files, words: Sequence[str], note: str = "") -> Files:
+def add(files: GroupFiles, words: Sequence[str], comment: str = "") -> GroupFiles:
     """A new group at the end. `words`: its node, and its resources as haresources has them."""
-    rows = [*_rows(files.haresources), _Row("", list(words), [""] * len(words))]
-    return _finished(files, haresources_edit.add(files.haresources, words, note), rows)
+    drafts = [*_parse_drafts(files.haresources), _GroupDraft("", list(words), [""] * len(words))]
+    return _finish_edit(files, haresources_edit.add_group(files.haresources, words, comment), drafts)
 
 
-def with_default_failback(files: Files, group: int, weight: str = "") -> Files:
+def apply_default_failback(files: GroupFiles, group: int, weight: str = "") -> GroupFiles:
     """Give a new group manual failback if it is exclusive, because each failback would restart its services.
 
     `group` is its position in haresources, and `weight` its explicit weight, if any. Files with errors are returned
@@ -76,105 +76,116 @@ def with_default_failback(files: Files, group: int, weight: str = "") -> Files:
     if any(problem.severity is Severity.ERROR for problem in problems):
         return files
     if weight in ("", "auto"):
-        weight = exclusivity.weigh(groups[group].resources)[0]
-    return edit(files, group, Edit(failback="manual")) if weight == Weight.HEAVY else files
+        weight = exclusivity.classify_group(groups[group].resources)[0]
+    return edit(files, group, GroupEdit(failback="manual")) if weight == Weight.HEAVY else files
 
 
-def delete(files: Files, group: int, *, keep_comments: bool = False) -> Files:
+def delete(files: GroupFiles, group: int, *, keep_comments: bool = False) -> GroupFiles:
     """`group`: its place in the file."""
-    rows = _rows(files.haresources)
-    gone = rows.pop(group)
-    text = haresources_edit.delete(files.haresources, group, _nodes(rows, gone), keep_comments=keep_comments)
-    yaml = yaml_edit.drop(files.yaml, ("groups", gone.name)) if files.yaml else ""
-    return _finished(replace(files, yaml=yaml), text, rows)
+    drafts = _parse_drafts(files.haresources)
+    deleted = drafts.pop(group)
+    text = haresources_edit.delete_group(
+        files.haresources, group, _collect_nodes(drafts, deleted), keep_comments=keep_comments
+    )
+    yaml = yaml_edit.remove_key(files.yaml, ("groups", deleted.name)) if files.yaml else ""
+    return _finish_edit(replace(files, yaml=yaml), text, drafts)
 
 
-def edit(files: Files, group: int, wanted: Edit) -> Files:
+def edit(files: GroupFiles, group: int, change: GroupEdit) -> GroupFiles:
     """`group`: its place in the file."""
-    rows = _rows(files.haresources)
-    row, text, yaml = rows[group], files.haresources, files.yaml
-    if wanted.note is not None:
-        text = haresources_edit.annotate(text, group, wanted.note, _nodes(rows, row))
-    if wanted.home:
-        text, row.words[0] = haresources_edit.replace(text, group, 0, wanted.home), wanted.home
-    for place, word in wanted.changed.items():
-        text = haresources_edit.replace(text, group, place + 1, word)
-        if word.partition("::")[0] != row.words[place + 1].partition("::")[0]:  # another agent has other times
-            yaml, row.names[place + 1] = _careless(yaml, row, place + 1), ""
-        row.words[place + 1] = word
-    moved = {row.words[place + 1]: row.names[place + 1] for place in wanted.dropped}  # where the same word is added
-    added = sorted(wanted.added, key=lambda one: one[0])
-    for place, word in reversed(added):
-        text = haresources_edit.insert(text, group, place + 1, word)
-        row.words.insert(place + 2, word)
-        row.names.insert(place + 2, moved.get(word, ""))
-    shifted = [place + sum(1 for after, _ in added if after < place) for place in wanted.dropped]
-    for place in sorted(shifted, reverse=True):
-        text = haresources_edit.remove(text, group, place + 1)
-        if row.words[place + 1] not in {word for _, word in added}:
-            yaml = _careless(yaml, row, place + 1)
-        del row.words[place + 1], row.names[place + 1]
-    return _finished(replace(files, yaml=yaml), text, rows, row, wanted)
+    drafts = _parse_drafts(files.haresources)
+    draft, text, yaml = drafts[group], files.haresources, files.yaml
+    if change.comment is not None:
+        text = haresources_edit.set_comment(text, group, change.comment, _collect_nodes(drafts, draft))
+    if change.preferred_node:
+        text, draft.words[0] = (
+            haresources_edit.replace_word(text, group, 0, change.preferred_node),
+            change.preferred_node,
+        )
+    for index, word in change.replaced.items():
+        text = haresources_edit.replace_word(text, group, index + 1, word)
+        if word.partition("::")[0] != draft.words[index + 1].partition("::")[0]:  # another agent has other times
+            yaml, draft.names[index + 1] = _remove_policy(yaml, draft, index + 1), ""
+        draft.words[index + 1] = word
+    moved = {draft.words[index + 1]: draft.names[index + 1] for index in change.removed}  # where the same word is added
+    added = sorted(change.added, key=lambda item: item[0])
+    for index, word in reversed(added):
+        text = haresources_edit.insert_word(text, group, index + 1, word)
+        draft.words.insert(index + 2, word)
+        draft.names.insert(index + 2, moved.get(word, ""))
+    shifted = [index + sum(1 for after, _ in added if after < index) for index in change.removed]
+    for index in sorted(shifted, reverse=True):
+        text = haresources_edit.remove_word(text, group, index + 1)
+        if draft.words[index + 1] not in {word for _, word in added}:
+            yaml = _remove_policy(yaml, draft, index + 1)
+        del draft.words[index + 1], draft.names[index + 1]
+    return _finish_edit(replace(files, yaml=yaml), text, drafts, draft, change)
 
 
-def _rows(text: str) -> list[_Row]:
+def _parse_drafts(text: str) -> list[_GroupDraft]:
     groups = haresources.parse(text)[0]
-    written = haresources_edit.words(text)
+    group_words = haresources_edit.list_words(text)
     return [
-        _Row(group.name, words, ["", *(resource.name for resource in group.resources)])
-        for group, words in zip(groups, written, strict=True)
+        _GroupDraft(group.name, words, ["", *(resource.name for resource in group.resources)])
+        for group, words in zip(groups, group_words, strict=True)
     ]
 
 
-def _nodes(rows: Sequence[_Row], *more: _Row) -> set[str]:
-    return {row.words[0] for row in (*rows, *more)}
+def _collect_nodes(drafts: Sequence[_GroupDraft], *extra: _GroupDraft) -> set[str]:
+    return {draft.words[0] for draft in (*drafts, *extra)}
 
 
-def _careless(yaml: str, row: _Row, place: int) -> str:
+def _remove_policy(yaml: str, draft: _GroupDraft, index: int) -> str:
     """Without what hbcore.yaml says of a resource."""
-    return yaml_edit.drop(yaml, ("groups", row.name, "resources", row.names[place])) if yaml else ""
+    return yaml_edit.remove_key(yaml, ("groups", draft.name, "resources", draft.names[index])) if yaml else ""
 
 
-def _finished(
-    files: Files, text: str, rows: Sequence[_Row], row: _Row | None = None, wanted: Edit | None = None
-) -> Files:
+def _finish_edit(
+    files: GroupFiles,
+    text: str,
+    drafts: Sequence[_GroupDraft],
+    edited: _GroupDraft | None = None,
+    change: GroupEdit | None = None,
+) -> GroupFiles:
     """With all names in hbcore.yaml as they are now, and for the group of `row` what hbcore.yaml is to say of it."""
     groups, problems = haresources.parse(text)
     if any(problem.severity is Severity.ERROR for problem in problems):
-        return Files(text, files.yaml)  # a word is wrong, and hbctl check tells which
-    meant = haresources.parse("".join(" ".join(one.words) + "\n" for one in rows))[0]
-    if _meaning(groups) != _meaning(meant):
-        raise Unsafe(text)
+        return GroupFiles(text, files.yaml)  # a word is wrong, and hbctl check tells which
+    expected = haresources.parse("".join(" ".join(draft.words) + "\n" for draft in drafts))[0]
+    if _to_comparable(groups) != _to_comparable(expected):
+        raise UnsafeEditError(text)
     yaml = files.yaml
-    for one, group in zip(rows, groups, strict=True):
-        for old, resource in zip(one.names[1:], group.resources, strict=True):
-            if yaml and old and old != resource.name:
-                yaml = yaml_edit.rename(yaml, ("groups", one.name, "resources", old), resource.name)
-        if yaml and one.name and one.name != group.name:
-            yaml = yaml_edit.rename(yaml, ("groups", one.name), group.name)
-        if one is row and wanted is not None:
-            yaml = _said(yaml, group, wanted)
-    return Files(text, yaml)
+    for draft, group in zip(drafts, groups, strict=True):
+        for old_name, resource in zip(draft.names[1:], group.resources, strict=True):
+            if yaml and old_name and old_name != resource.name:
+                yaml = yaml_edit.rename_key(yaml, ("groups", draft.name, "resources", old_name), resource.name)
+        if yaml and draft.name and draft.name != group.name:
+            yaml = yaml_edit.rename_key(yaml, ("groups", draft.name), group.name)
+        if draft is edited and change is not None:
+            yaml = _apply_yaml_options(yaml, group, change)
+    return GroupFiles(text, yaml)
 
 
-def _said(yaml: str, group: GroupLine, wanted: Edit) -> str:
-    top = ("groups", group.name)
-    values = {"weight": {"": None, "auto": ""}.get(wanted.weight, wanted.weight), "name": wanted.title}
-    values["failback"] = wanted.failback
+def _apply_yaml_options(yaml: str, group: GroupLine, change: GroupEdit) -> str:
+    group_path = ("groups", group.name)
+    values = {"weight": {"": None, "auto": ""}.get(change.weight, change.weight), "name": change.title}
+    values["failback"] = change.failback
     for key, value in values.items():
         if value:
-            yaml = yaml_edit.put(yaml, (*top, key), value)
+            yaml = yaml_edit.set_value(yaml, (*group_path, key), value)
         elif value == "" and yaml:
-            yaml = yaml_edit.drop(yaml, (*top, key))
-    for place, care in wanted.cares.items():
-        path = (*top, "resources", group.resources[place].name)
-        if yaml_edit.has(yaml, path):
-            for key, value in care.items():
-                yaml = yaml_edit.put(yaml, (*path, key), value)
-        elif care:
-            yaml = yaml_edit.put(yaml, path, f"{{{', '.join(f'{key}: {value}' for key, value in care.items())}}}")
+            yaml = yaml_edit.remove_key(yaml, (*group_path, key))
+    for index, policy in change.policies.items():
+        path = (*group_path, "resources", group.resources[index].name)
+        if yaml_edit.has_key(yaml, path):
+            for key, value in policy.items():
+                yaml = yaml_edit.set_value(yaml, (*path, key), value)
+        elif policy:
+            yaml = yaml_edit.set_value(
+                yaml, path, f"{{{', '.join(f'{key}: {value}' for key, value in policy.items())}}}"
+            )
     return yaml
 
 
-def _meaning(groups: Sequence[GroupLine]) -> list[tuple[str, tuple[Resource, ...]]]:
+def _to_comparable(groups: Sequence[GroupLine]) -> list[tuple[str, tuple[Resource, ...]]]:
     return [(group.node, group.resources) for group in groups]

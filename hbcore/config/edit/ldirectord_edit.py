@@ -9,130 +9,138 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Sequence
 
-from hbcore.config.lvs.ldirectord import parse, place_of
-from hbcore.config.lvs.model import Place, Real, Virtual, called, placed
-from hbcore.config.syntax.values import Fault
+from hbcore.config.lvs.ldirectord import parse, parse_endpoint
+from hbcore.config.lvs.model import LvsEndpoint, RealServerConfig, VirtualServiceConfig, format_endpoint, format_service
+from hbcore.config.syntax.values import ParseFailure
 
-NEW = "checkinterval=2\nchecktimeout=3\n"  # for the whole file; ldirectord's own are 10 and 5 s
-_REAL = re.compile(r"(\s*real6?\s*=\s*\S+\s+(?:gate|masq|ipip))(?:\s+(\d+)(?!\S))?(.*)", re.DOTALL)
-_DRAINED = re.compile(r"[ \t]*# drained, weight (\d+) before")
+NEW_FILE_HEADER = "checkinterval=2\nchecktimeout=3\n"  # for the whole file; ldirectord's own are 10 and 5 s
+_REAL_LINE = re.compile(r"(\s*real6?\s*=\s*\S+\s+(?:gate|masq|ipip))(?:\s+(\d+)(?!\S))?(.*)", re.DOTALL)
+_DRAINED_COMMENT = re.compile(r"[ \t]*# drained, weight (\d+) before")
 
 
-class Unfit(Exception):
+class LvsEditError(Exception):
     """The change means nothing in this file: a code for `words`, and its arguments."""
 
     def __init__(self, code: str, **args: object) -> None:
         super().__init__(code)
-        self.code, self.args_of = code, args
+        self.code, self.message_args = code, args
 
 
-def drained(text: str, server: str, service: str = "") -> str:
+def drain_server(text: str, server: str, service: str = "") -> str:
     """`server`: HOST or HOST:PORT, in each service, or in this one. Raises Unfit, as all here."""
 
     def drain(line: str) -> str:
-        head, weight, rest = _parts(line)
+        head, weight, rest = _split_at_weight(line)
         if weight == "0":
             return line
-        end = rest[len(rest.rstrip()) :]
-        return f"{head} 0{rest.rstrip()}  # drained, weight {weight or 1} before{end}"
+        line_end = rest[len(rest.rstrip()) :]
+        return f"{head} 0{rest.rstrip()}  # drained, weight {weight or 1} before{line_end}"
 
-    return _each(text, server, service, drain)
+    return _edit_server_lines(text, server, service, drain)
 
 
-def restored(text: str, server: str, service: str = "") -> str:
+def restore_server(text: str, server: str, service: str = "") -> str:
     """With the weight that it had."""
 
     def restore(line: str) -> str:
-        head, weight, rest = _parts(line)
-        before = _DRAINED.search(rest)
+        head, weight, rest = _split_at_weight(line)
+        saved_weight = _DRAINED_COMMENT.search(rest)
         if weight != "0":
             return line
-        return f"{head} {before[1] if before else 1}{_DRAINED.sub('', rest)}"
+        return f"{head} {saved_weight[1] if saved_weight else 1}{_DRAINED_COMMENT.sub('', rest)}"
 
-    return _each(text, server, service, restore)
-
-
-def removed(text: str, server: str, service: str = "") -> str:
-    return _each(text, server, service, lambda _: None)
+    return _edit_server_lines(text, server, service, restore)
 
 
-def added(text: str, server: str, service: str = "", forward: str = "", weight: int = 0) -> str:
+def remove_server(text: str, server: str, service: str = "") -> str:
+    return _edit_server_lines(text, server, service, lambda _: None)
+
+
+def add_server(text: str, server: str, service: str = "", forward: str = "", weight: int = 0) -> str:
     """Behind the service's last server, in its manner. `service` may be left out where there is one alone."""
-    every = _read(text)
-    virtuals = [one for one in every if service in ("", called(one))]
-    if len(virtuals) != 1:
-        code = "lvs-which-service" if virtuals else "lvs-no-service"
-        raise Unfit(code, service=service, known=", ".join(map(called, every)))
-    (virtual,), where = virtuals, _place(server)
-    if any(_is(one, virtual, where) for one in virtual.reals):
-        raise Unfit("lvs-server-there", server=server, service=called(virtual))
+    services = _parse_services(text)
+    matches = [item for item in services if service in ("", format_service(item))]
+    if len(matches) != 1:
+        code = "lvs-which-service" if matches else "lvs-no-service"
+        raise LvsEditError(code, service=service, known=", ".join(map(format_service, services)))
+    (virtual,), endpoint = matches, _parse_server(server)
+    if any(_matches_server(item, virtual, endpoint) for item in virtual.real_servers):
+        raise LvsEditError("lvs-server-there", server=server, service=format_service(virtual))
     lines = text.split("\n")
-    last = max((one.line for one in virtual.reals), default=virtual.line)
-    indent = re.match(r"\s*", lines[last - 1])
-    before = indent[0] if indent and virtual.reals else "    "
-    port = where.port or (virtual.place.port if virtual.place else 0)
-    how = forward or (virtual.reals[-1].forward if virtual.reals else "gate")
-    weight = weight or next((one.weight for one in reversed(virtual.reals) if one.weight), 1)
-    word = "real6" if virtual.place and ":" in virtual.place.host else "real"
-    host = placed(where.host, port) if port else where.host
-    lines.insert(last, f"{before}{word}={host} {how}{f' {weight}' if weight != 1 else ''}")
+    last_line = max((item.line for item in virtual.real_servers), default=virtual.line)
+    indent_match = re.match(r"\s*", lines[last_line - 1])
+    indent = indent_match[0] if indent_match and virtual.real_servers else "    "
+    port = endpoint.port or (virtual.endpoint.port if virtual.endpoint else 0)
+    method = forward or (virtual.real_servers[-1].forward if virtual.real_servers else "gate")
+    weight = weight or next((item.weight for item in reversed(virtual.real_servers) if item.weight), 1)
+    option = "real6" if virtual.endpoint and ":" in virtual.endpoint.host else "real"
+    host = format_endpoint(endpoint.host, port) if port else endpoint.host
+    lines.insert(last_line, f"{indent}{option}={host} {method}{f' {weight}' if weight != 1 else ''}")
     return "\n".join(lines)
 
 
-def balanced(text: str, ip: str, servers: Sequence[str]) -> str:
+def add_service(text: str, ip: str, servers: Sequence[str]) -> str:
     """One more service, on this address, at the port of the first server, else 80. Raises Unfit."""
-    wanted = [_place(server) for server in servers]
-    service = placed(ip, wanted[0].port or 80)
-    there = next((one for one in (_read(text) if text else ()) if called(one) == service), None)
-    if there is not None and all(any(_is(real, there, server) for real in there.reals) for server in wanted):
+    endpoints = [_parse_server(server) for server in servers]
+    service = format_endpoint(ip, endpoints[0].port or 80)
+    existing = next(
+        (virtual for virtual in (_parse_services(text) if text else ()) if format_service(virtual) == service), None
+    )
+    if existing is not None and all(
+        any(_matches_server(real, existing, server) for real in existing.real_servers) for server in endpoints
+    ):
         return text  # of a group that was deleted
-    if there is not None:
-        raise Unfit("lvs-service-there", service=service)
-    new = f"virtual{'6' * (':' in ip)}={service}\n"
+    if existing is not None:
+        raise LvsEditError("lvs-service-there", service=service)
+    section = f"virtual{'6' * (':' in ip)}={service}\n"
     for server in servers:
-        new = added(new, server)
-    return (text.rstrip("\n") + "\n" if text else NEW) + new
+        section = add_server(section, server)
+    return (text.rstrip("\n") + "\n" if text else NEW_FILE_HEADER) + section
 
 
-def _each(text: str, server: str, service: str, change: Callable[[str], str | None]) -> str:
+def _edit_server_lines(text: str, server: str, service: str, edit_line: Callable[[str], str | None]) -> str:
     """Every line that names the server. `change` gives None for a line that goes."""
-    virtuals, where = _read(text), _place(server)
-    found = [(one, real) for one in virtuals if service in ("", called(one)) for real in one.reals]
-    if not found and service:
-        raise Unfit("lvs-no-service", service=service, known=", ".join(map(called, virtuals)))
-    named = {real.line for virtual, real in found if _is(real, virtual, where)}
-    if not named:
-        known = dict.fromkeys(real.place.host for one in virtuals for real in one.reals)
-        raise Unfit("lvs-no-server", server=server, known=", ".join(known))
-    if shared := next((line for line in named if sum(real.line == line for _, real in found) > 1), None):
-        raise Unfit("lvs-server-of-many", server=server, line=shared)
-    changed = [change(line) if at in named else line for at, line in enumerate(text.split("\n"), 1)]
-    return "\n".join(line for line in changed if line is not None)
+    virtuals, endpoint = _parse_services(text), _parse_server(server)
+    candidates = [
+        (entry, real) for entry in virtuals if service in ("", format_service(entry)) for real in entry.real_servers
+    ]
+    if not candidates and service:
+        raise LvsEditError("lvs-no-service", service=service, known=", ".join(map(format_service, virtuals)))
+    line_numbers = {real.line for virtual, real in candidates if _matches_server(real, virtual, endpoint)}
+    if not line_numbers:
+        known = dict.fromkeys(real.endpoint.host for entry in virtuals for real in entry.real_servers)
+        raise LvsEditError("lvs-no-server", server=server, known=", ".join(known))
+    if range_line := next(
+        (line for line in line_numbers if sum(real.line == line for _, real in candidates) > 1), None
+    ):
+        raise LvsEditError("lvs-server-of-many", server=server, line=range_line)
+    new_lines = [edit_line(line) if number in line_numbers else line for number, line in enumerate(text.split("\n"), 1)]
+    return "\n".join(line for line in new_lines if line is not None)
 
 
-def _read(text: str) -> tuple[Virtual, ...]:
+def _parse_services(text: str) -> tuple[VirtualServiceConfig, ...]:
     """A file with errors is not edited: a server may be named in lines that cannot be read."""
     director, problems = parse(text)
-    if wrong := next((one for one in problems if one.severity == "error"), None):
-        raise Unfit("lvs-file-wrong", line=wrong.location.line)
-    return director.virtuals
+    if error := next((problem for problem in problems if problem.severity == "error"), None):
+        raise LvsEditError("lvs-file-wrong", line=error.location.line)
+    return director.services
 
 
-def _place(server: str) -> Place:
-    bare = server.count(":") > 1 and not server.startswith("[")
-    found = place_of(f"[{server}]" if bare else server)
-    if isinstance(found, Fault):
-        raise Unfit(found.code, **dict(found.args))
-    return found
+def _parse_server(server: str) -> LvsEndpoint:
+    bare_ipv6 = server.count(":") > 1 and not server.startswith("[")
+    endpoint = parse_endpoint(f"[{server}]" if bare_ipv6 else server)
+    if isinstance(endpoint, ParseFailure):
+        raise LvsEditError(endpoint.code, **dict(endpoint.args))
+    return endpoint
 
 
-def _parts(line: str) -> tuple[str, str, str]:
+def _split_at_weight(line: str) -> tuple[str, str, str]:
     """What comes before the weight, the weight, "" where there is none, and the rest."""
-    found = _REAL.fullmatch(line)
-    assert found is not None, "the parser found a server there"
-    return found[1], found[2] or "", found[3]
+    match = _REAL_LINE.fullmatch(line)
+    assert match is not None, "the parser found a server there"
+    return match[1], match[2] or "", match[3]
 
 
-def _is(real: Real, virtual: Virtual, server: Place) -> bool:
-    port = real.place.port or (virtual.place.port if virtual.place else 0)
-    return server.host == real.place.host and server.port in (0, port)
+def _matches_server(real: RealServerConfig, virtual: VirtualServiceConfig, server: LvsEndpoint) -> bool:
+    port = real.endpoint.port or (virtual.endpoint.port if virtual.endpoint else 0)
+    return server.host == real.endpoint.host and server.port in (0, port)

@@ -10,129 +10,147 @@ import shlex
 
 from msgspec.structs import replace
 
-from hbcore.config.lvs.ldirectord import MAX_MARK, netmask, place_of
-from hbcore.config.lvs.model import Director, Forward, Place, Real, Virtual
+from hbcore.config.lvs.ldirectord import MAX_FWMARK, parse_endpoint, parse_netmask
+from hbcore.config.lvs.model import (
+    DirectorConfig,
+    ForwardingMethod,
+    LvsEndpoint,
+    RealServerConfig,
+    VirtualServiceConfig,
+)
 from hbcore.config.syntax import values
-from hbcore.config.syntax.lines import Findings, Line, lines
-from hbcore.config.syntax.values import Fault, fault
+from hbcore.config.syntax.lines import ConfigLine, ProblemReport, iter_lines
+from hbcore.config.syntax.values import ParseFailure, make_failure
 from hbcore.model.config import Problem
 
-SHORT = {
+SHORT_OPTIONS = {
     "--add-service": "-A", "--edit-service": "-E", "--add-server": "-a", "--edit-server": "-e", "--tcp-service": "-t",
     "--udp-service": "-u", "--fwmark-service": "-f", "--scheduler": "-s", "--persistent": "-p", "--netmask": "-M",
     "--sched-flags": "-b", "--ops": "-o", "--real-server": "-r", "--gatewaying": "-g", "--ipip": "-i",
     "--masquerading": "-m", "--weight": "-w", "--u-threshold": "-x", "--l-threshold": "-y", "--ipv6": "-6",
 }  # fmt: skip
-SERVICE, SERVER = ("-A", "-E"), ("-a", "-e")
+SERVICE_COMMANDS, SERVER_COMMANDS = ("-A", "-E"), ("-a", "-e")
 PROTOCOLS = {"-t": "tcp", "-u": "udp", "-f": "fwm"}
-FORWARD = {"-g": Forward.GATE, "-i": Forward.IPIP, "-m": Forward.MASQ}
-ALONE = (*SERVICE, *SERVER, *FORWARD, "-o", "-6")
-WITH_VALUE = (*PROTOCOLS, "-s", "-M", "-b", "-r", "-w", "-x", "-y")
-PERSISTENT_S = 300
-Key = tuple[str, Place | int]
+FORWARDING_METHODS = {"-g": ForwardingMethod.GATE, "-i": ForwardingMethod.IPIP, "-m": ForwardingMethod.MASQ}
+FLAGS = (*SERVICE_COMMANDS, *SERVER_COMMANDS, *FORWARDING_METHODS, "-o", "-6")
+VALUE_OPTIONS = (*PROTOCOLS, "-s", "-M", "-b", "-r", "-w", "-x", "-y")
+DEFAULT_PERSISTENCE_S = 300
+ServiceKey = tuple[str, LvsEndpoint | int]
 
 
-def parse(text: str, file: str = "ipvsadm") -> tuple[Director, tuple[Problem, ...]]:
+def parse(text: str, file: str = "ipvsadm") -> tuple[DirectorConfig, tuple[Problem, ...]]:
     """As ldirectord.parse."""
-    found = Findings(file)
-    services: dict[Key, Virtual] = {}
-    for line in lines(text, found, quoted=True):
+    report = ProblemReport(file)
+    services: dict[ServiceKey, VirtualServiceConfig] = {}
+    for line in iter_lines(text, report, quoted=True):
         if line.body:
-            wrong = _apply(line, services)
-            if wrong is not None:
-                found.error(line.number, wrong.code, **dict(wrong.args))
-    if not services and not found.failed:
-        found.error(0, "ipvsadm-nothing")
-    return Director(tuple(services.values())), found.close()
+            failure = _apply_rule(line, services)
+            if failure is not None:
+                report.error(line.number, failure.code, **dict(failure.args))
+    if not services and not report.has_errors:
+        report.error(0, "ipvsadm-nothing")
+    return DirectorConfig(tuple(services.values())), report.finish()
 
 
-def _apply(line: Line, services: dict[Key, Virtual]) -> Fault | None:
-    said = _options(line.body)
-    if isinstance(said, Fault):
-        return said
-    key = _key(said)
-    if isinstance(key, Fault):
+def _apply_rule(line: ConfigLine, services: dict[ServiceKey, VirtualServiceConfig]) -> ParseFailure | None:
+    options = _parse_options(line.body)
+    if isinstance(options, ParseFailure):
+        return options
+    key = _parse_service_key(options)
+    if isinstance(key, ParseFailure):
         return key
-    if any(one in said for one in SERVICE):
-        virtual = _service(line.number, key, said)
-        if isinstance(virtual, Fault):
+    if any(item in options for item in SERVICE_COMMANDS):
+        virtual = _parse_service(line.number, key, options)
+        if isinstance(virtual, ParseFailure):
             return virtual
-        services[key] = replace(virtual, reals=services[key].reals if key in services else ())
+        services[key] = replace(virtual, real_servers=services[key].real_servers if key in services else ())
         return None
     if key not in services:
-        return fault("ipvsadm-no-service", word=said[next(one for one in PROTOCOLS if one in said)])
-    real = _server(line.number, said)
-    if isinstance(real, Fault):
+        return make_failure("ipvsadm-no-service", word=options[next(item for item in PROTOCOLS if item in options)])
+    real = _parse_server(line.number, options)
+    if isinstance(real, ParseFailure):
         return real
-    others = tuple(one for one in services[key].reals if one.place != real.place)
-    services[key] = replace(services[key], reals=(*others, real))
+    others = tuple(item for item in services[key].real_servers if item.endpoint != real.endpoint)
+    services[key] = replace(services[key], real_servers=(*others, real))
     return None
 
 
-def _options(body: str) -> dict[str, str] | Fault:
+def _parse_options(body: str) -> dict[str, str] | ParseFailure:
     """By their short names."""
     try:
         words = shlex.split(body)
     except ValueError:
-        return fault("lvs-quotes")
-    said: dict[str, str] = {}
+        return make_failure("lvs-quotes")
+    options: dict[str, str] = {}
     words = words[words[:1] == ["ipvsadm"] :]
     while words:
         word = words.pop(0)
-        option = SHORT.get(word, word)
+        option = SHORT_OPTIONS.get(word, word)
         if option == "-p":
-            said[option] = words.pop(0) if words and words[0].isdigit() else str(PERSISTENT_S)
-        elif option in ALONE:
-            said[option] = ""
-        elif option not in WITH_VALUE:
-            return fault("ipvsadm-option", word=word)
+            options[option] = words.pop(0) if words and words[0].isdigit() else str(DEFAULT_PERSISTENCE_S)
+        elif option in FLAGS:
+            options[option] = ""
+        elif option not in VALUE_OPTIONS:
+            return make_failure("ipvsadm-option", word=word)
         elif not words:
-            return fault("ipvsadm-value", word=word)
+            return make_failure("ipvsadm-value", word=word)
         else:
-            said[option] = words.pop(0)
-    return said if any(one in said for one in (*SERVICE, *SERVER)) else fault("ipvsadm-command")
+            options[option] = words.pop(0)
+    return (
+        options
+        if any(command in options for command in (*SERVICE_COMMANDS, *SERVER_COMMANDS))
+        else make_failure("ipvsadm-command")
+    )
 
 
-def _key(said: dict[str, str]) -> Key | Fault:
-    kind = next((one for one in PROTOCOLS if one in said), None)
-    if kind is None:
-        return fault("ipvsadm-command")
-    read = values.whole(said[kind], 1, MAX_MARK) if kind == "-f" else place_of(said[kind])
-    return read if isinstance(read, Fault) else (PROTOCOLS[kind], read)
+def _parse_service_key(options: dict[str, str]) -> ServiceKey | ParseFailure:
+    protocol_option = next((option for option in PROTOCOLS if option in options), None)
+    if protocol_option is None:
+        return make_failure("ipvsadm-command")
+    target = (
+        values.parse_int(options[protocol_option], 1, MAX_FWMARK)
+        if protocol_option == "-f"
+        else parse_endpoint(options[protocol_option])
+    )
+    return target if isinstance(target, ParseFailure) else (PROTOCOLS[protocol_option], target)
 
 
-def _service(line: int, key: Key, said: dict[str, str]) -> Virtual | Fault:
-    protocol, where = key
-    persistent = values.whole(said.get("-p", "0"), 0, 999_999_999)
-    if isinstance(persistent, Fault):
+def _parse_service(line: int, key: ServiceKey, options: dict[str, str]) -> VirtualServiceConfig | ParseFailure:
+    protocol, target = key
+    persistent = values.parse_int(options.get("-p", "0"), 0, 999_999_999)
+    if isinstance(persistent, ParseFailure):
         return persistent
-    mask = netmask(said["-M"]) if "-M" in said else 0
-    if isinstance(mask, Fault):
+    mask = parse_netmask(options["-M"]) if "-M" in options else 0
+    if isinstance(mask, ParseFailure):
         return mask
-    if isinstance(where, Place) and not where.port and not persistent:
-        return fault("lvs-no-port", word=where.host)
-    return Virtual(
-        line, place=where if isinstance(where, Place) else None, mark=where if isinstance(where, int) else 0,
-        protocol=protocol, scheduler=said.get("-s", "wlc"), schedflags=said.get("-b", ""), persistent=persistent,
-        netmask=mask, ops="-o" in said, checktype="on",
+    if isinstance(target, LvsEndpoint) and not target.port and not persistent:
+        return make_failure("lvs-no-port", word=target.host)
+    return VirtualServiceConfig(
+        line, endpoint=target if isinstance(target, LvsEndpoint) else None, mark=target if isinstance(target, int) else 0,
+        protocol=protocol, scheduler=options.get("-s", "wlc"), schedflags=options.get("-b", ""), persistent=persistent,
+        netmask=mask, ops="-o" in options, checktype="on",
     )  # fmt: skip
 
 
-def _server(line: int, said: dict[str, str]) -> Real | Fault:
-    where = place_of(said.get("-r", ""))
-    if isinstance(where, Fault):
-        return where
+def _parse_server(line: int, options: dict[str, str]) -> RealServerConfig | ParseFailure:
+    endpoint = parse_endpoint(options.get("-r", ""))
+    if isinstance(endpoint, ParseFailure):
+        return endpoint
     defaults = {"-w": "1", "-y": "0", "-x": "0"}
-    numbers = [values.whole(said.get(one, default), 0, 2**31 - 1) for one, default in defaults.items()]
-    wrong = next((one for one in numbers if isinstance(one, Fault)), None)
-    if wrong is not None:
-        return wrong
-    weight, lower, upper = (int(str(one)) for one in numbers)
-    forward = next((way for option, way in FORWARD.items() if option in said), Forward.GATE)
-    return Real(where, line, forward, weight, lower=lower, upper=upper)
+    numbers = [values.parse_int(options.get(item, default), 0, 2**31 - 1) for item, default in defaults.items()]
+    failure = next((item for item in numbers if isinstance(item, ParseFailure)), None)
+    if failure is not None:
+        return failure
+    weight, lower, upper = (int(str(item)) for item in numbers)
+    forward = next(
+        (method for option, method in FORWARDING_METHODS.items() if option in options), ForwardingMethod.GATE
+    )
+    return RealServerConfig(endpoint, line, forward, weight, lower=lower, upper=upper)
 
 
-def is_saved(text: str) -> bool:
+def is_save_format(text: str) -> bool:
     """Whether this is no ldirectord.cf, but what ipvsadm-save writes."""
     first = next((line.split() for line in text.splitlines() if line.strip() and not line.lstrip().startswith("#")), [])
-    return first[:1] == ["ipvsadm"] or (bool(first) and SHORT.get(first[0], first[0]) in (*SERVICE, *SERVER))
+    return first[:1] == ["ipvsadm"] or (
+        bool(first) and SHORT_OPTIONS.get(first[0], first[0]) in (*SERVICE_COMMANDS, *SERVER_COMMANDS)
+    )

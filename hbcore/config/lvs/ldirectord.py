@@ -19,117 +19,131 @@ import regex
 from msgspec import Struct, field
 from msgspec.structs import fields, replace
 
-from hbcore.config.lvs.model import Director, Forward, Place, Real, Virtual
+from hbcore.config.lvs.model import (
+    DirectorConfig,
+    ForwardingMethod,
+    LvsEndpoint,
+    RealServerConfig,
+    VirtualServiceConfig,
+)
 from hbcore.config.syntax import values
-from hbcore.config.syntax.lines import Findings, Line, lines, nearest
-from hbcore.config.syntax.values import Fault, fault
+from hbcore.config.syntax.lines import ConfigLine, ProblemReport, find_closest, iter_lines
+from hbcore.config.syntax.values import ParseFailure, make_failure
 from hbcore.model.config import Problem
 
-MAX_RANGE = 1024  # real servers that one line may name
-MAX_MARK = 2**32 - 1
-CHECKS = ("negotiate", "connect", "ping", "external", "external-perl", "on", "off")
-STRANGE = {"oracle": "lvs-strange-oracle", "radius": "lvs-strange-radius"}  # only another program can ask these
-NEEDS = {"dns": ("request",), "http_proxy": ("request",), "mysql": ("login", "request"), "pgsql": ("login", "request")}
-EXAMPLES = {"dns": "www.example.com", "http_proxy": "http://www.example.com/"}  # of a request
-BRIEF = ("connect", "ping", "external", "external-perl")  # `checktimeout` is meant for these
+MAX_RANGE_SERVERS = 1024  # real servers that one line may name
+MAX_FWMARK = 2**32 - 1
+CHECK_TYPES = ("negotiate", "connect", "ping", "external", "external-perl", "on", "off")
+UNSUPPORTED_SERVICES = {
+    "oracle": "lvs-strange-oracle",
+    "radius": "lvs-strange-radius",
+}  # only another program can ask these
+REQUIRED_OPTIONS = {
+    "dns": ("request",),
+    "http_proxy": ("request",),
+    "mysql": ("login", "request"),
+    "pgsql": ("login", "request"),
+}
+REQUEST_EXAMPLES = {"dns": "www.example.com", "http_proxy": "http://www.example.com/"}  # of a request
+CHECKTIMEOUT_TYPES = ("connect", "ping", "external", "external-perl")  # `checktimeout` is meant for these
 
 
-def _number(low: int, high: int = 999_999_999) -> Callable[[str], object]:
-    return lambda word: values.whole(word, low, high)
+def _make_int_parser(low: int, high: int = 999_999_999) -> Callable[[str], object]:
+    return lambda word: values.parse_int(word, low, high)
 
 
-def _one_of(*allowed: str) -> Callable[[str], object]:
-    return lambda word: word if word in allowed else fault("not-one-of", word=word, allowed=", ".join(allowed))
+def _make_choice_parser(*allowed: str) -> Callable[[str], object]:
+    return lambda word: word if word in allowed else make_failure("not-one-of", word=word, allowed=", ".join(allowed))
 
 
-def _text(word: str) -> str:
+def _parse_text(word: str) -> str:
     return word
 
 
-def _host(word: str) -> str | Fault:
+def _parse_host(word: str) -> str | ParseFailure:
     if re.fullmatch(r"[0-9.]+", word):
-        return values.ipv4(word)
+        return values.parse_ipv4(word)
     if re.fullmatch(r"[A-Za-z0-9_]([A-Za-z0-9_.-]{0,252}[A-Za-z0-9_.])?", word):
         return word
-    return fault("lvs-host", word=word)
+    return make_failure("lvs-host", word=word)
 
 
-def place_of(word: str) -> Place | Fault:
+def parse_endpoint(word: str) -> LvsEndpoint | ParseFailure:
     """HOST, HOST:PORT, [IPV6] or [IPV6]:PORT."""
     if word.startswith("["):
         text, _, rest = word[1:].partition("]")
-        host: str | Fault = (
-            str(IPv6Address(text)) if values.is_ipv6(text) and "%" not in text else fault("ipv6-bad", word=text)
+        host: str | ParseFailure = (
+            str(IPv6Address(text)) if values.is_ipv6(text) and "%" not in text else make_failure("ipv6-bad", word=text)
         )
         colon, port = rest[:1], rest[1:]
         if rest and colon != ":":
-            return fault("lvs-host", word=word)
+            return make_failure("lvs-host", word=word)
     elif word.count(":") > 1:
-        return fault("lvs-brackets", word=word)
+        return make_failure("lvs-brackets", word=word)
     else:
         name, colon, port = word.partition(":")
-        host = _host(name)
-    if isinstance(host, Fault) or not colon:
-        return host if isinstance(host, Fault) else Place(host)
-    found = values.port_number(port) or (
-        values.whole(port, 0, 65535) if port[:1].isdigit() else fault("lvs-port", word=port)
+        host = _parse_host(name)
+    if isinstance(host, ParseFailure) or not colon:
+        return host if isinstance(host, ParseFailure) else LvsEndpoint(host)
+    port_number = values.lookup_port(port) or (
+        values.parse_int(port, 0, 65535) if port[:1].isdigit() else make_failure("lvs-port", word=port)
     )
-    return found if isinstance(found, Fault) else Place(host, found)
+    return port_number if isinstance(port_number, ParseFailure) else LvsEndpoint(host, port_number)
 
 
-def _checktype(word: str) -> object:
+def _parse_checktype(word: str) -> object:
     """A number N stands for N checks that only connect, and then one that speaks the protocol."""
-    return values.whole(word, 1, 1000) if word.isdigit() else _one_of(*CHECKS, "a number")(word)
+    return values.parse_int(word, 1, 1000) if word.isdigit() else _make_choice_parser(*CHECK_TYPES, "a number")(word)
 
 
-def _pattern(word: str) -> str | Fault:
+def _parse_pattern(word: str) -> str | ParseFailure:
     """ldirectord's are Perl's."""
     try:
         regex.compile(word.encode("utf-8", "surrogateescape"))
     except (regex.error, OverflowError, RecursionError) as error:
-        return fault("lvs-pattern", word=word, why=str(error))
+        return make_failure("lvs-pattern", word=word, why=str(error))
     return word
 
 
-def netmask(word: str) -> int | Fault:
+def parse_netmask(word: str) -> int | ParseFailure:
     """The number of bits: of IPv4 it is written as an address, of IPv6 as a number."""
     if word.isdigit():
-        return values.whole(word, 1, 128)
+        return values.parse_int(word, 1, 128)
     try:
         return IPv4Network(f"0.0.0.0/{word}").prefixlen
     except ValueError:
-        return fault("lvs-netmask", word=word)
+        return make_failure("lvs-netmask", word=word)
 
 
-def _command(word: str) -> str | Fault:
+def _parse_command(word: str) -> str | ParseFailure:
     try:
         shlex.split(word)
     except ValueError:
-        return fault("lvs-quotes")
+        return make_failure("lvs-quotes")
     return word
 
 
-_COUNT, _SWITCH = _number(1), values.switch
-WHOLE_FILE: dict[str, Callable[[str], object]] = {
-    "maintenancedir": values.directory,
+_POSITIVE_INT, _BOOL = _make_int_parser(1), values.parse_bool
+GLOBAL_OPTIONS: dict[str, Callable[[str], object]] = {
+    "maintenancedir": values.parse_directory,
 }  # fmt: skip
-SERVICE: dict[str, Callable[[str], object]] = {
-    "checktype": _checktype, "service": _one_of(*values.PORT_BY_SERVICE, "simpletcp", "none"), "checkcommand": _command,
-    "checkport": _number(1, 65535), "request": _text, "receive": _pattern,
-    "httpmethod": lambda word: _one_of("GET", "HEAD")(word.upper()),
-    "virtualhost": _text, "login": _text, "passwd": _text, "database": _text, "scheduler": _text,
-    "persistent": _number(0), "netmask": netmask, "schedflags": _text, "protocol": _one_of("tcp", "udp", "fwm"),
-    "ops": _SWITCH, "servicename": _text,
+SERVICE_OPTIONS: dict[str, Callable[[str], object]] = {
+    "checktype": _parse_checktype, "service": _make_choice_parser(*values.PORT_BY_SERVICE, "simpletcp", "none"), "checkcommand": _parse_command,
+    "checkport": _make_int_parser(1, 65535), "request": _parse_text, "receive": _parse_pattern,
+    "httpmethod": lambda word: _make_choice_parser("GET", "HEAD")(word.upper()),
+    "virtualhost": _parse_text, "login": _parse_text, "passwd": _parse_text, "database": _parse_text, "scheduler": _parse_text,
+    "persistent": _make_int_parser(0), "netmask": parse_netmask, "schedflags": _parse_text, "protocol": _make_choice_parser("tcp", "udp", "fwm"),
+    "ops": _BOOL, "servicename": _parse_text,
 }  # fmt: skip
-BOTH: dict[str, Callable[[str], object]] = {
-    "checktimeout": _COUNT, "negotiatetimeout": _COUNT, "checkinterval": _COUNT, "checkcount": _COUNT,
-    "failurecount": _COUNT, "successcount": _COUNT, "fallbackcommand": _command, "quiescent": _SWITCH,
+COMMON_OPTIONS: dict[str, Callable[[str], object]] = {
+    "checktimeout": _POSITIVE_INT, "negotiatetimeout": _POSITIVE_INT, "checkinterval": _POSITIVE_INT, "checkcount": _POSITIVE_INT,
+    "failurecount": _POSITIVE_INT, "successcount": _POSITIVE_INT, "fallbackcommand": _parse_command, "quiescent": _BOOL,
 }  # fmt: skip
-SERVERS = ("real", "real6")
-FALLBACKS = ("fallback", "fallback6")
-HEADS = ("virtual", "virtual6")
+REAL_KEYS = ("real", "real6")
+FALLBACK_KEYS = ("fallback", "fallback6")
+VIRTUAL_KEYS = ("virtual", "virtual6")
 # Without effect here, with the code that says why.
-IDLE = {
+IGNORED = {
     "fork": "lvs-idle-fork", "supervised": "lvs-idle-supervised", "load": "lvs-idle-load",
     "logfile": "lvs-idle-logfile", "execute": "lvs-idle-execute", "autoreload": "lvs-idle-autoreload",
     "callback": "lvs-idle-callback", "readdquiescent": "lvs-idle-readd", "cleanstop": "lvs-idle-cleanstop",
@@ -137,262 +151,300 @@ IDLE = {
     "emailalert": "lvs-idle-mail", "emailalertfrom": "lvs-idle-mail", "emailalertfreq": "lvs-idle-mail",
     "emailalertstatus": "lvs-idle-mail", "smtp": "lvs-idle-mail", "comment": "lvs-idle-mail",
 }  # fmt: skip
-MEANT = {"timeout": "checktimeout", "connecttimeout": "checktimeout", "interval": "checkinterval", "sorry": "fallback"}
-ONLY_SERVICE = frozenset((*SERVICE, *SERVERS))
-KNOWN = frozenset((*WHOLE_FILE, *SERVICE, *BOTH, *SERVERS, *FALLBACKS, *HEADS, *IDLE))
-_SET = re.compile(r"([A-Za-z0-9_-]+)[ \t]*(?:=[ \t]*(.*))?")
-_PART = re.compile(r'"[^"]*"|[^\s,"]+')
+SUGGESTIONS = {
+    "timeout": "checktimeout",
+    "connecttimeout": "checktimeout",
+    "interval": "checkinterval",
+    "sorry": "fallback",
+}
+SERVICE_ONLY = frozenset((*SERVICE_OPTIONS, *REAL_KEYS))
+KNOWN = frozenset(
+    (*GLOBAL_OPTIONS, *SERVICE_OPTIONS, *COMMON_OPTIONS, *REAL_KEYS, *FALLBACK_KEYS, *VIRTUAL_KEYS, *IGNORED)
+)
+_ASSIGNMENT = re.compile(r"([A-Za-z0-9_-]+)[ \t]*(?:=[ \t]*(.*))?")
+_SERVER_FIELD = re.compile(r'"[^"]*"|[^\s,"]+')
 
 
-class Level(Struct):
+class LdirectordSection(Struct):
     """What was said for the whole file, or for one service. `first`: word -> the line that has it."""
 
     line: int = 0
     indent: int = -1
-    said: dict[str, Any] = field(default_factory=dict)
-    first: dict[str, int] = field(default_factory=dict)
-    reals: list[Real] = field(default_factory=list)
-    lost: bool = False  # its `virtual=` was faulty: what follows is read, and leads to nothing
+    options: dict[str, Any] = field(default_factory=dict)
+    line_by_option: dict[str, int] = field(default_factory=dict)
+    real_servers: list[RealServerConfig] = field(default_factory=list)
+    invalid: bool = False  # its `virtual=` was faulty: what follows is read, and leads to nothing
 
 
-def parse(text: str, file: str = "ldirectord.cf") -> tuple[Director, tuple[Problem, ...]]:
+def parse(text: str, file: str = "ldirectord.cf") -> tuple[DirectorConfig, tuple[Problem, ...]]:
     """The typed file and all problems in it, sorted by line; what is faulty is left out of the result."""
-    reader = _Reader(Findings(file))
-    for line in lines(text, reader.found, quoted=True):
+    parser = _LdirectordParser(ProblemReport(file))
+    for line in iter_lines(text, parser.report, quoted=True):
         if line.body:
-            reader.read(line)
-        elif line.faulty and line.raw.lstrip().startswith(HEADS):
-            reader.lose(line)
-    return reader.result(), reader.found.close()
+            parser.parse_line(line)
+        elif line.invalid and line.raw.lstrip().startswith(VIRTUAL_KEYS):
+            parser.begin_invalid_service(line)
+    return parser.finish(), parser.report.finish()
 
 
-class _Reader:
+class _LdirectordParser:
     """Applies one line after the other."""
 
-    def __init__(self, found: Findings) -> None:
-        self.found = found
-        self.whole = Level()
-        self.services: list[Level] = []
+    def __init__(self, report: ProblemReport) -> None:
+        self.report = report
+        self.global_section = LdirectordSection()
+        self.services: list[LdirectordSection] = []
 
-    def read(self, line: Line) -> None:
-        match = _SET.fullmatch(line.body)
-        word = match[1] if match else line.words[0]
-        if match is None or word not in KNOWN:
-            near = MEANT.get(word) or nearest(word, KNOWN) or ""
-            self.found.error(line.number, "lvs-unknown-near" if near else "lvs-unknown", word=word, near=near)
-            if near in HEADS:
-                self.lose(line)
+    def parse_line(self, line: ConfigLine) -> None:
+        match = _ASSIGNMENT.fullmatch(line.body)
+        option = match[1] if match else line.words[0]
+        if match is None or option not in KNOWN:
+            suggestion = SUGGESTIONS.get(option) or find_closest(option, KNOWN) or ""
+            self.report.error(
+                line.number, "lvs-unknown-near" if suggestion else "lvs-unknown", word=option, near=suggestion
+            )
+            if suggestion in VIRTUAL_KEYS:
+                self.begin_invalid_service(line)
             return
-        if word in IDLE:
-            self.found.note(line.number, IDLE[word])
+        if option in IGNORED:
+            self.report.note(line.number, IGNORED[option])
             return
         value = (match[2] or "").strip()
         if len(value) > 1 and value[0] == value[-1] == '"' and value.count('"') == 2:
             value = value[1:-1]
         elif not value:
-            self.found.error(line.number, "no-value", option=word, example=f"{word}=VALUE")
+            self.report.error(line.number, "no-value", option=option, example=f"{option}=VALUE")
             return
-        if word in HEADS:
-            self._head(line, value, six=word.endswith("6"))
-        elif (level := self._level(line, word)) is not None:
-            self._apply(line, word, value, level)
+        if option in VIRTUAL_KEYS:
+            self._begin_service(line, value, ipv6=option.endswith("6"))
+        elif (section := self._select_section(line, option)) is not None:
+            self._apply_option(line, option, value, section)
 
-    def lose(self, line: Line) -> None:
+    def begin_invalid_service(self, line: ConfigLine) -> None:
         """The words below a faulty `virtual=` are still read, and lead to nothing."""
-        self.services.append(Level(line.number, _indent(line), lost=True))
+        self.services.append(LdirectordSection(line.number, _measure_indent(line), invalid=True))
 
-    def _level(self, line: Line, word: str) -> Level | None:
+    def _select_section(self, line: ConfigLine, option: str) -> LdirectordSection | None:
         """Where the word counts; None after it was told that it stands in the wrong place."""
         service = self.services[-1] if self.services else None
-        inside = service is not None and _indent(line) > service.indent
-        if word in ONLY_SERVICE:
+        inside = service is not None and _measure_indent(line) > service.indent
+        if option in SERVICE_ONLY:
             if service is None:
-                self.found.error(line.number, "lvs-above", word=word)
+                self.report.error(line.number, "lvs-above", word=option)
             return service
-        if word in WHOLE_FILE and inside:
-            self.found.error(line.number, "lvs-inside", word=word)
+        if option in GLOBAL_OPTIONS and inside:
+            self.report.error(line.number, "lvs-inside", word=option)
             return None
-        return service if inside else self.whole
+        return service if inside else self.global_section
 
-    def _head(self, line: Line, value: str, *, six: bool) -> None:
-        service = Level(line.number, _indent(line))
+    def _begin_service(self, line: ConfigLine, value: str, *, ipv6: bool) -> None:
+        service = LdirectordSection(line.number, _measure_indent(line))
         self.services.append(service)
-        place = _mark(value) if value.isdigit() else _of_kind(place_of(value), six)
-        if isinstance(place, Place) and not place.port and not value.endswith(":0"):
-            place = fault("lvs-no-port", word=value)
-        service.lost = isinstance(place, Fault)
-        if isinstance(place, Fault):
-            self._tell(line, "virtual", place)
+        target = _parse_fwmark(value) if value.isdigit() else _apply_family(parse_endpoint(value), ipv6)
+        if isinstance(target, LvsEndpoint) and not target.port and not value.endswith(":0"):
+            target = make_failure("lvs-no-port", word=value)
+        service.invalid = isinstance(target, ParseFailure)
+        if isinstance(target, ParseFailure):
+            self._report_failure(line, "virtual", target)
         else:
-            service.said["place" if isinstance(place, Place) else "mark"] = place
+            service.options["place" if isinstance(target, LvsEndpoint) else "mark"] = target
 
-    def _apply(self, line: Line, word: str, value: str, level: Level) -> None:
-        if word in SERVERS:
-            self._reals(line, value, level, six=word.endswith("6"))
+    def _apply_option(self, line: ConfigLine, option: str, value: str, section: LdirectordSection) -> None:
+        if option in REAL_KEYS:
+            self._add_real_servers(line, value, section, ipv6=option.endswith("6"))
             return
-        if word in FALLBACKS:
-            servers = _servers(value, line.number, fallback=True, six=word.endswith("6"))
-            read: object = servers if isinstance(servers, Fault) else servers[0]
-            word = "fallback" if level is not self.whole else word
+        if option in FALLBACK_KEYS:
+            servers = _parse_servers(value, line.number, fallback=True, ipv6=option.endswith("6"))
+            parsed: object = servers if isinstance(servers, ParseFailure) else servers[0]
+            option = "fallback" if section is not self.global_section else option
         else:
-            read = (SERVICE | BOTH | WHOLE_FILE)[word](value)
-        if isinstance(read, Fault):
-            self._tell(line, word, read)
+            parsed = (SERVICE_OPTIONS | COMMON_OPTIONS | GLOBAL_OPTIONS)[option](value)
+        if isinstance(parsed, ParseFailure):
+            self._report_failure(line, option, parsed)
             return
-        if word in level.first:
-            self.found.warning(line.number, "repeated", option=word, other=level.first[word])
-        level.first[word] = line.number
-        level.said[word] = read
+        if option in section.line_by_option:
+            self.report.warning(line.number, "repeated", option=option, other=section.line_by_option[option])
+        section.line_by_option[option] = line.number
+        section.options[option] = parsed
 
-    def _reals(self, line: Line, value: str, level: Level, *, six: bool) -> None:
-        servers = _servers(value, line.number, six=six)
-        if isinstance(servers, Fault):
-            self._tell(line, "real", servers)
+    def _add_real_servers(self, line: ConfigLine, value: str, section: LdirectordSection, *, ipv6: bool) -> None:
+        servers = _parse_servers(value, line.number, ipv6=ipv6)
+        if isinstance(servers, ParseFailure):
+            self._report_failure(line, "real", servers)
             return
-        there = {real.place: real.line for real in level.reals}
-        if twin := next((real.place for real in servers if real.place in there), None):
-            self.found.warning(line.number, "lvs-real-twice", host=twin.host, other=there[twin])
-        level.reals += (real for real in servers if real.place not in there)
+        line_by_endpoint = {real.endpoint: real.line for real in section.real_servers}
+        if duplicate := next((real.endpoint for real in servers if real.endpoint in line_by_endpoint), None):
+            self.report.warning(line.number, "lvs-real-twice", host=duplicate.host, other=line_by_endpoint[duplicate])
+        section.real_servers += (real for real in servers if real.endpoint not in line_by_endpoint)
 
-    def _tell(self, line: Line, option: str, wrong: Fault) -> None:
-        args = dict(wrong.args)
+    def _report_failure(self, line: ConfigLine, option: str, failure: ParseFailure) -> None:
+        args = dict(failure.args)
         if "at" in args:  # a foreign character behind a good number
             number = args.pop("write")
             args |= {"column": str(line.raw.find("=") + 2 + int(args.pop("at"))), "line": f"{option}={number}"}
-        self.found.error(line.number, wrong.code, option=option, **args)
+        self.report.error(line.number, failure.code, option=option, **args)
 
-    def result(self) -> Director:
-        if not self.services and not self.found.failed:
-            self.found.error(0, "lvs-nothing")
-        virtuals: dict[tuple[str, Place | None, int], Virtual] = {}
-        for level in self.services:
-            if level.lost:
+    def finish(self) -> DirectorConfig:
+        if not self.services and not self.report.has_errors:
+            self.report.error(0, "lvs-nothing")
+        virtuals: dict[tuple[str, LvsEndpoint | None, int], VirtualServiceConfig] = {}
+        for section in self.services:
+            if section.invalid:
                 continue
-            virtual = self._virtual(level)
-            key = (virtual.protocol, virtual.place, virtual.mark)
+            virtual = self._build_service(section)
+            key = (virtual.protocol, virtual.endpoint, virtual.mark)
             if key in virtuals:
-                self.found.error(level.line, "lvs-virtual-twice", other=virtuals[key].line)
+                self.report.error(section.line, "lvs-virtual-twice", other=virtuals[key].line)
             else:
                 virtuals[key] = virtual
-        said = {name: value for name, value in self.whole.said.items() if name in WHOLE_FILE}
-        return replace(Director(tuple(virtuals.values())), **said)
+        options = {name: value for name, value in self.global_section.options.items() if name in GLOBAL_OPTIONS}
+        return replace(DirectorConfig(tuple(virtuals.values())), **options)
 
-    def _virtual(self, level: Level) -> Virtual:
+    def _build_service(self, section: LdirectordSection) -> VirtualServiceConfig:
         """What the service says, then what the whole file says, then what follows from its port."""
-        place: Place | None = level.said.get("place")
-        port = place.port if place else 0
-        six = place is not None and ":" in place.host
-        whole = {name: value for name, value in self.whole.said.items() if name not in (*WHOLE_FILE, *FALLBACKS)}
-        fallback = self.whole.said.get("fallback6" if six else "fallback")
-        said = {"fallback": fallback, **whole, **level.said}
-        service = said.setdefault("service", values.SERVICE_BY_PORT.get(level.said.get("checkport", port), "none"))
-        said.setdefault("protocol", "fwm" if place is None else "udp" if port == 53 else "tcp")
-        if isinstance(kind := said.get("checktype"), int):
-            said |= {"checktype": "negotiate", "connects": kind}
-        known_port = bool(port or "checkport" in level.said or service in values.PORT_BY_SERVICE)
-        known_port = known_port or (bool(level.reals) and all(real.place.port for real in level.reals))
-        if service == "none" and "service" not in level.said and kind in (None, "negotiate"):
+        endpoint: LvsEndpoint | None = section.options.get("place")
+        port = endpoint.port if endpoint else 0
+        ipv6 = endpoint is not None and ":" in endpoint.host
+        defaults = {
+            name: value
+            for name, value in self.global_section.options.items()
+            if name not in (*GLOBAL_OPTIONS, *FALLBACK_KEYS)
+        }
+        fallback = self.global_section.options.get("fallback6" if ipv6 else "fallback")
+        options = {"fallback": fallback, **defaults, **section.options}
+        service = options.setdefault(
+            "service", values.SERVICE_BY_PORT.get(section.options.get("checkport", port), "none")
+        )
+        options.setdefault("protocol", "fwm" if endpoint is None else "udp" if port == 53 else "tcp")
+        if isinstance(checktype := options.get("checktype"), int):
+            options |= {"checktype": "negotiate", "connects": checktype}
+        has_port = bool(port or "checkport" in section.options or service in values.PORT_BY_SERVICE)
+        has_port = has_port or (bool(section.real_servers) and all(real.endpoint.port for real in section.real_servers))
+        if service == "none" and "service" not in section.options and checktype in (None, "negotiate"):
             # ldirectord takes such a server for healthy without a look
-            said["checktype"] = "connect" if known_port else "ping"
-            self.found.warning(level.line, "lvs-only-connect" if known_port else "lvs-only-ping")
-        elif kind == "connect" and not known_port:
-            said["checktype"] = "ping"
-            self.found.warning(level.line, "lvs-only-ping")
-        if place and not port and not said.get("persistent"):
-            self.found.error(level.line, "lvs-all-ports")
-        for real in level.reals:
-            if port and real.forward is not Forward.MASQ and real.place.port not in (0, port):
-                self.found.warning(real.line, "lvs-other-port", port=real.place.port, service=port)
-        if not level.reals:
-            self.found.warning(level.line, "lvs-no-real")
-        if said.get("checktype", "negotiate") == "negotiate":
-            self._needs(level, said)
-        elif str(said["checktype"]).startswith("external") and "checkcommand" not in said:
-            self.found.error(level.first.get("checktype", level.line), "lvs-needs-command")
-        said["timeout"] = self._timeout(level, said.get("checktype", "negotiate") in BRIEF)
-        known = {one.name for one in fields(Virtual)}
-        return replace(Virtual(level.line, reals=tuple(level.reals)), **{k: v for k, v in said.items() if k in known})
+            options["checktype"] = "connect" if has_port else "ping"
+            self.report.warning(section.line, "lvs-only-connect" if has_port else "lvs-only-ping")
+        elif checktype == "connect" and not has_port:
+            options["checktype"] = "ping"
+            self.report.warning(section.line, "lvs-only-ping")
+        if endpoint and not port and not options.get("persistent"):
+            self.report.error(section.line, "lvs-all-ports")
+        for real in section.real_servers:
+            if port and real.forward is not ForwardingMethod.MASQ and real.endpoint.port not in (0, port):
+                self.report.warning(real.line, "lvs-other-port", port=real.endpoint.port, service=port)
+        if not section.real_servers:
+            self.report.warning(section.line, "lvs-no-real")
+        if options.get("checktype", "negotiate") == "negotiate":
+            self._check_required_options(section, options)
+        elif str(options["checktype"]).startswith("external") and "checkcommand" not in options:
+            self.report.error(section.line_by_option.get("checktype", section.line), "lvs-needs-command")
+        options["timeout"] = self._resolve_timeout(section, options.get("checktype", "negotiate") in CHECKTIMEOUT_TYPES)
+        field_names = {info.name for info in fields(VirtualServiceConfig)}
+        return replace(
+            VirtualServiceConfig(section.line, real_servers=tuple(section.real_servers)),
+            **{k: v for k, v in options.items() if k in field_names},
+        )
 
-    def _needs(self, level: Level, said: dict[str, Any]) -> None:
+    def _check_required_options(self, section: LdirectordSection, options: dict[str, Any]) -> None:
         """Tells what is missing for the service to be asked, since all its servers would count as dead."""
-        service, line = said["service"], level.first.get("service", level.line)
-        if service in STRANGE:
-            self.found.error(line, STRANGE[service])
-        needs, asked = NEEDS.get(service, ()), said.get("request") or all(real.request for real in level.reals)
-        if "login" in needs and not said.get("login"):
-            self.found.error(line, "lvs-needs-login", service=service)
-        if "request" in needs and not asked:
-            self.found.error(line, "lvs-needs-request", service=service, example=EXAMPLES.get(service, "SELECT 1"))
+        service, line = options["service"], section.line_by_option.get("service", section.line)
+        if service in UNSUPPORTED_SERVICES:
+            self.report.error(line, UNSUPPORTED_SERVICES[service])
+        required, has_request = (
+            REQUIRED_OPTIONS.get(service, ()),
+            options.get("request") or all(real.request for real in section.real_servers),
+        )
+        if "login" in required and not options.get("login"):
+            self.report.error(line, "lvs-needs-login", service=service)
+        if "request" in required and not has_request:
+            self.report.error(
+                line, "lvs-needs-request", service=service, example=REQUEST_EXAMPLES.get(service, "SELECT 1")
+            )
 
-    def _timeout(self, level: Level, brief: bool) -> int:
+    def _resolve_timeout(self, section: LdirectordSection, prefer_checktimeout: bool) -> int:
         """ldirectord(8): each of the two stands in for the other, and the service's come before the file's."""
-        names = ("checktimeout", "negotiatetimeout")[:: 1 if brief else -1]
-        given = [one.said[name] for one in (level, self.whole) for name in names if name in one.said]
-        return int(given[0]) if given else 5 if brief else 30
+        names = ("checktimeout", "negotiatetimeout")[:: 1 if prefer_checktimeout else -1]
+        timeouts = [
+            scope.options[name] for scope in (section, self.global_section) for name in names if name in scope.options
+        ]
+        return int(timeouts[0]) if timeouts else 5 if prefer_checktimeout else 30
 
 
-def _indent(line: Line) -> int:
+def _measure_indent(line: ConfigLine) -> int:
     """ldirectord counts a tab as four blanks."""
     return len(line.raw.expandtabs(4)) - len(line.raw.expandtabs(4).lstrip(" "))
 
 
-def _mark(word: str) -> int | Fault:
-    return int(word) if 0 < int(word[:11]) <= MAX_MARK else fault("number-range", word=word, low=1, high=MAX_MARK)
+def _parse_fwmark(word: str) -> int | ParseFailure:
+    return (
+        int(word)
+        if 0 < int(word[:11]) <= MAX_FWMARK
+        else make_failure("number-range", word=word, low=1, high=MAX_FWMARK)
+    )
 
 
-def _of_kind(place: Place | Fault, six: bool) -> Place | Fault:
+def _apply_family(endpoint: LvsEndpoint | ParseFailure, ipv6: bool) -> LvsEndpoint | ParseFailure:
     """`six`: it stands behind virtual6, real6 or fallback6, which matters for a name."""
-    return replace(place, six=True) if isinstance(place, Place) and six and ":" not in place.host else place
+    return (
+        replace(endpoint, ipv6=True)
+        if isinstance(endpoint, LvsEndpoint) and ipv6 and ":" not in endpoint.host
+        else endpoint
+    )
 
 
-def _servers(value: str, line: int, *, fallback: bool = False, six: bool = False) -> list[Real] | Fault:
+def _parse_servers(
+    value: str, line: int, *, fallback: bool = False, ipv6: bool = False
+) -> list[RealServerConfig] | ParseFailure:
     """HOST[->LAST][:PORT] gate|masq|ipip [WEIGHT] ["REQUEST", "RECEIVE"] [l:LOWER] [u:UPPER]."""
-    first, *parts = _PART.findall(value) or [""]
-    places = _range(first)
-    if isinstance(places, Fault):
-        return places
+    first, *parts = _SERVER_FIELD.findall(value) or [""]
+    endpoints = _parse_range(first)
+    if isinstance(endpoints, ParseFailure):
+        return endpoints
     if not parts and not fallback:
-        return fault("lvs-forward-missing", write=f"{first} gate")
-    more: dict[str, Any] = {}
+        return make_failure("lvs-forward-missing", write=f"{first} gate")
+    options: dict[str, Any] = {}
     if parts:
-        if parts[0] not in list(Forward):
-            return fault("lvs-forward", word=parts[0], write=f"{first} gate")
-        more["forward"] = Forward(parts.pop(0))
+        if parts[0] not in list(ForwardingMethod):
+            return make_failure("lvs-forward", word=parts[0], write=f"{first} gate")
+        options["forward"] = ForwardingMethod(parts.pop(0))
     if parts and parts[0].isdigit():
-        more["weight"] = values.whole(parts.pop(0), 0, 65535)
+        options["weight"] = values.parse_int(parts.pop(0), 0, 65535)
     quoted = [part.strip('"') for part in parts if part.startswith('"')]
     if len(quoted) not in (0, 2):
-        return fault("lvs-pair", word=quoted[0])
+        return make_failure("lvs-pair", word=quoted[0])
     if quoted:
-        more |= {"request": quoted[0], "receive": _pattern(quoted[1])}
+        options |= {"request": quoted[0], "receive": _parse_pattern(quoted[1])}
     for part in (part for part in parts if not part.startswith('"')):
         name = {"l:": "lower", "u:": "upper"}.get(part[:2])
         if name is None:
-            return fault("lvs-rest", word=part)
-        more[name] = values.whole(part[2:], 1, 999_999_999)
-    wrong = next((one for one in more.values() if isinstance(one, Fault)), None)
-    return wrong or [Real(replace(place, six=six and ":" not in place.host), line, **more) for place in places]
+            return make_failure("lvs-rest", word=part)
+        options[name] = values.parse_int(part[2:], 1, 999_999_999)
+    failure = next((option for option in options.values() if isinstance(option, ParseFailure)), None)
+    return failure or [
+        RealServerConfig(replace(endpoint, ipv6=ipv6 and ":" not in endpoint.host), line, **options)
+        for endpoint in endpoints
+    ]
 
 
-def _range(word: str) -> list[Place] | Fault:
+def _parse_range(word: str) -> list[LvsEndpoint] | ParseFailure:
     """One server, or all from the first address to the last."""
     start, arrow, end = word.partition("->")
-    first = place_of(start)
-    if isinstance(first, Fault) or not arrow:
-        return first if isinstance(first, Fault) else [first]
-    last = place_of(end)
-    if isinstance(last, Fault):
+    first = parse_endpoint(start)
+    if isinstance(first, ParseFailure) or not arrow:
+        return first if isinstance(first, ParseFailure) else [first]
+    last = parse_endpoint(end)
+    if isinstance(last, ParseFailure):
         return last
-    named = [re.fullmatch(r"(\D+)(\d{1,9})", one.host) for one in (first, last)]  # sql01->sql03
-    if named[0] and named[1] and named[0][1] == named[1][1]:
-        low, high, width = int(named[0][2]), int(named[1][2]), len(named[0][2])
-        hosts = (f"{named[0][1]}{number:0{width}}" for number in range(low, high + 1))
+    numbered = [re.fullmatch(r"(\D+)(\d{1,9})", endpoint.host) for endpoint in (first, last)]  # sql01->sql03
+    if numbered[0] and numbered[1] and numbered[0][1] == numbered[1][1]:
+        low, high, width = int(numbered[0][2]), int(numbered[1][2]), len(numbered[0][2])
+        hosts = (f"{numbered[0][1]}{number:0{width}}" for number in range(low, high + 1))
     else:
         try:
             low, high = int(IPv4Address(first.host)), int(IPv4Address(last.host))
         except ValueError:
-            return fault("lvs-range", word=word)
+            return make_failure("lvs-range", word=word)
         hosts = (str(IPv4Address(ip)) for ip in range(low, high + 1))
-    if not 0 <= high - low < MAX_RANGE:
-        return fault("lvs-range-size", word=word, limit=MAX_RANGE)
-    return [Place(host, last.port) for host in hosts]
+    if not 0 <= high - low < MAX_RANGE_SERVERS:
+        return make_failure("lvs-range-size", word=word, limit=MAX_RANGE_SERVERS)
+    return [LvsEndpoint(host, last.port) for host in hosts]

@@ -4,19 +4,19 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from hbcore.config.load import read
+from hbcore.config.load import read_config_file
 from hbcore.config.lvs import ipvsadm, ldirectord
-from hbcore.config.lvs.model import Director
+from hbcore.config.lvs.model import DirectorConfig
 from hbcore.model.config import Problem
 
 
-def load(folder: Path, name: str) -> tuple[Director, tuple[Problem, ...]]:
+def load(directory: Path, name: str) -> tuple[DirectorConfig, tuple[Problem, ...]]:
     """The typed file and all problems in it, that it cannot be read among them."""
     problems: list[Problem] = []
-    text = read(folder, name, problems)
-    director, found = parse(text, name) if text is not None else (Director(), ())
-    return director, (*problems, *found)
+    text = read_config_file(directory, name, problems)
+    director, parse_problems = parse(text, name) if text is not None else (DirectorConfig(), ())
+    return director, (*problems, *parse_problems)
 
 
-def parse(text: str, name: str) -> tuple[Director, tuple[Problem, ...]]:
-    return ipvsadm.parse(text, name) if ipvsadm.is_saved(text) else ldirectord.parse(text, name)
+def parse(text: str, name: str) -> tuple[DirectorConfig, tuple[Problem, ...]]:
+    return ipvsadm.parse(text, name) if ipvsadm.is_save_format(text) else ldirectord.parse(text, name)

@@ -11,7 +11,7 @@ from enum import StrEnum
 from msgspec import Struct
 
 
-class Forward(StrEnum):
+class ForwardingMethod(StrEnum):
     """How packets reach a real server (ipvsadm(8): -g, -m, -i)."""
 
     GATE = "gate"
@@ -19,30 +19,30 @@ class Forward(StrEnum):
     IPIP = "ipip"
 
 
-class Place(Struct, frozen=True):
+class LvsEndpoint(Struct, frozen=True):
     """An address or a name, which is looked up later, and a port; 0 = that of the virtual service. `six`: of the
     addresses of a name, one of IPv6. `name`: the host's, where its address stands in its place.
     """
 
     host: str
     port: int = 0
-    six: bool = False
-    name: str = ""
+    ipv6: bool = False
+    hostname: str = ""
 
 
-def placed(host: str, port: int) -> str:
+def format_endpoint(host: str, port: int) -> str:
     """As people write it."""
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 
-class Real(Struct, frozen=True):
+class RealServerConfig(Struct, frozen=True):
     """A real server. `request`, `receive`: instead of those of its virtual service. `lower`, `upper`: connections at
     which it is taken back and left out (ipvsadm(8): -y, -x); 0 = no limit.
     """
 
-    place: Place
+    endpoint: LvsEndpoint
     line: int
-    forward: Forward = Forward.GATE
+    forward: ForwardingMethod = ForwardingMethod.GATE
     weight: int = 1
     request: str | None = None
     receive: str | None = None
@@ -50,7 +50,7 @@ class Real(Struct, frozen=True):
     upper: int = 0
 
 
-class Virtual(Struct, frozen=True):
+class VirtualServiceConfig(Struct, frozen=True):
     """A virtual service, known by its `place` or by a firewall mark. All times are whole seconds.
 
     `connects`: how many checks only connect between two that speak the protocol. `checkport` 0: the port of the real
@@ -58,10 +58,10 @@ class Virtual(Struct, frozen=True):
     """
 
     line: int
-    place: Place | None = None
+    endpoint: LvsEndpoint | None = None
     mark: int = 0
-    reals: tuple[Real, ...] = ()
-    fallback: Real | None = None
+    real_servers: tuple[RealServerConfig, ...] = ()
+    fallback: RealServerConfig | None = None
     fallbackcommand: str = ""
     protocol: str = "tcp"
     scheduler: str = "wrr"
@@ -70,7 +70,7 @@ class Virtual(Struct, frozen=True):
     netmask: int = 0
     ops: bool = False
     checktype: str = "negotiate"
-    connects: int = 0
+    connect_checks: int = 0
     service: str = "none"
     checkport: int = 0
     checkinterval: int = 10
@@ -90,16 +90,16 @@ class Virtual(Struct, frozen=True):
     servicename: str = ""
 
 
-def called(virtual: Virtual, *, named: bool = False) -> str:
+def format_service(virtual: VirtualServiceConfig, *, use_hostname: bool = False) -> str:
     """As people read it. `named`: by the name of its host, where the file has one."""
-    if virtual.place is None:
+    if virtual.endpoint is None:
         return f"mark {virtual.mark}"
-    host = (virtual.place.name if named else "") or virtual.place.host
-    return placed(host, virtual.place.port) + "/udp" * (virtual.protocol == "udp")
+    host = (virtual.endpoint.hostname if use_hostname else "") or virtual.endpoint.host
+    return format_endpoint(host, virtual.endpoint.port) + "/udp" * (virtual.protocol == "udp")
 
 
-class Director(Struct, frozen=True):
+class DirectorConfig(Struct, frozen=True):
     """A whole file."""
 
-    virtuals: tuple[Virtual, ...] = ()
+    services: tuple[VirtualServiceConfig, ...] = ()
     maintenancedir: str = ""

@@ -15,39 +15,39 @@ import re
 
 import yaml
 
-from hbcore.config.syntax.lines import Findings
-from hbcore.config.syntax.yaml_tree import below, line_of
+from hbcore.config.syntax.lines import ProblemReport
+from hbcore.config.syntax.yaml_tree import get_line, parse_section
 from hbcore.model.config import AlertTarget, SourceLocation
 
 URL = re.compile(r"[A-Za-z][A-Za-z0-9+.-]*://\S+")
-PASSWORD = re.compile(r"[^/?#]*://[^/?#]*:[^/?#@]+@")
-MOST = 20
+URL_WITH_PASSWORD = re.compile(r"[^/?#]*://[^/?#]*:[^/?#@]+@")
+MAX_TARGETS = 20
 
 
-def targets(entries: dict[str, yaml.Node], found: Findings) -> tuple[AlertTarget, ...]:
+def parse(entries: dict[str, yaml.Node], report: ProblemReport) -> tuple[AlertTarget, ...]:
     """What is at fault is told and left out."""
-    to = below(entries, "alerts", ("to",), found).get("to")
+    to = parse_section(entries, "alerts", ("to",), report).get("to")
     if to is None:
-        if "alerts" in entries and not found.failed:
-            found.error(line_of(entries["alerts"]), "alerts-to")
+        if "alerts" in entries and not report.has_errors:
+            report.error(get_line(entries["alerts"]), "alerts-to")
         return ()
-    made = []
+    targets = []
     for node in to.value if isinstance(to, yaml.SequenceNode) else [to]:
-        word = str(node.value).strip() if isinstance(node, yaml.ScalarNode) else ""
-        if PASSWORD.match(word):
-            found.error(line_of(node), "alerts-secret")
-        elif not word.startswith("/") and URL.fullmatch(word) is None:
-            found.error(line_of(node), "alerts-to")
+        target = str(node.value).strip() if isinstance(node, yaml.ScalarNode) else ""
+        if URL_WITH_PASSWORD.match(target):
+            report.error(get_line(node), "alerts-secret")
+        elif not target.startswith("/") and URL.fullmatch(target) is None:
+            report.error(get_line(node), "alerts-to")
         else:
-            made.append(AlertTarget(word, SourceLocation(found.file, line_of(node))))
-    if len(made) > MOST:
-        found.error(made[MOST].location.line, "alerts-many", most=MOST)
-    return tuple(made[:MOST])
+            targets.append(AlertTarget(target, SourceLocation(report.file, get_line(node))))
+    if len(targets) > MAX_TARGETS:
+        report.error(targets[MAX_TARGETS].location.line, "alerts-many", most=MAX_TARGETS)
+    return tuple(targets[:MAX_TARGETS])
 
 
-def in_file(path: str, text: str) -> tuple[AlertTarget, ...]:
+def parse_target_file(path: str, text: str) -> tuple[AlertTarget, ...]:
     """The addresses in a file of secrets."""
     lines = ((number, line.strip()) for number, line in enumerate(text.splitlines(), 1))
     return tuple(AlertTarget(line, SourceLocation(path, number)) for number, line in lines if line and line[0] != "#")[
-        :MOST
+        :MAX_TARGETS
     ]

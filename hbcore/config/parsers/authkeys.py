@@ -9,126 +9,126 @@ from __future__ import annotations
 
 import re
 
-from hbcore.config.syntax.lines import Findings, Line, lines, nearest
+from hbcore.config.syntax.lines import ConfigLine, ProblemReport, find_closest, iter_lines
 from hbcore.model.config import Problem
 from hbcore.model.keys import MIN_STRONG_KEY_BITS, AuthKey, AuthMethod, Keyring
 
-MAX_ID = 15  # heartbeat's code takes 0..15
-MAX_KEY = 256
+MAX_KEY_ID = 15  # heartbeat's code takes 0..15
+MAX_KEY_CHARS = 256
 METHODS = tuple(m.value for m in AuthMethod)
 
 
 def parse(text: str, file: str = "authkeys") -> tuple[Keyring | None, tuple[Problem, ...]]:
     """The keyring, or None where the file has any error; and all problems, sorted by line."""
-    found = Findings(file)
-    reader = _Reader(found)
-    for line in lines(text, found, anywhere=False, secret=True):
+    report = ProblemReport(file)
+    parser = _AuthkeysParser(report)
+    for line in iter_lines(text, report, inline_comments=False, secret=True):
         if line.body:
-            reader.read(line)
-    return reader.result(), found.close()
+            parser.parse_line(line)
+    return parser.finish(), report.finish()
 
 
-class _Reader:
-    def __init__(self, found: Findings) -> None:
-        self.found = found
+class _AuthkeysParser:
+    def __init__(self, report: ProblemReport) -> None:
+        self.report = report
         self.keys: dict[int, AuthKey] = {}
-        self.lines: dict[int, int] = {}
-        self.sign: int | None = None
-        self.sign_line = 0
+        self.line_by_key: dict[int, int] = {}
+        self.signing_id: int | None = None
+        self.auth_line = 0
 
-    def result(self) -> Keyring | None:
+    def finish(self) -> Keyring | None:
         """What an absence means is told only where no faulty line may be its reason."""
-        if not self.found.failed:
-            if self.sign is None:
-                first = min(self.keys, default=1)
-                self.found.error(0, "auth-missing", id=first)
-            elif self.sign not in self.keys:
+        if not self.report.has_errors:
+            if self.signing_id is None:
+                first_id = min(self.keys, default=1)
+                self.report.error(0, "auth-missing", id=first_id)
+            elif self.signing_id not in self.keys:
                 listed = ", ".join(str(i) for i in sorted(self.keys)) or "none"
-                self.found.error(self.sign_line, "auth-no-key", id=self.sign, listed=listed)
-        if self.found.failed or self.sign is None:
+                self.report.error(self.auth_line, "auth-no-key", id=self.signing_id, listed=listed)
+        if self.report.has_errors or self.signing_id is None:
             return None
         for key in self.keys.values():
             if key.method is AuthMethod.CRC:
-                self.found.warning(self.lines[key.id], "key-crc", id=key.id)
+                self.report.warning(self.line_by_key[key.id], "key-crc", id=key.id)
             elif key.bits < MIN_STRONG_KEY_BITS:
-                weak = {"id": key.id, "method": key.method, "bits": key.bits, "strong": MIN_STRONG_KEY_BITS}
-                self.found.warning(self.lines[key.id], "key-weak", **weak)
-        return Keyring(self.sign, tuple(self.keys[i] for i in sorted(self.keys)))
+                args = {"id": key.id, "method": key.method, "bits": key.bits, "strong": MIN_STRONG_KEY_BITS}
+                self.report.warning(self.line_by_key[key.id], "key-weak", **args)
+        return Keyring(self.signing_id, tuple(self.keys[i] for i in sorted(self.keys)))
 
-    def read(self, line: Line) -> None:
+    def parse_line(self, line: ConfigLine) -> None:
         words = line.words
         if words[0] == "auth":
-            self.auth(line.number, words[1:])
+            self.parse_auth(line.number, words[1:])
         elif re.fullmatch(r"[0-9]{1,9}", words[0]):
-            self.key(line.number, int(words[0]), words[1:])
-        elif glued := re.fullmatch(r"(?i)auth[:=]?([0-9]{1,2})?", words[0]):
-            self.found.error(line.number, "auth-spelling", id=glued[1] or "1")
-        elif nearest(words[0], METHODS, 0.8):
-            self.found.error(line.number, "key-no-id", method=nearest(words[0], METHODS, 0.8))
+            self.parse_key(line.number, int(words[0]), words[1:])
+        elif misspelled := re.fullmatch(r"(?i)auth[:=]?([0-9]{1,2})?", words[0]):
+            self.report.error(line.number, "auth-spelling", id=misspelled[1] or "1")
+        elif find_closest(words[0], METHODS, 0.8):
+            self.report.error(line.number, "key-no-id", method=find_closest(words[0], METHODS, 0.8))
         else:
-            self.found.error(line.number, "authkeys-line")
+            self.report.error(line.number, "authkeys-line")
 
-    def auth(self, line: int, words: list[str]) -> None:
+    def parse_auth(self, line: int, words: list[str]) -> None:
         if not words:
-            self.found.error(line, "auth-no-number")
+            self.report.error(line, "auth-no-number")
             return
-        if re.fullmatch(r"[0-9]{1,9}", words[0]) is None or int(words[0]) > MAX_ID:
-            self.found.error(line, "auth-number", limit=MAX_ID)
+        if re.fullmatch(r"[0-9]{1,9}", words[0]) is None or int(words[0]) > MAX_KEY_ID:
+            self.report.error(line, "auth-number", limit=MAX_KEY_ID)
             return
         if len(words) > 1 and not words[1].startswith("#"):
-            self.found.error(line, "auth-two-words")
+            self.report.error(line, "auth-two-words")
             return
-        if self.sign is not None:
-            self.found.error(line, "auth-twice", other=self.sign_line)
+        if self.signing_id is not None:
+            self.report.error(line, "auth-twice", other=self.auth_line)
             return
-        self.sign, self.sign_line = int(words[0]), line
-        if self.sign in self.keys:  # heartbeat then says that it cannot find the key
-            self.found.error(line, "auth-late", id=self.sign, key=self.lines[self.sign])
+        self.signing_id, self.auth_line = int(words[0]), line
+        if self.signing_id in self.keys:  # heartbeat then says that it cannot find the key
+            self.report.error(line, "auth-late", id=self.signing_id, key=self.line_by_key[self.signing_id])
 
-    def key(self, line: int, number: int, words: list[str]) -> None:
-        if number > MAX_ID:
-            self.found.error(line, "key-id", limit=MAX_ID)
-        elif number in self.keys:
-            self.found.error(line, "key-twice", id=number, other=self.lines[number])
+    def parse_key(self, line: int, key_id: int, words: list[str]) -> None:
+        if key_id > MAX_KEY_ID:
+            self.report.error(line, "key-id", limit=MAX_KEY_ID)
+        elif key_id in self.keys:
+            self.report.error(line, "key-twice", id=key_id, other=self.line_by_key[key_id])
         elif not words:
-            self.found.error(line, "key-no-method", id=number)
+            self.report.error(line, "key-no-method", id=key_id)
         elif words[0] not in METHODS:
-            self._method(line, number, words)
-        elif (secret := self._secret(line, number, AuthMethod(words[0]), words[1:])) is not None:
-            self.keys[number] = AuthKey(number, AuthMethod(words[0]), secret)
-            self.lines[number] = line
+            self._report_unknown_method(line, key_id, words)
+        elif (secret := self._parse_secret(line, key_id, AuthMethod(words[0]), words[1:])) is not None:
+            self.keys[key_id] = AuthKey(key_id, AuthMethod(words[0]), secret)
+            self.line_by_key[key_id] = line
 
-    def _secret(self, line: int, number: int, method: AuthMethod, words: list[str]) -> bytes | None:
+    def _parse_secret(self, line: int, key_id: int, method: AuthMethod, words: list[str]) -> bytes | None:
         if method is AuthMethod.CRC:
             if words and not words[0].startswith("#"):
-                self.found.error(line, "crc-with-key", id=number)
+                self.report.error(line, "crc-with-key", id=key_id)
                 return None
             return b""
         if not words:
-            self.found.error(line, "key-missing", id=number, method=method)
+            self.report.error(line, "key-missing", id=key_id, method=method)
         elif words[0].startswith("#"):
-            self.found.error(line, "key-comment", id=number, method=method)
+            self.report.error(line, "key-comment", id=key_id, method=method)
         elif len(words) > 1 and not words[1].startswith("#"):  # heartbeat drops the rest silently
-            self.found.error(line, "key-two-words", id=number)
+            self.report.error(line, "key-two-words", id=key_id)
         elif words[0][0] in "\"'`" or words[0][-1] in "\"'`":
-            self.found.error(line, "key-quotes", id=number)
-        elif len(words[0]) > MAX_KEY:
-            self.found.error(line, "key-long", id=number, limit=MAX_KEY)
+            self.report.error(line, "key-quotes", id=key_id)
+        elif len(words[0]) > MAX_KEY_CHARS:
+            self.report.error(line, "key-long", id=key_id, limit=MAX_KEY_CHARS)
         else:
             return words[0].encode("ascii")
         return None
 
-    def _method(self, line: int, number: int, words: list[str]) -> None:
+    def _report_unknown_method(self, line: int, key_id: int, words: list[str]) -> None:
         """The word itself is never shown: where the method was forgotten it is the key."""
         word = words[0].lower().replace("-", "").replace("_", "").removeprefix("hmac")
-        near: str | None = None
+        suggestion: str | None = None
         if word in METHODS:
-            near = word
+            suggestion = word
         elif re.fullmatch(r"sha[0-9]{1,4}", word):
-            near = AuthMethod.SHA256.value
+            suggestion = AuthMethod.SHA256.value
         elif len(word) <= 12 and len(words) > 1:
-            near = nearest(word, METHODS, 0.6)
-        if near is None:
-            self.found.error(line, "key-method", id=number, methods=", ".join(METHODS))
+            suggestion = find_closest(word, METHODS, 0.6)
+        if suggestion is None:
+            self.report.error(line, "key-method", id=key_id, methods=", ".join(METHODS))
         else:
-            self.found.error(line, "key-method-near", id=number, near=near, methods=", ".join(METHODS))
+            self.report.error(line, "key-method-near", id=key_id, near=suggestion, methods=", ".join(METHODS))

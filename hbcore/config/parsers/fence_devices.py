@@ -20,103 +20,113 @@ import re
 
 import yaml
 
-from hbcore.config.syntax.lines import Findings
-from hbcore.config.syntax.values import Fault, time_ns
-from hbcore.config.syntax.yaml_tree import choice, entries_of, line_of
+from hbcore.config.syntax.lines import ProblemReport
+from hbcore.config.syntax.values import ParseFailure, parse_time_ns
+from hbcore.config.syntax.yaml_tree import get_line, parse_choice, parse_mapping
 from hbcore.model.config import RESET_ONLY_FENCE_AGENTS, SECOND, STORAGE_FENCE_AGENTS, FenceDevice, SourceLocation
 
-AGENT = re.compile(r"fence_[a-z0-9_]+")
-SECRET = re.compile(r"pass(w|phrase)|secret|token|community", re.IGNORECASE)
-FILE = "_file"
-KEY = re.compile(r"[1-9a-f][0-9a-f]{0,15}")  # agents compare it as text, without zeros in front
+AGENT_NAME = re.compile(r"fence_[a-z0-9_]+")
+SECRET_OPTION = re.compile(r"pass(w|phrase)|secret|token|community", re.IGNORECASE)
+FILE_SUFFIX = "_file"
+RESERVATION_KEY = re.compile(r"[1-9a-f][0-9a-f]{0,15}")  # agents compare it as text, without zeros in front
 ACTIONS = ("reboot", "off")
 TOGETHER = "together"
-MOST = 64
+MAX_DEVICES = 64
 
 
-def devices(nodes: dict[str, yaml.Node], found: Findings) -> tuple[FenceDevice, ...]:
+def parse(nodes: dict[str, yaml.Node], report: ProblemReport) -> tuple[FenceDevice, ...]:
     """`nodes`: what stands below `fencing`, by node. What is at fault is told and left out."""
-    made = []
-    for node, below in nodes.items():
-        for entry in below.value if isinstance(below, yaml.SequenceNode) else [below]:
-            several = _several(entry)
-            number = line_of(entry) if several else 0
-            made += [device for one in several or [entry] if (device := _device(node, one, number, found)) is not None]
-    _keys(made, found)
-    if len(made) > MOST:
-        found.error(made[MOST].location.line, "fencing-many", most=MOST)
-    return tuple(made[:MOST])
+    devices = []
+    for node, value in nodes.items():
+        for entry in value.value if isinstance(value, yaml.SequenceNode) else [value]:
+            members = _get_batch_members(entry)
+            batch = get_line(entry) if members else 0
+            devices += [
+                device
+                for member in members or [entry]
+                if (device := _parse_device(node, member, batch, report)) is not None
+            ]
+    _check_reservation_keys(devices, report)
+    if len(devices) > MAX_DEVICES:
+        report.error(devices[MAX_DEVICES].location.line, "fencing-many", most=MAX_DEVICES)
+    return tuple(devices[:MAX_DEVICES])
 
 
-def _several(entry: yaml.Node) -> list[yaml.Node]:
+def _get_batch_members(entry: yaml.Node) -> list[yaml.Node]:
     """Those below `together`, none where it is one device."""
-    for key, below in entry.value if isinstance(entry, yaml.MappingNode) else ():
-        if key.value == TOGETHER and isinstance(below, yaml.SequenceNode):
-            return list(below.value)
+    for key, value in entry.value if isinstance(entry, yaml.MappingNode) else ():
+        if key.value == TOGETHER and isinstance(value, yaml.SequenceNode):
+            return list(value.value)
     return []
 
 
-def _device(node: str, below: yaml.Node, together: int, found: Findings) -> FenceDevice | None:
-    entries = entries_of(below, found, f"fencing of {node}", None, ())
-    line = line_of(below)
-    agent = _word(entries.pop("agent", None))
-    if AGENT.fullmatch(agent) is None:
-        found.error(line, "fencing-agent", node=node, agent=agent or "none")
+def _parse_device(node: str, mapping: yaml.Node, batch: int, report: ProblemReport) -> FenceDevice | None:
+    entries = parse_mapping(mapping, report, f"fencing of {node}", None, ())
+    line = get_line(mapping)
+    agent = _get_scalar(entries.pop("agent", None))
+    if AGENT_NAME.fullmatch(agent) is None:
+        report.error(line, "fencing-agent", node=node, agent=agent or "none")
         return None
-    action, _ = choice(entries, "action", ACTIONS, found)
+    action, _ = parse_choice(entries, "action", ACTIONS, report)
     timeout = entries.pop("timeout", None)
-    timeout_ns = 60 * SECOND if timeout is None else time_ns(_word(timeout))
-    if isinstance(timeout_ns, Fault):
-        found.error(line, timeout_ns.code, option="timeout", **dict(timeout_ns.args))
+    timeout_ns = 60 * SECOND if timeout is None else parse_time_ns(_get_scalar(timeout))
+    if isinstance(timeout_ns, ParseFailure):
+        report.error(line, timeout_ns.code, option="timeout", **dict(timeout_ns.args))
         return None
     entries.pop("action", None)
-    files = {name for name in entries if name.endswith(FILE) and SECRET.search(name)}  # not a key's, as identity_file
-    options = {name: _word(value) for name, value in entries.items() if name not in files}
+    secret_options = {
+        name for name in entries if name.endswith(FILE_SUFFIX) and SECRET_OPTION.search(name)
+    }  # not a key's, as identity_file
+    options = {name: _get_scalar(value) for name, value in entries.items() if name not in secret_options}
     for name, value in options.items():
-        if SECRET.search(name):
-            found.error(line_of(entries[name]), "fencing-secret", option=name)
+        if SECRET_OPTION.search(name):
+            report.error(get_line(entries[name]), "fencing-secret", option=name)
         elif not value or "\n" in value:
-            found.error(line_of(entries[name]), "fencing-value", option=name)
+            report.error(get_line(entries[name]), "fencing-value", option=name)
     if agent in (*STORAGE_FENCE_AGENTS, *RESET_ONLY_FENCE_AGENTS):
-        _disks(node, agent, options, line, found)
-    secrets = {name.removesuffix(FILE): _word(value) for name, value in entries.items() if name in files}
+        _complete_disk_options(node, agent, options, line, report)
+    secrets = {
+        name.removesuffix(FILE_SUFFIX): _get_scalar(value) for name, value in entries.items() if name in secret_options
+    }
     for name, path in secrets.items():
         if not path.startswith("/"):
-            found.error(line_of(entries[name + FILE]), "fencing-path", option=name + FILE, path=path or "none")
+            report.error(
+                get_line(entries[name + FILE_SUFFIX]), "fencing-path", option=name + FILE_SUFFIX, path=path or "none"
+            )
     return FenceDevice(
-        node, agent, tuple(options.items()), tuple(secrets.items()), timeout_ns, action != "off", together,
-        SourceLocation(found.file, line),
+        node, agent, tuple(options.items()), tuple(secrets.items()), timeout_ns, action != "off", batch,
+        SourceLocation(report.file, line),
     )  # fmt: skip
 
 
-def _disks(node: str, agent: str, options: dict[str, str], line: int, found: Findings) -> None:
+def _complete_disk_options(node: str, agent: str, options: dict[str, str], line: int, report: ProblemReport) -> None:
     """Checks `devices` and `key`, and fills in `port` and `key` where they were left out. A key is only a number that
     no other node has.
     """
     if not options.get("devices"):
-        found.error(line, "fencing-disks", agent=agent)
+        report.error(line, "fencing-disks", agent=agent)
         options["devices"] = ""
     if agent == "fence_sbd":
         options.setdefault("port", node)
     elif agent == "fence_scsi":
         options.setdefault("key", "b" + hashlib.sha256(node.encode()).hexdigest()[:7])
-    if agent in STORAGE_FENCE_AGENTS and KEY.fullmatch(options.get("key", "")) is None:
-        found.error(line, "fencing-key", node=node, key=options.pop("key", "none"))
+    if agent in STORAGE_FENCE_AGENTS and RESERVATION_KEY.fullmatch(options.get("key", "")) is None:
+        report.error(line, "fencing-key", node=node, key=options.pop("key", "none"))
 
 
-def _keys(devices: list[FenceDevice], found: Findings) -> None:
+def _check_reservation_keys(devices: list[FenceDevice], report: ProblemReport) -> None:
     """Of two nodes with one key, locking out the one would lock out the other. A node has one such device."""
-    of: dict[str, str] = {}
+    node_by_key: dict[str, str] = {}
     for device in devices:
         key = dict(device.options).get("key", "")
         if not device.is_storage_fence or not key:
             continue
-        if device.node in of.values():
-            found.error(device.location.line, "fencing-locks-twice", node=device.node)
-        elif key in of:
-            found.error(device.location.line, "fencing-key-twice", node=device.node, other=of[key], key=key)
-        of.setdefault(key, device.node)
+        if device.node in node_by_key.values():
+            report.error(device.location.line, "fencing-locks-twice", node=device.node)
+        elif key in node_by_key:
+            report.error(device.location.line, "fencing-key-twice", node=device.node, other=node_by_key[key], key=key)
+        node_by_key.setdefault(key, device.node)
 
 
-def _word(node: yaml.Node | None) -> str:
+def _get_scalar(node: yaml.Node | None) -> str:
     return str(node.value).strip() if isinstance(node, yaml.ScalarNode) else ""

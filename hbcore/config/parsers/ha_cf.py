@@ -16,13 +16,13 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from hbcore.config.parsers import ha_cf_directives, ha_cf_links, ha_cf_ping
-from hbcore.config.parsers.ha_cf_links import options
+from hbcore.config.parsers.ha_cf_links import split_values
 from hbcore.config.syntax import values
-from hbcore.config.syntax.lines import Findings, Line, Placed, lines, nearest
-from hbcore.config.syntax.values import Fault
+from hbcore.config.syntax.lines import ConfigLine, LocatedWord, ProblemReport, find_closest, iter_lines
+from hbcore.config.syntax.values import ParseFailure
 from hbcore.model.config import LinkConfig, PingGroup, Problem, Respawn, Severity, SourceLocation
 
-MAX_RESPAWN = 16
+MAX_RESPAWN_PROGRAMS = 16
 DEFAULT_CLUSTER = "linux-ha"  # heartbeat's own
 EXAMPLES = {
     **ha_cf_links.EXAMPLES,
@@ -45,9 +45,9 @@ EXAMPLES = {
 class HaCf(Struct, frozen=True):
     """What one ha.cf says; None and absent keys: it says nothing. `times`: option -> (nanoseconds, line)."""
 
-    nodes: tuple[Placed, ...] = ()
+    nodes: tuple[LocatedWord, ...] = ()
     links: tuple[LinkConfig, ...] = ()
-    pings: tuple[Placed, ...] = ()
+    pings: tuple[LocatedWord, ...] = ()
     ping_groups: tuple[PingGroup, ...] = ()
     times: dict[str, tuple[int, int]] = field(default_factory=dict)
     auto_failback: bool | None = None
@@ -57,244 +57,254 @@ class HaCf(Struct, frozen=True):
     debugfile: str | None = None
     logfacility: str | None = None
     respawn: tuple[Respawn, ...] = ()
-    node_lost: bool = False  # a faulty line seems to name nodes: who is missing may stand there
+    has_invalid_node_line: bool = False  # a faulty line seems to name nodes: who is missing may stand there
 
     @property
-    def asked(self) -> list[Placed]:
+    def ping_targets(self) -> list[LocatedWord]:
         """Every machine that is pinged, alone or in a group."""
         members = {group.name: group.members for group in self.ping_groups}
-        return [Placed(word, ping.line) for ping in self.pings for word in members.get(ping.word, (ping.word,))]
+        return [LocatedWord(word, ping.line) for ping in self.pings for word in members.get(ping.word, (ping.word,))]
 
 
 def parse(text: str, file: str = "ha.cf") -> tuple[HaCf, tuple[Problem, ...]]:
     """The typed ha.cf and all problems in it, sorted by line; what is faulty is left out of the result."""
-    found = Findings(file)
-    reader = _Reader(found)
-    for line in lines(text, found):
-        if line.cut_word:
-            found.warning(line.number, "comment-cuts", word=line.cut_word)
+    report = ProblemReport(file)
+    parser = _HaCfParser(report)
+    for line in iter_lines(text, report):
+        if line.truncated_word:
+            report.warning(line.number, "comment-cuts", word=line.truncated_word)
         if line.body:
-            reader.read(line)
-    read = reader.result()
-    faulty = {p.location.line for p in found.problems if p.severity is Severity.ERROR and p.location.line}
-    written = text.split("\n")
-    return replace(read, node_lost=any("node" in written[line - 1].lower() for line in faulty)), found.close()
+            parser.parse_line(line)
+    parsed = parser.finish()
+    error_lines = {p.location.line for p in report.problems if p.severity is Severity.ERROR and p.location.line}
+    raw_lines = text.split("\n")
+    return replace(
+        parsed, has_invalid_node_line=any("node" in raw_lines[line - 1].lower() for line in error_lines)
+    ), report.finish()
 
 
-class _Reader:
+class _HaCfParser:
     """Applies one line after the other."""
 
-    def __init__(self, found: Findings) -> None:
-        self.found = found
-        self.current = Line(0, "", "")
-        self.nodes: list[Placed] = []
-        self.media = ha_cf_links.Reading(found, self._read)
-        self.pings = ha_cf_ping.Reading(found, self.nodes, self._read)
+    def __init__(self, report: ProblemReport) -> None:
+        self.report = report
+        self.current_line = ConfigLine(0, "", "")
+        self.nodes: list[LocatedWord] = []
+        self.link_parser = ha_cf_links.LinkParser(report, self._parse_value)
+        self.ping_parser = ha_cf_ping.PingParser(report, self.nodes, self._parse_value)
         self.programs: list[Respawn] = []
         self.times: dict[str, tuple[int, int]] = {}
-        self.single: dict[str, object] = {}
-        self.first: dict[str, int] = {}  # line in which a directive that counts once was first given
+        self.scalars: dict[str, object] = {}
+        self.line_by_option: dict[str, int] = {}  # line in which a directive that counts once was first given
         self.handlers: dict[str, Callable[[int, str, list[str]], None]] = {
-            **dict.fromkeys(ha_cf_directives.TIMES, self.time),
-            **dict.fromkeys(("auto_failback", "cluster", "watchdog", "logfile", "debugfile", "logfacility"), self.one),
-            **dict.fromkeys(("crm", "pacemaker"), self.crm),
-            "node": self.node,
-            "autojoin": self.autojoin,
-            "respawn": self.respawn,
-            **self.media.handlers,
-            **self.pings.handlers,
+            **dict.fromkeys(ha_cf_directives.TIMERS, self.parse_time),
+            **dict.fromkeys(
+                ("auto_failback", "cluster", "watchdog", "logfile", "debugfile", "logfacility"), self.parse_scalar
+            ),
+            **dict.fromkeys(("crm", "pacemaker"), self.parse_crm),
+            "node": self.parse_node,
+            "autojoin": self.parse_autojoin,
+            "respawn": self.parse_respawn,
+            **self.link_parser.handlers,
+            **self.ping_parser.handlers,
         }
 
-    def result(self) -> HaCf:
-        if not self.found.failed:  # else an absence may be the shadow of a faulty line
+    def finish(self) -> HaCf:
+        if not self.report.has_errors:  # else an absence may be the shadow of a faulty line
             if not self.nodes:
-                self.found.error(0, "no-node")
-            if not self.media.links:
-                self.found.error(0, "no-medium")
-        self.media.close()
-        said = self.single
+                self.report.error(0, "no-node")
+            if not self.link_parser.links:
+                self.report.error(0, "no-medium")
+        self.link_parser.finish()
+        scalars = self.scalars
         return HaCf(
             nodes=tuple(self.nodes),
-            links=tuple(self.media.links),
-            pings=tuple(self.pings.pings),
-            ping_groups=tuple(self.pings.groups),
+            links=tuple(self.link_parser.links),
+            pings=tuple(self.ping_parser.pings),
+            ping_groups=tuple(self.ping_parser.groups),
             times=self.times,
-            auto_failback=None if "auto_failback" not in said else bool(said["auto_failback"]),
-            cluster=str(said.get("cluster", DEFAULT_CLUSTER)),
-            logfile=_text(said.get("logfile")),
-            watchdog=_text(said.get("watchdog")),
-            debugfile=_text(said.get("debugfile")),
-            logfacility=_text(said.get("logfacility")),
+            auto_failback=None if "auto_failback" not in scalars else bool(scalars["auto_failback"]),
+            cluster=str(scalars.get("cluster", DEFAULT_CLUSTER)),
+            logfile=_to_optional_str(scalars.get("logfile")),
+            watchdog=_to_optional_str(scalars.get("watchdog")),
+            debugfile=_to_optional_str(scalars.get("debugfile")),
+            logfacility=_to_optional_str(scalars.get("logfacility")),
             respawn=tuple(self.programs),
         )
 
-    def read(self, line: Line) -> None:
-        self.current = line
-        word = line.words[0]
-        if written := re.match(r"([A-Za-z_]+)[ \t]*[=:][ \t]*(.*)", line.body):
-            name, rest = written[1].lower(), written[2].strip()
-            if name in ha_cf_directives.KNOWN - ha_cf_directives.REFUSED.keys():
-                self.found.error(line.number, "equals-sign", option=name, write=f"{name} {rest or 'VALUE'}")
+    def parse_line(self, line: ConfigLine) -> None:
+        self.current_line = line
+        directive = line.words[0]
+        if assignment := re.match(r"([A-Za-z_]+)[ \t]*[=:][ \t]*(.*)", line.body):
+            name, rest = assignment[1].lower(), assignment[2].strip()
+            if name in ha_cf_directives.KNOWN - ha_cf_directives.REJECTED.keys():
+                self.report.error(line.number, "equals-sign", option=name, write=f"{name} {rest or 'VALUE'}")
                 return
-        if word not in ha_cf_directives.KNOWN:
-            self._unknown(line.number, word)
-        elif word in ("stonith", "stonith_host"):
-            code, args = ha_cf_directives.stonith_replacement(line.words)
-            self.found.error(line.number, code, option=word, **args)
-        elif word in ha_cf_directives.REFUSED:
-            self.found.error(line.number, ha_cf_directives.REFUSED[word], option=word)
+        if directive not in ha_cf_directives.KNOWN:
+            self._report_unknown(line.number, directive)
+        elif directive in ("stonith", "stonith_host"):
+            code, args = ha_cf_directives.suggest_stonith_replacement(line.words)
+            self.report.error(line.number, code, option=directive, **args)
+        elif directive in ha_cf_directives.REJECTED:
+            self.report.error(line.number, ha_cf_directives.REJECTED[directive], option=directive)
         elif line.body.endswith("\\"):
-            self.found.error(line.number, "ha-continuation")
-        elif not options(line.words[1:]):
-            self.found.error(line.number, "no-value", option=word, example=EXAMPLES.get(word, f"{word} VALUE"))
+            self.report.error(line.number, "ha-continuation")
+        elif not split_values(line.words[1:]):
+            self.report.error(
+                line.number, "no-value", option=directive, example=EXAMPLES.get(directive, f"{directive} VALUE")
+            )
         elif quoted := next((w for w in line.words if w[0] in "\"'`" or w[-1] in "\"'`"), None):
-            self.found.error(line.number, "quotes", word=quoted, write=quoted.strip("\"'`") or "the bare word")
-        elif word in ha_cf_directives.IDLE:
-            self._idle(line, word, ha_cf_directives.IDLE[word])
+            self.report.error(line.number, "quotes", word=quoted, write=quoted.strip("\"'`") or "the bare word")
+        elif directive in ha_cf_directives.IGNORED:
+            self._report_ignored(line, directive, ha_cf_directives.IGNORED[directive])
         else:
-            self.handlers[word](line.number, word, line.words[1:])
+            self.handlers[directive](line.number, directive, line.words[1:])
 
     # -- directives ----------------------------------------------------------------------------------------------
 
-    def time(self, line: int, option: str, words: list[str]) -> None:
-        parts = options(words)
-        if len(parts) == 2 and parts[1] and values.is_unit(parts[1]):
-            joined = values.time_ns("".join(parts))
-            write = "".join(parts) if not isinstance(joined, Fault) else _write_of(joined)
-            self.found.error(line, "time-split", option=option, word=" ".join(parts), write=write)
+    def parse_time(self, line: int, option: str, words: list[str]) -> None:
+        parts = split_values(words)
+        if len(parts) == 2 and parts[1] and values.is_time_unit(parts[1]):
+            joined = values.parse_time_ns("".join(parts))
+            corrected = "".join(parts) if not isinstance(joined, ParseFailure) else _get_correction(joined)
+            self.report.error(line, "time-split", option=option, word=" ".join(parts), write=corrected)
             return
         if len(parts) == 2 and "," in "".join(words) and all(p.isdigit() for p in parts):
-            self.found.error(line, "time-comma", option=option, word=",".join(parts), write=".".join(parts))
+            self.report.error(line, "time-comma", option=option, word=",".join(parts), write=".".join(parts))
             return
-        ns = self._only(line, option, parts, values.time_ns)
-        if isinstance(ns, int) and self._counts(line, option):
+        ns = self._parse_single_value(line, option, parts, values.parse_time_ns)
+        if isinstance(ns, int) and self._record_occurrence(line, option):
             if ns == 0:
-                self.found.error(line, "time-zero", option=option, example=EXAMPLES[option])
+                self.report.error(line, "time-zero", option=option, example=EXAMPLES[option])
             else:
                 self.times[option] = (ns, line)
 
-    def one(self, line: int, option: str, words: list[str]) -> None:
-        parts = options(words)
-        read: dict[str, Callable[[str], object]] = {
-            "auto_failback": values.switch,
-            "cluster": _cluster,
-            "logfile": values.path,
-            "watchdog": values.path,
-            "debugfile": values.path,
-            "logfacility": _facility,
+    def parse_scalar(self, line: int, option: str, words: list[str]) -> None:
+        parts = split_values(words)
+        parsers: dict[str, Callable[[str], object]] = {
+            "auto_failback": values.parse_bool,
+            "cluster": _parse_cluster_name,
+            "logfile": values.parse_path,
+            "watchdog": values.parse_path,
+            "debugfile": values.parse_path,
+            "logfacility": _parse_facility,
         }
         if option == "auto_failback" and [p.lower() for p in parts] == ["legacy"]:
-            self.found.warning(line, "failback-legacy")
+            self.report.warning(line, "failback-legacy")
             parts = ["on"]
-        value = self._only(line, option, parts, read[option])
-        if value is not None and self._counts(line, option):
-            self.single[option] = value
+        value = self._parse_single_value(line, option, parts, parsers[option])
+        if value is not None and self._record_occurrence(line, option):
+            self.scalars[option] = value
 
-    def node(self, line: int, option: str, words: list[str]) -> None:
-        for word in options(words):
-            name = self._read(line, option, word, values.node)
+    def parse_node(self, line: int, option: str, words: list[str]) -> None:
+        for word in split_values(words):
+            name = self._parse_value(line, option, word, values.parse_node_name)
             if name is None:
                 return
             if other := next((n for n in self.nodes if n.word == name), None):
-                self.found.error(line, "node-twice", node=name, other=other.line)
+                self.report.error(line, "node-twice", node=name, other=other.line)
                 return
-            self.nodes.append(Placed(str(name), line))
+            self.nodes.append(LocatedWord(str(name), line))
 
-    def autojoin(self, line: int, option: str, words: list[str]) -> None:
-        choice = self._only(line, option, options(words), lambda w: w.lower())
+    def parse_autojoin(self, line: int, option: str, words: list[str]) -> None:
+        choice = self._parse_single_value(line, option, split_values(words), lambda w: w.lower())
         if choice in ("other", "any"):
-            self.found.error(line, "refused-autojoin", word=choice)
+            self.report.error(line, "refused-autojoin", word=choice)
         elif choice is not None and choice != "none":
-            self.found.error(line, "not-one-of", option=option, word=choice, allowed="none")
+            self.report.error(line, "not-one-of", option=option, word=choice, allowed="none")
 
-    def crm(self, line: int, option: str, words: list[str]) -> None:
-        choice = self._only(line, option, options(words), lambda w: w.lower())
-        if choice in values.ON or choice in ha_cf_directives.CRM_MODES:
-            self.found.error(line, "refused-crm", option=option, word=choice)
-        elif choice is not None and choice not in values.OFF:
-            self.found.error(line, "not-one-of", option=option, word=choice, allowed="no")
+    def parse_crm(self, line: int, option: str, words: list[str]) -> None:
+        choice = self._parse_single_value(line, option, split_values(words), lambda w: w.lower())
+        if choice in values.TRUE_WORDS or choice in ha_cf_directives.CRM_MODES:
+            self.report.error(line, "refused-crm", option=option, word=choice)
+        elif choice is not None and choice not in values.FALSE_WORDS:
+            self.report.error(line, "not-one-of", option=option, word=choice, allowed="no")
 
-    def respawn(self, line: int, option: str, words: list[str]) -> None:
+    def parse_respawn(self, line: int, option: str, words: list[str]) -> None:
         if len(words) < 2 or not words[1].startswith("/"):
-            self.found.error(line, "respawn-short")
+            self.report.error(line, "respawn-short")
             return
         program = words[1].rpartition("/")[2]
-        if program in ha_cf_directives.BUILT_IN:
-            self.found.note(line, "respawn-built-in", program=program)
+        if program in ha_cf_directives.BUILT_IN_PROGRAMS:
+            self.report.note(line, "respawn-built-in", program=program)
         elif program == "dopd":
-            self.found.warning(line, "respawn-dopd")
-        elif program in ha_cf_directives.UNNEEDED:
-            self.found.note(line, "respawn-unneeded", program=program)
-        elif len(self.programs) >= MAX_RESPAWN:
-            self.found.error(line, "respawn-many", limit=MAX_RESPAWN)
+            self.report.warning(line, "respawn-dopd")
+        elif program in ha_cf_directives.UNNEEDED_PROGRAMS:
+            self.report.note(line, "respawn-unneeded", program=program)
+        elif len(self.programs) >= MAX_RESPAWN_PROGRAMS:
+            self.report.error(line, "respawn-many", limit=MAX_RESPAWN_PROGRAMS)
         else:
-            self.programs.append(Respawn(words[0], tuple(words[1:]), SourceLocation(self.found.file, line)))
+            self.programs.append(Respawn(words[0], tuple(words[1:]), SourceLocation(self.report.file, line)))
 
     # -- shared --------------------------------------------------------------------------------------------------
 
-    def _unknown(self, line: int, word: str) -> None:
-        near = ha_cf_directives.MEANT.get(word.lower()) or nearest(word, ha_cf_directives.KNOWN)
-        if near is None and values.device(word) == word and re.fullmatch(r"(eth|en|wl|bond|br)[a-z]*[0-9].*", word):
-            self.found.error(line, "unknown-device-first", word=word)
-        elif near is None:
-            self.found.error(line, "unknown-directive", word=word)
+    def _report_unknown(self, line: int, word: str) -> None:
+        suggestion = ha_cf_directives.SUGGESTIONS.get(word.lower()) or find_closest(word, ha_cf_directives.KNOWN)
+        if (
+            suggestion is None
+            and values.parse_device(word) == word
+            and re.fullmatch(r"(eth|en|wl|bond|br)[a-z]*[0-9].*", word)
+        ):
+            self.report.error(line, "unknown-device-first", word=word)
+        elif suggestion is None:
+            self.report.error(line, "unknown-directive", word=word)
         else:
-            self.found.error(line, "unknown-directive-near", word=word, near=near)
+            self.report.error(line, "unknown-directive-near", word=word, near=suggestion)
 
-    def _idle(self, line: Line, option: str, idle: ha_cf_directives.Idle) -> None:
-        parts = options(line.words[1:]) if idle.read is not None else []
-        if len(parts) > 1 and not idle.many:
-            self.found.error(line.number, "too-many-values", option=option, first=parts[0], second=parts[1])
+    def _report_ignored(self, line: ConfigLine, option: str, directive: ha_cf_directives.IgnoredDirective) -> None:
+        parts = split_values(line.words[1:]) if directive.parser is not None else []
+        if len(parts) > 1 and not directive.multi_valued:
+            self.report.error(line.number, "too-many-values", option=option, first=parts[0], second=parts[1])
             return
         for part in parts:
-            if idle.read is not None and self._read(line.number, option, part, idle.read) is None:
+            if directive.parser is not None and self._parse_value(line.number, option, part, directive.parser) is None:
                 return
-        add = self.found.note if idle.severity == "note" else self.found.warning
-        add(line.number, idle.why, option=option)
+        add_problem = self.report.note if directive.severity == "note" else self.report.warning
+        add_problem(line.number, directive.code, option=option)
 
-    def _counts(self, line: int, option: str) -> bool:
+    def _record_occurrence(self, line: int, option: str) -> bool:
         """Notes a directive that counts once; the last one wins, as with heartbeat, but it is said."""
-        if option in self.first:
-            self.found.warning(line, "repeated", option=option, other=self.first[option])
-        self.first[option] = line
+        if option in self.line_by_option:
+            self.report.warning(line, "repeated", option=option, other=self.line_by_option[option])
+        self.line_by_option[option] = line
         return True
 
-    def _only(self, line: int, option: str, parts: list[str], read: Callable[[str], object]) -> object:
+    def _parse_single_value(self, line: int, option: str, parts: list[str], parser: Callable[[str], object]) -> object:
         if not parts:
-            self.found.error(line, "no-value", option=option, example=EXAMPLES.get(option, f"{option} VALUE"))
+            self.report.error(line, "no-value", option=option, example=EXAMPLES.get(option, f"{option} VALUE"))
             return None
         if len(parts) > 1:
-            self.found.error(line, "too-many-values", option=option, first=parts[0], second=parts[1])
+            self.report.error(line, "too-many-values", option=option, first=parts[0], second=parts[1])
             return None
-        return self._read(line, option, parts[0], read)
+        return self._parse_value(line, option, parts[0], parser)
 
-    def _read(self, line: int, option: str, word: str, read: Callable[[str], object]) -> object:
+    def _parse_value(self, line: int, option: str, word: str, parser: Callable[[str], object]) -> object:
         """The value, or None after its fault was told."""
-        value = read(word)
-        if isinstance(value, Fault):
+        value = parser(word)
+        if isinstance(value, ParseFailure):
             args = dict(value.args)
             if "at" in args:  # a foreign character behind a good value
-                column = self.current.column(word) + int(args.pop("at"))
-                args |= {"column": str(column), "line": self.current.body.replace(word, args.pop("write"), 1)}
-            self.found.error(line, value.code, option=option, **args)
+                column = self.current_line.column(word) + int(args.pop("at"))
+                args |= {"column": str(column), "line": self.current_line.body.replace(word, args.pop("write"), 1)}
+            self.report.error(line, value.code, option=option, **args)
             return None
         return value
 
 
-def _text(value: object) -> str | None:
+def _to_optional_str(value: object) -> str | None:
     return None if value is None or value == "none" else str(value)
 
 
-def _write_of(wrong: Fault) -> str:
-    return dict(wrong.args).get("write", "the number alone, in seconds")
+def _get_correction(failure: ParseFailure) -> str:
+    return dict(failure.args).get("write", "the number alone, in seconds")
 
 
-def _facility(word: str) -> str | Fault:
+def _parse_facility(word: str) -> str | ParseFailure:
     if word in ha_cf_directives.FACILITIES:
         return word
-    near = nearest(word, ha_cf_directives.FACILITIES, 0.4) or "local0"
-    return values.fault("facility-bad", word=word, near=near)
+    suggestion = find_closest(word, ha_cf_directives.FACILITIES, 0.4) or "local0"
+    return values.make_failure("facility-bad", word=word, near=suggestion)
 
 
-def _cluster(word: str) -> str | Fault:
-    return word if re.fullmatch(r"[A-Za-z0-9._-]{1,64}", word) else values.fault("cluster-bad", word=word)
+def _parse_cluster_name(word: str) -> str | ParseFailure:
+    return word if re.fullmatch(r"[A-Za-z0-9._-]{1,64}", word) else values.make_failure("cluster-bad", word=word)

@@ -12,13 +12,13 @@ from collections.abc import Callable, Sequence
 from msgspec import Struct
 
 from hbcore.config.syntax import values
-from hbcore.config.syntax.values import Fault
+from hbcore.config.syntax.values import ParseFailure
 from hbcore.model.config import Severity
 
-TIMES = ("keepalive", "warntime", "deadtime", "initdead", "deadping")
-HONOURED = frozenset(
+TIMERS = ("keepalive", "warntime", "deadtime", "initdead", "deadping")
+SUPPORTED = frozenset(
     {
-        *TIMES,
+        *TIMERS,
         "node", "ping", "ping6", "ping_group", "auto_failback", "cluster",
         "mcast", "mcast6", "ucast", "ucast6", "bcast", "udp", "serial", "udpport", "baud",
         "logfile", "debugfile", "logfacility", "autojoin", "crm", "pacemaker", "respawn", "watchdog",
@@ -30,8 +30,8 @@ FACILITIES = (
 )  # fmt: skip
 # What heartbeat's own children did that hbcored does itself; and its other helpers, which are known by name, whether
 # they are installed or not, and not started. Any other command in `respawn` is run.
-BUILT_IN = ("ipfail", "pingd")
-UNNEEDED = (
+BUILT_IN_PROGRAMS = ("ipfail", "pingd")
+UNNEEDED_PROGRAMS = (
     "ccm", "cib", "crmd", "attrd", "lrmd", "stonithd", "stonith-ng", "pengine", "cibmon", "mgmtd", "hbagent",
     "lha-snmpagent", "apphbd", "recoverymgrd", "quorumd", "ha_logd",
 )  # fmt: skip
@@ -49,64 +49,64 @@ STONITH_MANUAL = "meatware"
 STONITH_UNSAFE = frozenset({"ssh", "null", "suicide"})  # they work only while the machine lives
 
 
-class Idle(Struct, frozen=True):
+class IgnoredDirective(Struct, frozen=True):
     """A directive without effect here. `read` judges each word (None: any words, the whole line), `why` is its code."""
 
-    why: str
-    read: Callable[[str], object] | None
+    code: str
+    parser: Callable[[str], object] | None
     severity: Severity = Severity.NOTE
-    many: bool = False
+    multi_valued: bool = False
 
 
-def _any(word: str) -> str:
+def _parse_any(word: str) -> str:
     return word
 
 
-def _number(low: int, high: int) -> Callable[[str], object]:
-    return lambda word: values.whole(word, low, high)
+def _make_int_parser(low: int, high: int) -> Callable[[str], object]:
+    return lambda word: values.parse_int(word, low, high)
 
 
-def _one_of(*allowed: str) -> Callable[[str], object]:
-    def read(word: str) -> str | Fault:
-        return word if word in allowed else values.fault("not-one-of", word=word, allowed=", ".join(allowed))
+def _make_choice_parser(*allowed: str) -> Callable[[str], object]:
+    def parse(word: str) -> str | ParseFailure:
+        return word if word in allowed else values.make_failure("not-one-of", word=word, allowed=", ".join(allowed))
 
-    return read
+    return parse
 
 
-_SWITCH = values.switch
-_POSITIVE = _number(1, 999_999_999)
+_BOOL = values.parse_bool
+_POSITIVE_INT = _make_int_parser(1, 999_999_999)
 
-IDLE: dict[str, Idle] = {
-    "apiauth": Idle("idle-apiauth", None),
-    "compression": Idle("idle-compression", _one_of("zlib", "bz2")),
-    "compression_threshold": Idle("idle-compression", _POSITIVE),
-    "conn_logd_time": Idle("idle-logd", values.time_ns),
-    "coredumps": Idle("idle-coredumps", _SWITCH),
-    "coreroot": Idle("idle-coredumps", values.directory),
-    "crm_daemon_dir": Idle("idle-crm", values.directory),
-    "crmd_spawns_pengine": Idle("idle-crm", _SWITCH),
-    "debug": Idle("idle-debug", _number(0, 255)),
-    "enable_config_writes": Idle("idle-crm", _SWITCH),
-    "env": Idle("idle-env", _any, Severity.WARNING, many=True),
-    "hbgenmethod": Idle("idle-generation", _one_of("file", "time")),
-    "hopfudge": Idle("idle-hopfudge", _number(0, 255)),
-    "log_badpack": Idle("idle-badpack", _SWITCH),
-    "max_rexmit_delay": Idle("idle-rexmit", _POSITIVE),
-    "memreserve": Idle("idle-memreserve", _POSITIVE),
-    "msgfmt": Idle("idle-msgfmt", _one_of("classic", "netstring")),
-    "normalpoll": Idle("idle-poll", _SWITCH),
-    "realtime": Idle("idle-realtime", _SWITCH),
-    "record_config_changes": Idle("idle-crm", _SWITCH),
-    "record_pengine_inputs": Idle("idle-crm", _SWITCH),
-    "rtprio": Idle("idle-realtime", _number(1, 99)),
-    "syslogmsgfmt": Idle("idle-syslogmsgfmt", _SWITCH),
-    "traditional_compression": Idle("idle-compression", _SWITCH),
-    "use_apphbd": Idle("idle-apphbd", _SWITCH),
-    "use_logd": Idle("idle-logd", _SWITCH),
-    "uuidfrom": Idle("idle-uuid", _one_of("file", "nodename")),
+IGNORED: dict[str, IgnoredDirective] = {
+    "apiauth": IgnoredDirective("idle-apiauth", None),
+    "compression": IgnoredDirective("idle-compression", _make_choice_parser("zlib", "bz2")),
+    "compression_threshold": IgnoredDirective("idle-compression", _POSITIVE_INT),
+    "conn_logd_time": IgnoredDirective("idle-logd", values.parse_time_ns),
+    "coredumps": IgnoredDirective("idle-coredumps", _BOOL),
+    "coreroot": IgnoredDirective("idle-coredumps", values.parse_directory),
+    "crm_daemon_dir": IgnoredDirective("idle-crm", values.parse_directory),
+    "crmd_spawns_pengine": IgnoredDirective("idle-crm", _BOOL),
+    "debug": IgnoredDirective("idle-debug", _make_int_parser(0, 255)),
+    "enable_config_writes": IgnoredDirective("idle-crm", _BOOL),
+    "env": IgnoredDirective("idle-env", _parse_any, Severity.WARNING, multi_valued=True),
+    "hbgenmethod": IgnoredDirective("idle-generation", _make_choice_parser("file", "time")),
+    "hopfudge": IgnoredDirective("idle-hopfudge", _make_int_parser(0, 255)),
+    "log_badpack": IgnoredDirective("idle-badpack", _BOOL),
+    "max_rexmit_delay": IgnoredDirective("idle-rexmit", _POSITIVE_INT),
+    "memreserve": IgnoredDirective("idle-memreserve", _POSITIVE_INT),
+    "msgfmt": IgnoredDirective("idle-msgfmt", _make_choice_parser("classic", "netstring")),
+    "normalpoll": IgnoredDirective("idle-poll", _BOOL),
+    "realtime": IgnoredDirective("idle-realtime", _BOOL),
+    "record_config_changes": IgnoredDirective("idle-crm", _BOOL),
+    "record_pengine_inputs": IgnoredDirective("idle-crm", _BOOL),
+    "rtprio": IgnoredDirective("idle-realtime", _make_int_parser(1, 99)),
+    "syslogmsgfmt": IgnoredDirective("idle-syslogmsgfmt", _BOOL),
+    "traditional_compression": IgnoredDirective("idle-compression", _BOOL),
+    "use_apphbd": IgnoredDirective("idle-apphbd", _BOOL),
+    "use_logd": IgnoredDirective("idle-logd", _BOOL),
+    "uuidfrom": IgnoredDirective("idle-uuid", _make_choice_parser("file", "nodename")),
 }
 
-REFUSED: dict[str, str] = {
+REJECTED: dict[str, str] = {
     "hbaping": "refused-hbaping",
     "rds": "refused-media",
     "tipc": "refused-media",
@@ -118,9 +118,9 @@ REFUSED: dict[str, str] = {
     "site": "refused-site",
     "weight": "refused-site",
 }
-KNOWN = HONOURED | IDLE.keys() | REFUSED.keys()
+KNOWN = SUPPORTED | IGNORED.keys() | REJECTED.keys()
 # Words that are good heartbeat, or a good neighbour's, under another name than one would guess by spelling.
-MEANT = {
+SUGGESTIONS = {
     "heartbeat": "keepalive",
     "interval": "keepalive",
     "timeout": "deadtime",
@@ -135,12 +135,12 @@ MEANT = {
 }
 
 
-def stonith_replacement(words: Sequence[str]) -> tuple[str, dict[str, str]]:
+def suggest_stonith_replacement(words: Sequence[str]) -> tuple[str, dict[str, str]]:
     """Code and arguments of the sentence for a line with these words."""
-    given = words[2:3] if words[0] == "stonith_host" else words[1:2]
-    kind = given[0].rpartition("/")[2].lower() if given else ""
-    if agent := STONITH_AGENTS.get(kind):
-        return "refused-stonith-agent", {"type": kind, "agent": agent}
-    if kind == STONITH_MANUAL:
-        return "refused-stonith-person", {"type": kind}
-    return "refused-stonith-unsafe" if kind in STONITH_UNSAFE else "refused-stonith", {"type": kind}
+    device_words = words[2:3] if words[0] == "stonith_host" else words[1:2]
+    device_type = device_words[0].rpartition("/")[2].lower() if device_words else ""
+    if agent := STONITH_AGENTS.get(device_type):
+        return "refused-stonith-agent", {"type": device_type, "agent": agent}
+    if device_type == STONITH_MANUAL:
+        return "refused-stonith-person", {"type": device_type}
+    return "refused-stonith-unsafe" if device_type in STONITH_UNSAFE else "refused-stonith", {"type": device_type}

@@ -9,14 +9,14 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Sequence
 
-from hbcore.config.parsers.ha_cf_links import Read, options
+from hbcore.config.parsers.ha_cf_links import ParseValue, split_values
 from hbcore.config.syntax import values
-from hbcore.config.syntax.lines import Findings, Placed
-from hbcore.config.syntax.values import Fault
+from hbcore.config.syntax.lines import LocatedWord, ProblemReport
+from hbcore.config.syntax.values import ParseFailure
 from hbcore.model.config import PingGroup
 
-MAX_PINGS = 16  # machines, those of groups included
-MAX_NAME = 64
+MAX_PING_TARGETS = 16  # machines, those of groups included
+MAX_GROUP_NAME_CHARS = 64
 EXAMPLES = {
     "ping": "ping 192.168.1.254",
     "ping6": "ping6 fd00::254",
@@ -24,96 +24,104 @@ EXAMPLES = {
 }
 
 
-class Reading:
+class PingParser:
     """`pings`: addresses and names of groups, in the order of the file. `nodes`: those named so far."""
 
-    def __init__(self, found: Findings, nodes: Sequence[Placed], read: Read) -> None:
-        self.pings: list[Placed] = []
+    def __init__(self, report: ProblemReport, nodes: Sequence[LocatedWord], parse_value: ParseValue) -> None:
+        self.pings: list[LocatedWord] = []
         self.groups: list[PingGroup] = []
-        self._machines = 0
-        self._found = found
+        self._target_count = 0
+        self._report = report
         self._nodes = nodes
-        self._read = read
+        self._parse_value = parse_value
         self.handlers: dict[str, Callable[[int, str, list[str]], None]] = {
-            "ping": self._ping,
-            "ping6": self._ping,
-            "ping_group": self._ping_group,
+            "ping": self._parse_ping,
+            "ping6": self._parse_ping,
+            "ping_group": self._parse_ping_group,
         }
 
-    def _ping(self, line: int, option: str, words: list[str]) -> None:
-        for word in options(words):
-            address = self._machine(line, option, word, _machine6 if option == "ping6" else _machine4)
+    def _parse_ping(self, line: int, option: str, words: list[str]) -> None:
+        for word in split_values(words):
+            address = self._parse_target(
+                line, option, word, _parse_ipv6_target if option == "ping6" else _parse_ipv4_target
+            )
             if address is None:
                 return
-            if self._twice(line, address):
+            if self._warn_if_duplicate(line, address):
                 continue
-            if not self._room(line, 1):
+            if not self._reserve_targets(line, 1):
                 return
-            self.pings.append(Placed(address, line))
+            self.pings.append(LocatedWord(address, line))
 
-    def _ping_group(self, line: int, option: str, words: list[str]) -> None:
-        name, *hosts = options(words)
-        if not hosts or not isinstance(_either(name), Fault):
-            write = EXAMPLES[option] if not hosts else " ".join([option, "routers", name, *hosts])
-            self._found.error(line, "ping-group-short", word=name, write=write)
+    def _parse_ping_group(self, line: int, option: str, words: list[str]) -> None:
+        name, *hosts = split_values(words)
+        if not hosts or not isinstance(_parse_ip_target(name), ParseFailure):
+            corrected = EXAMPLES[option] if not hosts else " ".join([option, "routers", name, *hosts])
+            self._report.error(line, "ping-group-short", word=name, write=corrected)
             return
-        if re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9._-]*", name) is None or len(name) > MAX_NAME:
-            self._found.error(line, "ping-group-name", word=name, limit=MAX_NAME)
+        if re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9._-]*", name) is None or len(name) > MAX_GROUP_NAME_CHARS:
+            self._report.error(line, "ping-group-name", word=name, limit=MAX_GROUP_NAME_CHARS)
             return
         if name.lower() in [n.word for n in self._nodes]:
-            self._found.error(line, "ping-is-node", word=name)
+            self._report.error(line, "ping-is-node", word=name)
             return
         if other := next((p for p in self.pings if p.word == name), None):
-            self._found.error(line, "ping-group-twice", word=name, other=other.line)
+            self._report.error(line, "ping-group-twice", word=name, other=other.line)
             return
-        members = [self._machine(line, option, host, _either) for host in hosts]
-        if None in members or not self._room(line, len(members)):
+        members = [self._parse_target(line, option, host, _parse_ip_target) for host in hosts]
+        if None in members or not self._reserve_targets(line, len(members)):
             return
-        self.pings.append(Placed(name, line))
+        self.pings.append(LocatedWord(name, line))
         self.groups.append(PingGroup(name, tuple(dict.fromkeys(map(str, members)))))
 
-    def _machine(self, line: int, option: str, word: str, read: Callable[[str], str | Fault]) -> str | None:
+    def _parse_target(
+        self, line: int, option: str, word: str, parser: Callable[[str], str | ParseFailure]
+    ) -> str | None:
         if word.lower() in [n.word for n in self._nodes]:
-            self._found.error(line, "ping-is-node", word=word)
+            self._report.error(line, "ping-is-node", word=word)
             return None
-        address = self._read(line, option, word, read)
+        address = self._parse_value(line, option, word, parser)
         return None if address is None else str(address)
 
-    def _twice(self, line: int, address: str) -> bool:
+    def _warn_if_duplicate(self, line: int, address: str) -> bool:
         other = next((p for p in self.pings if p.word == address), None)
         if other is not None:
-            self._found.warning(line, "ping-twice", word=address, other=other.line)
+            self._report.warning(line, "ping-twice", word=address, other=other.line)
         return other is not None
 
-    def _room(self, line: int, more: int) -> bool:
-        self._machines += more
-        if self._machines > MAX_PINGS:
-            self._found.error(line, "ping-many", limit=MAX_PINGS)
-        return self._machines <= MAX_PINGS
+    def _reserve_targets(self, line: int, count: int) -> bool:
+        self._target_count += count
+        if self._target_count > MAX_PING_TARGETS:
+            self._report.error(line, "ping-many", limit=MAX_PING_TARGETS)
+        return self._target_count <= MAX_PING_TARGETS
 
 
-def _machine4(word: str) -> str | Fault:
-    address = values.host_ipv4(word)
-    if isinstance(address, Fault) and address.code == "ipv4-bad":
-        return values.fault("ping-name", word=word)
-    if isinstance(address, Fault) and address.code == "ipv6-not-yet":
-        return values.fault("ping-six", word=word)
+def _parse_ipv4_target(word: str) -> str | ParseFailure:
+    address = values.parse_host_ipv4(word)
+    if isinstance(address, ParseFailure) and address.code == "ipv4-bad":
+        return values.make_failure("ping-name", word=word)
+    if isinstance(address, ParseFailure) and address.code == "ipv6-not-yet":
+        return values.make_failure("ping-six", word=word)
     return address
 
 
-def _machine6(word: str) -> str | Fault:
+def _parse_ipv6_target(word: str) -> str | ParseFailure:
     """A link-local address has its device behind `%`, where it stays; no other has."""
     bare, percent, scope = word.partition("%")
-    address = values.host_ipv6(bare)
-    if isinstance(address, Fault):
-        if not isinstance(values.ipv4(bare), Fault):
-            return values.fault("ping6-four", word=word)
-        return values.fault("ping-name", word=word) if ":" not in bare else address
+    address = values.parse_host_ipv6(bare)
+    if isinstance(address, ParseFailure):
+        if not isinstance(values.parse_ipv4(bare), ParseFailure):
+            return values.make_failure("ping6-four", word=word)
+        return values.make_failure("ping-name", word=word) if ":" not in bare else address
     if not address.startswith("fe80:"):
-        return values.fault("ping6-scope", word=word, write=address) if percent else address
-    device = values.device(scope) if percent else values.fault("ping6-no-scope", word=word, write=f"{address}%eth0")
-    return device if isinstance(device, Fault) else f"{address}%{device}"
+        return values.make_failure("ping6-scope", word=word, write=address) if percent else address
+    device = (
+        values.parse_device(scope)
+        if percent
+        else values.make_failure("ping6-no-scope", word=word, write=f"{address}%eth0")
+    )
+    return device if isinstance(device, ParseFailure) else f"{address}%{device}"
 
 
-def _either(word: str) -> str | Fault:
-    return _machine6(word) if values.is_ipv6(word) else _machine4(word)
+def _parse_ip_target(word: str) -> str | ParseFailure:
+    return _parse_ipv6_target(word) if values.is_ipv6(word) else _parse_ipv4_target(word)

@@ -38,11 +38,10 @@ from msgspec.structs import replace
 
 from hbcore.config.parsers import alert_targets, constraints, fence_devices
 from hbcore.config.parsers.ha_cf import EXAMPLES
-from hbcore.config.parsers.ha_cf_directives import TIMES
-from hbcore.config.syntax.lines import Findings, Placed
-from hbcore.config.syntax.values import Fault, long_time_ns, time_ns, whole
-from hbcore.config.syntax.values import node as node_name
-from hbcore.config.syntax.yaml_tree import below, choice, compose, entries_of, is_null, line_of
+from hbcore.config.parsers.ha_cf_directives import TIMERS
+from hbcore.config.syntax.lines import LocatedWord, ProblemReport
+from hbcore.config.syntax.values import ParseFailure, parse_int, parse_long_time_ns, parse_node_name, parse_time_ns
+from hbcore.config.syntax.yaml_tree import compose_yaml, get_line, is_null, parse_choice, parse_mapping, parse_section
 from hbcore.model.config import (
     DEFAULT_RESOURCE_POLICY,
     MANUAL_TAKEOVER,
@@ -58,34 +57,34 @@ from hbcore.model.config import (
 )
 from hbcore.model.timing import PROFILES
 
-SCHEMA = "1"
-KEYS = ("schema", "profile", "timing", "guard", "witness", "quorum", "fencing", "alerts", "groups")
-TIMING_KEYS = (*TIMES, "grace", "stop_allowance")
+SCHEMA_VERSION = "1"
+TOP_LEVEL_KEYS = ("schema", "profile", "timing", "guard", "witness", "quorum", "fencing", "alerts", "groups")
+TIMING_KEYS = (*TIMERS, "grace", "stop_allowance")
 GROUP_KEYS = ("name", "prefer", "takeover", "failback", *RELATIONS, "weight", "guard", "resources")
-CARE_TIMES = ("monitor", "start", "stop", "status", "forget")
-CARE_KEYS = (*CARE_TIMES, "restarts", "on_fail")
-LATER = ("two_node", "no_quorum", "arbiter", "links", "nodes", "ping", "cluster")
-WEIGHTS = tuple(w.value for w in Weight)
-GUARDS = tuple(g.value for g in GuardMode)
-FAILBACKS = ("auto", "manual")
-QUORUMS = ("auto", "majority")
-ON_FAILS = tuple(o.value for o in OnFail)
-NEVER = "never"  # monitor
-TAKEOVERS = ("auto", "manual", "after 5m")  # any time
-LEAST_NS = SECOND  # between two monitors
-MOST_RESTARTS = 1000
-TITLE = re.compile(r"[A-Za-z][A-Za-z0-9_.-]{0,31}")
+POLICY_TIME_KEYS = ("monitor", "start", "stop", "status", "forget")
+POLICY_KEYS = (*POLICY_TIME_KEYS, "restarts", "on_fail")
+RESERVED_KEYS = ("two_node", "no_quorum", "arbiter", "links", "nodes", "ping", "cluster")
+WEIGHT_CHOICES = tuple(w.value for w in Weight)
+GUARD_CHOICES = tuple(g.value for g in GuardMode)
+FAILBACK_CHOICES = ("auto", "manual")
+QUORUM_CHOICES = ("auto", "majority")
+ON_FAIL_CHOICES = tuple(o.value for o in OnFail)
+MONITOR_NEVER = "never"  # monitor
+TAKEOVER_CHOICES = ("auto", "manual", "after 5m")  # any time
+MIN_MONITOR_INTERVAL_NS = SECOND  # between two monitors
+MAX_RESTARTS = 1000
+TITLE_PATTERN = re.compile(r"[A-Za-z][A-Za-z0-9_.-]{0,31}")
 
 
-class Cared(Struct, frozen=True):
+class PolicyEntry(Struct, frozen=True):
     """How the resource of that name is to be looked after; what is not said is as it ever is."""
 
     resource: str
     line: int
-    care: ResourcePolicy
+    policy: ResourcePolicy
 
 
-class Tag(Struct, frozen=True):
+class GroupOptions(Struct, frozen=True):
     """What a group is tagged with, and in which lines; None and "": not said. `title`: its name for people."""
 
     group: str
@@ -94,13 +93,13 @@ class Tag(Struct, frozen=True):
     weight_line: int = 0
     guard: GuardMode | None = None
     guard_line: int = 0
-    cares: tuple[Cared, ...] = ()
+    policies: tuple[PolicyEntry, ...] = ()
     title: str = ""
     title_line: int = 0
-    prefer: tuple[Placed, ...] = ()
-    takeover_ns: int = 0  # GroupDef.takeover_ns
+    prefer: tuple[LocatedWord, ...] = ()
+    takeover_delay_ns: int = 0  # GroupDef.takeover_ns
     failback: bool | None = None
-    related: constraints.Said = ()
+    constraint_entries: constraints.ConstraintEntries = ()
 
 
 class HbcoreYaml(Struct, frozen=True):
@@ -111,8 +110,8 @@ class HbcoreYaml(Struct, frozen=True):
     times: dict[str, tuple[int, int]] = field(default_factory=dict)
     guard: GuardMode | None = None
     guard_line: int = 0
-    tags: tuple[Tag, ...] = ()
-    witness: tuple[Placed, ...] = ()
+    groups: tuple[GroupOptions, ...] = ()
+    witnesses: tuple[LocatedWord, ...] = ()
     fencing: tuple[FenceDevice, ...] = ()
     majority_line: int = 0  # of `quorum: majority`, 0 = that is not said
     alerts: tuple[AlertTarget, ...] = ()
@@ -120,158 +119,158 @@ class HbcoreYaml(Struct, frozen=True):
 
 def parse(text: str, file: str = "hbcore.yaml") -> tuple[HbcoreYaml, tuple[Problem, ...]]:
     """What the text says, and all problems; a faulty entry is left out."""
-    found = Findings(file)
-    root = compose(text, found)
-    said = HbcoreYaml()
+    report = ProblemReport(file)
+    root = compose_yaml(text, report)
+    parsed = HbcoreYaml()
     if root is not None:
-        said = _root(root, found)
-    elif not found.failed:  # nothing but blanks and comments
-        found.error(0, "yaml-no-schema", schema=SCHEMA)
-    return said, found.close()
+        parsed = _parse_root(root, report)
+    elif not report.has_errors:  # nothing but blanks and comments
+        report.error(0, "yaml-no-schema", schema=SCHEMA_VERSION)
+    return parsed, report.finish()
 
 
-def _root(root: yaml.Node, found: Findings) -> HbcoreYaml:
-    entries = entries_of(root, found, "the file", KEYS, LATER)
+def _parse_root(root: yaml.Node, report: ProblemReport) -> HbcoreYaml:
+    entries = parse_mapping(root, report, "the file", TOP_LEVEL_KEYS, RESERVED_KEYS)
     schema = entries.get("schema")
     if schema is None:
-        if not found.failed:
-            found.error(0, "yaml-no-schema", schema=SCHEMA)
-    elif not isinstance(schema, yaml.ScalarNode) or schema.value != SCHEMA:
-        found.error(line_of(schema), "yaml-schema", schema=SCHEMA)
-    profile, profile_line = choice(entries, "profile", PROFILES, found)
-    guard, guard_line = choice(entries, "guard", GUARDS, found)
-    quorum, quorum_line = choice(entries, "quorum", QUORUMS, found)
-    groups = [_group(name, node, found) for name, node in below(entries, "groups", None, found).items()]
+        if not report.has_errors:
+            report.error(0, "yaml-no-schema", schema=SCHEMA_VERSION)
+    elif not isinstance(schema, yaml.ScalarNode) or schema.value != SCHEMA_VERSION:
+        report.error(get_line(schema), "yaml-schema", schema=SCHEMA_VERSION)
+    profile, profile_line = parse_choice(entries, "profile", PROFILES, report)
+    guard, guard_line = parse_choice(entries, "guard", GUARD_CHOICES, report)
+    quorum, quorum_line = parse_choice(entries, "quorum", QUORUM_CHOICES, report)
+    groups = [_parse_group(name, node, report) for name, node in parse_section(entries, "groups", None, report).items()]
     return HbcoreYaml(
         profile or "",
         profile_line,
-        _times(below(entries, "timing", TIMING_KEYS, found), found),
+        _parse_times(parse_section(entries, "timing", TIMING_KEYS, report), report),
         GuardMode(guard) if guard else None,
         guard_line,
-        tuple(tag for tag in groups if tag is not None),
-        _names(entries, "witness", found),
-        fence_devices.devices(below(entries, "fencing", None, found), found),
+        tuple(options for options in groups if options is not None),
+        _parse_node_list(entries, "witness", report),
+        fence_devices.parse(parse_section(entries, "fencing", None, report), report),
         quorum_line if quorum == "majority" else 0,
-        alert_targets.targets(entries, found),
+        alert_targets.parse(entries, report),
     )
 
 
-def _times(entries: dict[str, yaml.Node], found: Findings) -> dict[str, tuple[int, int]]:
+def _parse_times(entries: dict[str, yaml.Node], report: ProblemReport) -> dict[str, tuple[int, int]]:
     times: dict[str, tuple[int, int]] = {}
     for option, node in entries.items():
         example = EXAMPLES.get(option, f"{option} 60").replace(" ", ": ", 1)
         word = node.value if isinstance(node, yaml.ScalarNode) else ""
-        ns = time_ns(word)
+        ns = parse_time_ns(word)
         if not word:
-            found.error(line_of(node), "no-value", option=option, example=example)
-        elif isinstance(ns, Fault):
-            found.error(line_of(node), ns.code, option=option, **dict(ns.args))
+            report.error(get_line(node), "no-value", option=option, example=example)
+        elif isinstance(ns, ParseFailure):
+            report.error(get_line(node), ns.code, option=option, **dict(ns.args))
         elif ns == 0:
-            found.error(line_of(node), "time-zero", option=option, example=example)
+            report.error(get_line(node), "time-zero", option=option, example=example)
         else:
-            times[option] = (ns, line_of(node))
+            times[option] = (ns, get_line(node))
     return times
 
 
-def _group(name: str, node: yaml.Node, found: Findings) -> Tag | None:
-    if isinstance(node, yaml.ScalarNode) and node.value in WEIGHTS:
-        found.error(line_of(node), "yaml-short-weight", group=name, weight=node.value)
+def _parse_group(name: str, node: yaml.Node, report: ProblemReport) -> GroupOptions | None:
+    if isinstance(node, yaml.ScalarNode) and node.value in WEIGHT_CHOICES:
+        report.error(get_line(node), "yaml-short-weight", group=name, weight=node.value)
         return None
-    entries = entries_of(node, found, f"group {name}", GROUP_KEYS, ())
-    weight, weight_line = choice(entries, "weight", WEIGHTS, found)
-    guard, guard_line = choice(entries, "guard", GUARDS, found)
-    resources = below(entries, "resources", None, found)
-    cares = tuple(Cared(r, line_of(n), _care(r, n, found)) for r, n in resources.items())
-    title, title_line = _title(entries, found)
-    prefer = _names(entries, "prefer", found)
-    takeover_ns, takeover_line = _takeover(entries, found)
-    back, back_line = choice(entries, "failback", FAILBACKS, found)
-    related = constraints.read(entries, found)
+    entries = parse_mapping(node, report, f"group {name}", GROUP_KEYS, ())
+    weight, weight_line = parse_choice(entries, "weight", WEIGHT_CHOICES, report)
+    guard, guard_line = parse_choice(entries, "guard", GUARD_CHOICES, report)
+    resources = parse_section(entries, "resources", None, report)
+    policies = tuple(PolicyEntry(r, get_line(n), _parse_policy(r, n, report)) for r, n in resources.items())
+    title, title_line = _parse_title(entries, report)
+    prefer = _parse_node_list(entries, "prefer", report)
+    takeover_delay_ns, takeover_line = _parse_takeover(entries, report)
+    failback, failback_line = parse_choice(entries, "failback", FAILBACK_CHOICES, report)
+    constraint_entries = constraints.parse(entries, report)
     lines = [
-        *(one.line for _, one in related),
+        *(entry.line for _, entry in constraint_entries),
         title_line,
         weight_line,
         guard_line,
         takeover_line,
-        back_line,
-        *(care.line for care in cares),
-        *(one.line for one in prefer),
+        failback_line,
+        *(policy.line for policy in policies),
+        *(entry.line for entry in prefer),
     ]
     if not any(lines):
         return None
-    return Tag(
+    return GroupOptions(
         name, next(filter(None, lines)), Weight(weight) if weight else None, weight_line,
-        GuardMode(guard) if guard else None, guard_line, cares, title, title_line, prefer, takeover_ns,
-        None if back is None else back == "auto", related,
+        GuardMode(guard) if guard else None, guard_line, policies, title, title_line, prefer, takeover_delay_ns,
+        None if failback is None else failback == "auto", constraint_entries,
     )  # fmt: skip
 
 
-def _title(entries: dict[str, yaml.Node], found: Findings) -> tuple[str, int]:
+def _parse_title(entries: dict[str, yaml.Node], report: ProblemReport) -> tuple[str, int]:
     """What people call the group, and its line."""
     node = entries.get("name")
     if node is None:
         return "", 0
-    if not isinstance(node, yaml.ScalarNode) or TITLE.fullmatch(node.value) is None:
-        found.error(line_of(node), "yaml-title", title=node.value if isinstance(node, yaml.ScalarNode) else "-")
+    if not isinstance(node, yaml.ScalarNode) or TITLE_PATTERN.fullmatch(node.value) is None:
+        report.error(get_line(node), "yaml-title", title=node.value if isinstance(node, yaml.ScalarNode) else "-")
         return "", 0
-    return node.value, line_of(node)
+    return node.value, get_line(node)
 
 
-def _takeover(entries: dict[str, yaml.Node], found: Findings) -> tuple[int, int]:
+def _parse_takeover(entries: dict[str, yaml.Node], report: ProblemReport) -> tuple[int, int]:
     """How long the group waits for a lost owner, as GroupDef.takeover_ns, and its line."""
     node = entries.get("takeover")
-    after, _, time = node.value.partition(" ") if isinstance(node, yaml.ScalarNode) else ("", "", "")
-    if node is None or after != "after":
-        word, line = choice(entries, "takeover", TAKEOVERS, found)
+    keyword, _, delay = node.value.partition(" ") if isinstance(node, yaml.ScalarNode) else ("", "", "")
+    if node is None or keyword != "after":
+        word, line = parse_choice(entries, "takeover", TAKEOVER_CHOICES, report)
         return (MANUAL_TAKEOVER if word == "manual" else 0), line
-    ns = long_time_ns(time.strip())
-    if isinstance(ns, Fault):
-        found.error(line_of(node), ns.code, option="takeover", **dict(ns.args))
+    ns = parse_long_time_ns(delay.strip())
+    if isinstance(ns, ParseFailure):
+        report.error(get_line(node), ns.code, option="takeover", **dict(ns.args))
         return 0, 0
-    return ns, line_of(node)
+    return ns, get_line(node)
 
 
-def _names(entries: dict[str, yaml.Node], key: str, found: Findings) -> tuple[Placed, ...]:
+def _parse_node_list(entries: dict[str, yaml.Node], key: str, report: ProblemReport) -> tuple[LocatedWord, ...]:
     """A list of nodes; what is at fault in it is told and left out."""
     node = entries.get(key)
     if node is None or is_null(node):
         return ()
     if not isinstance(node, yaml.SequenceNode):
         words = node.value.replace(",", " ").split() if isinstance(node, yaml.ScalarNode) else ["NODE"]
-        found.error(line_of(node), "yaml-names", key=key, write=f"{key}: [{', '.join(words)}]")
+        report.error(get_line(node), "yaml-names", key=key, write=f"{key}: [{', '.join(words)}]")
         return ()
-    names: dict[str, Placed] = {}
+    names: dict[str, LocatedWord] = {}
     for item in node.value:
-        name = node_name(item.value if isinstance(item, yaml.ScalarNode) else "a list")
-        if isinstance(name, Fault):
-            found.error(line_of(item), name.code, option=key, **dict(name.args))
+        name = parse_node_name(item.value if isinstance(item, yaml.ScalarNode) else "a list")
+        if isinstance(name, ParseFailure):
+            report.error(get_line(item), name.code, option=key, **dict(name.args))
         elif name in names:
-            found.error(line_of(item), "yaml-key-twice", key=name, what=key)
+            report.error(get_line(item), "yaml-key-twice", key=name, what=key)
         else:
-            names[name] = Placed(name, line_of(item))
+            names[name] = LocatedWord(name, get_line(item))
     return tuple(names.values())
 
 
-def _care(resource: str, node: yaml.Node, found: Findings) -> ResourcePolicy:
-    entries = entries_of(node, found, f"resource {resource}", CARE_KEYS, ())
-    said: dict[str, Any] = {}
+def _parse_policy(resource: str, node: yaml.Node, report: ProblemReport) -> ResourcePolicy:
+    entries = parse_mapping(node, report, f"resource {resource}", POLICY_KEYS, ())
+    overrides: dict[str, Any] = {}
     monitor = entries.get("monitor")
-    if isinstance(monitor, yaml.ScalarNode) and monitor.value == NEVER:
-        said["monitor_ns"] = 0
+    if isinstance(monitor, yaml.ScalarNode) and monitor.value == MONITOR_NEVER:
+        overrides["monitor_ns"] = 0
         del entries["monitor"]
-    times = {option: node for option, node in entries.items() if option in CARE_TIMES}
-    for option, (ns, line) in _times(times, found).items():
-        if option == "monitor" and ns < LEAST_NS:
-            found.error(line, "care-monitor-often", resource=resource)
+    times = {option: node for option, node in entries.items() if option in POLICY_TIME_KEYS}
+    for option, (ns, line) in _parse_times(times, report).items():
+        if option == "monitor" and ns < MIN_MONITOR_INTERVAL_NS:
+            report.error(line, "care-monitor-often", resource=resource)
         else:
-            said[f"{option}_ns"] = ns
+            overrides[f"{option}_ns"] = ns
     if restarts := entries.get("restarts"):
-        count = whole(restarts.value if isinstance(restarts, yaml.ScalarNode) else "", 0, MOST_RESTARTS)
-        if isinstance(count, Fault):
-            found.error(line_of(restarts), count.code, option="restarts", **dict(count.args))
+        count = parse_int(restarts.value if isinstance(restarts, yaml.ScalarNode) else "", 0, MAX_RESTARTS)
+        if isinstance(count, ParseFailure):
+            report.error(get_line(restarts), count.code, option="restarts", **dict(count.args))
         else:
-            said["restarts"] = count
-    on_fail, _ = choice(entries, "on_fail", ON_FAILS, found)
+            overrides["restarts"] = count
+    on_fail, _ = parse_choice(entries, "on_fail", ON_FAIL_CHOICES, report)
     if on_fail:
-        said["on_fail"] = OnFail(on_fail)
-    return replace(DEFAULT_RESOURCE_POLICY, **said)
+        overrides["on_fail"] = OnFail(on_fail)
+    return replace(DEFAULT_RESOURCE_POLICY, **overrides)

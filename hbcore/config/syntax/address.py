@@ -10,26 +10,28 @@ import ipaddress
 import re
 
 from hbcore.config.syntax import values
-from hbcore.config.syntax.values import Fault, fault
+from hbcore.config.syntax.values import ParseFailure, make_failure
 from hbcore.model.config import Address
 
 # heartbeat's shell pattern [0-9]*.[0-9]*.[0-9]*.[0-9]* decides that a bare word is an address
-_LIKE = re.compile(r"[0-9][^.]*\.[0-9][^.]*\.[0-9][^.]*\.[0-9].*")
+_IPV4_LIKE = re.compile(r"[0-9][^.]*\.[0-9][^.]*\.[0-9][^.]*\.[0-9].*")
 
 
-def looks_like(word: str) -> bool:
+def looks_like_ipv4(word: str) -> bool:
     """Would heartbeat take this bare word for an address? Also what a person meant as one: `1.2.3/24`."""
-    return bool(_LIKE.fullmatch(word) or re.fullmatch(r"[0-9]+(\.[0-9]+){2,}(/.*)?", word))
+    return bool(_IPV4_LIKE.fullmatch(word) or re.fullmatch(r"[0-9]+(\.[0-9]+){2,}(/.*)?", word))
 
 
 # Hexadecimal groups with at least two colons. Names of scripts have other letters, or more of them: `fade::1` would be
 # an address, `faded::1` and `fade::x` are not.
-_LIKE6 = re.compile(r"\[?([0-9][0-9A-Fa-f]{0,4}|[A-Fa-f][0-9A-Fa-f]{0,3}|):[0-9A-Fa-f.]*:[0-9A-Fa-f:.]*\]?([%/].*)?")
+_IPV6_LIKE = re.compile(
+    r"\[?([0-9][0-9A-Fa-f]{0,4}|[A-Fa-f][0-9A-Fa-f]{0,3}|):[0-9A-Fa-f.]*:[0-9A-Fa-f:.]*\]?([%/].*)?"
+)
 
 
 def looks_like_ipv6(word: str) -> bool:
     """Would a person have meant this as an IPv6 address, with or without what may stand behind one?"""
-    return bool(_LIKE6.fullmatch(word))
+    return bool(_IPV6_LIKE.fullmatch(word))
 
 
 def is_ipv6(spec: str) -> bool:
@@ -37,93 +39,100 @@ def is_ipv6(spec: str) -> bool:
     return bool(re.match(r"[^./]*:", spec))
 
 
-def parse(spec: str) -> Address | Fault:
+def parse(spec: str) -> Address | ParseFailure:
     """Either family."""
     return parse_ipv6(spec) if is_ipv6(spec) else _parse_ipv4(spec)
 
 
-def _parse_ipv4(spec: str) -> Address | Fault:
+def _parse_ipv4(spec: str) -> Address | ParseFailure:
     """Field 2 is always the mask; field 3 is the broadcast if it begins with a digit, else the device."""
     fields = spec.split("/")
-    ip = values.host_ipv4(fields[0])
-    if isinstance(ip, Fault):
+    ip = values.parse_host_ipv4(fields[0])
+    if isinstance(ip, ParseFailure):
         return ip
     rest = fields[1:]
     if "" in rest:
-        return fault("ip-empty-field", spec=spec)
+        return make_failure("ip-empty-field", spec=spec)
     if len(rest) > 3 or (len(rest) == 3 and rest[1][0].isdigit()):
-        return fault("ip-fields", spec=spec)
-    prefix = _prefix(ip, rest) if rest else None
-    if isinstance(prefix, Fault):
+        return make_failure("ip-fields", spec=spec)
+    prefix = _parse_prefix(ip, rest) if rest else None
+    if isinstance(prefix, ParseFailure):
         return prefix
     device = next((f for f in rest[1:] if not f[0].isdigit()), None)
-    cast = next((f for f in rest[1:] if f[0].isdigit()), None)
-    if len(rest) == 3 and cast is None:
-        return fault("ip-fields", spec=spec)
-    for read in (None if device is None else values.device(device), None if cast is None else values.ipv4(cast)):
-        if isinstance(read, Fault):
-            return read
-    return _fits(Address(ip, prefix, device, cast))
+    broadcast = next((f for f in rest[1:] if f[0].isdigit()), None)
+    if len(rest) == 3 and broadcast is None:
+        return make_failure("ip-fields", spec=spec)
+    for parsed in (
+        None if device is None else values.parse_device(device),
+        None if broadcast is None else values.parse_ipv4(broadcast),
+    ):
+        if isinstance(parsed, ParseFailure):
+            return parsed
+    return _validate_in_subnet(Address(ip, prefix, device, broadcast))
 
 
-def _prefix(ip: str, rest: list[str]) -> int | Fault:
+def _parse_prefix(ip: str, rest: list[str]) -> int | ParseFailure:
     mask = rest[0]
     if re.fullmatch(r"[0-9]{1,3}", mask):
-        number = values.whole(mask, 1, 32)
-        return fault("ip-prefix", word=mask) if isinstance(number, Fault) else number
-    if not isinstance(values.ipv4(mask), Fault):
+        number = values.parse_int(mask, 1, 32)
+        return make_failure("ip-prefix", word=mask) if isinstance(number, ParseFailure) else number
+    if not isinstance(values.parse_ipv4(mask), ParseFailure):
         try:
             length = ipaddress.IPv4Network(f"0.0.0.0/{mask}").prefixlen
         except ValueError:
-            return fault("ip-prefix", word=mask)
-        return fault("ip-dotted-mask", word=mask, write="/".join([ip, str(length), *rest[1:]]))
-    if not isinstance(values.device(mask), Fault):
-        return fault("ip-no-mask", word=mask, write="/".join([ip, "24", *rest]))
-    return fault("ip-prefix", word=mask)
+            return make_failure("ip-prefix", word=mask)
+        return make_failure("ip-dotted-mask", word=mask, write="/".join([ip, str(length), *rest[1:]]))
+    if not isinstance(values.parse_device(mask), ParseFailure):
+        return make_failure("ip-no-mask", word=mask, write="/".join([ip, "24", *rest]))
+    return make_failure("ip-prefix", word=mask)
 
 
-def parse_ipv6(spec: str) -> Address | Fault:
+def parse_ipv6(spec: str) -> Address | ParseFailure:
     """There is no broadcast, so the third field is the device and the last."""
     fields = spec.split("/")
-    ip = values.host_ipv6(fields[0])
-    if isinstance(ip, Fault):
+    ip = values.parse_host_ipv6(fields[0])
+    if isinstance(ip, ParseFailure):
         return ip
     rest = fields[1:]
     if "" in rest:
-        return fault("ipv6-empty-field", spec=spec)
+        return make_failure("ipv6-empty-field", spec=spec)
     if len(rest) > 2:
-        return fault("ipv6-fields", spec=spec, write="/".join([ip, *rest[:2]]))
+        return make_failure("ipv6-fields", spec=spec, write="/".join([ip, *rest[:2]]))
     if rest and not re.fullmatch(r"[0-9]{1,3}", rest[0]):
-        named = not isinstance(values.device(rest[0]), Fault)
-        return fault("ip-no-mask", word=rest[0], write=f"{ip}/64/{rest[0]}") if named else _bad_length(rest[0])
+        is_device = not isinstance(values.parse_device(rest[0]), ParseFailure)
+        return (
+            make_failure("ip-no-mask", word=rest[0], write=f"{ip}/64/{rest[0]}")
+            if is_device
+            else _make_prefix_failure(rest[0])
+        )
     prefix = int(rest[0]) if rest else None
     if prefix is not None and not 1 <= prefix <= 128:
-        return _bad_length(rest[0])
-    device = values.device(rest[1]) if len(rest) == 2 else None
-    if isinstance(device, Fault):
+        return _make_prefix_failure(rest[0])
+    device = values.parse_device(rest[1]) if len(rest) == 2 else None
+    if isinstance(device, ParseFailure):
         return device
     if ipaddress.IPv6Address(ip).is_link_local and device is None:
-        return fault("ipv6-link-local", word=spec, write=f"{ip}/{prefix or 64}/eth0")
+        return make_failure("ipv6-link-local", word=spec, write=f"{ip}/{prefix or 64}/eth0")
     if prefix is not None and prefix < 127:
         net = ipaddress.IPv6Network((ip, prefix), strict=False)
         if str(net.network_address) == ip:  # the anycast address of the subnet's routers (RFC 4291)
-            return fault("ip-is-network", ip=ip, net=net)
+            return make_failure("ip-is-network", ip=ip, net=net)
     return Address(ip, prefix, device)
 
 
-def _bad_length(word: str) -> Fault:
-    return fault("ipv6-prefix", word=word)
+def _make_prefix_failure(word: str) -> ParseFailure:
+    return make_failure("ipv6-prefix", word=word)
 
 
-def _fits(address: Address) -> Address | Fault:
+def _validate_in_subnet(address: Address) -> Address | ParseFailure:
     if address.prefix is None or address.prefix > 30:
         return address
     net = ipaddress.IPv4Network((address.ip, address.prefix), strict=False)
     ip = ipaddress.IPv4Address(address.ip)
     if ip == net.broadcast_address:
-        return fault("ip-is-broadcast", ip=ip, net=net)
+        return make_failure("ip-is-broadcast", ip=ip, net=net)
     if ip == net.network_address:
-        return fault("ip-is-network", ip=ip, net=net)
+        return make_failure("ip-is-network", ip=ip, net=net)
     if address.broadcast is not None and address.broadcast != str(net.broadcast_address):
-        return fault("ip-broadcast-other", word=address.broadcast, net=net, write=net.broadcast_address)
+        return make_failure("ip-broadcast-other", word=address.broadcast, net=net, write=net.broadcast_address)
     return address

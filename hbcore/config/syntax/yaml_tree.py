@@ -10,58 +10,69 @@ from collections.abc import Iterable
 
 import yaml
 
-from hbcore.config.syntax.lines import Findings, nearest
-from hbcore.config.syntax.paste_artifacts import is_bad_byte
-from hbcore.config.syntax.values import OFF, ON
+from hbcore.config.syntax.lines import ProblemReport, find_closest
+from hbcore.config.syntax.paste_artifacts import is_invalid_utf8
+from hbcore.config.syntax.values import FALSE_WORDS, TRUE_WORDS
 
 MAX_DEPTH = 20
-HIDDEN_ENDS = "\r\x85\u2028\u2029"  # line ends to YAML and to nobody else: they would shift every line number
-MEANT = {**dict.fromkeys(ON, "auto"), **dict.fromkeys(OFF, "off")}  # a guard written as a switch
+YAML_ONLY_LINE_BREAKS = "\r\x85\u2028\u2029"  # line ends to YAML and to nobody else: they would shift every line number
+BOOLEAN_SUGGESTIONS = {
+    **dict.fromkeys(TRUE_WORDS, "auto"),
+    **dict.fromkeys(FALSE_WORDS, "off"),
+}  # a guard written as a switch
 
 
-def compose(text: str, found: Findings) -> yaml.Node | None:
+def compose_yaml(text: str, report: ProblemReport) -> yaml.Node | None:
     for number, line in enumerate(text.split("\n"), 1):
-        if any(is_bad_byte(c) for c in line):
-            found.error(number, "not-utf8")
+        if any(is_invalid_utf8(c) for c in line):
+            report.error(number, "not-utf8")
             return None
-        shown = line.removesuffix("\r")
-        if at := next((n for n, c in enumerate(shown, 1) if c in HIDDEN_ENDS), 0):
-            write = f"`{shown.translate(dict.fromkeys(map(ord, HIDDEN_ENDS)))}`"
-            shown_as = f"U+{ord(shown[at - 1]):04X}"
-            found.error(number, "invisible-character", name="line end", number=shown_as, column=at, write=write)
+        content = line.removesuffix("\r")
+        if column := next((n for n, c in enumerate(content, 1) if c in YAML_ONLY_LINE_BREAKS), 0):
+            corrected = f"`{content.translate(dict.fromkeys(map(ord, YAML_ONLY_LINE_BREAKS)))}`"
+            code_point = f"U+{ord(content[column - 1]):04X}"
+            report.error(
+                number, "invisible-character", name="line end", number=code_point, column=column, write=corrected
+            )
             return None
     try:
         depth = 0
         for event in yaml.parse(text, Loader=yaml.SafeLoader):
             depth += isinstance(event, yaml.CollectionStartEvent) - isinstance(event, yaml.CollectionEndEvent)
             if isinstance(event, yaml.AliasEvent) or depth > MAX_DEPTH:
-                found.error(_after(event.start_mark), "yaml-too-clever")
+                report.error(_get_mark_line(event.start_mark), "yaml-too-clever")
                 return None
         return yaml.compose(text, Loader=yaml.SafeLoader)
-    except yaml.MarkedYAMLError as bad:
-        found.error(
-            _after(bad.problem_mark or bad.context_mark), "yaml-syntax", why=bad.problem or bad.context or "not YAML"
+    except yaml.MarkedYAMLError as error:
+        report.error(
+            _get_mark_line(error.problem_mark or error.context_mark),
+            "yaml-syntax",
+            why=error.problem or error.context or "not YAML",
         )
-    except yaml.reader.ReaderError as bad:
-        found.error(text.count("\n", 0, bad.position) + 1, "yaml-character", number=f"U+{_code(bad.character):04X}")
-    except (yaml.YAMLError, RecursionError, ValueError) as bad:
-        found.error(0, "yaml-syntax", why=type(bad).__name__)
+    except yaml.reader.ReaderError as error:
+        report.error(
+            text.count("\n", 0, error.position) + 1, "yaml-character", number=f"U+{_to_code_point(error.character):04X}"
+        )
+    except (yaml.YAMLError, RecursionError, ValueError) as error:
+        report.error(0, "yaml-syntax", why=type(error).__name__)
     return None
 
 
-def _code(character: object) -> int:
+def _to_code_point(character: object) -> int:
     return character if isinstance(character, int) else ord(str(character)[:1] or "?")
 
 
-def below(
-    entries: dict[str, yaml.Node], key: str, known: tuple[str, ...] | None, found: Findings
+def parse_section(
+    entries: dict[str, yaml.Node], key: str, known_keys: tuple[str, ...] | None, report: ProblemReport
 ) -> dict[str, yaml.Node]:
     """The mapping under a key; an empty or missing one says nothing."""
     node = entries.get(key)
-    return {} if node is None or is_null(node) else entries_of(node, found, key, known, ())
+    return {} if node is None or is_null(node) else parse_mapping(node, report, key, known_keys, ())
 
 
-def choice(entries: dict[str, yaml.Node], key: str, allowed: Iterable[str], found: Findings) -> tuple[str | None, int]:
+def parse_choice(
+    entries: dict[str, yaml.Node], key: str, allowed: Iterable[str], report: ProblemReport
+) -> tuple[str | None, int]:
     """One of a few words, and its line; (None, 0) where it is not said, or wrong, which is told."""
     node = entries.get(key)
     if node is None:
@@ -69,33 +80,39 @@ def choice(entries: dict[str, yaml.Node], key: str, allowed: Iterable[str], foun
     names = tuple(allowed)
     word = str(node.value) if isinstance(node, yaml.ScalarNode) else "a list"
     if word in names:
-        return word, line_of(node)
-    meant = MEANT.get(word.lower())
-    near = meant if meant in names else (word and nearest(word, names, 0.0)) or names[0]
-    found.error(line_of(node), "yaml-choice", key=key, word=word or "empty", near=near, allowed=", ".join(names))
+        return word, get_line(node)
+    synonym = BOOLEAN_SUGGESTIONS.get(word.lower())
+    suggestion = synonym if synonym in names else (word and find_closest(word, names, 0.0)) or names[0]
+    report.error(
+        get_line(node), "yaml-choice", key=key, word=word or "empty", near=suggestion, allowed=", ".join(names)
+    )
     return None, 0
 
 
-def entries_of(
-    node: yaml.Node, found: Findings, what: str, known: tuple[str, ...] | None, later: tuple[str, ...]
+def parse_mapping(
+    node: yaml.Node,
+    report: ProblemReport,
+    context: str,
+    known_keys: tuple[str, ...] | None,
+    reserved_keys: tuple[str, ...],
 ) -> dict[str, yaml.Node]:
     """A mapping's entries by key; unknown, later and repeated keys are reported and left out."""
     if not isinstance(node, yaml.MappingNode):
-        found.error(line_of(node), "yaml-not-mapping", what=what)
+        report.error(get_line(node), "yaml-not-mapping", what=context)
         return {}
     entries: dict[str, yaml.Node] = {}
     for key_node, value in node.value:
         key = key_node.value if isinstance(key_node, yaml.ScalarNode) else None
-        line = line_of(key_node)
+        line = get_line(key_node)
         if not isinstance(key, str):
-            found.error(line, "yaml-key-not-word", what=what)
+            report.error(line, "yaml-key-not-word", what=context)
         elif key in entries:
-            found.error(line, "yaml-key-twice", key=key, what=what)
-        elif known is not None and key in later:
-            found.error(line, "yaml-key-later", key=key, what=what)
-        elif known is not None and key not in known:
-            near = nearest(key, (*known, *later), 0.0) or known[0]
-            found.error(line, "yaml-key-unknown", key=key, what=what, near=near)
+            report.error(line, "yaml-key-twice", key=key, what=context)
+        elif known_keys is not None and key in reserved_keys:
+            report.error(line, "yaml-key-later", key=key, what=context)
+        elif known_keys is not None and key not in known_keys:
+            suggestion = find_closest(key, (*known_keys, *reserved_keys), 0.0) or known_keys[0]
+            report.error(line, "yaml-key-unknown", key=key, what=context, near=suggestion)
         else:
             entries[key] = value
     return entries
@@ -105,11 +122,11 @@ def is_null(node: yaml.Node) -> bool:
     return isinstance(node, yaml.ScalarNode) and node.tag.endswith(":null")
 
 
-def line_of(node: yaml.Node) -> int:
-    return _after(node.start_mark)
+def get_line(node: yaml.Node) -> int:
+    return _get_mark_line(node.start_mark)
 
 
-def _after(mark: object) -> int:
+def _get_mark_line(mark: object) -> int:
     """A mark's line as people count, from 1; 0 where there is no mark."""
     line = getattr(mark, "line", None)
     return line + 1 if isinstance(line, int) else 0

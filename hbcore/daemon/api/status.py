@@ -583,7 +583,7 @@ def _alarms(state: EngineState, extra: Extra, now_ns: int) -> list[Alarm]:
                   error=answer.error)  # fmt: skip
     for share in extra.shares:
         alarm("alarm-share", share.group.name, "critical", group=share.group.name, share=share.device,
-              folder=share.folder, node=state.node_name)  # fmt: skip
+              folder=share.directory, node=state.node_name)  # fmt: skip
     for name, uses in extra.awaited.items():
         alarm("alarm-device", name, "warning", node=state.node_name, device=name, uses=abbreviate_names(uses))
     for kept in extra.lost:

@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Collection, Iterable
 
-from hbcore.config.mounts import Mount, mounts
+from hbcore.config.mounts import Mount, iter_mounts
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.host.process.run import end
@@ -51,7 +51,7 @@ class Shares:
 
     def _here(self, phases: Collection[GroupPhase]) -> list[Mount]:
         groups = (group.definition for group in self._groups() if group.phase in phases)
-        return [mount for mount in mounts(groups) if mount.shared]
+        return [mount for mount in iter_mounts(groups) if mount.is_network_share]
 
     async def _answers(self, mount: Mount) -> bool:
         """Whatever the process says: an error is an answer, too. One that was killed before has to be gone first."""
@@ -60,7 +60,7 @@ class Shares:
             return False
         try:
             process = await asyncio.create_subprocess_exec(
-                "stat", "-f", "--", mount.folder, stdin=asyncio.subprocess.DEVNULL, stdout=asyncio.subprocess.DEVNULL,
+                "stat", "-f", "--", mount.directory, stdin=asyncio.subprocess.DEVNULL, stdout=asyncio.subprocess.DEVNULL,
                 stderr=asyncio.subprocess.DEVNULL,
             )  # fmt: skip
         except OSError:  # this machine has no process left to give: that says nothing about the share

@@ -17,7 +17,7 @@ from hbcore.agents import ocf
 from hbcore.api.errors import ControlError
 from hbcore.config.parsers.haresources import ADDRESS_KINDS
 from hbcore.config.syntax import address
-from hbcore.config.syntax.values import Fault
+from hbcore.config.syntax.values import ParseFailure
 
 CLASSES = ("ocf", "systemd", "lsb", "stonith", "service")  # those of crm_resource --list-standards that people use
 ADDRESS = ("ocf", ocf.PROVIDER, "IPaddr2")
@@ -53,7 +53,7 @@ class Wanted(Struct, frozen=True):
 def parse(word: str) -> Wanted:
     """Raises ControlError for a word that means no resource."""
     agent, *pieces = _BETWEEN.split(word)
-    if address.looks_like(word) or address.looks_like_ipv6(word):
+    if address.looks_like_ipv4(word) or address.looks_like_ipv6(word):
         return _address(word)
     if agent in ADDRESS_KINDS and pieces:
         return _address("::".join(pieces))
@@ -171,7 +171,7 @@ def _pairs_of(primitive: Element) -> dict[str, Element]:
 
 def _address(text: str) -> Wanted:
     read = address.parse(text)
-    if isinstance(read, Fault):
+    if isinstance(read, ParseFailure):
         raise ControlError(read.code, **dict(read.args))
     given = (("ip", read.ip), ("cidr_netmask", str(read.prefix or "")), ("nic", read.device or ""))
     return Wanted(ADDRESS, {name: value for name, value in given if value})

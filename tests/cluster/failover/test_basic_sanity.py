@@ -21,7 +21,7 @@ from typing import Any
 
 import pytest
 
-from hbcore.config.load import Loaded, load
+from hbcore.config.load import LoadResult, load_config
 from hbcore.lab.probes import address_owners
 from hbcore.links.link_set import read
 from hbcore.model.heartbeat import Heartbeat
@@ -94,7 +94,7 @@ while more:
 class Lab:
     """The cluster, which Python its nodes run, and its files."""
 
-    def __init__(self, cluster: Cluster, python: str, loaded: Loaded, files: dict[str, str]) -> None:
+    def __init__(self, cluster: Cluster, python: str, loaded: LoadResult, files: dict[str, str]) -> None:
         self.cluster, self._python, self.loaded, self.files = cluster, python, loaded, files
 
     def python(self, *words: str) -> Ran:
@@ -152,7 +152,7 @@ def lab(request: pytest.FixtureRequest, for_all: Path) -> Iterator[Lab]:
     for name, text in files.items():
         write(config / name, text, 0o644)  # the lab gives its nodes a key file of mode 600
     (config / "authkeys").chmod(0o600)
-    loaded = load(config, ME)
+    loaded = load_config(config, ME)
     (config / "authkeys").chmod(0o644)
     prefix: tuple[str, ...] = ()
     python, code = sys.executable, ROOT
@@ -190,7 +190,7 @@ def kept(c: Cluster) -> Iterator[None]:
     assert IP in addresses(c) and not [line for line in said.splitlines() if line.startswith("Deleted") and IP in line]
 
 
-def signers(datagrams: list[str], loaded: Loaded) -> list[tuple[int, int]]:
+def signers(datagrams: list[str], loaded: LoadResult) -> list[tuple[int, int]]:
     """Of each beat its number, and which of the three keys signed it. Lists of connections may be among them, else
     nothing."""
     assert loaded.config is not None and loaded.keys is not None

@@ -11,7 +11,7 @@ from hbcore.agents import catalog, metadata
 from hbcore.agents.catalog import Catalogue
 from hbcore.agents.lookup import Places
 from hbcore.agents.script import environment
-from hbcore.config.parsers.haresources import UNITS
+from hbcore.config.parsers.haresources import UNIT_SUFFIXES
 
 XML = """<?xml version="1.0"?>
 <!DOCTYPE resource-agent SYSTEM "ra-api-1.dtd">
@@ -53,7 +53,7 @@ def site(tmp_path: Path) -> Catalogue:
     write("units/data.mount", "", 0o644)
     write("units/apache2.service.d/x.conf", "", 0o644)
     places = Places(tmp_path / "etc", tmp_path / "init.d", (tmp_path / "units",), tmp_path / "ocf")
-    return Catalogue(places, UNITS, environment("node1", tmp_path / "etc", {}), tmp_path)
+    return Catalogue(places, UNIT_SUFFIXES, environment("node1", tmp_path / "etc", {}), tmp_path)
 
 
 async def test_what_could_run_is_listed_as_it_is_written_in_haresources(site: Catalogue) -> None:
@@ -143,7 +143,7 @@ def test_a_text_of_any_content_gives_no_description_rather_than_an_error(text: s
 
 @pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/Dummy")
 async def test_debians_agents_describe_themselves(tmp_path: Path) -> None:
-    real = Catalogue(Places(tmp_path), UNITS, environment("node1", tmp_path, {}), tmp_path)
+    real = Catalogue(Places(tmp_path), UNIT_SUFFIXES, environment("node1", tmp_path, {}), tmp_path)
     assert "ocf:heartbeat:Filesystem" in await real.names("ocf")
     found = await real.show("ocf:heartbeat:Filesystem")
     assert found.code == "" and "filesystem" in found.description.short.lower()

@@ -12,7 +12,7 @@ import signal
 import threading
 from pathlib import Path
 
-from hbcore.config.load import load
+from hbcore.config.load import load_config
 from hbcore.daemon.event_log import Journal
 from hbcore.host.process import async_writer
 from hbcore.model.effects import LogEvent
@@ -67,7 +67,7 @@ def test_files_that_cannot_be_read_hold_up_no_heartbeat() -> None:
     Pulse hears and obeys SIGTERM while that waits for the disk.
     """
     with prepared() as node:
-        files = load(node.place / "ha.d", "node1")
+        files = load_config(node.place / "ha.d", "node1")
         assert files.config is not None and files.keys is not None, files.problems
         config, state, runtime = (node.place / name for name in ("ha.d", "state", "run"))
         start = Start("node1", files.config, files.keys, config, state, runtime, 1, 0)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from hbcore.admin.check.preflight import render
-from hbcore.config.cluster import Texts, assemble
+from hbcore.config.cluster import ParsedFiles, assemble
 from hbcore.config.parsers import ha_cf, haresources, hbcore_yaml
 from hbcore.model.config import ClusterConfig, Problem, Severity
 
@@ -16,7 +16,7 @@ def read(times: str, yaml: str, groups: str = LIGHT) -> tuple[ClusterConfig | No
     ha, ha_problems = ha_cf.parse(HA_CF + times)
     lines, res_problems = haresources.parse(groups)
     said, yaml_problems = hbcore_yaml.parse("schema: 1\n" + yaml)
-    config, crossed = assemble(Texts(ha, lines, said))
+    config, crossed = assemble(ParsedFiles(ha, lines, said))
     return config, (*ha_problems, *res_problems, *yaml_problems, *crossed)
 
 

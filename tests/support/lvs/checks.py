@@ -16,8 +16,8 @@ def check(text: str, port: int = 0, timeout: int = 60) -> Check:
     """That of the first server, which has to be told without a problem."""
     director, problems = parse(f"virtual=10.0.0.100:{port or 80}\n real=127.0.0.1:{port or 80} masq\n {text}\n")
     assert not failed(problems), render(problems)
-    (virtual,) = director.virtuals
-    return replace(check_of(virtual, virtual.reals[0]), timeout=timeout)
+    (virtual,) = director.services
+    return replace(check_of(virtual, virtual.real_servers[0]), timeout=timeout)
 
 
 async def ask(asked: Check) -> Answer:

@@ -25,7 +25,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from hbcore.config.load import load
+from hbcore.config.load import load_config
 from hbcore.links.codec import tcp_flows
 from hbcore.links.codec.envelope import decode, encode, seal
 from hbcore.links.link_set import read
@@ -161,7 +161,7 @@ def forged(seconds: float, seed: int, wire: Wire, config: ClusterConfig, keys: K
 
 
 def main(word: str, *arguments: str) -> None:
-    loaded = load(FILES)
+    loaded = load_config(FILES)
     config, keys = loaded.config, loaded.keys
     assert config is not None and keys is not None, loaded.problems
     wire = Wire(config)

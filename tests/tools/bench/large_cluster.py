@@ -20,7 +20,7 @@ from pathlib import Path
 
 from msgspec.structs import asdict
 
-from hbcore.config.load import load
+from hbcore.config.load import load_config
 from hbcore.engine.operator.overrides import OverrideSet
 from hbcore.engine.pulse.core import PulseCore
 from hbcore.engine.pulse.effects import SendHeartbeat
@@ -61,7 +61,7 @@ def words(config: ClusterConfig, node: int) -> NodeReport:
 
 def play(folder: str) -> None:
     """In a node of the lab, until it is ended: all nodes but the first."""
-    found = load(Path(folder))
+    found = load_config(Path(folder))
     config, keys = found.config, found.keys
     assert config is not None and keys is not None
     count, now = len(config.nodes), clock.now_ns()

@@ -17,7 +17,7 @@ from msgspec.structs import astuple
 
 from hbcore.admin.check.preflight import as_json, examine, render
 from hbcore.config.parsers import authkeys, ha_cf, haresources
-from hbcore.config.parsers.haresources import written
+from hbcore.config.parsers.haresources import format_resource
 from hbcore.model.config import MS, SECOND, Media, Severity
 from tests.support.config.corpus import NAMES, PARTS, TREES, findings, found, plant
 
@@ -251,7 +251,7 @@ def _haresources(directory: Path, told: Told) -> list[str]:
     groups, _ = haresources.parse(text)
     words: list[str] = []
     for group in groups:
-        words += [group.node, *(written(r) for r in group.resources)]
+        words += [group.node, *(format_resource(r) for r in group.resources)]
         words += ["/".join(str(f) for f in _fields(r.address)) for r in group.resources if r.address and not r.args]
     unseen, numbers, open_words = [], [], []  # of the group that goes on
     for number, line in enumerate(text.split("\n"), 1):

@@ -12,7 +12,7 @@ import pytest
 
 from hbcore.admin.check.preflight import examine, render
 from hbcore.config.parsers import ha_cf, haresources
-from hbcore.config.parsers.ha_cf_directives import HONOURED, IDLE, KNOWN, REFUSED
+from hbcore.config.parsers.ha_cf_directives import IGNORED, KNOWN, REJECTED, SUPPORTED
 from hbcore.model.config import MS, Severity
 from tests.support.config.invalid_configs import BASE, write
 
@@ -47,7 +47,7 @@ def test_every_directive_of_heartbeat_has_an_answer(word: str) -> None:
     assert word in KNOWN
     _, problems = ha_cf.parse(f"{word} 1 2 3\n")
     assert not any(p.code.startswith("unknown") for p in problems)
-    if word in IDLE or word in REFUSED:
+    if word in IGNORED or word in REJECTED:
         assert [p.location.line for p in problems if p.location.line] == [1]
         sentence = next(line for line in render(problems) if line.startswith("ha.cf:1: "))
         assert any(advice in sentence for advice in ("write ", "remove ", "has no effect: ")), sentence
@@ -58,7 +58,7 @@ def test_what_is_known_beyond_heartbeat_was_believed_to_be_its() -> None:
     everything = {*HONOURS.split(), *SAYS.split(), *REFUSES.split()}
     assert everything <= KNOWN
     assert KNOWN - everything == {"site", "weight"}
-    assert not HONOURED & IDLE.keys() and not HONOURED & REFUSED.keys() and not IDLE.keys() & REFUSED.keys()
+    assert not SUPPORTED & IGNORED.keys() and not SUPPORTED & REJECTED.keys() and not IGNORED.keys() & REJECTED.keys()
 
 
 @pytest.mark.parametrize("helper", ["ipfail", "pingd", "mgmtd", "dopd", "ccm", "stonithd", "lrmd", "ha_logd"])

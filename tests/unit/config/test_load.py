@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from hbcore.admin.check.preflight import render
-from hbcore.config.load import MAX_FILE, Loaded, load
+from hbcore.config.load import MAX_FILE_BYTES, LoadResult, load_config
 from hbcore.config.parsers import authkeys
 from hbcore.config.syntax.lines import MAX_PROBLEMS
 from hbcore.model.config import Severity
@@ -18,7 +18,7 @@ from tests.support.config.invalid_configs import BASE, write
 HEX = "0576e27920f46d92"
 
 
-def errors(loaded: Loaded) -> list[tuple[str, int, str]]:
+def errors(loaded: LoadResult) -> list[tuple[str, int, str]]:
     return [(p.location.file, p.location.line, p.code) for p in loaded.problems if p.severity is Severity.ERROR]
 
 
@@ -28,30 +28,30 @@ def directory(tmp_path: Path) -> Path:
 
 
 def test_a_good_directory_loads(directory: Path) -> None:
-    loaded = load(directory, "NODE2")
+    loaded = load_config(directory, "NODE2")
     assert loaded.config is not None
     assert loaded.keys is not None
     assert errors(loaded) == []
 
 
 def test_my_own_name_must_be_there(directory: Path) -> None:
-    loaded = load(directory, "node2.example.com")
+    loaded = load_config(directory, "node2.example.com")
     assert errors(loaded) == [("ha.cf", 7, "node-not-here")]
     assert loaded.config is None
     assert loaded.keys is not None
 
 
 def test_no_directory(tmp_path: Path) -> None:
-    assert errors(load(tmp_path / "nowhere")) == [(str(tmp_path / "nowhere"), 0, "directory-missing")]
+    assert errors(load_config(tmp_path / "nowhere")) == [(str(tmp_path / "nowhere"), 0, "directory-missing")]
 
 
 def test_an_empty_directory_lacks_three_files(tmp_path: Path) -> None:
-    assert errors(load(tmp_path)) == [(name, 0, "file-missing") for name in ("authkeys", "ha.cf", "haresources")]
+    assert errors(load_config(tmp_path)) == [(name, 0, "file-missing") for name in ("authkeys", "ha.cf", "haresources")]
 
 
 def test_a_file_under_a_near_name_is_named(directory: Path) -> None:
     (directory / "haresources").rename(directory / "haresource")
-    loaded = load(directory)
+    loaded = load_config(directory)
     assert errors(loaded) == [("haresources", 0, "file-missing-near")]
     assert dict(loaded.problems[0].args)["near"] == "haresource"
 
@@ -59,7 +59,7 @@ def test_a_file_under_a_near_name_is_named(directory: Path) -> None:
 @pytest.mark.parametrize("mode", [0o640, 0o604, 0o620, 0o602, 0o610, 0o644, 0o666, 0o601])
 def test_keys_that_others_may_touch_are_refused(directory: Path, mode: int) -> None:
     (directory / "authkeys").chmod(mode)
-    loaded = load(directory)
+    loaded = load_config(directory)
     assert errors(loaded) == [("authkeys", 0, "authkeys-mode")]
     assert f"{mode:04o}" in render(loaded.problems)[0]
     assert "chmod 600" in render(loaded.problems)[0]
@@ -69,77 +69,77 @@ def test_keys_that_others_may_touch_are_refused(directory: Path, mode: int) -> N
 @pytest.mark.parametrize("mode", [0o600, 0o400, 0o700])
 def test_keys_of_one_user_are_taken(directory: Path, mode: int) -> None:
     (directory / "authkeys").chmod(mode)
-    assert load(directory).keys is not None
+    assert load_config(directory).keys is not None
 
 
 def test_keys_of_another_user_are_refused(directory: Path) -> None:
     """As root another user's file is made; an ordinary user has root's files to look at, which are taken."""
     if os.geteuid() != 0:
-        assert load(directory).keys is not None
+        assert load_config(directory).keys is not None
         return
     os.chown(directory / "authkeys", 12345, -1)
-    assert errors(load(directory)) == [("authkeys", 0, "authkeys-owner")]
+    assert errors(load_config(directory)) == [("authkeys", 0, "authkeys-owner")]
 
 
 def test_a_file_that_all_may_write_is_warned_of(directory: Path) -> None:
     (directory / "haresources").chmod(0o666)
-    assert [(p.location.file, p.code) for p in load(directory).problems] == [("haresources", "file-writable")]
+    assert [(p.location.file, p.code) for p in load_config(directory).problems] == [("haresources", "file-writable")]
 
 
 def test_what_is_no_file_is_refused_without_waiting(directory: Path) -> None:
     (directory / "ha.cf").unlink()
     os.mkfifo(directory / "ha.cf")
-    assert errors(load(directory)) == [("ha.cf", 0, "file-not-regular")]
+    assert errors(load_config(directory)) == [("ha.cf", 0, "file-not-regular")]
     (directory / "ha.cf").unlink()
     (directory / "ha.cf").mkdir()
-    assert errors(load(directory)) == [("ha.cf", 0, "file-not-regular")]
+    assert errors(load_config(directory)) == [("ha.cf", 0, "file-not-regular")]
     (directory / "ha.cf").rmdir()
     (directory / "ha.cf").symlink_to("gone")
-    assert errors(load(directory)) == [("ha.cf", 0, "file-broken-link")]
+    assert errors(load_config(directory)) == [("ha.cf", 0, "file-broken-link")]
     (directory / "ha.cf").unlink()
     (directory / "ha.cf").symlink_to("ha.cf")
-    assert errors(load(directory)) == [("ha.cf", 0, "file-unreadable")]
+    assert errors(load_config(directory)) == [("ha.cf", 0, "file-unreadable")]
 
 
 def test_the_size_of_a_file_is_bounded(directory: Path) -> None:
-    text = BASE["ha.cf"] + "#" * (MAX_FILE - len(BASE["ha.cf"])) + "\n"
+    text = BASE["ha.cf"] + "#" * (MAX_FILE_BYTES - len(BASE["ha.cf"])) + "\n"
     (directory / "ha.cf").write_text(text)
-    assert errors(load(directory)) == [("ha.cf", 0, "file-too-large")]
+    assert errors(load_config(directory)) == [("ha.cf", 0, "file-too-large")]
 
 
 @pytest.mark.system
 def test_the_number_of_problems_is_bounded(directory: Path) -> None:
-    (directory / "ha.cf").write_text("x\n" * (MAX_FILE // 2))
-    problems = [p for p in load(directory).problems if p.location.file == "ha.cf"]
+    (directory / "ha.cf").write_text("x\n" * (MAX_FILE_BYTES // 2))
+    problems = [p for p in load_config(directory).problems if p.location.file == "ha.cf"]
     assert len(problems) == MAX_PROBLEMS + 1
     (more,) = [p for p in problems if p.code == "more-problems"]
-    assert dict(more.args)["count"] == str(MAX_FILE // 2 - MAX_PROBLEMS)
+    assert dict(more.args)["count"] == str(MAX_FILE_BYTES // 2 - MAX_PROBLEMS)
 
 
 def test_encodings(directory: Path) -> None:
     (directory / "ha.cf").write_bytes(BASE["ha.cf"].encode("utf-16"))
-    assert errors(load(directory)) == [("ha.cf", 1, "utf16")]
+    assert errors(load_config(directory)) == [("ha.cf", 1, "utf16")]
     gbk = BASE["ha.cf"] + "# 心跳\n"
     (directory / "ha.cf").write_bytes(gbk.encode("gbk"))
-    loaded = load(directory)
+    loaded = load_config(directory)
     assert [(p.location.line, p.code) for p in loaded.problems] == [(10, "not-utf8-comment")]
     assert loaded.config is not None
     (directory / "ha.cf").write_bytes(BASE["ha.cf"].replace("\n", "\r\n").encode())
-    assert load(directory).config == loaded.config
+    assert load_config(directory).config == loaded.config
 
 
 def test_cluster_yaml_is_not_read_yet(directory: Path, tmp_path: Path) -> None:
     (directory / "cluster.yaml").write_text("schema: 1\n")
-    assert errors(load(directory)) == [("cluster.yaml", 0, "cluster-yaml-both")]
+    assert errors(load_config(directory)) == [("cluster.yaml", 0, "cluster-yaml-both")]
     alone = tmp_path / "alone"
     alone.mkdir()
     (alone / "cluster.yaml").write_text("schema: 1\n")
-    assert ("cluster.yaml", 0, "cluster-yaml-later") in errors(load(alone))
+    assert ("cluster.yaml", 0, "cluster-yaml-later") in errors(load_config(alone))
 
 
 def test_hbcore_yaml_is_read_beside_them(directory: Path) -> None:
     (directory / "hbcore.yaml").write_text("schema: 1\ngroups:\n  192.168.100.101: {weight: heavy}\n")
-    config = load(directory).config
+    config = load_config(directory).config
     assert config is not None
     assert [g.weight for g in config.groups] == ["light", "heavy"]
 
@@ -148,7 +148,7 @@ def test_problems_are_sorted_by_file_and_line(directory: Path) -> None:
     (directory / "ha.cf").write_text("x\n" + BASE["ha.cf"] + "y\n")
     (directory / "haresources").write_text("node9 httpd\n")
     (directory / "authkeys").write_text("auth 1\n1 md6 x\n")
-    places = [(p.location.file, p.location.line) for p in load(directory).problems]
+    places = [(p.location.file, p.location.line) for p in load_config(directory).problems]
     assert places == [("authkeys", 2), ("ha.cf", 1), ("ha.cf", 11), ("haresources", 1)]
 
 
@@ -208,7 +208,7 @@ def test_weak_keys_are_warned_of_in_their_lines() -> None:
 @pytest.mark.parametrize("key", [HEX, "correct-horse", "sha1secret", "s3cr3t", "shadow1", "crcodile"])
 def test_keys_never_show(line: str, key: str, directory: Path) -> None:
     (directory / "authkeys").write_text("auth 1\n" + line.format(key=key) + "\n")
-    loaded = load(directory)
+    loaded = load_config(directory)
     told = " ".join(render(loaded.problems)) + repr(loaded)
     assert errors(loaded) != []
     assert key not in told

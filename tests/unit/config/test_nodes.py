@@ -14,7 +14,7 @@ import pytest
 from hbcore.admin.check import unicast
 from hbcore.admin.check.preflight import examine, render
 from hbcore.config import members
-from hbcore.config.load import Loaded, load
+from hbcore.config.load import LoadResult, load_config
 from hbcore.model.config import ClusterConfig, Severity
 from hbcore.model.heartbeat import MAX_NODES
 from tests.support.config.invalid_configs import BASE, write
@@ -26,7 +26,7 @@ WEB = "node1 10.0.0.100/24 httpd\n"
 
 @pytest.fixture
 def many(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(members, "MOST_NODES", MAX_NODES)
+    monkeypatch.setattr(members, "MAX_CLUSTER_NODES", MAX_NODES)
 
 
 def names(count: int) -> list[str]:
@@ -42,12 +42,12 @@ def cluster(count: int, yaml: str = "", haresources: str = WEB, media: str = MCA
     return files("".join(f"node {name}\n" for name in names(count)) + media, yaml, haresources)
 
 
-def told(loaded: Loaded) -> list[str]:
+def told(loaded: LoadResult) -> list[str]:
     return [line for line in render(loaded.problems) if not line.startswith("authkeys")]
 
 
 def read(directory: Path, given: dict[str, str], me: str | None = None) -> ClusterConfig:
-    loaded = load(write(directory, given), me)
+    loaded = load_config(write(directory, given), me)
     assert loaded.config is not None, told(loaded)
     return loaded.config
 
@@ -60,7 +60,7 @@ def read(directory: Path, given: dict[str, str], me: str | None = None) -> Clust
 def test_more_nodes_than_the_engine_runs_are_refused_by_one_sentence(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, media: str, yaml: str
 ) -> None:
-    monkeypatch.setattr(members, "MOST_NODES", 2)
+    monkeypatch.setattr(members, "MAX_CLUSTER_NODES", 2)
     examined = examine(write(tmp_path / "ha.d", cluster(4, yaml, media=media)), here=False)
     assert examined.config is None
     assert render(p for p in examined.problems if p.severity is Severity.ERROR) == [
@@ -83,7 +83,7 @@ def test_each_number_of_nodes_loads_in_one_line_or_in_many(tmp_path: Path, count
 
 @pytest.mark.usefixtures("many")
 def test_33_nodes_are_too_many(tmp_path: Path) -> None:
-    assert told(load(write(tmp_path / "ha.d", cluster(33)))) == [
+    assert told(load_config(write(tmp_path / "ha.d", cluster(33)))) == [
         "ha.cf:33: error: node33 makes 33 nodes, but this version runs at most 32: remove the others"
     ]
 
@@ -122,16 +122,16 @@ def test_the_documents_examples_are_right(tmp_path: Path) -> None:
     three, witness = examples()
     assert sorted(three) == sorted(witness) == sorted(BASE)
     for name, given in (("three", three), ("witness", witness)):
-        assert told(load(write(tmp_path / name, given), "node3")) == []
+        assert told(load_config(write(tmp_path / name, given), "node3")) == []
         problems = examine(tmp_path / name, "node2", here=False).problems
         assert [p.code for p in problems if p.severity is not Severity.NOTE] == ["key-weak"], (
             "the key is to be replaced"
         )
-    config = load(tmp_path / "three").config
+    config = load_config(tmp_path / "three").config
     assert config is not None and [group.prefer for group in config.groups] == [
         ("node1", "node3", "node2"), ("node2", "node1", "node3"),
     ]  # fmt: skip
-    config = load(tmp_path / "witness").config
+    config = load_config(tmp_path / "witness").config
     assert config is not None and (config.witnesses, config.resource_nodes) == (("node3",), ("node1", "node2"))
     assert config.groups[0].prefer == config.resource_nodes
 
@@ -181,7 +181,7 @@ MISTAKES = {
 @pytest.mark.parametrize("name", MISTAKES)
 def test_a_mistake_is_told_once_in_its_line(tmp_path: Path, name: str) -> None:
     count, yaml, sentence = MISTAKES[name]
-    loaded = load(write(tmp_path / "ha.d", cluster(count, yaml)))
+    loaded = load_config(write(tmp_path / "ha.d", cluster(count, yaml)))
     assert told(loaded) == [sentence]
     assert (loaded.config is None) is ("error" in sentence)
 
@@ -189,8 +189,8 @@ def test_a_mistake_is_told_once_in_its_line(tmp_path: Path, name: str) -> None:
 @pytest.mark.usefixtures("many")
 def test_a_serial_line_is_for_two_nodes(tmp_path: Path) -> None:
     media = MCAST + "baud 115200\nserial /dev/ttyS0\n"
-    assert told(load(write(tmp_path / "two", cluster(2, media=media)))) == []
-    assert told(load(write(tmp_path / "three", cluster(3, media=media)))) == [
+    assert told(load_config(write(tmp_path / "two", cluster(2, media=media)))) == []
+    assert told(load_config(write(tmp_path / "three", cluster(3, media=media)))) == [
         "ha.cf:6: error: /dev/ttyS0 joins only two machines, but there are 3 nodes: write mcast or bcast, which "
         "reach all"
     ]
@@ -201,7 +201,7 @@ def test_a_faulty_line_of_a_node_does_not_make_its_groups_faulty(tmp_path: Path)
     given = cluster(3, "witness: [node2]\n", "node3 10.0.0.100/24 httpd\n")
     for name, line in (("blank", "node\u00a0node3"), ("word", "nodes node3")):
         wrong = {**given, "ha.cf": given["ha.cf"].replace("node node3", line)}
-        assert [line.partition(": ")[0] for line in told(load(write(tmp_path / name, wrong)))] == ["ha.cf:3"]
+        assert [line.partition(": ")[0] for line in told(load_config(write(tmp_path / name, wrong)))] == ["ha.cf:3"]
 
 
 VOTES = "nodes need {} for a majority, so they survive no more failures than {} do: "
@@ -221,7 +221,7 @@ VOTES = "nodes need {} for a majority, so they survive no more failures than {} 
     ],
 )
 def test_an_even_number_of_votes_is_noted(tmp_path: Path, count: int, yaml: str, note: str) -> None:
-    loaded = load(write(tmp_path / "ha.d", cluster(count, yaml)))
+    loaded = load_config(write(tmp_path / "ha.d", cluster(count, yaml)))
     assert told(loaded) == [note] * bool(note) and loaded.config is not None
 
 

@@ -12,13 +12,13 @@ from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
 from hbcore.admin.check.preflight import as_json, render
-from hbcore.config.cluster import Texts, assemble
-from hbcore.config.load import load
+from hbcore.config.cluster import ParsedFiles, assemble
+from hbcore.config.load import load_config
 from hbcore.config.parsers import authkeys, ha_cf, haresources, hbcore_yaml
 from hbcore.config.parsers.ha_cf_directives import KNOWN
 from hbcore.config.syntax import address
 from hbcore.config.syntax.lines import MAX_PROBLEMS
-from hbcore.config.syntax.values import Fault, spell, time_ns
+from hbcore.config.syntax.values import ParseFailure, format_config_time, parse_time_ns
 from hbcore.model.config import MS, Media, Problem, Severity
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 from tests.support.config.invalid_configs import BASE, MISTAKES
@@ -84,7 +84,7 @@ def test_no_mutation_of_a_file_crashes_what_reads_all(seed: int, base: dict[str,
     yaml, yaml_problems = hbcore_yaml.parse(files["hbcore.yaml"])
     sane(authkeys.parse(files["authkeys"])[1], files["authkeys"])
     failed = [any(p.severity is Severity.ERROR for p in found) for found in (ha_problems, problems)]
-    config, crossed = assemble(Texts(ha, groups, yaml, *failed), "node1")
+    config, crossed = assemble(ParsedFiles(ha, groups, yaml, *failed), "node1")
     every = (*ha_problems, *problems, *yaml_problems, *crossed)
     assert (config is None) <= any(p.severity is Severity.ERROR for p in every)  # never refused in silence
     longest = max(files.values(), key=lambda t: t.count("\n"))
@@ -101,7 +101,7 @@ def test_no_bytes_crash_load(tmp_path: Path, data: bytes) -> None:
     for name in BASE:
         (tmp_path / name).write_bytes(data)
         (tmp_path / name).chmod(0o600)
-    loaded = load(tmp_path, "node1")
+    loaded = load_config(tmp_path, "node1")
     assert loaded.config is None
     assert render(loaded.problems) != []
 
@@ -147,7 +147,7 @@ def test_a_valid_ha_cf_reads_back(data: st.DataObject) -> None:
     lines = [["node", *nodes], ["auto_failback", "on" if failback else "off"]]
     lines += [["ping", *pings]] if pings else []
     lines += [["mcast", dev, f"225.0.1.{n}", str(port), str(ttl), str(int(loop))] for dev, n, port, ttl, loop in media]
-    lines += [[option, spell(ns)] for option, ns in times.items()]
+    lines += [[option, format_config_time(ns)] for option, ns in times.items()]
     parsed, problems = ha_cf.parse(data.draw(written(data.draw(st.permutations(lines)))))
     assert problems == ()
     assert [n.word for n in parsed.nodes] == nodes
@@ -184,7 +184,7 @@ def test_a_valid_authkeys_reads_back(data: st.DataObject) -> None:
 
 WORD = st.from_regex(r"[A-Za-z][A-Za-z0-9_-]{0,12}", fullmatch=True).filter(
     lambda w: (
-        w.lower() not in ("ipaddr", "ipaddr2", "ipv6addr", *haresources.CLASSES, *haresources.FOREIGN_CLASSES)
+        w.lower() not in ("ipaddr", "ipaddr2", "ipv6addr", *haresources.AGENT_CLASSES, *haresources.UNSUPPORTED_CLASSES)
         and not re.fullmatch("[0-9A-Fa-f]{1,4}", w)
     )  # A::0 is an IPv6 address, too
 )
@@ -215,17 +215,17 @@ def test_a_valid_haresources_reads_back(data: st.DataObject) -> None:
 
 @given(st.integers(1, 10**15))
 def test_times_read_back(us: int) -> None:
-    read = time_ns(spell(us * 1000))
-    assert read == us * 1000 or isinstance(read, Fault)
+    read = parse_time_ns(format_config_time(us * 1000))
+    assert read == us * 1000 or isinstance(read, ParseFailure)
 
 
 @given(st.text(max_size=40))
 def test_no_word_crashes_the_address(word: str) -> None:
-    address.looks_like(word)
+    address.looks_like_ipv4(word)
     address.looks_like_ipv6(word)
     for parse in (address.parse, address.parse_ipv6):
         read = parse(word)
-        if not isinstance(read, Fault):
+        if not isinstance(read, ParseFailure):
             fields = [read.ip, *(str(f) for f in (read.prefix, read.device, read.broadcast) if f is not None)]
             assert parse("/".join(fields)) == read
 
@@ -234,7 +234,7 @@ def test_no_word_crashes_the_address(word: str) -> None:
 def test_every_spelling_of_an_ipv6_address_is_one_address(ip: IPv6Address, how: str, prefix: int) -> None:
     text = ip.exploded if how == "exploded" else str(ip).upper() if how == "upper" else str(ip)
     read = address.parse(f"{text}/{prefix}/eth0")
-    if isinstance(read, Fault):
+    if isinstance(read, ParseFailure):
         assert read.code in ("ipv4-multicast", "ipv4-nobody", "ipv6-mapped", "ipv6-reserved", "ip-is-network")
     else:
         assert (read.ip, read.prefix, read.device) == (str(ip), prefix, "eth0")

@@ -114,7 +114,7 @@ BOUND = {"keepalive-short": ("keepalive", "least"), "keepalive-long": ("keepaliv
 
 
 def written(keepalive: int, deadtime: int, place: str) -> tuple[str, str]:
-    said = {"keepalive": values.spell(keepalive), "deadtime": values.spell(deadtime)}
+    said = {"keepalive": values.format_config_time(keepalive), "deadtime": values.format_config_time(deadtime)}
     in_ha = "".join(f"{option} {word}\n" for option, word in said.items() if place in ("ha.cf", option))
     in_yaml = "".join(f"  {option}: {word}\n" for option, word in said.items() if place not in ("ha.cf", option))
     return in_ha + "initdead 86400\n", f"timing:\n{in_yaml}" if in_yaml else ""
@@ -163,7 +163,7 @@ def test_a_deadtime_alone_is_offered_with_the_keepalive_it_would_take(deadtime: 
 
 
 def time(word: str) -> int:
-    ns = values.time_ns(word)
+    ns = values.parse_time_ns(word)
     assert isinstance(ns, int)
     return ns
 

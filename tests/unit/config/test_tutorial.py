@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from hbcore.admin.check.preflight import as_json, examine, render
-from hbcore.config.load import load
+from hbcore.config.load import load_config
 from hbcore.model.config import MS, SECOND, Address, AppliedDefault, Media, Timing, Weight
 from hbcore.model.keys import AuthMethod
 from tests.support.paths import ROOT
@@ -146,7 +146,7 @@ def test_pasted_text_gets_one_useful_line_a_fault(tmp_path: Path) -> None:
     text = (TUTORIAL / "0-annotated" / "ha.cf").read_bytes()
     (directory / "ha.cf").write_bytes(text)
     (directory / "haresources").write_text("node1.magedu.com 192.168.100.100/24/eth0/192.168.100.255 httpd\n")
-    told = [line for line in render(load(directory).problems) if line.startswith("ha.cf:")]
+    told = [line for line in render(load_config(directory).problems) if line.startswith("ha.cf:")]
     expected = [f"ha.cf:{line}: {PASTED[line][0]}" for line in sorted(PASTED)]
     assert len(told) == len(expected)
     for line, start, number in zip(told, expected, sorted(PASTED), strict=True):

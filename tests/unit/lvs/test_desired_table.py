@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 
 from hbcore.config.lvs.ldirectord import parse
-from hbcore.config.lvs.model import Place, Virtual
+from hbcore.config.lvs.model import LvsEndpoint, VirtualServiceConfig
 from hbcore.host.netlink.ipvs import PERSISTENT, Entry, Manner, Server, Service, Table, Way
 from hbcore.lvs import desired_table
 from hbcore.lvs.desired_table import changes, check_of, located, manner_of, servers_of, service_of
@@ -16,18 +16,20 @@ ONE, TWO, FALLBACK = Server("10.0.0.1", 80), Server("10.0.0.2", 80), Server("127
 THEIRS = Service("10.0.0.200", 80, 6)
 
 
-def virtual(text: str, addresses: Mapping[str, Collection[str]] | None = None) -> Virtual:
-    (found,) = parse(text)[0].virtuals
-    places = [one.place for one in (*found.reals, found.fallback) if one] + ([found.place] if found.place else [])
+def virtual(text: str, addresses: Mapping[str, Collection[str]] | None = None) -> VirtualServiceConfig:
+    (found,) = parse(text)[0].services
+    places = [one.endpoint for one in (*found.real_servers, found.fallback) if one] + (
+        [found.endpoint] if found.endpoint else []
+    )
     known = {**{place.host: (place.host,) for place in places}, **(addresses or {})}
     (whole,) = [located(found, known)]
     assert whole is not None
     return whole
 
 
-def servers(one: Virtual, *up: int, maintained: Collection[Place] = ()) -> dict[Server, int]:
+def servers(one: VirtualServiceConfig, *up: int, maintained: Collection[LvsEndpoint] = ()) -> dict[Server, int]:
     """Weights, where the servers at these places are healthy."""
-    healthy = {check_of(one, one.reals[place]) for place in up}
+    healthy = {check_of(one, one.real_servers[place]) for place in up}
     return {server: way.weight for server, way in servers_of(one, healthy, maintained).items()}
 
 
@@ -45,12 +47,16 @@ def test_with_quiescent_a_server_that_is_down_keeps_its_place_without_a_weight()
 
 def test_a_server_in_maintenance_keeps_the_connections_that_it_has() -> None:
     web = virtual(WEB)
-    assert servers(web, 0, 1, maintained={Place("10.0.0.1")}) == {ONE: 0, TWO: 1}
-    assert servers(web, 0, 1, maintained={Place("10.0.0.1", 80), Place("10.0.0.2", 81)}) == {ONE: 0, TWO: 1}
-    assert servers(web, 0, 1, maintained={Place("10.0.0.1"), Place("10.0.0.2")}) == {ONE: 0, TWO: 0, FALLBACK: 1}
-    assert servers(web, maintained={Place("10.0.0.1")}) == {FALLBACK: 1}
+    assert servers(web, 0, 1, maintained={LvsEndpoint("10.0.0.1")}) == {ONE: 0, TWO: 1}
+    assert servers(web, 0, 1, maintained={LvsEndpoint("10.0.0.1", 80), LvsEndpoint("10.0.0.2", 81)}) == {ONE: 0, TWO: 1}
+    assert servers(web, 0, 1, maintained={LvsEndpoint("10.0.0.1"), LvsEndpoint("10.0.0.2")}) == {
+        ONE: 0,
+        TWO: 0,
+        FALLBACK: 1,
+    }
+    assert servers(web, maintained={LvsEndpoint("10.0.0.1")}) == {FALLBACK: 1}
     named = virtual(HEAD + "\treal=web:80 gate\n", {"web": ("10.0.0.1",)})
-    assert servers(named, 0, maintained={Place("web")}) == {ONE: 0, FALLBACK: 1}
+    assert servers(named, 0, maintained={LvsEndpoint("web")}) == {ONE: 0, FALLBACK: 1}
 
 
 def test_a_firewall_mark_has_the_fallback_of_the_whole_file() -> None:
@@ -63,28 +69,30 @@ def test_a_firewall_mark_has_the_fallback_of_the_whole_file() -> None:
 def test_only_where_packets_are_rewritten_can_the_port_be_another_one() -> None:
     web = virtual(HEAD + "\treal=10.0.0.1:8080 masq\n\treal=10.0.0.2:8080 gate\n")
     assert set(servers(web, 0, 1)) == {Server("10.0.0.1", 8080), TWO}
-    assert [check_of(web, real).port for real in web.reals] == [8080, 8080]
+    assert [check_of(web, real).port for real in web.real_servers] == [8080, 8080]
 
 
 def test_a_name_takes_the_address_of_its_services_kind() -> None:
     both = {"web": ("10.0.0.7", "2001:db8::7")}
-    assert virtual(HEAD + "\treal=web:80 gate\n", both).reals[0].place.host == "10.0.0.7"
+    assert virtual(HEAD + "\treal=web:80 gate\n", both).real_servers[0].endpoint.host == "10.0.0.7"
     six = "virtual6=[2001:db8::100]:80\n\treal6=web:80 gate\n"
-    assert virtual(six, both).reals[0].place.host == "2001:db8::7"
-    assert virtual("virtual6=web:80\n\treal6=web:80 gate\n", both).place == Place("2001:db8::7", 80, name="web")
-    assert virtual(HEAD + "\treal=unknown:80 gate\n", {"unknown": ()}).reals == ()
+    assert virtual(six, both).real_servers[0].endpoint.host == "2001:db8::7"
+    assert virtual("virtual6=web:80\n\treal6=web:80 gate\n", both).endpoint == LvsEndpoint(
+        "2001:db8::7", 80, hostname="web"
+    )
+    assert virtual(HEAD + "\treal=unknown:80 gate\n", {"unknown": ()}).real_servers == ()
 
 
 def test_the_programs_of_external_checks_hear_of_service_and_server() -> None:
     """With arguments of their own, which ldirectord 4.12 took for a part of the program's name."""
     web = virtual(WEB + "\tchecktype=external\n\tcheckcommand=/bin/look -v\n")
-    check = check_of(web, web.reals[0])
+    check = check_of(web, web.real_servers[0])
     assert (check.command, check.arguments) == ("/bin/look -v", ("10.0.0.100", "80", "10.0.0.1", "80"))
 
 
 def test_services_that_ask_a_server_the_same_share_the_answer() -> None:
     first, second = (virtual(WEB.replace("10.0.0.100", ip)) for ip in ("10.0.0.100", "10.0.0.101"))
-    assert check_of(first, first.reals[0]) == check_of(second, second.reals[0])
+    assert check_of(first, first.real_servers[0]) == check_of(second, second.real_servers[0])
 
 
 def test_one_change_touches_one_entry_and_nothing_that_is_not_ours() -> None:

@@ -14,7 +14,7 @@ import pytest
 
 from hbcore.admin.check import mounts
 from hbcore.agents import metadata, ocf
-from hbcore.config.load import load
+from hbcore.config.load import load_config
 from tests.support.config.invalid_configs import BASE, write
 from tests.support.paths import ROOT
 
@@ -104,7 +104,7 @@ def test_a_disk_that_two_machines_would_write_to(tmp_path: Path) -> None:
     groups = "".join(
         f"node1 10.0.0.{n} Filesystem::{device}::/srv/x::ext4\n" for n, device in ((1, disk), (2, "/none"))
     )
-    config = load(write(tmp_path / "ha.d", {**BASE, "haresources": groups})).config
+    config = load_config(write(tmp_path / "ha.d", {**BASE, "haresources": groups})).config
     assert config is not None
     fstab = tmp_path / "fstab"
     for options, codes in (("defaults", ["disk-at-boot"]), ("defaults,noauto", [])):
@@ -127,7 +127,7 @@ def test_a_file_system_that_is_none(tmp_path: Path, kind: str, told: tuple[str, 
     kinds = mounts.mountable(proc, modules, helpers)
     assert kinds == {"sysfs", "ext4", "erofs", "beegfs"}
     group = f"node1 10.0.0.1 Filesystem::/dev/null::/srv/x::{kind}\n"
-    config = load(write(tmp_path / "ha.d", {**BASE, "haresources": group})).config
+    config = load_config(write(tmp_path / "ha.d", {**BASE, "haresources": group})).config
     assert config is not None
     found = [(one.code, dict(one.args)["near"]) for one in mounts.problems(config, tmp_path / "fstab", kinds)]
     assert found == ([told] if told else [])

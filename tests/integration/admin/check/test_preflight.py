@@ -11,7 +11,7 @@ import pytest
 
 from hbcore.admin.check.preflight import examine, render
 from hbcore.agents.lookup import ALIASES, Missing, find_script
-from hbcore.config.load import load
+from hbcore.config.load import load_config
 from hbcore.host.net.procfs_net import arp_ignore, device_of, own_addresses, own_devices, own_subnets, speaks_ipv6
 from hbcore.host.net.vip_placement import some
 from hbcore.model import serial_timing
@@ -297,7 +297,7 @@ def test_who_wrote_no_times_gets_those_that_the_serial_line_carries(tmp_path: Pa
     groups = "".join(f"node1 10.0.0.{n}\n" for n in range(10))
     text = "mcast lo 225.0.0.1 694 1 0\nnode node1 node2\nserial /dev/ttyS0\n"
     for more, fits in (("", True), ("deadtime 500ms\n", False)):
-        loaded = load(write(tmp_path / str(fits), {**BASE, "ha.cf": text + more, "haresources": groups}))
+        loaded = load_config(write(tmp_path / str(fits), {**BASE, "ha.cf": text + more, "haresources": groups}))
         assert (loaded.config is not None) is fits, loaded.problems
         if loaded.config is not None:
             timing = loaded.config.timing

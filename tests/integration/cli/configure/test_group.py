@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from hbcore.admin.check.preflight import examine, failed
-from hbcore.config.load import load
+from hbcore.config.load import load_config
 from hbcore.host.storage.config_versions import NAMES, Versions
 from tests.support.config.invalid_configs import BASE, SCRIPT, write
 from tests.support.forking import run_module
@@ -226,6 +226,6 @@ def test_new_exclusive_group_gets_manual_failback(place: Path, words: list[str],
         (place / "resource.d" / name).write_text(SCRIPT)
         (place / "resource.d" / name).chmod(0o755)
     done(place, "group", "add", "192.168.100.110/24/eth0", *words)
-    config = load(place, None).config
+    config = load_config(place, None).config
     assert config is not None and config.auto_failback
     assert config.has_auto_failback(config.groups[-1]) is automatic

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.config.load import load
+from hbcore.config.load import load_config
 from tests.support.config.invalid_configs import SCRIPT
 from tests.support.paths import ROOT
 
@@ -73,7 +73,7 @@ def test_what_it_writes_passes_check_and_teaches(place: Path) -> None:
     assert checked.returncode == 0 and "warning" not in checked.stdout and checked.stderr == ""
     secret = key.split()[2]
     assert secret not in done.stdout + checked.stdout
-    loaded = load(place, "node1")
+    loaded = load_config(place, "node1")
     assert loaded.keys is not None and loaded.keys.weakest_bits == 256
     assert f"root@node2:{place}/" in done.stdout
 
@@ -98,7 +98,7 @@ def test_addresses_of_the_peer_give_the_same_file_on_both_nodes(place: Path) -> 
 def test_three_nodes_and_a_witness(place: Path) -> None:
     done = hbctl("init", str(place), *PLAIN, "--peer", "node3", "--witness", "arbiter")
     assert done.returncode == 0 and "for n in root@node2 root@node3 root@arbiter; do" in done.stdout
-    config = load(place).config
+    config = load_config(place).config
     assert config is not None
     assert (config.nodes, config.witnesses) == (("node1", "node2", "node3", "arbiter"), ("arbiter",))
     again = hbctl("init", str(place), *PLAIN)
@@ -197,7 +197,7 @@ def test_exclusive_group_gets_manual_failback(place: Path, witness: tuple[str, .
     (place / "resource.d/httpd").rename(place / "resource.d/ledger")
     done = hbctl("init", str(place), *PLAIN[:-1], "ledger", *witness)
     assert (done.returncode, done.stderr) == (0, "")
-    config = load(place, None).config
+    config = load_config(place, None).config
     assert config is not None and config.auto_failback
     assert not config.has_auto_failback(config.groups[0])
     assert config.witnesses == witness[1:]

@@ -35,7 +35,7 @@ from hbcore.admin.doctor.facts import (
 from hbcore.admin.doctor.rules import Finding, alone, sorted_findings, together, wrong
 from hbcore.api.sanitize import MalformedMessageError, decode
 from hbcore.cli.diagnose.doctor import _text
-from hbcore.config.load import load
+from hbcore.config.load import load_config
 from hbcore.host import procfs
 from hbcore.host.firewall.inspect_nftables import Packet
 from hbcore.messages import CATALOG, format_message
@@ -65,7 +65,7 @@ def root(tmp_path: Path) -> Path:
 
 def found(root: Path, tmp_path: Path) -> set[tuple[str, bool, bool]]:
     folder = tmp_path / "ha.d"
-    config = load(folder if folder.exists() else write(folder, {**BASE, "haresources": RESOURCES})).config
+    config = load_config(folder if folder.exists() else write(folder, {**BASE, "haresources": RESOURCES})).config
     assert config is not None
     running = {name for _, name in procfs.programs(root)}
     return {(s.unit, s.enabled, s.runs) for s in collect.services(config, root, running)}
@@ -122,7 +122,7 @@ def test_other_managers(root: Path) -> None:
     ],
 )
 def test_a_mount_point_that_is_not_there(root: Path, tmp_path: Path, line: str) -> None:
-    config = load(write(tmp_path / "ha.d", {**BASE, "haresources": f"node1 {line}\n"})).config
+    config = load_config(write(tmp_path / "ha.d", {**BASE, "haresources": f"node1 {line}\n"})).config
     assert config is not None
     assert [f.path for f in collect.folders(config, root)] == ["/srv/www"]
     (root / "srv/www").mkdir(parents=True)
@@ -143,7 +143,7 @@ def test_names_and_users(tmp_path: Path) -> None:
     assert set(collect.resolved("localhost")) <= {"127.0.0.1", "::1"} and collect.resolved("localhost")
     assert collect.resolved("no-such-name.invalid") == []
     ha_cf = BASE["ha.cf"] + "respawn daemon /bin/true\n"
-    config = load(write(tmp_path / "ha.d", {**BASE, "ha.cf": ha_cf})).config
+    config = load_config(write(tmp_path / "ha.d", {**BASE, "ha.cf": ha_cf})).config
     assert config is not None
     assert "daemon" in {user.name for user in collect.users(config)}
     assert "root" not in {user.name for user in collect.users(config)}

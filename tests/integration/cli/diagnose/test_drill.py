@@ -17,7 +17,7 @@ from hbcore.admin.check.preflight import guard_trouble
 from hbcore.admin.explain import drill_transcript
 from hbcore.admin.explain.drill_scenario import scene
 from hbcore.cli.diagnose.drill import Sum, _text
-from hbcore.config.load import load
+from hbcore.config.load import load_config
 from hbcore.model.config import MS, SECOND, ClusterConfig
 from hbcore.sim.fault_spec import Fault
 from hbcore.sim.invariants.checker import Judge
@@ -83,7 +83,7 @@ TWO_WIRES = {
 
 
 def loaded(tmp_path: Path, files: dict[str, str]) -> ClusterConfig:
-    config = load(write(tmp_path / "ha.d", files)).config
+    config = load_config(write(tmp_path / "ha.d", files)).config
     assert config is not None
     return config
 
@@ -239,7 +239,7 @@ def test_what_cannot_be_written_is_one_sentence(tmp_path: Path) -> None:
 def test_figures_are_those_of_all_runs_and_the_same_each_time(tmp_path: Path) -> None:
     directory = write(tmp_path / "ha.d", BASE)
     one, other = (json.loads(drill(directory, "--seeds", "3", "--json").stdout) for _ in range(2))
-    bounds = [bound_ns(plan(seed, load(directory).config)) / MS for seed in range(3)]
+    bounds = [bound_ns(plan(seed, load_config(directory).config)) / MS for seed in range(3)]
     assert one["bound_ms"] == max(bounds) > bounds[0]
     assert one["runs"] == 3 and one["simulated_s"] == 360 and one["broken"] == []
     assert {**one, "speed": 0} == {**other, "speed": 0}

@@ -8,14 +8,14 @@ import tracemalloc
 
 import pytest
 
-from hbcore.config.lvs.ldirectord import CHECKS, STRANGE
+from hbcore.config.lvs.ldirectord import CHECK_TYPES, UNSUPPORTED_SERVICES
 from hbcore.config.syntax.values import SERVICE_BY_PORT
 from hbcore.lvs.checks.runner import Asker
 from hbcore.messages import CATALOG, format_message
 from tests.support.lvs.checks import ask, check
 from tests.support.lvs.servers import Manner, flooding, leaving, listening, saying, silent
 
-ASKED = sorted({*SERVICE_BY_PORT.values(), "simpletcp"} - {*STRANGE})
+ASKED = sorted({*SERVICE_BY_PORT.values(), "simpletcp"} - {*UNSUPPORTED_SERVICES})
 WORDS = 'login="me"\n passwd="hunter2"\n request="http://x/"\n receive="never said"\n checkcommand=false\n'
 NOISE = random.Random(7).randbytes(3000)
 MANNERS: dict[str, Manner] = {
@@ -45,7 +45,7 @@ async def test_whatever_a_server_does_becomes_an_answer_in_time(manner: str) -> 
         assert "hunter2" not in format_message(answer.code, **dict(answer.args))
 
 
-@pytest.mark.parametrize("kind", CHECKS)
+@pytest.mark.parametrize("kind", CHECK_TYPES)
 async def test_what_the_parser_lets_through_is_known(kind: str) -> None:
     async with Asker() as asker:
         for service in (*ASKED, "none"):

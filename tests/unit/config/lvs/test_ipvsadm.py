@@ -6,7 +6,7 @@ import pytest
 
 from hbcore.admin.check.preflight import render
 from hbcore.config.lvs.load import parse
-from hbcore.config.lvs.model import Forward, Place
+from hbcore.config.lvs.model import ForwardingMethod, LvsEndpoint
 
 SAVED = """-A -t 192.168.100.100:80 -s rr -p 360 -M 255.255.255.0
 -a -t 192.168.100.100:80 -r 192.168.100.11:80 -g -w 1
@@ -19,13 +19,17 @@ ipvsadm -a -f 7 -r [2001:db8::5] --ipip
 def test_a_saved_table_is_read_as_ipvsadm_would() -> None:
     director, problems = parse(SAVED, "rules")
     assert not problems
-    web, marked = director.virtuals
-    assert (web.place, web.scheduler, web.persistent) == (Place("192.168.100.100", 80), "rr", 360)
-    assert [(real.place.host, real.forward, real.weight, real.upper) for real in web.reals] == [
-        ("192.168.100.11", Forward.GATE, 1, 0),
-        ("192.168.100.12", Forward.MASQ, 3, 100),
+    web, marked = director.services
+    assert (web.endpoint, web.scheduler, web.persistent) == (LvsEndpoint("192.168.100.100", 80), "rr", 360)
+    assert [(real.endpoint.host, real.forward, real.weight, real.upper) for real in web.real_servers] == [
+        ("192.168.100.11", ForwardingMethod.GATE, 1, 0),
+        ("192.168.100.12", ForwardingMethod.MASQ, 3, 100),
     ]
-    assert (marked.mark, marked.reals[0].place.host, marked.reals[0].forward) == (7, "2001:db8::5", Forward.IPIP)
+    assert (marked.mark, marked.real_servers[0].endpoint.host, marked.real_servers[0].forward) == (
+        7,
+        "2001:db8::5",
+        ForwardingMethod.IPIP,
+    )
     assert {web.checktype, marked.checktype} == {"on"}
 
 

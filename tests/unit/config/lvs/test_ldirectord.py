@@ -13,21 +13,21 @@ from hypothesis import strategies as st
 
 from hbcore.admin.check.preflight import render
 from hbcore.config.lvs.ldirectord import KNOWN, parse
-from hbcore.config.lvs.model import Director, Forward, Place, Virtual
+from hbcore.config.lvs.model import DirectorConfig, ForwardingMethod, LvsEndpoint, VirtualServiceConfig
 from tests.support.paths import ROOT
 
 TUTORIAL = ROOT / "tests/data/tutorial/5-ldirectord"
 WEB = "virtual=10.0.0.100:80\n\treal=10.0.0.1:80 gate\n\treal=10.0.0.2:80 gate 3\n"
 
 
-def good(text: str) -> Director:
+def good(text: str) -> DirectorConfig:
     director, problems = parse(text)
     assert not [line for line in render(problems) if ": error: " in line]
     return director
 
 
-def one(text: str) -> Virtual:
-    (virtual,) = good(text).virtuals
+def one(text: str) -> VirtualServiceConfig:
+    (virtual,) = good(text).services
     return virtual
 
 
@@ -37,9 +37,9 @@ def errors(text: str) -> list[str]:
 
 def test_the_tutorials_first_text_loads_whatever_its_indent() -> None:
     virtual = one((TUTORIAL / "first.cf").read_text(encoding="utf-8"))
-    assert virtual.place == Place("192.168.100.200", 80)
-    assert [real.place.host for real in virtual.reals] == ["192.168.6.2", "192.168.6.3", "192.168.6.6"]
-    assert virtual.fallback is not None and virtual.fallback.place == Place("127.0.0.1", 80)
+    assert virtual.endpoint == LvsEndpoint("192.168.100.200", 80)
+    assert [real.endpoint.host for real in virtual.real_servers] == ["192.168.6.2", "192.168.6.3", "192.168.6.6"]
+    assert virtual.fallback is not None and virtual.fallback.endpoint == LvsEndpoint("127.0.0.1", 80)
     assert (virtual.service, virtual.request, virtual.receive) == ("http", "index.html", "Test Page")
     assert (virtual.virtualhost, virtual.scheduler, virtual.timeout) == ("www.x.y.z", "rr", 3)
     assert (virtual.checkinterval, virtual.quiescent) == (1, True)
@@ -51,19 +51,19 @@ def test_each_bad_line_of_the_second_text_is_named_once_as_it_was_meant() -> Non
     assert [line.split(":")[1] for line in told] == ["2", "3", "5", "6", "7", "8", "10"]
     assert "write `virtual=192.168.100.36:80 " in told[0]
     virtual = one(text.replace("\\\\", "#"))
-    assert [real.place.host for real in virtual.reals] == ["192.168.100.9", "192.168.100.10"]
+    assert [real.endpoint.host for real in virtual.real_servers] == ["192.168.100.9", "192.168.100.10"]
 
 
 def test_a_real_server_with_all_that_may_follow() -> None:
-    real = one('virtual=10.0.0.100:80\n real=10.0.0.1:8080 masq 5 "a.html", "O#K" l:10 u:20\n').reals[0]
-    assert (real.place, real.forward, real.weight) == (Place("10.0.0.1", 8080), Forward.MASQ, 5)
+    real = one('virtual=10.0.0.100:80\n real=10.0.0.1:8080 masq 5 "a.html", "O#K" l:10 u:20\n').real_servers[0]
+    assert (real.endpoint, real.forward, real.weight) == (LvsEndpoint("10.0.0.1", 8080), ForwardingMethod.MASQ, 5)
     assert (real.request, real.receive, real.lower, real.upper) == ("a.html", "O#K", 10, 20)
 
 
 def test_a_range_goes_over_a_change_of_digits() -> None:
     """ldirectord 4.12 compares the numbers as text, and finds no server between 9 and 11."""
-    reals = one("virtual=10.0.0.100:80\n real=10.0.0.9->10.0.0.11:80 gate\n").reals
-    assert [str(real.place.host) for real in reals] == ["10.0.0.9", "10.0.0.10", "10.0.0.11"]
+    reals = one("virtual=10.0.0.100:80\n real=10.0.0.9->10.0.0.11:80 gate\n").real_servers
+    assert [str(real.endpoint.host) for real in reals] == ["10.0.0.9", "10.0.0.10", "10.0.0.11"]
 
 
 def test_an_unknown_port_is_not_healthy_without_a_look() -> None:
@@ -77,7 +77,7 @@ def test_an_unknown_port_is_not_healthy_without_a_look() -> None:
 def test_the_fallback_of_the_whole_file_serves_marks_too() -> None:
     """ldirectord 4.12 told ipvsadm nonsense there."""
     virtual = one("fallback=127.0.0.1:80\nvirtual=7\n real=10.0.0.1 gate\n checkport=80\n")
-    assert virtual.fallback is not None and virtual.fallback.place == Place("127.0.0.1", 80)
+    assert virtual.fallback is not None and virtual.fallback.endpoint == LvsEndpoint("127.0.0.1", 80)
 
 
 def test_what_ldirectord_trips_over_is_read() -> None:
@@ -172,7 +172,9 @@ def test_what_people_have_that_is_odd_loads_with_a_word_on_it() -> None:
 def test_ports_and_ranges_by_name() -> None:
     """812 lines of somebody's ldirectord.cf say :www."""
     virtual = one("virtual=10.0.0.100:www\n\treal=web08->web10:www gate\n")
-    assert [real.place for real in virtual.reals] == [Place(name, 80) for name in ("web08", "web09", "web10")]
+    assert [real.endpoint for real in virtual.real_servers] == [
+        LvsEndpoint(name, 80) for name in ("web08", "web09", "web10")
+    ]
 
 
 def test_of_a_hundred_files_the_broken_half_is_named_by_its_line() -> None:

@@ -8,8 +8,8 @@ import pytest
 
 from hbcore.config.parsers import ha_cf, ha_cf_directives
 from hbcore.config.syntax import values
-from hbcore.config.syntax.lines import Findings
-from hbcore.config.timing import Source, complete
+from hbcore.config.syntax.lines import ProblemReport
+from hbcore.config.timing import TimingSource, resolve
 from hbcore.model.config import MS, SECOND, AppliedDefault, Media, Severity, Timing
 from hbcore.model.timing import compute_lease_timing
 from tests.support.paths import ROOT
@@ -46,14 +46,14 @@ def codes(text: str) -> list[tuple[int, str]]:
     ],
 )
 def test_times_as_heartbeat_reads_them(word: str, ns: int) -> None:
-    assert values.time_ns(word) == ns
+    assert values.parse_time_ns(word) == ns
 
 
 @pytest.mark.parametrize(
     "word", ["2s", "2sec", "3m", "3min", "1h", "1hr", "2d", "abc", "-5", "1e3", "10,", "", "5msx", "٣"]
 )
 def test_times_that_heartbeat_refuses(word: str) -> None:
-    assert isinstance(values.time_ns(word), values.Fault)
+    assert isinstance(values.parse_time_ns(word), values.ParseFailure)
 
 
 @pytest.mark.parametrize(
@@ -61,15 +61,15 @@ def test_times_that_heartbeat_refuses(word: str) -> None:
     [("2s", "2"), ("3min", "180"), ("1.5s", "1500ms"), (".5m", "30000ms"), ("1H", "3600"), ("1d", "86400")],
 )
 def test_a_unit_that_is_not_read_is_answered_with_one_that_is(word: str, write: str) -> None:
-    fault = values.time_ns(word)
-    assert isinstance(fault, values.Fault)
+    fault = values.parse_time_ns(word)
+    assert isinstance(fault, values.ParseFailure)
     assert dict(fault.args)["write"] == write
-    assert isinstance(values.time_ns(write), int)
+    assert isinstance(values.parse_time_ns(write), int)
 
 
 @pytest.mark.parametrize("ns", [MS, 350 * MS, SECOND, 2 * SECOND, 1500 * MS, 1500_000])
 def test_what_is_spelled_reads_back(ns: int) -> None:
-    assert values.time_ns(values.spell(ns)) == ns
+    assert values.parse_time_ns(values.format_config_time(ns)) == ns
 
 
 @pytest.mark.parametrize("word", ["true", "on", "YES", "y", "1"])
@@ -147,30 +147,30 @@ IDLE_VALUES = {
 }
 
 
-@pytest.mark.parametrize("option", sorted(ha_cf_directives.IDLE))
+@pytest.mark.parametrize("option", sorted(ha_cf_directives.IGNORED))
 def test_idle_directives_are_said_once_and_change_nothing(option: str) -> None:
     text = NODES + f"{option} {IDLE_VALUES.get(option, 'yes')}\n"
     (problem,) = ha_cf.parse(text)[1]
-    assert (problem.location.line, problem.code) == (3, ha_cf_directives.IDLE[option].why)
+    assert (problem.location.line, problem.code) == (3, ha_cf_directives.IGNORED[option].code)
     assert problem.severity is not Severity.ERROR
     assert ha_cf.parse(text)[0] == ha_cf.parse(NODES)[0]
 
 
-@pytest.mark.parametrize("option", sorted(ha_cf_directives.REFUSED))
+@pytest.mark.parametrize("option", sorted(ha_cf_directives.REJECTED))
 def test_refused_directives_say_why_whatever_follows(option: str) -> None:
     for rest in ("", " x", " /dev/ttyS0 y z"):
         (problem,) = ha_cf.parse(NODES + option + rest + "\n")[1]
         assert (problem.location.line, problem.code, problem.severity) == (
             3,
-            ha_cf_directives.REFUSED[option],
+            ha_cf_directives.REJECTED[option],
             Severity.ERROR,
         )
 
 
 def test_the_tables_do_not_overlap_and_are_in_the_manual() -> None:
-    assert ha_cf_directives.HONOURED & ha_cf_directives.IDLE.keys() == set()
-    assert ha_cf_directives.HONOURED & ha_cf_directives.REFUSED.keys() == set()
-    assert ha_cf_directives.IDLE.keys() & ha_cf_directives.REFUSED.keys() == set()
+    assert ha_cf_directives.SUPPORTED & ha_cf_directives.IGNORED.keys() == set()
+    assert ha_cf_directives.SUPPORTED & ha_cf_directives.REJECTED.keys() == set()
+    assert ha_cf_directives.IGNORED.keys() & ha_cf_directives.REJECTED.keys() == set()
     manual = set(re.findall(r"`([a-z_0-9]+)`", (ROOT / "docs/reference/ha.cf.md").read_text()))
     assert sorted(ha_cf_directives.KNOWN - manual) == []
 
@@ -189,10 +189,10 @@ def test_what_is_off_anyway_is_not_told(line: str) -> None:
 
 
 def timing(**given: int) -> tuple[Timing, dict[str, AppliedDefault], list[str]]:
-    found = Findings("ha.cf")
+    found = ProblemReport("ha.cf")
     times = {option: (ms * MS, n) for n, (option, ms) in enumerate(given.items(), 1)}
-    timing, chosen = complete(Source(times, found), Source({}, Findings("hbcore.yaml")))
-    return timing, {c.option: c for c in chosen}, [p.code for p in found.close()]
+    timing, chosen = resolve(TimingSource(times, found), TimingSource({}, ProblemReport("hbcore.yaml")))
+    return timing, {c.option: c for c in chosen}, [p.code for p in found.finish()]
 
 
 def test_all_left_out_is_profile_standard() -> None:
@@ -254,21 +254,21 @@ def test_a_useless_warntime_is_warned_of(warntime: int, code: str) -> None:
 @pytest.mark.parametrize("deadtime", [10, 100, 149, 300, 349, 1000, 5000, 59999])
 def test_the_offered_values_are_accepted_and_the_next_ones_are_not(keepalive: int, deadtime: int) -> None:
     """`check` offers the nearest deadtime and keepalive: both must hold, and one millisecond nearer must not."""
-    found = Findings("ha.cf")
+    found = ProblemReport("ha.cf")
     times = {"keepalive": (keepalive * MS, 1), "deadtime": (deadtime * MS, 2), "initdead": (86400 * SECOND, 3)}
-    complete(Source(times, found), Source({}, Findings("hbcore.yaml")))
-    errors = found.close()
+    resolve(TimingSource(times, found), TimingSource({}, ProblemReport("hbcore.yaml")))
+    errors = found.finish()
     if not errors:
         compute_lease_timing(Timing(keepalive_ns=keepalive * MS, deadtime_ns=deadtime * MS))
         assert deadtime > 2 * keepalive
         return
     args = dict(errors[0].args)
-    longer = values.time_ns(args["longer"])
+    longer = values.parse_time_ns(args["longer"])
     assert isinstance(longer, int)
     assert timing(keepalive=keepalive, deadtime=longer // MS, initdead=86400_000)[2] == []
     assert timing(keepalive=keepalive, deadtime=longer // MS - 1, initdead=86400_000)[2] != []
     if "shorter" in args:
-        shorter = values.time_ns(args["shorter"])
+        shorter = values.parse_time_ns(args["shorter"])
         assert isinstance(shorter, int)
         assert timing(keepalive=shorter // MS, deadtime=deadtime, initdead=86400_000)[2] == []
         assert timing(keepalive=shorter // MS + 1, deadtime=deadtime, initdead=86400_000)[2] != []

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.config.cluster import Texts, assemble
+from hbcore.config.cluster import ParsedFiles, assemble
 from hbcore.config.parsers import haresources
 from hbcore.config.parsers.ha_cf import parse as parse_ha_cf
 from hbcore.config.parsers.hbcore_yaml import parse as parse_yaml
 from hbcore.config.syntax import address
-from hbcore.config.syntax.values import Fault
+from hbcore.config.syntax.values import ParseFailure
 from hbcore.model.config import Address, Severity, Weight
 from hbcore.model.heartbeat import MAX_NAME
 
@@ -28,7 +28,7 @@ def codes(text: str, ha_cf: str = HA_CF, yaml: str = "schema: 1\n") -> list[tupl
     groups, problems = haresources.parse(text)
     said, yaml_problems = parse_yaml(yaml)
     failed = [any(p.severity is Severity.ERROR for p in found) for found in (ha_problems, problems)]
-    _, crossed = assemble(Texts(ha, groups, said, *failed))
+    _, crossed = assemble(ParsedFiles(ha, groups, said, *failed))
     every = (*ha_problems, *problems, *yaml_problems, *crossed)
     return [(p.location.file, p.location.line, p.code) for p in every]
 
@@ -83,18 +83,18 @@ def test_addresses(spec: str, expected: Address) -> None:
 )
 def test_addresses_refused(spec: str, code: str) -> None:
     read = address.parse(spec)
-    assert isinstance(read, Fault)
+    assert isinstance(read, ParseFailure)
     assert read.code == code
 
 
 @pytest.mark.parametrize("word", ["1.2.3.4", "1.2.3.4.5", "300.1.2.3x", "1.2.3.4/24/eth0", "1.2.3"])
 def test_what_heartbeat_takes_for_an_address(word: str) -> None:
-    assert address.looks_like(word)
+    assert address.looks_like_ipv4(word)
 
 
 @pytest.mark.parametrize("word", ["httpd", "a1.2.3.4", "Filesystem::1.2.3.4:/x", "bind9", "1.2", "v1.2.3"])
 def test_what_heartbeat_does_not_take_for_an_address(word: str) -> None:
-    assert not address.looks_like(word)
+    assert not address.looks_like_ipv4(word)
 
 
 @pytest.mark.parametrize(
@@ -125,10 +125,10 @@ def test_lines_go_on_behind_a_backslash() -> None:
     text = "# groups\n\nNODE1 10.0.0.1 \\\n\tFilesystem::/dev/sdb1::/srv::ext4,ro\\\n  httpd # web\n"
     text += "node2  10.0.0.2\t named\r\n"
     first, second = read(text)
-    assert (first.node, first.line, first.places) == ("node1", 3, (3, 4, 5))
+    assert (first.node, first.line, first.resource_lines) == ("node1", 3, (3, 4, 5))
     assert [r.kind for r in first.resources] == ["IPaddr", "Filesystem", "httpd"]
     assert first.resources[1].args == ("/dev/sdb1", "/srv", "ext4,ro")
-    assert (second.node, second.places) == ("node2", (6, 6))
+    assert (second.node, second.resource_lines) == ("node2", (6, 6))
 
 
 def test_a_comment_in_a_continued_line_is_warned_of() -> None:
@@ -201,7 +201,7 @@ def test_long_names_are_bounded_and_stay_unique() -> None:
     ],
 )
 def test_weights(resources: str, weight: Weight, of: str) -> None:
-    config, _ = assemble(Texts(parse_ha_cf(HA_CF)[0], read(f"node2 {resources}\n")))
+    config, _ = assemble(ParsedFiles(parse_ha_cf(HA_CF)[0], read(f"node2 {resources}\n")))
     assert config is not None
     (group,) = config.groups
     assert (group.weight, group.weight_of, group.prefer) == (weight, of, ("node2", "node1"))
@@ -211,7 +211,7 @@ def test_weights(resources: str, weight: Weight, of: str) -> None:
 def test_a_tag_decides() -> None:
     tags, _ = parse_yaml("schema: 1\ngroups:\n  2001:db8::5: {weight: light}\n  named:\n    weight: heavy\n")
     groups = read("node1 2001:db8::5/64 frobnicator\nnode2 named\n")
-    config, problems = assemble(Texts(parse_ha_cf(HA_CF)[0], groups, tags))
+    config, problems = assemble(ParsedFiles(parse_ha_cf(HA_CF)[0], groups, tags))
     assert problems == ()
     assert config is not None
     assert [(g.weight, g.weight_why, g.weight_of) for g in config.groups] == [

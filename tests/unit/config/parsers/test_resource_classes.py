@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.config.exclusivity import weigh
+from hbcore.config.exclusivity import classify_group
 from hbcore.config.parsers import haresources
-from hbcore.config.parsers.haresources import written
+from hbcore.config.parsers.haresources import format_resource
 from hbcore.model.config import Resource, Weight
 
 
@@ -42,7 +42,7 @@ def test_each_class_as_it_is_written(word: str, expected: Resource) -> None:
     "word", ["ocf:heartbeat:Filesystem::device=/dev/sdb1", "systemd:apache2.service", "lsb:mydb::x"]
 )
 def test_it_is_written_back_as_it_was(word: str) -> None:
-    assert written(resource(word)) == word
+    assert format_resource(resource(word)) == word
 
 
 @pytest.mark.parametrize(
@@ -57,4 +57,4 @@ def test_it_is_written_back_as_it_was(word: str) -> None:
     ],
 )
 def test_what_is_light_is_so_in_every_class(word: str, weight: Weight) -> None:
-    assert weigh([resource(word)])[0] is weight
+    assert classify_group([resource(word)])[0] is weight

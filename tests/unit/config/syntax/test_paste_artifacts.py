@@ -13,9 +13,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from hbcore.admin.check.preflight import render
-from hbcore.config.load import load
+from hbcore.config.load import load_config
 from hbcore.config.parsers import authkeys, ha_cf, haresources
-from hbcore.config.syntax.paste_artifacts import MARKS, trace
+from hbcore.config.syntax.paste_artifacts import FOREIGN_COMMENT_MARKS, find_artifact
 from tests.support.config.invalid_configs import BASE, write
 from tests.support.paths import ROOT
 
@@ -76,7 +76,7 @@ def test_the_offered_line_mends_a_whole_file(tmp_path: Path) -> None:
     }
     directory = write(tmp_path / "ha.d", pasted)
     for _ in range(4):
-        found = load(directory)
+        found = load_config(directory)
         for problem in found.problems:
             offered = re.search(r"write `(.*)`$", render([problem])[0])
             path = directory / problem.location.file
@@ -101,14 +101,28 @@ def test_the_manual_shows_what_is_printed() -> None:
 @given(
     st.lists(
         st.sampled_from(
-            [*FOREIGN, *MARKS, "\\#", "\\_", "&nbsp;", "&amp;", "node", " ", "\t", "#", "1", "\u043e", "\udcf6"]
+            [
+                *FOREIGN,
+                *FOREIGN_COMMENT_MARKS,
+                "\\#",
+                "\\_",
+                "&nbsp;",
+                "&amp;",
+                "node",
+                " ",
+                "\t",
+                "#",
+                "1",
+                "\u043e",
+                "\udcf6",
+            ]
         )
     ).map("".join),
     st.booleans(),
 )
 def test_what_is_offered_has_no_trace_any_more(raw: str, comments: bool) -> None:
-    found = trace(raw, comments=comments)
-    if found is None or not found.line:
+    found = find_artifact(raw, inline_comments=comments)
+    if found is None or not found.corrected_line:
         return
     assert 1 <= found.column <= len(raw)
-    assert trace(found.line, comments=comments) is None
+    assert find_artifact(found.corrected_line, inline_comments=comments) is None
