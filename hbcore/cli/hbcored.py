@@ -149,7 +149,7 @@ def _be_alone(config: ClusterConfig) -> None:
     while True:
         links = UdpLinks([link for link in config.links if link.is_network], config.timing, clock)
         links.open()
-        busy = [health.details for health in links.health.values() if health.trouble == "link-port-busy"]
+        busy = [health.details for health in links.stats.values() if health.error_code == "link-port-busy"]
         links.close()
         programs = procfs.taken(procfs.ROOT, {int(details["port"]) for details in busy}) if busy else ()
         if not any(name.startswith(RIVALS) for _, name in programs):

@@ -19,68 +19,68 @@ from hbcore.links.sockets import (
     IPV6_UNICAST_IF,
 )
 
-Place = tuple[str, int] | tuple[str, int, int, int]
+SocketAddress = tuple[str, int] | tuple[str, int, int, int]
 
 
-class Family(Protocol):
+class IpFamily(Protocol):
     """`packed`: an address as packets carry it; `place`: as sockets take it."""
 
-    number: int
+    socket_family: int
 
-    def note(self, sock: socket.socket) -> None: ...
-    def steer(self, sock: socket.socket, ifindex: int) -> None: ...
-    def join(self, sock: socket.socket, group: str, ifindex: int, hops: int, loop: bool) -> None: ...
-    def place(self, address: str, port: int, ifindex: int) -> Place: ...
-    def packed(self, address: str) -> bytes: ...
+    def configure(self, sock: socket.socket) -> None: ...
+    def set_egress_interface(self, sock: socket.socket, ifindex: int) -> None: ...
+    def join_group(self, sock: socket.socket, group: str, ifindex: int, hops: int, loop: bool) -> None: ...
+    def to_sockaddr(self, address: str, port: int, ifindex: int) -> SocketAddress: ...
+    def pack_address(self, address: str) -> bytes: ...
 
 
-class Ipv4:
-    number: int = socket.AF_INET
+class Ipv4Family:
+    socket_family: int = socket.AF_INET
 
-    def note(self, sock: socket.socket) -> None:
+    def configure(self, sock: socket.socket) -> None:
         sock.setsockopt(socket.IPPROTO_IP, IP_PKTINFO, 1)
         sock.setsockopt(socket.IPPROTO_IP, IP_MULTICAST_ALL, 0)  # or groups others joined would come here too
 
-    def steer(self, sock: socket.socket, ifindex: int) -> None:
+    def set_egress_interface(self, sock: socket.socket, ifindex: int) -> None:
         """Where a socket may not be bound to its device: at least it sends there."""
         sock.setsockopt(socket.IPPROTO_IP, IP_UNICAST_IF, struct.pack("!I", ifindex))
 
-    def join(self, sock: socket.socket, group: str, ifindex: int, hops: int, loop: bool) -> None:
-        member = struct.pack("=4s4si", socket.inet_aton(group), bytes(4), ifindex)  # struct ip_mreqn
-        sock.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_IF, member)
+    def join_group(self, sock: socket.socket, group: str, ifindex: int, hops: int, loop: bool) -> None:
+        membership = struct.pack("=4s4si", socket.inet_aton(group), bytes(4), ifindex)  # struct ip_mreqn
+        sock.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_IF, membership)
         sock.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_TTL, hops)
         sock.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_LOOP, loop)
-        sock.setsockopt(socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP, member)
+        sock.setsockopt(socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP, membership)
 
-    def place(self, address: str, port: int, ifindex: int) -> Place:
+    def to_sockaddr(self, address: str, port: int, ifindex: int) -> SocketAddress:
         return address, port
 
-    def packed(self, address: str) -> bytes:
+    def pack_address(self, address: str) -> bytes:
         return socket.inet_aton(address)
 
 
-class Ipv6:
-    number: int = socket.AF_INET6
+class Ipv6Family:
+    socket_family: int = socket.AF_INET6
 
-    def note(self, sock: socket.socket) -> None:
+    def configure(self, sock: socket.socket) -> None:
         sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)  # IPv4 has sockets of its own on this port
         sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
         sock.setsockopt(socket.IPPROTO_IPV6, IPV6_MULTICAST_ALL, 0)
 
-    def steer(self, sock: socket.socket, ifindex: int) -> None:
+    def set_egress_interface(self, sock: socket.socket, ifindex: int) -> None:
         sock.setsockopt(socket.IPPROTO_IPV6, IPV6_UNICAST_IF, struct.pack("!I", ifindex))
 
-    def join(self, sock: socket.socket, group: str, ifindex: int, hops: int, loop: bool) -> None:
+    def join_group(self, sock: socket.socket, group: str, ifindex: int, hops: int, loop: bool) -> None:
         sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_IF, ifindex)
         sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_HOPS, hops)
         sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_LOOP, loop)
-        member = self.packed(group) + struct.pack("=I", ifindex)  # struct ipv6_mreq
-        sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_JOIN_GROUP, member)
+        membership = self.pack_address(group) + struct.pack("=I", ifindex)  # struct ipv6_mreq
+        sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_JOIN_GROUP, membership)
 
-    def place(self, address: str, port: int, ifindex: int) -> Place:
+    def to_sockaddr(self, address: str, port: int, ifindex: int) -> SocketAddress:
         """An address that exists on every network anew comes with its interface."""
         ip = IPv6Address(address)
         return address, port, 0, ifindex if ip.is_link_local or ip.is_multicast else 0
 
-    def packed(self, address: str) -> bytes:
+    def pack_address(self, address: str) -> bytes:
         return socket.inet_pton(socket.AF_INET6, address)

@@ -16,60 +16,66 @@ from contextlib import suppress
 
 from hbcore.model.config import SECOND
 
-MANY = 500  # strange datagrams in a second
-SIFTED_NS = 60 * SECOND
-PART = 32
-MOST_KNOWN = 16
+FLOOD_DATAGRAMS_PER_S = 500  # strange datagrams in a second
+FILTER_DURATION_NS = 60 * SECOND
+SAMPLE_ONE_IN = 32
+MAX_TRUSTED_SOURCES = 16
 
 _SO_ATTACH_FILTER, _SO_DETACH_FILTER = 26, 27  # asm-generic/socket.h
-_LOAD, _AND, _EQUAL, _GIVE = 0x20, 0x54, 0x15, 0x06
-_NET, _RANDOM = 0xFFF00000, 0xFFFFF000 + 56  # SKF_NET_OFF; SKF_AD_OFF + SKF_AD_RANDOM
-_SOURCE = {4: 12, 16: 20}  # by the length of an address: where its last four bytes are in the header
+_LOAD, _AND, _JEQ, _RET = 0x20, 0x54, 0x15, 0x06
+_NET_OFFSET, _RANDOM = 0xFFF00000, 0xFFFFF000 + 56  # SKF_NET_OFF; SKF_AD_OFF + SKF_AD_RANDOM
+_SOURCE_OFFSETS = {4: 12, 16: 20}  # by the length of an address: where its last four bytes are in the header
 
 
-class Strangers:
+class FloodDetector:
     """`sifted`: the addresses from which all is read, None while nothing is sifted."""
 
     def __init__(self) -> None:
-        self.sifted: frozenset[str] | None = None
-        self._known: dict[str, None] = {}
+        self.allowlist: frozenset[str] | None = None
+        self._trusted: dict[str, None] = {}
         self._count = 0
-        self._second_ns = self._until_ns = 0
+        self._window_started_ns = self._filter_until_ns = 0
 
     def trust(self, source: str) -> None:
         """A heartbeat from there counted. That it was signed is not enough: anybody can send a recorded one."""
-        self._known.pop(source, None)
-        self._known[source] = None
-        while len(self._known) > MOST_KNOWN:
-            del self._known[next(iter(self._known))]
+        self._trusted.pop(source, None)
+        self._trusted[source] = None
+        while len(self._trusted) > MAX_TRUSTED_SOURCES:
+            del self._trusted[next(iter(self._trusted))]
 
-    def came(self, now_ns: int, strange: int) -> bool:
+    def update(self, now_ns: int, rejected: int) -> bool:
         """`strange`: how many datagrams did not count since the last call. Whether `sifted` changed."""
-        self._count += strange
-        if now_ns - self._second_ns >= SECOND:
-            if self._count >= MANY:
-                self._until_ns = now_ns + SIFTED_NS
-            self._count, self._second_ns = 0, now_ns
-        wanted = frozenset(self._known) if now_ns < self._until_ns else None
-        changed, self.sifted = wanted != self.sifted, wanted
+        self._count += rejected
+        if now_ns - self._window_started_ns >= SECOND:
+            if self._count >= FLOOD_DATAGRAMS_PER_S:
+                self._filter_until_ns = now_ns + FILTER_DURATION_NS
+            self._count, self._window_started_ns = 0, now_ns
+        allowlist = frozenset(self._trusted) if now_ns < self._filter_until_ns else None
+        changed, self.allowlist = allowlist != self.allowlist, allowlist
         return changed
 
 
-def sift(sock: socket.socket, known: Collection[str] | None) -> None:
+def set_filter(sock: socket.socket, allowlist: Collection[str] | None) -> None:
     """From now on; None: no more. A kernel that refuses leaves all as it is."""
     with suppress(OSError):
-        if known is None:
+        if allowlist is None:
             sock.setsockopt(socket.SOL_SOCKET, _SO_DETACH_FILTER, 0)
             return
-        program = array("B", _program(known, sock.family))
+        program = array("B", _build_program(allowlist, sock.family))
         address, length = program.buffer_info()
         sock.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, struct.pack("HP", length // 8, address))
 
 
-def _program(known: Collection[str], family: int) -> bytes:
-    packed = [socket.inet_pton(family, ip) for ip in known if (":" in ip) is (family == socket.AF_INET6)]
+def _build_program(allowlist: Collection[str], family: int) -> bytes:
+    packed = [socket.inet_pton(family, ip) for ip in allowlist if (":" in ip) is (family == socket.AF_INET6)]
     length = 16 if family == socket.AF_INET6 else 4
-    rows = [(_LOAD, 0, 0, _NET + _SOURCE[length])]
-    rows += [(_EQUAL, len(packed) - n + 3, 0, int.from_bytes(one[-4:], "big")) for n, one in enumerate(packed)]
-    rows += [(_LOAD, 0, 0, _RANDOM), (_AND, 0, 0, PART - 1), (_EQUAL, 1, 0, 0), (_GIVE, 0, 0, 0), (_GIVE, 0, 0, 0xFFFF)]
-    return b"".join(struct.pack("=HBBI", *row) for row in rows)
+    program = [(_LOAD, 0, 0, _NET_OFFSET + _SOURCE_OFFSETS[length])]
+    program += [(_JEQ, len(packed) - n + 3, 0, int.from_bytes(address[-4:], "big")) for n, address in enumerate(packed)]
+    program += [
+        (_LOAD, 0, 0, _RANDOM),
+        (_AND, 0, 0, SAMPLE_ONE_IN - 1),
+        (_JEQ, 1, 0, 0),
+        (_RET, 0, 0, 0),
+        (_RET, 0, 0, 0xFFFF),
+    ]
+    return b"".join(struct.pack("=HBBI", *instruction) for instruction in program)

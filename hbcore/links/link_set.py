@@ -11,51 +11,53 @@ import select
 from msgspec import Struct
 
 from hbcore.links.codec import envelope, serial_payload, tcp_flows
-from hbcore.links.codec.envelope import Reject
-from hbcore.links.flood_filter import Strangers
-from hbcore.links.serial import SerialLines
-from hbcore.links.sockets import Clock
-from hbcore.links.stats import Datagram, Health
-from hbcore.links.udp import Beside, UdpLinks, at_once
+from hbcore.links.codec.envelope import RejectReason
+from hbcore.links.flood_filter import FloodDetector
+from hbcore.links.serial import SerialLinks
+from hbcore.links.sockets import LinkClock
+from hbcore.links.stats import Datagram, LinkStats
+from hbcore.links.udp import JobSubmitter, UdpLinks, run_inline
 from hbcore.model.config import SECOND, ClusterConfig
 from hbcore.model.heartbeat import Heartbeat, IncarnationKey
 from hbcore.model.keys import AuthKey, Keyring
 from hbcore.model.tcp_flows import FlowPage, FlowsByAddress
 
-LATELY_NS = 3 * SECOND  # how long it is told what a link brought that was no beat
+REJECTION_TTL_NS = 3 * SECOND  # how long it is told what a link brought that was no beat
 
 
-class Received(Struct, frozen=True):
+class ReceivedMessage(Struct, frozen=True):
     """A datagram or frame of a link, read. `at_ns`: when it came, CLOCK_BOOTTIME; `source`: from which address."""
 
     link: str
     at_ns: int
-    beat: Heartbeat | FlowPage | Reject
+    message: Heartbeat | FlowPage | RejectReason
     source: str
 
 
-class Carriers:
+class LinkSet:
     """`health`: by link. `beside`: see UdpLinks."""
 
-    def __init__(self, config: ClusterConfig, clock: Clock, beside: Beside = at_once) -> None:
-        self._cluster, self._nodes = config.cluster_id, len(config.nodes)
-        self._udp = UdpLinks([link for link in config.links if link.is_network], config.timing, clock, beside=beside)
-        self._serial = SerialLines(config.links, clock)
-        self.health: dict[str, Health] = {
-            link.name: (self._udp if link.is_network else self._serial).health[link.name] for link in config.links
+    def __init__(self, config: ClusterConfig, clock: LinkClock, submit_job: JobSubmitter = run_inline) -> None:
+        self._cluster, self._node_count = config.cluster_id, len(config.nodes)
+        self._udp = UdpLinks(
+            [link for link in config.links if link.is_network], config.timing, clock, submit_job=submit_job
+        )
+        self._serial = SerialLinks(config.links, clock)
+        self.stats: dict[str, LinkStats] = {
+            link.name: (self._udp if link.is_network else self._serial).stats[link.name] for link in config.links
         }
         self._clock = clock
-        self._strangers = Strangers()
-        self._strange = 0  # well-formed heartbeats that did not count
-        self._refused: dict[str, tuple[int, str, dict[str, str]]] = {}  # by link: when, and why, as words say it
+        self._flood_detector = FloodDetector()
+        self._rejected_count = 0  # well-formed heartbeats that did not count
+        self._rejections: dict[str, tuple[int, str, dict[str, str]]] = {}  # by link: when, and why, as words say it
         self._poll = select.epoll()
-        for carrier in (self._udp, self._serial):
-            self._poll.register(carrier.fileno(), select.EPOLLIN)
+        for transport in (self._udp, self._serial):
+            self._poll.register(transport.fileno(), select.EPOLLIN)
 
     @property
-    def dry(self) -> bool:
+    def is_drained(self) -> bool:
         """Whether the last `drain` read all there was; where not, drain again before judging anyone."""
-        return self._udp.dry and self._serial.dry
+        return self._udp.is_drained and self._serial.is_drained
 
     def fileno(self) -> int:
         """For the caller's poll; it stays the same."""
@@ -70,80 +72,85 @@ class Carriers:
         self._udp.close()
         self._serial.close()
 
-    def send(self, beat: Heartbeat, key: AuthKey) -> None:
+    def send(self, heartbeat: Heartbeat, key: AuthKey) -> None:
         """Send one heartbeat on every link. Send errors are counted in `health`."""
-        self._udp.send(envelope.encode(beat, key))
-        self._serial.send(lambda rich: serial_payload.encode(beat, key, rich=rich))
+        self._udp.send(envelope.encode(heartbeat, key))
+        self._serial.send(lambda extended: serial_payload.encode(heartbeat, key, extended=extended))
 
-    def send_flows(self, node: int, life: IncarnationKey, flows: FlowsByAddress, key: AuthKey) -> None:
+    def send_flows(self, node: int, incarnation_key: IncarnationKey, flows: FlowsByAddress, key: AuthKey) -> None:
         """A list of connections, on the network links only: it is for convenience, and serial lines are narrow."""
-        for datagram in tcp_flows.encode(node, life, self._clock.now_ns(), flows, self._cluster, key):
+        for datagram in tcp_flows.encode(node, incarnation_key, self._clock.now_ns(), flows, self._cluster, key):
             self._udp.send(datagram)
 
-    def drain(self, most: int, keys: Keyring) -> list[Received]:
+    def drain(self, limit: int, keys: Keyring) -> list[ReceivedMessage]:
         """All that came, those of one link in order of arrival; of datagrams at most `most`."""
-        datagrams, frames = self._udp.drain(most), self._serial.drain(most)
-        said = [(d, read(d.data, keys, self._cluster, self._nodes)) for d in datagrams]
-        strange, self._strange = self._strange + sum(isinstance(beat, Reject) for _, beat in said), 0
-        if self._strangers.came(self._clock.now_ns(), strange):
-            self._udp.sift(self._strangers.sifted)
-        for datagram, beat in said:
-            if isinstance(beat, Reject):
-                self._refuse(datagram, _why(datagram.data, beat, self._cluster), key=datagram.data[5:6])
-        lines = [(d, serial_payload.decode(d.data, keys, self._cluster, self._nodes)) for d in frames]
-        for frame, beat in lines:
-            if isinstance(beat, Reject):
-                number = bytes([frame.data[0] & 15]) if frame.data else b""
-                self._refuse(frame, _LINE.get(beat, "link-noise"), key=number)
-        return [Received(d.link, d.at_ns, beat, d.source) for d, beat in (*said, *lines)]
+        datagrams, frames = self._udp.drain(limit), self._serial.drain(limit)
+        udp_messages = [(d, decode_datagram(d.data, keys, self._cluster, self._node_count)) for d in datagrams]
+        rejected, self._rejected_count = (
+            self._rejected_count + sum(isinstance(message, RejectReason) for _, message in udp_messages),
+            0,
+        )
+        if self._flood_detector.update(self._clock.now_ns(), rejected):
+            self._udp.set_flood_filter(self._flood_detector.allowlist)
+        for datagram, message in udp_messages:
+            if isinstance(message, RejectReason):
+                self._record_rejection(
+                    datagram, _get_reject_code(datagram.data, message, self._cluster), key_id=datagram.data[5:6]
+                )
+        serial_messages = [(d, serial_payload.decode(d.data, keys, self._cluster, self._node_count)) for d in frames]
+        for frame, message in serial_messages:
+            if isinstance(message, RejectReason):
+                key_id = bytes([frame.data[0] & 15]) if frame.data else b""
+                self._record_rejection(frame, _SERIAL_REJECT_CODES.get(message, "link-noise"), key_id=key_id)
+        return [ReceivedMessage(d.link, d.at_ns, message, d.source) for d, message in (*udp_messages, *serial_messages)]
 
-    def judged(self, received: Received, *, counts: bool) -> None:
+    def record_verdict(self, received: ReceivedMessage, *, accepted: bool) -> None:
         """Whether that heartbeat counted: all of its sender's are read then, also while others flood us."""
-        if counts:
-            self._strangers.trust(received.source)
+        if accepted:
+            self._flood_detector.trust(received.source)
         else:
-            self._strange += 1
+            self._rejected_count += 1
 
-    def _refuse(self, datagram: Datagram, code: str, *, key: bytes) -> None:
-        details = {"source": datagram.source, "key": str(int.from_bytes(key, "big"))}
-        self._refused[datagram.link] = (datagram.at_ns, code, details)
+    def _record_rejection(self, datagram: Datagram, code: str, *, key_id: bytes) -> None:
+        details = {"source": datagram.source, "key": str(int.from_bytes(key_id, "big"))}
+        self._rejections[datagram.link] = (datagram.at_ns, code, details)
 
     @property
-    def refused(self) -> dict[str, tuple[str, dict[str, str]]]:
+    def recent_rejections(self) -> dict[str, tuple[str, dict[str, str]]]:
         """By link: the last thing it brought that was no beat, where that was lately; as `words` say it."""
         now_ns = self._clock.now_ns()
         return {
             link: (code, details)
-            for link, (at_ns, code, details) in self._refused.items()
-            if now_ns - at_ns <= LATELY_NS
+            for link, (at_ns, code, details) in self._rejections.items()
+            if now_ns - at_ns <= REJECTION_TTL_NS
         }
 
 
-def read(data: bytes, keys: Keyring, cluster: bytes, nodes: int) -> Heartbeat | FlowPage | Reject:
+def decode_datagram(data: bytes, keys: Keyring, cluster: bytes, node_count: int) -> Heartbeat | FlowPage | RejectReason:
     """What a datagram is; `nodes`: how many the configuration has."""
     decode = tcp_flows.decode if data.startswith(tcp_flows.MAGIC) else envelope.decode
-    return decode(data, keys, cluster, nodes)
+    return decode(data, keys, cluster, node_count)
 
 
-_LINE = {Reject.BAD_SIGNATURE: "link-wrong-key", Reject.UNKNOWN_KEY: "link-unknown-key"}
+_SERIAL_REJECT_CODES = {RejectReason.BAD_SIGNATURE: "link-wrong-key", RejectReason.UNKNOWN_KEY: "link-unknown-key"}
 
 
-def _why(data: bytes, reject: Reject, cluster: bytes) -> str:
+def _get_reject_code(data: bytes, reject: RejectReason, cluster: bytes) -> str:
     """The code for `words`. Whose key is not ours, and who does not even say that it is of this cluster, is of
     another.
     """
     match reject:
-        case Reject.BAD_SIGNATURE | Reject.UNKNOWN_KEY if envelope.speaks_for(data) != cluster:
+        case RejectReason.BAD_SIGNATURE | RejectReason.UNKNOWN_KEY if envelope.peek_cluster_id(data) != cluster:
             return "link-stranger"
-        case Reject.BAD_SIGNATURE:
+        case RejectReason.BAD_SIGNATURE:
             return "link-wrong-key"
-        case Reject.UNKNOWN_KEY:
+        case RejectReason.UNKNOWN_KEY:
             return "link-unknown-key"
-        case Reject.FOREIGN_CLUSTER:
+        case RejectReason.FOREIGN_CLUSTER:
             return "link-foreign-cluster"
-        case Reject.OLD_HEARTBEAT:
+        case RejectReason.LEGACY_HEARTBEAT:
             return "link-old-heartbeat"
-        case Reject.VERSION:
+        case RejectReason.VERSION:
             return "link-other-version"
         case _:
             return "link-no-beats"

@@ -19,7 +19,7 @@ class Datagram(Struct, frozen=True):
     source: str
 
 
-class Health(Struct):
+class LinkStats(Struct):
     """How one link fares; counters only grow. `trouble` and `details` are for `words.say`, "" while all is well.
 
     `own`: a ucast line that names an address of this machine; nothing is sent there.
@@ -27,10 +27,10 @@ class Health(Struct):
     """
 
     sent: int = 0
-    unsent: int = 0
-    heard: int = 0
+    send_errors: int = 0
+    received: int = 0
     stray: int = 0
     dropped: int = 0
-    own: bool = False
-    trouble: str = "link-closed"
+    is_local: bool = False
+    error_code: str = "link-closed"
     details: Mapping[str, str] = field(default_factory=dict)

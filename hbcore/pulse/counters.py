@@ -9,7 +9,7 @@ from collections import Counter
 
 from hbcore.engine.pulse.core import PulseCore
 from hbcore.ipc import protocol
-from hbcore.links.link_set import Carriers
+from hbcore.links.link_set import LinkSet
 from hbcore.model.config import SECOND
 
 NAMESAKE_NS = 5 * SECOND  # so long it is told after its last beat
@@ -28,14 +28,14 @@ class Counts:
         """A heartbeat of `node` came by `link` from the address `source`."""
         self._sources.setdefault(node, {})[link] = source
 
-    def told(self, links: Carriers, realtime: str, core: PulseCore, now_ns: int) -> protocol.Counts:
-        troubles = {name: (h.trouble, dict(h.details)) for name, h in links.health.items()}
-        own = tuple(name for name, h in links.health.items() if h.own)
+    def told(self, links: LinkSet, realtime: str, core: PulseCore, now_ns: int) -> protocol.Counts:
+        troubles = {name: (h.error_code, dict(h.details)) for name, h in links.stats.items()}
+        own = tuple(name for name, h in links.stats.items() if h.is_local)
         name = core.duplicate_detector
         named = name.last_duplicate[1] if name.refused else self._recent(name.last_duplicate, now_ns)
         beside = self._recent(max(other.last_duplicate for other in core.peers.values()), now_ns)
         return protocol.Counts(
-            dict(self._classes), troubles, own, realtime, links.refused, named, beside, dict(self._sources)
+            dict(self._classes), troubles, own, realtime, links.recent_rejections, named, beside, dict(self._sources)
         )
 
     def _recent(self, met: tuple[int, tuple[bytes, ...]], now_ns: int) -> tuple[bytes, ...]:

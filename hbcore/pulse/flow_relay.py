@@ -10,13 +10,13 @@ from hbcore.engine.pulse.core import PulseCore
 from hbcore.engine.pulse.flow_reassembly import FlowReassembler
 from hbcore.engine.pulse.peer_session import HeartbeatClass
 from hbcore.ipc.protocol import Clients, Pipe
-from hbcore.links.link_set import Carriers
+from hbcore.links.link_set import LinkSet
 from hbcore.model.keys import AuthKey
 from hbcore.model.tcp_flows import FlowPage, FlowsByAddress
 
 
 class Lists:
-    def __init__(self, me: int, core: PulseCore, links: Carriers) -> None:
+    def __init__(self, me: int, core: PulseCore, links: LinkSet) -> None:
         self._me = me
         self._core = core
         self._links = links

@@ -41,9 +41,9 @@ from hbcore.host.process.worker_thread import Beside
 from hbcore.host.sd_notify import Notifier
 from hbcore.host.watchdog import Watchdog
 from hbcore.ipc import protocol
-from hbcore.links.codec.envelope import Reject
-from hbcore.links.link_set import Carriers
-from hbcore.links.ping import Pingers
+from hbcore.links.codec.envelope import RejectReason
+from hbcore.links.link_set import LinkSet
+from hbcore.links.ping import PingerSet
 from hbcore.messages import format_message
 from hbcore.model.config import SECOND, ClusterConfig
 from hbcore.model.effects import PublishReport, ReportEvidence, SetLeases
@@ -122,10 +122,10 @@ class Pulse:
             filter_steady_state=True,
         )
         self._born_ns = now
-        self._links = Carriers(config, clock, beside)
+        self._links = LinkSet(config, clock, beside)
         self._lists = Lists(self._nodes.index(start.node), self._core, self._links)
         six = any(":" in ip for name in config.pings for ip in config.ping_addresses(name))
-        self._pinger = Pingers({group.name: group.members for group in config.ping_groups}, clock, six=six)
+        self._pinger = PingerSet({group.name: group.members for group in config.ping_groups}, clock, ipv6=six)
         self._child = child or Child(arguments(start))
         self._counts = Counts(config.timing.deadtime_ns)
         self._poll = select.poll()
@@ -336,8 +336,8 @@ class Pulse:
         begun = clock.now_ns()
         while True:
             for received in self._links.drain(READ_AT_ONCE, self._keys):
-                beat = received.beat
-                if isinstance(beat, Reject):
+                beat = received.message
+                if isinstance(beat, RejectReason):
                     self._gather_ns = GATHER_NS
                     self._counts.add(beat.value)
                     continue
@@ -355,8 +355,10 @@ class Pulse:
                 if kind is HeartbeatClass.ACCEPTED:
                     self._counts.heard(self._nodes[beat.header.node], received.link, received.source)
                 if kind is not HeartbeatClass.OWN:
-                    self._links.judged(received, counts=kind in (HeartbeatClass.ACCEPTED, HeartbeatClass.REPEAT))
-            if self._links.dry:
+                    self._links.record_verdict(
+                        received, accepted=kind in (HeartbeatClass.ACCEPTED, HeartbeatClass.REPEAT)
+                    )
+            if self._links.is_drained:
                 break
             now = clock.now_ns()
             if now - begun >= self._start.config.timing.keepalive_ns // 2:  # beats and leases must go on

@@ -56,7 +56,7 @@ def test_every_message_has_its_own_explicit_tag() -> None:
 
 def test_golden_heartbeat_decodes() -> None:
     beat = envelope.decode(golden_bytes("heartbeats.txt", "udp"), Keyring(KEY.id, (KEY,)), HEARTBEAT.header.cluster, 2)
-    assert not isinstance(beat, envelope.Reject)
+    assert not isinstance(beat, envelope.RejectReason)
     rules = tuple(sorted(beat.report.overrides, key=lambda rule: rule.version))  # the sender rotates them
     assert replace(beat, report=replace(beat.report, overrides=rules)) == HEARTBEAT
 

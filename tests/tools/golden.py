@@ -173,8 +173,8 @@ def heartbeats() -> Iterator[str]:
     )
     for number, mode in enumerate(modes):
         yield f"udp-mode-{number} {envelope.encode(Heartbeat(HEARTBEAT.header, NodeReport(mode)), KEY).hex()}"
-    yield f"serial {cobs.frame(serial_payload.encode(HEARTBEAT, KEY, rich=False)).hex()}"
-    yield f"serial-full {cobs.frame(serial_payload.encode(HEARTBEAT, KEY, rich=True)).hex()}"
+    yield f"serial {cobs.encode(serial_payload.encode(HEARTBEAT, KEY, extended=False)).hex()}"
+    yield f"serial-full {cobs.encode(serial_payload.encode(HEARTBEAT, KEY, extended=True)).hex()}"
     flows = (("192.0.2.9", (Flow(80, bytes([192, 0, 2, 50]), 40_000),)),)
     (page,) = tcp_flows.encode(1, HEARTBEAT.header.incarnation_key, 7, flows, HEARTBEAT.header.cluster, KEY)
     yield f"connections {page.hex()}"

@@ -19,7 +19,7 @@ from hbcore.admin.load_config import readable
 from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.host.firewall.inspect_nftables import Packet
 from hbcore.host.net.procfs_net import own_addresses
-from hbcore.links.sockets import broadcast_of
+from hbcore.links.sockets import get_broadcast_address
 from hbcore.messages import format_message
 from hbcore.model.config import ClusterConfig, Media
 
@@ -54,7 +54,9 @@ def openings(config: ClusterConfig, own: set[str]) -> list[Packet]:
         if link.is_unicast:
             found.append(Packet("in", link.device, link.port, six, source))
         else:
-            found.append(Packet("in", link.device, link.port, six, target=link.target or broadcast_of(link.device)))
+            found.append(
+                Packet("in", link.device, link.port, six, target=link.target or get_broadcast_address(link.device))
+            )
     return list(dict.fromkeys(found + connections))
 
 

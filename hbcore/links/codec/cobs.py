@@ -6,54 +6,54 @@ whatever noise does to the line, the next whole frame is read. Must not know bea
 
 from __future__ import annotations
 
-END = b"\0"
+DELIMITER = b"\0"
 
 
-def frame(data: bytes) -> bytes:
+def encode(data: bytes) -> bytes:
     """`data` between two zeros, without one inside; the first zero ends what noise may have begun."""
-    out = bytearray(END)
-    for run in data.split(END):
+    out = bytearray(DELIMITER)
+    for run in data.split(DELIMITER):
         while len(run) >= 254:
             out += b"\xff" + run[:254]
             run = run[254:]
         out += bytes([len(run) + 1]) + run
-    return bytes(out + END)
+    return bytes(out + DELIMITER)
 
 
-def unframe(stuffed: bytes) -> bytes | None:
+def decode(stuffed: bytes) -> bytes | None:
     """What stood between two zeros; None where no frame could have made that."""
     out = bytearray()
-    at = 0
-    while at < len(stuffed):
-        code = stuffed[at]
-        run = stuffed[at + 1 : at + code]
+    offset = 0
+    while offset < len(stuffed):
+        code = stuffed[offset]
+        run = stuffed[offset + 1 : offset + code]
         if len(run) != code - 1:
             return None
         out += run
-        at += code
-        if code < 255 and at < len(stuffed):
-            out += END
+        offset += code
+        if code < 255 and offset < len(stuffed):
+            out += DELIMITER
     return bytes(out)
 
 
 class Deframer:
     """Cuts what a line delivers into frames. Keeps at most `most` bytes of one that is not whole yet."""
 
-    def __init__(self, most: int) -> None:
-        self._most = most
-        self._open = bytearray()
+    def __init__(self, max_bytes: int) -> None:
+        self._max_bytes = max_bytes
+        self._partial = bytearray()
 
     def feed(self, data: bytes) -> list[bytes]:
         """All frames that are whole now, still stuffed; one that got longer than `most` is cut there."""
-        out = []
-        *ended, rest = data.split(END)
-        for part in ended:
-            self._take(part)
-            if self._open:
-                out.append(bytes(self._open))
-            self._open.clear()
-        self._take(rest)
-        return out
+        frames = []
+        *complete, rest = data.split(DELIMITER)
+        for part in complete:
+            self._append(part)
+            if self._partial:
+                frames.append(bytes(self._partial))
+            self._partial.clear()
+        self._append(rest)
+        return frames
 
-    def _take(self, part: bytes) -> None:
-        self._open += part[: self._most - len(self._open)]
+    def _append(self, part: bytes) -> None:
+        self._partial += part[: self._max_bytes - len(self._partial)]

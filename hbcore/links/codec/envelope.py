@@ -28,13 +28,13 @@ from hbcore.model.heartbeat import MAX_BYTES, VERSION, Heartbeat
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 
 
-class Reject(StrEnum):
+class RejectReason(StrEnum):
     """Why a datagram is no beat of ours: the classes that pulse counts."""
 
-    OLD_HEARTBEAT = "old-heartbeat"  # heartbeat 2 or 3 on this port: no forgery
+    LEGACY_HEARTBEAT = "old-heartbeat"  # heartbeat 2 or 3 on this port: no forgery
     TRUNCATED = "truncated"  # shorter than its own header says
     OVERSIZED = "oversized"  # longer than its own header says, or than any beat
-    NOT_OURS = "not-ours"  # another magic
+    BAD_MAGIC = "not-ours"  # another magic
     VERSION = "version"  # a wire version we do not read
     UNKNOWN_KEY = "unknown-key"
     BAD_SIGNATURE = "bad-signature"
@@ -44,86 +44,86 @@ class Reject(StrEnum):
 
 
 MAGIC = b"\x89hbc"  # not text, so never the start of an old heartbeat's message
-_OLD = (b"###", b">>>")  # the two envelopes of heartbeat 2 and 3
+_LEGACY_PREFIXES = (b"###", b">>>")  # the two envelopes of heartbeat 2 and 3
 _HEADER = struct.Struct(">4sBBH8s")
 
 
-def encode(beat: Heartbeat, key: AuthKey) -> bytes:
+def encode(heartbeat: Heartbeat, key: AuthKey) -> bytes:
     """The datagram for `beat`, signed with `key`; at most MAX_BYTES long.
 
     Ages are capped and a person's free text is cleaned here. Where the rules do not fit, as many as do go now, the
     others with later beats; a rule that would not fit even alone goes without its reason.
     """
-    payload = next(p for p in udp_payload.write(beat) if size(p, key) <= MAX_BYTES)
-    return seal(payload, beat.header.cluster, key, VERSION)
+    payload = next(p for p in udp_payload.encode_candidates(heartbeat) if compute_datagram_size(p, key) <= MAX_BYTES)
+    return sign_payload(payload, heartbeat.header.cluster, key, VERSION)
 
 
-def seal(payload: bytes, cluster: bytes, key: AuthKey, version: int, magic: bytes = MAGIC) -> bytes:
+def sign_payload(payload: bytes, cluster: bytes, key: AuthKey, version: int, magic: bytes = MAGIC) -> bytes:
     """Header, digest and payload as one datagram."""
     assert len(cluster) == 8, "a cluster id has 8 bytes"
     header = _HEADER.pack(magic, version, key.id, len(payload), cluster)
-    return header + digest_of(key, header + payload) + payload
+    return header + compute_digest(key, header + payload) + payload
 
 
-def decode(data: bytes, keyring: Keyring, cluster: bytes, nodes: int) -> Heartbeat | Reject:
+def decode(data: bytes, keyring: Keyring, cluster: bytes, node_count: int) -> Heartbeat | RejectReason:
     """The beat in a datagram, or the one reason why there is none. `nodes` is how many the configuration has."""
-    payload = opened(data, keyring, cluster, MAGIC, VERSION)
-    if isinstance(payload, Reject):
+    payload = verify_datagram(data, keyring, cluster, MAGIC, VERSION)
+    if isinstance(payload, RejectReason):
         return payload
     try:
-        beat = udp_payload.read(payload, cluster)
+        heartbeat = udp_payload.decode(payload, cluster)
     except ValueError:  # msgspec's errors and UnicodeDecodeError are ValueErrors, and so are ours
-        return Reject.MALFORMED
-    return beat if beat.header.node < nodes else Reject.UNKNOWN_NODE
+        return RejectReason.MALFORMED
+    return heartbeat if heartbeat.header.node < node_count else RejectReason.UNKNOWN_NODE
 
 
-def opened(data: bytes, keyring: Keyring, cluster: bytes, magic: bytes, version: int) -> bytes | Reject:
+def verify_datagram(data: bytes, keyring: Keyring, cluster: bytes, magic: bytes, version: int) -> bytes | RejectReason:
     """Verify a datagram's magic, version, signature and cluster, and return its payload."""
-    if data.startswith(_OLD):
-        return Reject.OLD_HEARTBEAT
+    if data.startswith(_LEGACY_PREFIXES):
+        return RejectReason.LEGACY_HEARTBEAT
     if len(data) > MAX_BYTES:
-        return Reject.OVERSIZED
+        return RejectReason.OVERSIZED
     if data[:4] != magic[: len(data)]:
-        return Reject.NOT_OURS
+        return RejectReason.BAD_MAGIC
     if len(data) < _HEADER.size:
-        return Reject.TRUNCATED
+        return RejectReason.TRUNCATED
     _, sender_version, key_id, length, sender_cluster = _HEADER.unpack_from(data)
     if sender_version != version:
-        return Reject.VERSION
+        return RejectReason.VERSION
     key = keyring.find(key_id)
     if key is None:
-        return Reject.UNKNOWN_KEY
-    start = _HEADER.size + DIGEST_LENGTH[key.method]
+        return RejectReason.UNKNOWN_KEY
+    start = _HEADER.size + DIGEST_BYTES[key.method]
     if len(data) != start + length:
-        return Reject.TRUNCATED if len(data) < start + length else Reject.OVERSIZED
+        return RejectReason.TRUNCATED if len(data) < start + length else RejectReason.OVERSIZED
     header, digest, payload = data[: _HEADER.size], data[_HEADER.size : start], data[start:]
-    if not hmac.compare_digest(digest, digest_of(key, header + payload)):
-        return Reject.BAD_SIGNATURE
-    return payload if sender_cluster == cluster else Reject.FOREIGN_CLUSTER
+    if not hmac.compare_digest(digest, compute_digest(key, header + payload)):
+        return RejectReason.BAD_SIGNATURE
+    return payload if sender_cluster == cluster else RejectReason.FOREIGN_CLUSTER
 
 
-def speaks_for(data: bytes) -> bytes:
+def peek_cluster_id(data: bytes) -> bytes:
     """The cluster that a datagram says it is of, true or not; b"" where it is too short to say so."""
     return data[8 : _HEADER.size]
 
 
 # -- signatures --------------------------------------------------------------------------------------------------------
 
-DIGEST_LENGTH = {AuthMethod.CRC: 4, AuthMethod.MD5: 16, AuthMethod.SHA1: 20, AuthMethod.SHA256: 32}
+DIGEST_BYTES = {AuthMethod.CRC: 4, AuthMethod.MD5: 16, AuthMethod.SHA1: 20, AuthMethod.SHA256: 32}
 
 
-def digest_of(key: AuthKey, signed: bytes) -> bytes:
+def compute_digest(key: AuthKey, data: bytes) -> bytes:
     if key.method is AuthMethod.CRC:
-        return zlib.crc32(signed).to_bytes(4, "big")
-    code = _keyed(key).copy()
-    code.update(signed)
-    return code.digest()
+        return zlib.crc32(data).to_bytes(4, "big")
+    mac = _get_hmac(key).copy()
+    mac.update(data)
+    return mac.digest()
 
 
 @lru_cache(maxsize=8)  # making one is most of the work where the processor has just woken up
-def _keyed(key: AuthKey) -> hmac.HMAC:
+def _get_hmac(key: AuthKey) -> hmac.HMAC:
     return hmac.new(key.secret, digestmod=key.method.value)
 
 
-def size(payload: bytes, key: AuthKey) -> int:
-    return _HEADER.size + DIGEST_LENGTH[key.method] + len(payload)
+def compute_datagram_size(payload: bytes, key: AuthKey) -> int:
+    return _HEADER.size + DIGEST_BYTES[key.method] + len(payload)

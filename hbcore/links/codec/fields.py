@@ -36,34 +36,44 @@ from hbcore.model.heartbeat import (
 )
 
 U16, U32, U48, U63, U64 = (2**bits - 1 for bits in (16, 32, 48, 63, 64))
-MAX_RELEASE = 24
-_LAST_SECOND = 253402300799  # end of the year 9999: the last that datetime can show
+MAX_RELEASE_CHARS = 24
+_MAX_UNIX_S = 253402300799  # end of the year 9999: the last that datetime can show
 
-_PLAIN = rf"\A[^{UNSAFE_CHARS}]*\Z"
-_hidden = re.compile(f"[{UNSAFE_CHARS}]")
+_SAFE_TEXT_PATTERN = rf"\A[^{UNSAFE_CHARS}]*\Z"
+_UNSAFE_CHAR = re.compile(f"[{UNSAFE_CHARS}]")
 
-Number = Annotated[int, Meta(ge=0, le=U32)]
-Long = Annotated[int, Meta(ge=0, le=U63)]
+Uint32 = Annotated[int, Meta(ge=0, le=U32)]
+Uint63 = Annotated[int, Meta(ge=0, le=U63)]
 Nonce = Annotated[int, Meta(ge=1)]  # 0 means "never heard"; msgpack itself ends at 2**64 - 1
-_Second = Annotated[int, Meta(ge=0, le=_LAST_SECOND)]
+_UnixSeconds = Annotated[int, Meta(ge=0, le=_MAX_UNIX_S)]
 _Name = Annotated[str, Meta(max_length=MAX_NAME, pattern=NAME_PATTERN)]
 _Subject = Annotated[str, Meta(min_length=1, max_length=MAX_NAME, pattern=NAME_PATTERN)]
-_By = Annotated[str, Meta(max_length=MAX_NAME, pattern=_PLAIN)]
-_Reason = Annotated[str, Meta(max_length=MAX_REASON, pattern=_PLAIN)]
-Release = Annotated[str, Meta(max_length=MAX_RELEASE, pattern=_PLAIN)]
+_Author = Annotated[str, Meta(max_length=MAX_NAME, pattern=_SAFE_TEXT_PATTERN)]
+_Reason = Annotated[str, Meta(max_length=MAX_REASON, pattern=_SAFE_TEXT_PATTERN)]
+Release = Annotated[str, Meta(max_length=MAX_RELEASE_CHARS, pattern=_SAFE_TEXT_PATTERN)]
 
 # What a group's word says in bits
-_STAND, _CONTROL, _STATE, _FAILED, _READY, _VOTE, _ARMED = 0x0003, 0x000C, 0x0070, 0x0080, 0x0100, 0x7E00, 0x8000
+_OWNERSHIP, _CONNECTIVITY, _STATE, _FAILED, _READY, _VOTE, _ARMED = (
+    0x0003,
+    0x000C,
+    0x0070,
+    0x0080,
+    0x0100,
+    0x7E00,
+    0x8000,
+)
 _LOCATED = 1 << 47  # in the epoch field
 
-_SERVICE = struct.Struct(">6s4s")  # MAC, IPv4 address; 0.0.0.0 = none
-INTERFACE_SIZE = _SERVICE.size
+_INTERFACE = struct.Struct(">6s4s")  # MAC, IPv4 address; 0.0.0.0 = none
+INTERFACE_BYTES = _INTERFACE.size
 _NO_IP = bytes(4)
-_SIX = b"\x03\x07\x0b\x0f"  # first bytes of four records that spell an IPv6 address; no machine's MAC begins so
-_PIECE = 5  # bytes of it in each
+_IPV6_MARKERS = (
+    b"\x03\x07\x0b\x0f"  # first bytes of four records that spell an IPv6 address; no machine's MAC begins so
+)
+_IPV6_CHUNK_BYTES = 5  # bytes of it in each
 
 
-class _Kind(StrEnum):
+class _WireOverrideKind(StrEnum):
     MODE = "mode"
     RUN = "run"
     PIN = "pin"
@@ -74,158 +84,173 @@ class _Kind(StrEnum):
     FENCING = "fencing"
 
 
-_VALUES = {  # the other kinds take a node name, an incarnation or ""
-    _Kind.MODE: ("", "online", "standby"),
-    _Kind.RUN: ("", "started", "stopped"),
-    _Kind.CLEAR: ("", "cleared"),
+_ALLOWED_VALUES = {  # the other kinds take a node name, an incarnation or ""
+    _WireOverrideKind.MODE: ("", "online", "standby"),
+    _WireOverrideKind.RUN: ("", "started", "stopped"),
+    _WireOverrideKind.CLEAR: ("", "cleared"),
 }
 
 
-class WireRule(msgspec.Struct, array_like=True, forbid_unknown_fields=True, frozen=True, gc=False):
-    kind: _Kind
+class WireOverride(msgspec.Struct, array_like=True, forbid_unknown_fields=True, frozen=True, gc=False):
+    kind: _WireOverrideKind
     subject: _Subject
     value: _Name
-    version: Long
-    at_s: _Second
-    expires_s: _Second
-    by: _By
+    version: Uint63
+    at_s: _UnixSeconds
+    expires_s: _UnixSeconds
+    by: _Author
     reason: _Reason
 
 
-def cap(value: int, most: int) -> int:
-    return max(0, min(value, most))
+def clamp(value: int, maximum: int) -> int:
+    return max(0, min(value, maximum))
 
 
-def clean(text: str, most: int) -> str:
-    return _hidden.sub("?", text)[:most]
+def sanitize_text(text: str, max_chars: int) -> str:
+    return _UNSAFE_CHAR.sub("?", text)[:max_chars]
 
 
-def clean_enough(release: str) -> bool:
+def is_valid_release(release: str) -> bool:
     """Short, and nothing a terminal must never be sent."""
-    return len(release) <= MAX_RELEASE and not _hidden.search(release)
+    return len(release) <= MAX_RELEASE_CHARS and not _UNSAFE_CHAR.search(release)
 
 
-def what_of(word: GroupReport) -> int:
+def pack_group_bits(report: GroupReport) -> int:
     """All that a group's word says in bits."""
-    bits = word.ownership | word.connectivity << 2 | word.state << 4 | _FAILED * word.failed | _READY * word.ready
-    return bits | word.vote << 9 | _ARMED * word.armed
+    bits = (
+        report.ownership
+        | report.connectivity << 2
+        | report.state << 4
+        | _FAILED * report.failed
+        | _READY * report.ready
+    )
+    return bits | report.vote << 9 | _ARMED * report.armed
 
 
 def pack_epoch(report: GroupReport) -> int:
     """Return a 48-bit number: the `located` flag, followed by the epoch."""
-    return _LOCATED * report.located | cap(report.epoch, _LOCATED - 1)
+    return _LOCATED * report.located | clamp(report.epoch, _LOCATED - 1)
 
 
-def fitting(rules: tuple[Override, ...], seq: int) -> Iterator[tuple[WireRule, ...]]:
+def iter_override_subsets(overrides: tuple[Override, ...], seq: int) -> Iterator[tuple[WireOverride, ...]]:
     """Choices of these rules, from all to none: the first that fits is sent.
 
     Which rule comes first changes with seq, so that of rules that never fit together each has its turn.
     """
-    if not rules:
+    if not overrides:
         yield ()
         return
-    out = tuple(map(rule_out, rules[:MAX_OVERRIDES]))
-    turn = zlib.crc32(seq.to_bytes(8, "big")) % len(out)
-    out = out[turn:] + out[:turn]
-    yield from (out[:count] for count in range(len(out), 0, -1))
-    yield (msgspec.structs.replace(out[0], reason=""),)
+    encoded = tuple(map(encode_override, overrides[:MAX_OVERRIDES]))
+    rotation = zlib.crc32(seq.to_bytes(8, "big")) % len(encoded)
+    encoded = encoded[rotation:] + encoded[:rotation]
+    yield from (encoded[:count] for count in range(len(encoded), 0, -1))
+    yield (msgspec.structs.replace(encoded[0], reason=""),)
     yield ()
 
 
-def rule_out(rule: Override) -> WireRule:
-    assert is_valid_name(rule.subject) and (not rule.value or is_valid_name(rule.value)), "a bad name"
-    kind = _Kind(rule.kind)
-    assert kind not in _VALUES or rule.value in _VALUES[kind], "a rule without meaning"
-    return WireRule(
+def encode_override(override: Override) -> WireOverride:
+    assert is_valid_name(override.subject) and (not override.value or is_valid_name(override.value)), "a bad name"
+    kind = _WireOverrideKind(override.kind)
+    assert kind not in _ALLOWED_VALUES or override.value in _ALLOWED_VALUES[kind], "a rule without meaning"
+    return WireOverride(
         kind=kind,
-        subject=rule.subject,
-        value=rule.value,
-        version=rule.version,
-        at_s=cap(rule.at_s, _LAST_SECOND),
-        expires_s=cap(rule.expires_s, _LAST_SECOND),
-        by=clean(rule.by, MAX_NAME),
-        reason=clean(rule.reason, MAX_REASON),
+        subject=override.subject,
+        value=override.value,
+        version=override.version,
+        at_s=clamp(override.at_s, _MAX_UNIX_S),
+        expires_s=clamp(override.expires_s, _MAX_UNIX_S),
+        by=sanitize_text(override.by, MAX_NAME),
+        reason=sanitize_text(override.reason, MAX_REASON),
     )
 
 
-def group_in(group: int, digest: int, what: int, packed_epoch: int) -> GroupReport:
+def decode_group(group: int, digest: int, bits: int, packed_epoch: int) -> GroupReport:
     """Decode a group report from the results of `what_of` and `pack_epoch`. Raises ValueError."""
-    vote = (what & _VOTE) >> 9
+    vote = (bits & _VOTE) >> 9
     if vote > MAX_NODES:
         raise ValueError
     return GroupReport(
         group=group,
-        ownership=OwnershipState(what & _STAND),
+        ownership=OwnershipState(bits & _OWNERSHIP),
         epoch=packed_epoch & (_LOCATED - 1),
         digest=digest,
-        failed=bool(what & _FAILED),
-        state=GroupRunState((what & _STATE) >> 4),  # a ValueError for the one number without a meaning
-        ready=bool(what & _READY),
-        connectivity=Connectivity((what & _CONTROL) >> 2),
+        failed=bool(bits & _FAILED),
+        state=GroupRunState((bits & _STATE) >> 4),  # a ValueError for the one number without a meaning
+        ready=bool(bits & _READY),
+        connectivity=Connectivity((bits & _CONNECTIVITY) >> 2),
         vote=vote,
-        armed=bool(what & _ARMED),
+        armed=bool(bits & _ARMED),
         located=bool(packed_epoch & _LOCATED),
     )
 
 
-def rule_in(rule: WireRule) -> Override:
-    if rule.kind in _VALUES and rule.value not in _VALUES[rule.kind]:
+def decode_override(override: WireOverride) -> Override:
+    if override.kind in _ALLOWED_VALUES and override.value not in _ALLOWED_VALUES[override.kind]:
         raise ValueError
     return Override(
-        kind=rule.kind.value,
-        subject=rule.subject,
-        value=rule.value,
-        version=rule.version,
-        at_s=rule.at_s,
-        expires_s=rule.expires_s,
-        by=rule.by,
-        reason=rule.reason,
+        kind=override.kind.value,
+        subject=override.subject,
+        value=override.value,
+        version=override.version,
+        at_s=override.at_s,
+        expires_s=override.expires_s,
+        by=override.by,
+        reason=override.reason,
     )
 
 
-def pack_interfaces(services: Sequence[InterfaceInfo]) -> bytes:
+def pack_interfaces(interfaces: Sequence[InterfaceInfo]) -> bytes:
     """A base address of IPv6 goes where there is room for it, else its interface goes without."""
-    assert all(len(s.mac) == 6 and not s.mac[0] & 1 for s in services), "a service has the MAC of one machine"
-    room = MAX_MACS - len(services)
-    out = []
-    for service in services:
-        six = ":" in service.ip
-        out.append(_SERVICE.pack(service.mac, _NO_IP if six or not service.ip else inet_pton(AF_INET, service.ip)))
-        if six and room >= len(_SIX):
-            room -= len(_SIX)
-            out += _six_out(service.ip)
-    return b"".join(out)
+    assert all(len(s.mac) == 6 and not s.mac[0] & 1 for s in interfaces), "a service has the MAC of one machine"
+    free_records = MAX_MACS - len(interfaces)
+    records = []
+    for interface in interfaces:
+        ipv6 = ":" in interface.ip
+        records.append(
+            _INTERFACE.pack(interface.mac, _NO_IP if ipv6 or not interface.ip else inet_pton(AF_INET, interface.ip))
+        )
+        if ipv6 and free_records >= len(_IPV6_MARKERS):
+            free_records -= len(_IPV6_MARKERS)
+            records += _pack_ipv6(interface.ip)
+    return b"".join(records)
 
 
-def _six_out(ip: str) -> list[bytes]:
+def _pack_ipv6(ip: str) -> list[bytes]:
     """Encode an IPv6 address as four records that follow its interface. The MAC's group bit marks them."""
-    spelled = inet_pton(AF_INET6, ip).ljust(len(_SIX) * _PIECE, b"\0")
-    pieces = [spelled[at : at + _PIECE] for at in range(0, len(spelled), _PIECE)]
-    return [_SERVICE.pack(bytes([first]) + piece, _NO_IP) for first, piece in zip(_SIX, pieces, strict=True)]
+    padded = inet_pton(AF_INET6, ip).ljust(len(_IPV6_MARKERS) * _IPV6_CHUNK_BYTES, b"\0")
+    chunks = [padded[offset : offset + _IPV6_CHUNK_BYTES] for offset in range(0, len(padded), _IPV6_CHUNK_BYTES)]
+    return [
+        _INTERFACE.pack(bytes([marker]) + chunk, _NO_IP) for marker, chunk in zip(_IPV6_MARKERS, chunks, strict=True)
+    ]
 
 
 def unpack_interfaces(data: bytes) -> tuple[InterfaceInfo, ...]:
     """Raises ValueError. Records of an IPv6 address that are not whole, or follow no service, are as wrong as a MAC of
     many machines.
     """
-    if len(data) % INTERFACE_SIZE:
+    if len(data) % INTERFACE_BYTES:
         raise ValueError
-    found: list[InterfaceInfo] = []
-    spelled = b""
-    for mac, ip in _SERVICE.iter_unpack(data):
+    interfaces: list[InterfaceInfo] = []
+    ipv6_bytes = b""
+    for mac, ip in _INTERFACE.iter_unpack(data):
         if mac[0] & 1:
-            if ip != _NO_IP or not found or found[-1].ip or mac[0] != _SIX[len(spelled) // _PIECE]:
+            if (
+                ip != _NO_IP
+                or not interfaces
+                or interfaces[-1].ip
+                or mac[0] != _IPV6_MARKERS[len(ipv6_bytes) // _IPV6_CHUNK_BYTES]
+            ):
                 raise ValueError
-            spelled += mac[1:]
-            if len(spelled) == len(_SIX) * _PIECE:
-                if any(spelled[16:]):
+            ipv6_bytes += mac[1:]
+            if len(ipv6_bytes) == len(_IPV6_MARKERS) * _IPV6_CHUNK_BYTES:
+                if any(ipv6_bytes[16:]):
                     raise ValueError
-                found[-1] = InterfaceInfo(found[-1].mac, inet_ntop(AF_INET6, spelled[:16]))
-                spelled = b""
-        elif spelled:
+                interfaces[-1] = InterfaceInfo(interfaces[-1].mac, inet_ntop(AF_INET6, ipv6_bytes[:16]))
+                ipv6_bytes = b""
+        elif ipv6_bytes:
             raise ValueError
         else:
-            found.append(InterfaceInfo(mac, "" if ip == _NO_IP else inet_ntop(AF_INET, ip)))
-    if spelled:
+            interfaces.append(InterfaceInfo(mac, "" if ip == _NO_IP else inet_ntop(AF_INET, ip)))
+    if ipv6_bytes:
         raise ValueError
-    return tuple(found)
+    return tuple(interfaces)

@@ -22,21 +22,21 @@ import msgspec
 from msgspec import Struct
 
 from hbcore.links.codec import fields
-from hbcore.links.codec.envelope import Reject, digest_of
+from hbcore.links.codec.envelope import RejectReason, compute_digest
 from hbcore.links.codec.fields import (
-    MAX_RELEASE,
+    MAX_RELEASE_CHARS,
     U16,
     U32,
     U48,
     U63,
-    WireRule,
-    cap,
-    clean,
-    clean_enough,
-    group_in,
-    rule_in,
-    rule_out,
-    what_of,
+    WireOverride,
+    clamp,
+    decode_group,
+    decode_override,
+    encode_override,
+    is_valid_release,
+    pack_group_bits,
+    sanitize_text,
 )
 from hbcore.model.heartbeat import (
     MAX_ALARM_FLAGS,
@@ -51,80 +51,85 @@ from hbcore.model.heartbeat import (
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 
 VERSION = 1
-MAX_FRAME = 1600  # 64 groups and 8 services with every number at its bound, and room for a rule
-_MARK = b"\x89hbs"  # what is signed for a line is no datagram (wire.MAGIC), and the other way round
-_SIGNATURE = 8  # bytes
-_FIXED = struct.Struct(">BQQII")  # node and mode, nonce, your nonce, configuration, digest of all rules
+MAX_FRAME_BYTES = 1600  # 64 groups and 8 services with every number at its bound, and room for a rule
+_SIGNATURE_PREFIX = b"\x89hbs"  # what is signed for a line is no datagram (wire.MAGIC), and the other way round
+_SIGNATURE_BYTES = 8  # bytes
+_FIXED_FIELDS = struct.Struct(">BQQII")  # node and mode, nonce, your nonce, configuration, digest of all rules
 _GROUP = struct.Struct(">IIH")  # crc32 of its name, digest of its definition, what it says in bits
-_NOBODY = Echo(0, 0, 0)
-_rule = msgspec.msgpack.Decoder(WireRule).decode
+_NO_ECHO = Echo(0, 0, 0)
+_unpack_override = msgspec.msgpack.Decoder(WireOverride).decode
 
 
-def encode(beat: Heartbeat, key: AuthKey, *, rich: bool) -> bytes:
+def encode(heartbeat: Heartbeat, key: AuthKey, *, extended: bool) -> bytes:
     """The frame for `beat`, signed with `key`. `rich`: with what need not be said all the time, where there is room."""
-    frame, words = beat.header, beat.report
-    assert frame.node < 32 and key.id < 16, "a beat out of bounds"
-    echo = frame.echoes[0] if frame.echoes else _NOBODY
+    header, report = heartbeat.header, heartbeat.report
+    assert header.node < 32 and key.id < 16, "a beat out of bounds"
+    echo = header.echoes[0] if header.echoes else _NO_ECHO
     head = bytes([VERSION << 4 | key.id])
-    release = clean(words.release, MAX_RELEASE).encode()
+    release = sanitize_text(report.release, MAX_RELEASE_CHARS).encode()
     numbers = (
-        frame.incarnation, frame.generation, frame.seq, echo.seq, cap(echo.age_us, U32), frame.max_version,
-        cap(words.deadtime_ms, U32), cap(words.grace_ms, U32), len(release),
+        header.incarnation, header.generation, header.seq, echo.seq, clamp(echo.age_us, U32), header.max_version,
+        clamp(report.deadtime_ms, U32), clamp(report.grace_ms, U32), len(release),
     )  # fmt: skip
-    body = _FIXED.pack(
-        frame.node << 3 | words.mode, frame.nonce, echo.nonce, words.config_digest, words.overrides_digest
+    body = _FIXED_FIELDS.pack(
+        header.node << 3 | report.mode, header.nonce, echo.nonce, report.config_digest, report.overrides_digest
     )
-    body += b"".join(map(_number, numbers)) + release + _number(words.alarm_flags) + _number(len(words.groups))
-    for word, age_ms in zip(words.groups, beat.ping_ages_ms, strict=True):
-        body += _GROUP.pack(word.group, word.digest, what_of(word))
-        body += _number(age_ms) + _number(fields.pack_epoch(word))
-    if rich:
-        body = _enriched(body, beat)
-    return head + _signature(key, frame.cluster, head + body) + body
+    body += (
+        b"".join(map(_pack_varint, numbers))
+        + release
+        + _pack_varint(report.alarm_flags)
+        + _pack_varint(len(report.groups))
+    )
+    for group, age_ms in zip(report.groups, heartbeat.ping_ages_ms, strict=True):
+        body += _GROUP.pack(group.group, group.digest, pack_group_bits(group))
+        body += _pack_varint(age_ms) + _pack_varint(fields.pack_epoch(group))
+    if extended:
+        body = _extend_body(body, heartbeat)
+    return head + _sign(key, header.cluster, head + body) + body
 
 
-def _enriched(body: bytes, beat: Heartbeat) -> bytes:
+def _extend_body(body: bytes, heartbeat: Heartbeat) -> bytes:
     """With the services, and a rule that changes with seq; or as much of that as fits."""
-    macs = fields.pack_interfaces(beat.report.interfaces[:MAX_MACS])
-    with_macs = body + bytes([len(macs)]) + macs
-    if not beat.report.overrides:
-        return with_macs
-    turn = zlib.crc32(beat.header.seq.to_bytes(8, "big")) % len(beat.report.overrides)
-    full = with_macs + msgspec.msgpack.encode(rule_out(beat.report.overrides[turn]))
-    return full if len(full) <= MAX_FRAME - 1 - _SIGNATURE else with_macs
+    interfaces = fields.pack_interfaces(heartbeat.report.interfaces[:MAX_MACS])
+    with_interfaces = body + bytes([len(interfaces)]) + interfaces
+    if not heartbeat.report.overrides:
+        return with_interfaces
+    index = zlib.crc32(heartbeat.header.seq.to_bytes(8, "big")) % len(heartbeat.report.overrides)
+    full = with_interfaces + msgspec.msgpack.encode(encode_override(heartbeat.report.overrides[index]))
+    return full if len(full) <= MAX_FRAME_BYTES - 1 - _SIGNATURE_BYTES else with_interfaces
 
 
-def decode(data: bytes, keyring: Keyring, cluster: bytes, nodes: int) -> Heartbeat | Reject:
+def decode(data: bytes, keyring: Keyring, cluster: bytes, node_count: int) -> Heartbeat | RejectReason:
     """The beat in a frame, or the one reason why there is none. `nodes` is how many the configuration has."""
-    if len(data) > MAX_FRAME:
-        return Reject.OVERSIZED
+    if len(data) > MAX_FRAME_BYTES:
+        return RejectReason.OVERSIZED
     if not data or data[0] >> 4 != VERSION:
-        return Reject.NOT_OURS  # noise, most likely
+        return RejectReason.BAD_MAGIC  # noise, most likely
     key = keyring.find(data[0] & 15)
     if key is None:
-        return Reject.UNKNOWN_KEY
-    start = 1 + _length(key)
-    if len(data) < start + _FIXED.size:
-        return Reject.TRUNCATED
+        return RejectReason.UNKNOWN_KEY
+    start = 1 + _get_signature_length(key)
+    if len(data) < start + _FIXED_FIELDS.size:
+        return RejectReason.TRUNCATED
     body = data[start:]
-    if not hmac.compare_digest(data[1:start], _signature(key, cluster, data[:1] + body)):
-        return Reject.BAD_SIGNATURE
+    if not hmac.compare_digest(data[1:start], _sign(key, cluster, data[:1] + body)):
+        return RejectReason.BAD_SIGNATURE
     try:
-        beat = _beat(_Reader(body), cluster)
+        heartbeat = _read_heartbeat(_FrameReader(body), cluster)
     except (ValueError, IndexError, struct.error):
-        return Reject.MALFORMED
-    return beat if beat.header.node < nodes else Reject.UNKNOWN_NODE
+        return RejectReason.MALFORMED
+    return heartbeat if heartbeat.header.node < node_count else RejectReason.UNKNOWN_NODE
 
 
-def _length(key: AuthKey) -> int:
-    return 4 if key.method is AuthMethod.CRC else _SIGNATURE
+def _get_signature_length(key: AuthKey) -> int:
+    return 4 if key.method is AuthMethod.CRC else _SIGNATURE_BYTES
 
 
-def _signature(key: AuthKey, cluster: bytes, signed: bytes) -> bytes:
-    return digest_of(key, _MARK + cluster + signed)[: _length(key)]
+def _sign(key: AuthKey, cluster: bytes, data: bytes) -> bytes:
+    return compute_digest(key, _SIGNATURE_PREFIX + cluster + data)[: _get_signature_length(key)]
 
 
-def _number(value: int) -> bytes:
+def _pack_varint(value: int) -> bytes:
     """Seven bits a byte, the lowest first; the eighth says that more follow."""
     out = bytearray()
     while value > 0x7F:
@@ -134,62 +139,64 @@ def _number(value: int) -> bytes:
     return bytes(out)
 
 
-class _Reader(Struct):
+class _FrameReader(Struct):
     """Reads a body from left to right. Raises IndexError, ValueError and struct.error."""
 
     data: bytes
-    at: int = 0
+    offset: int = 0
 
-    def number(self, most: int) -> int:
+    def read_varint(self, maximum: int) -> int:
         value = shift = 0
         while True:
-            byte = self.data[self.at]
-            self.at += 1
+            byte = self.data[self.offset]
+            self.offset += 1
             value |= (byte & 0x7F) << shift
-            if value > most or shift > 63:
+            if value > maximum or shift > 63:
                 raise ValueError
             if byte < 0x80:
                 return value
             shift += 7
 
-    def piece(self, length: int) -> bytes:
-        piece = self.data[self.at : self.at + length]
-        if len(piece) != length:
+    def read_bytes(self, length: int) -> bytes:
+        chunk = self.data[self.offset : self.offset + length]
+        if len(chunk) != length:
             raise ValueError
-        self.at += length
-        return piece
+        self.offset += length
+        return chunk
 
     @property
-    def more(self) -> bool:
-        return self.at < len(self.data)
+    def has_more(self) -> bool:
+        return self.offset < len(self.data)
 
 
-def _beat(reader: _Reader, cluster: bytes) -> Heartbeat:
-    who, nonce, your_nonce, config, rules_digest = _FIXED.unpack(reader.piece(_FIXED.size))
-    incarnation, generation, seq, echo_seq = (reader.number(U63) for _ in range(4))
-    echo_age_us, reads, deadtime_ms, grace_ms = (reader.number(most) for most in (U32, 255, U32, U32))
-    release = reader.piece(reader.number(MAX_RELEASE * 4)).decode()
-    if not nonce or not reads or not clean_enough(release):
+def _read_heartbeat(reader: _FrameReader, cluster: bytes) -> Heartbeat:
+    node_and_mode, nonce, echo_nonce, config_digest, overrides_digest = _FIXED_FIELDS.unpack(
+        reader.read_bytes(_FIXED_FIELDS.size)
+    )
+    incarnation, generation, seq, echo_seq = (reader.read_varint(U63) for _ in range(4))
+    echo_age_us, max_version, deadtime_ms, grace_ms = (reader.read_varint(maximum) for maximum in (U32, 255, U32, U32))
+    release = reader.read_bytes(reader.read_varint(MAX_RELEASE_CHARS * 4)).decode()
+    if not nonce or not max_version or not is_valid_release(release):
         raise ValueError
-    alarm_flags = reader.number(MAX_ALARM_FLAGS)
+    alarm_flags = reader.read_varint(MAX_ALARM_FLAGS)
     groups, ages_ms = [], []
-    for _ in range(reader.number(MAX_GROUPS)):
-        group, digest, what = _GROUP.unpack(reader.piece(_GROUP.size))
-        ages_ms.append(reader.number(U16))
-        groups.append(group_in(group, digest, what, reader.number(U48)))
-    macs = reader.piece(reader.number(MAX_MACS * fields.INTERFACE_SIZE)) if reader.more else b""
-    rules = (rule_in(_rule(reader.data[reader.at :])),) if reader.more else ()
-    node = who >> 3
-    echoes = (Echo(0 if node else 1, your_nonce, echo_seq, echo_age_us),) if your_nonce else ()
+    for _ in range(reader.read_varint(MAX_GROUPS)):
+        group, digest, bits = _GROUP.unpack(reader.read_bytes(_GROUP.size))
+        ages_ms.append(reader.read_varint(U16))
+        groups.append(decode_group(group, digest, bits, reader.read_varint(U48)))
+    interfaces = reader.read_bytes(reader.read_varint(MAX_MACS * fields.INTERFACE_BYTES)) if reader.has_more else b""
+    overrides = (decode_override(_unpack_override(reader.data[reader.offset :])),) if reader.has_more else ()
+    node = node_and_mode >> 3
+    echoes = (Echo(0 if node else 1, echo_nonce, echo_seq, echo_age_us),) if echo_nonce else ()
     return Heartbeat(
-        HeartbeatHeader(cluster, node, incarnation, generation, seq, nonce, echoes, reads),
+        HeartbeatHeader(cluster, node, incarnation, generation, seq, nonce, echoes, max_version),
         NodeReport(
-            mode=NodeMode(who & 7),
-            config_digest=config,
+            mode=NodeMode(node_and_mode & 7),
+            config_digest=config_digest,
             groups=tuple(groups),
-            interfaces=fields.unpack_interfaces(macs),
-            overrides_digest=rules_digest,
-            overrides=rules,
+            interfaces=fields.unpack_interfaces(interfaces),
+            overrides_digest=overrides_digest,
+            overrides=overrides,
             release=release,
             alarm_flags=alarm_flags,
             deadtime_ms=deadtime_ms,

@@ -18,8 +18,8 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta
 
-from hbcore.links.codec.envelope import Reject, opened, seal, size
-from hbcore.links.codec.fields import U64, Long
+from hbcore.links.codec.envelope import RejectReason, compute_datagram_size, sign_payload, verify_datagram
+from hbcore.links.codec.fields import U64, Uint63
 from hbcore.model.heartbeat import MAX_BYTES, IncarnationKey
 from hbcore.model.keys import AuthKey, Keyring
 from hbcore.model.tcp_flows import MAX_PAGES, Flow, FlowPage, FlowsByAddress, is_remote_unicast
@@ -27,76 +27,76 @@ from hbcore.model.tcp_flows import MAX_PAGES, Flow, FlowPage, FlowsByAddress, is
 MAGIC = b"\x89hbf"
 VERSION = 1
 _RECORD = {4: struct.Struct(">H4sH"), 16: struct.Struct(">H16sH")}  # by the length of an address
-_PART = Annotated[int, Meta(ge=0, lt=MAX_PAGES)]
+_PageIndex = Annotated[int, Meta(ge=0, lt=MAX_PAGES)]
 _Bytes = Annotated[bytes, Meta(max_length=MAX_BYTES)]
-_HEAD = 8  # what msgpack spends at most on an address and the lengths before it, with some to spare
+_ADDRESS_OVERHEAD_BYTES = 8  # what msgpack spends at most on an address and the lengths before it, with some to spare
 
 
-class _Payload(msgspec.Struct, array_like=True, forbid_unknown_fields=True, frozen=True, gc=False):
+class _FlowPagePayload(msgspec.Struct, array_like=True, forbid_unknown_fields=True, frozen=True, gc=False):
     node: Annotated[int, Meta(ge=0, le=255)]
-    incarnation: Long
-    generation: Long
+    incarnation: Uint63
+    generation: Uint63
     nonce: Annotated[int, Meta(ge=1)]
-    number: Long
-    part: _PART
+    number: Uint63
+    part: _PageIndex
     parts: Annotated[int, Meta(ge=1, le=MAX_PAGES)]
     flows: tuple[tuple[_Bytes, _Bytes], ...]
 
 
 _pack = msgspec.msgpack.Encoder().encode
-_unpack = msgspec.msgpack.Decoder(_Payload).decode
+_unpack = msgspec.msgpack.Decoder(_FlowPagePayload).decode
 
 
 def encode(
-    node: int, life: IncarnationKey, number: int, flows: FlowsByAddress, cluster: bytes, key: AuthKey
+    node: int, incarnation_key: IncarnationKey, number: int, flows: FlowsByAddress, cluster: bytes, key: AuthKey
 ) -> list[bytes]:
     """The datagrams that tell this list, each at most MAX_BYTES long; what does not fit into MAX_PAGES is not told."""
-    empty = _Payload(node, *life, number, MAX_PAGES - 1, MAX_PAGES, ())
-    shares = list(_shares(flows, MAX_BYTES - size(_pack(empty), key)))[:MAX_PAGES]
-    pages = (msgspec.structs.replace(empty, part=n, parts=len(shares), flows=s) for n, s in enumerate(shares))
-    return [seal(_pack(page), cluster, key, VERSION, MAGIC) for page in pages]
+    empty = _FlowPagePayload(node, *incarnation_key, number, MAX_PAGES - 1, MAX_PAGES, ())
+    chunks = list(_paginate(flows, MAX_BYTES - compute_datagram_size(_pack(empty), key)))[:MAX_PAGES]
+    pages = (msgspec.structs.replace(empty, part=n, parts=len(chunks), flows=s) for n, s in enumerate(chunks))
+    return [sign_payload(_pack(page), cluster, key, VERSION, MAGIC) for page in pages]
 
 
-def _shares(flows: FlowsByAddress, room: int) -> Iterator[tuple[tuple[bytes, bytes], ...]]:
+def _paginate(flows: FlowsByAddress, page_bytes: int) -> Iterator[tuple[tuple[bytes, bytes], ...]]:
     """The list in pieces that take up `room` bytes at most."""
-    share: list[tuple[bytes, bytes]] = []
-    left = room
+    page: list[tuple[bytes, bytes]] = []
+    free_bytes = page_bytes
     for ip, clients in flows:
         address = inet_pton(AF_INET6 if ":" in ip else AF_INET, ip)
-        record, head = _RECORD[len(address)], len(address) + _HEAD
-        at = 0
-        while at == 0 or at < len(clients):  # one without connections is named, too
-            most = (left - head) // record.size
-            if most < 1:
-                yield tuple(share)
-                share, left = [], room
+        record, overhead = _RECORD[len(address)], len(address) + _ADDRESS_OVERHEAD_BYTES
+        start = 0
+        while start == 0 or start < len(clients):  # one without connections is named, too
+            capacity = (free_bytes - overhead) // record.size
+            if capacity < 1:
+                yield tuple(page)
+                page, free_bytes = [], page_bytes
                 continue
-            piece = clients[at : at + most]
-            share.append((address, b"".join(record.pack(*flow) for flow in piece)))
-            left -= head + record.size * len(piece)
-            at += most
-    if share:
-        yield tuple(share)
+            chunk = clients[start : start + capacity]
+            page.append((address, b"".join(record.pack(*flow) for flow in chunk)))
+            free_bytes -= overhead + record.size * len(chunk)
+            start += capacity
+    if page:
+        yield tuple(page)
 
 
-def decode(data: bytes, keyring: Keyring, cluster: bytes, nodes: int) -> FlowPage | Reject:
+def decode(data: bytes, keyring: Keyring, cluster: bytes, node_count: int) -> FlowPage | RejectReason:
     """The page in a datagram that begins with MAGIC, or the one reason why there is none."""
-    payload = opened(data, keyring, cluster, MAGIC, VERSION)
-    if isinstance(payload, Reject):
+    payload = verify_datagram(data, keyring, cluster, MAGIC, VERSION)
+    if isinstance(payload, RejectReason):
         return payload
     try:
         p = _unpack(payload)
         if p.nonce > U64 or p.part >= p.parts:
             raise ValueError
-        flows = tuple(_flows_in(*entry) for entry in p.flows)
+        flows = tuple(_decode_flows(*entry) for entry in p.flows)
     except ValueError:  # msgspec's errors are ValueErrors, and so are those of addresses and ours
-        return Reject.MALFORMED
-    if p.node >= nodes:
-        return Reject.UNKNOWN_NODE
+        return RejectReason.MALFORMED
+    if p.node >= node_count:
+        return RejectReason.UNKNOWN_NODE
     return FlowPage(p.node, (p.incarnation, p.generation, p.nonce), p.number, p.part, p.parts, flows)
 
 
-def _flows_in(address: bytes, records: bytes) -> tuple[str, tuple[Flow, ...]]:
+def _decode_flows(address: bytes, records: bytes) -> tuple[str, tuple[Flow, ...]]:
     """Raises ValueError for what no connection has: a packet is going to be sent to it."""
     record = _RECORD.get(len(address))
     if record is None or len(records) % record.size:

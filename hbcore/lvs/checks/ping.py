@@ -15,7 +15,7 @@ class Ping:
     """One socket of each family for all servers, opened for the first of them; `close` it."""
 
     def __init__(self) -> None:
-        self._pingers = {six: Pinger(clock, six=six) for six in (False, True)}
+        self._pingers = {six: Pinger(clock, ipv6=six) for six in (False, True)}
         self._numbers = itertools.count()
         self._waiting: dict[str, asyncio.Future[None]] = {}
 

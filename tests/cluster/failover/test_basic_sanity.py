@@ -23,7 +23,7 @@ import pytest
 
 from hbcore.config.load import LoadResult, load_config
 from hbcore.lab.probes import address_owners
-from hbcore.links.link_set import read
+from hbcore.links.link_set import decode_datagram
 from hbcore.model.heartbeat import Heartbeat
 from hbcore.model.keys import Keyring
 from hbcore.model.tcp_flows import FlowPage
@@ -197,7 +197,7 @@ def signers(datagrams: list[str], loaded: LoadResult) -> list[tuple[int, int]]:
     found, lists = [], 0
     for data in datagrams:
         for key in loaded.keys.keys:
-            got = read(bytes.fromhex(data), Keyring(key.id, (key,)), loaded.config.cluster_id, 2)
+            got = decode_datagram(bytes.fromhex(data), Keyring(key.id, (key,)), loaded.config.cluster_id, 2)
             lists += isinstance(got, FlowPage)
             if isinstance(got, Heartbeat):
                 found.append((got.header.seq, key.id))

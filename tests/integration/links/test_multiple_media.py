@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Iterable
 
-from hbcore.links.sockets import broadcast_of
+from hbcore.links.sockets import get_broadcast_address
 from hbcore.model.config import LinkConfig, Media
 from tests.support.links.udp import (
     BCAST,
@@ -44,10 +44,10 @@ def test_broadcast_reaches_the_other_node_and_nothing_else_comes_in() -> None:
     node1.send(b"one")
     (got,) = arrived(node2)
     assert (got.link, got.data, got.source) == ("all", b"one", "10.0.0.1")
-    assert node1.health["all"].sent == 1 and node2.health["all"].trouble == ""
+    assert node1.stats["all"].sent == 1 and node2.stats["all"].error_code == ""
     shout(a, b"to one machine", "10.0.0.2")
     shout(a, b"to a group", "225.100.0.1", "eth0")
-    until(lambda: node2.drain() == [] and node2.health["all"].stray)
+    until(lambda: node2.drain() == [] and node2.stats["all"].stray)
     shout(a, b"by hand", "10.0.0.255")
     assert [d.data for d in arrived(node2)] == [b"by hand"]
 
@@ -59,18 +59,18 @@ def test_a_device_without_an_address_says_so_and_is_used_once_it_has_one() -> No
         ip("address flush dev eth0")
     node1, node2 = opened_both(a, b, [BCAST])
     node1.send(b"x")
-    assert (node1.health["all"].trouble, node1.health["all"].unsent) == ("link-no-broadcast", 1)
+    assert (node1.stats["all"].error_code, node1.stats["all"].send_errors) == ("link-no-broadcast", 1)
     with a:
-        assert broadcast_of("eth0") == ""
+        assert get_broadcast_address("eth0") == ""
         ip("address add 10.0.0.1/25 broadcast 10.0.0.127 dev eth0")
-        assert broadcast_of("eth0") == "10.0.0.127"
+        assert get_broadcast_address("eth0") == "10.0.0.127"
         ip("address flush dev eth0")
         ip("address add 10.0.0.1/24 dev eth0")  # which sets none: the last of the subnet is
-        assert broadcast_of("eth0") == "10.0.0.255"
+        assert get_broadcast_address("eth0") == "10.0.0.255"
     time.sleep(LOOK_S)
     node1.send(b"y")
     assert [d.data for d in arrived(node2)] == [b"y"]
-    assert node1.health["all"].trouble == ""
+    assert node1.stats["all"].error_code == ""
 
 
 @in_namespace
@@ -79,7 +79,7 @@ def test_unicast_over_ipv6_with_the_same_lines_on_both_nodes() -> None:
     local1, local2 = six(a, 1), six(b, 2)
     lines = [ucast6(target) for target in (local1, local2, "fd00::1", "fd00::2")]
     node1, node2 = opened_both(a, b, lines)
-    assert [node1.health[link.name].own for link in lines] == [True, False, True, False]
+    assert [node1.stats[link.name].is_local for link in lines] == [True, False, True, False]
     node1.send(b"one")
     assert names(node2, 2) == ["eth0>fd00::1", f"eth0>{local1}"]
     node2.send(b"two")

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from hbcore.host import clock
-from hbcore.links.ping import COOKIE, OUTSTANDING, Answer, Pinger, Pingers
+from hbcore.links.ping import COOKIE_BYTES, MAX_OUTSTANDING, Pinger, PingerSet, PingReply
 from hbcore.links.sockets import LinkError
 from hbcore.messages.en.links import MESSAGES
 from hbcore.model.config import MS
@@ -32,8 +32,8 @@ def opened(net: Net, raw: bool = True) -> Pinger:
     return pinger
 
 
-def answers(pinger: Pinger | Pingers, count: int = 1) -> list[Answer]:
-    got: list[Answer] = []
+def answers(pinger: Pinger | PingerSet, count: int = 1) -> list[PingReply]:
+    got: list[PingReply] = []
 
     def enough() -> bool:
         got.extend(pinger.drain())
@@ -85,7 +85,7 @@ def both_kinds(raw: bool) -> None:
     pinger = opened(a, raw)
     poll = select.poll()
     poll.register(pinger.fileno(), select.POLLIN)
-    assert pinger.drain() == [] and pinger.dry
+    assert pinger.drain() == [] and pinger.is_drained
     before = clock.now_ns()
     assert pinger.send(FAR, before)
     assert poll.poll(30_000)
@@ -93,7 +93,7 @@ def both_kinds(raw: bool) -> None:
     got = answers(pinger, 2)
     assert {(x.target, x.sent_ns) for x in got} == {(FAR, before), ("10.0.1.2", before + 1)}
     assert all(before <= x.at_ns <= clock.now_ns() for x in got)
-    assert (pinger.sent, pinger.unsent, pinger.strays) == (2, 0, 0)
+    assert (pinger.sent, pinger.send_errors, pinger.unmatched) == (2, 0, 0)
 
     # an answer's time is that of its arrival
     def stamping() -> bool:
@@ -110,7 +110,7 @@ def both_kinds(raw: bool) -> None:
     assert late.at_ns < read - 500 * MS
     # a request that goes nowhere
     assert not pinger.send("192.0.2.1", sent)
-    assert pinger.unsent == 1
+    assert pinger.send_errors == 1
     # silence is no answer
     Impostor(b)
     assert pinger.send(FAR, sent)
@@ -135,16 +135,16 @@ def impostors(raw: bool) -> None:
     pinger, far = opened(a, raw), Impostor(b)
     assert pinger.send(FAR, 111)
     first = far.request()
-    assert len(first) == 8 + COOKIE
-    far.reply(first, cookie=bytes(COOKIE))  # guessed
+    assert len(first) == 8 + COOKIE_BYTES
+    far.reply(first, cookie=bytes(COOKIE_BYTES))  # guessed
     far.reply(first, cookie=b"")
     far.reply(first, cookie=first[8:] + b"more")
     far.reply(first, source="10.0.0.99")  # another host's word
-    until(lambda: not pinger.drain() and pinger.strays == 4)
+    until(lambda: not pinger.drain() and pinger.unmatched == 4)
     far.reply(first)
     assert [(x.target, x.sent_ns) for x in answers(pinger)] == [(FAR, 111)]
     far.reply(first)  # once is enough
-    until(lambda: not pinger.drain() and pinger.strays == 5)
+    until(lambda: not pinger.drain() and pinger.unmatched == 5)
     # a late answer tells of its own request, not of the newest; cookies never repeat
     assert pinger.send(FAR, 222) and pinger.send(FAR, 333)
     second, third = far.request(), far.request()
@@ -176,27 +176,27 @@ def test_the_requests_remembered_are_bounded() -> None:
     pinger, far = opened(a), Impostor(b)
     assert pinger.send(FAR, 1)
     oldest = far.request()
-    for n in range(OUTSTANDING):
+    for n in range(MAX_OUTSTANDING):
         assert pinger.send(FAR, 2 + n)
     far.reply(oldest)
-    until(lambda: not pinger.drain() and pinger.strays == 1)
+    until(lambda: not pinger.drain() and pinger.unmatched == 1)
 
 
 @in_namespace
 def test_a_flood_is_read_in_portions() -> None:
     a, _ = two_nodes()
     pinger = opened(a)
-    got: list[Answer] = []
+    got: list[PingReply] = []
 
     def left_some() -> bool:
         for _ in range(50):
             pinger.send(FAR, pinger.sent)
         got.extend(pinger.drain(20))
-        return not pinger.dry
+        return not pinger.is_drained
 
     until(left_some)
     got += answers(pinger, pinger.sent - len(got))
-    assert pinger.dry
+    assert pinger.is_drained
     assert [x.sent_ns for x in got] == list(range(pinger.sent))
 
 
@@ -237,7 +237,7 @@ def six_is_asked(*, raw: bool) -> None:
     with a:
         if not raw:
             Path("/proc/sys/net/ipv4/ping_group_range").write_text("0 0")
-        pinger = Pinger(clock, six=True)
+        pinger = Pinger(clock, ipv6=True)
         pinger.open()
         assert pinger.raw is raw
         for target in ("fd00::2", "fe80::2%eth0"):
@@ -259,7 +259,7 @@ def test_a_group_is_up_while_any_of_it_answers() -> None:
         ip("address add fd00::2/64 dev eth0 nodad")
     with a:
         ip("address add fd00::1/64 dev eth0 nodad")
-        pingers = Pingers({"routers": ("10.0.0.9", FAR, "fd00::2"), "nobody": ("10.0.0.9",)}, clock, six=True)
+        pingers = PingerSet({"routers": ("10.0.0.9", FAR, "fd00::2"), "nobody": ("10.0.0.9",)}, clock, ipv6=True)
         pingers.open()
         for name in ("routers", "nobody", FAR):
             pingers.send(name, 5)

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from hbcore.host import clock
 from hbcore.links.codec.envelope import encode
-from hbcore.links.link_set import Carriers
+from hbcore.links.link_set import LinkSet
 from hbcore.model.config import ClusterConfig, LinkConfig, Media
 from hbcore.model.heartbeat import Heartbeat, HeartbeatHeader, NodeReport
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
@@ -20,19 +20,19 @@ THEIRS = replace(OURS, cluster="mail")
 KEY, OTHER = (AuthKey(1, AuthMethod.SHA256, secret * 32) for secret in (b"k", b"o"))
 
 
-def opened(net: Net) -> Carriers:
+def opened(net: Net) -> LinkSet:
     with net:
-        carriers = Carriers(OURS, clock)
+        carriers = LinkSet(OURS, clock)
         carriers.open()
     return carriers
 
 
-def told(net: Net, data: bytes, carriers: Carriers) -> tuple[str, str, str]:
+def told(net: Net, data: bytes, carriers: LinkSet) -> tuple[str, str, str]:
     """Code, source and number of the key of the datagram that came last."""
-    carriers._refused.clear()
+    carriers._rejections.clear()
     shout(net, data, "10.0.0.255")
-    until(lambda: [carriers.drain(100, Keyring(1, (KEY,))), carriers.refused][1])
-    code, details = carriers.refused["eth0"]
+    until(lambda: [carriers.drain(100, Keyring(1, (KEY,))), carriers.recent_rejections][1])
+    code, details = carriers.recent_rejections["eth0"]
     return code, details["source"], details["key"]
 
 
@@ -55,4 +55,4 @@ def test_each_reason_is_told_apart_and_names_its_source() -> None:
     shout(a, encode(beat(OURS), KEY), "10.0.0.255")
     heard = []
     until(lambda: heard.extend(node2.drain(100, Keyring(1, (KEY,)))) or heard)  # type: ignore[func-returns-value]
-    assert heard[0].link == "eth0" and heard[0].beat == beat(OURS)
+    assert heard[0].link == "eth0" and heard[0].message == beat(OURS)

@@ -22,8 +22,8 @@ from hbcore.engine.pulse.effects import SendHeartbeat
 from hbcore.engine.pulse.peer_session import HeartbeatClass
 from hbcore.host import clock
 from hbcore.links.codec import cobs, envelope, serial_payload
-from hbcore.links.codec.envelope import Reject
-from hbcore.links.link_set import Carriers
+from hbcore.links.codec.envelope import RejectReason
+from hbcore.links.link_set import LinkSet
 from hbcore.model import serial_timing
 from hbcore.model.config import MS, SECOND, ClusterConfig, LinkConfig, Media, Timing
 from hbcore.model.effects import PublishReport
@@ -52,31 +52,31 @@ pytestmark = pytest.mark.system
 
 @given(st.binary(max_size=1500))
 def test_a_frame_has_no_zero_inside_and_is_read_again(data: bytes) -> None:
-    framed = cobs.frame(data)
+    framed = cobs.encode(data)
     assert framed[0] == framed[-1] == 0 and 0 not in framed[1:-1]
-    assert cobs.unframe(framed[1:-1]) == data
+    assert cobs.decode(framed[1:-1]) == data
     assert len(framed) <= len(data) + len(data) // 254 + 3
 
 
 @given(st.binary(max_size=300), st.binary(max_size=3000), st.integers(1, 100))
 def test_after_any_noise_the_next_frame_is_read(data: bytes, noise: bytes, piece: int) -> None:
     deframer = cobs.Deframer(1500)
-    line = noise + cobs.frame(data)
+    line = noise + cobs.encode(data)
     seen = [stuffed for at in range(0, len(line), piece) for stuffed in deframer.feed(line[at : at + piece])]
-    assert cobs.unframe(seen[-1]) == data
+    assert cobs.decode(seen[-1]) == data
     assert all(len(stuffed) <= 1500 for stuffed in seen)
 
 
 @given(st.binary(max_size=600))
 def test_what_no_frame_could_have_made_is_told(stuffed: bytes) -> None:
-    read = cobs.unframe(stuffed.replace(b"\0", b""))
+    read = cobs.decode(stuffed.replace(b"\0", b""))
     assert read is None or len(read) <= len(stuffed)
 
 
 # -- the compact beat --------------------------------------------------------------------------------------------------
 
 
-def read(data: bytes, ring: Keyring = RING, cluster: bytes = CLUSTER) -> Heartbeat | Reject:
+def read(data: bytes, ring: Keyring = RING, cluster: bytes = CLUSTER) -> Heartbeat | RejectReason:
     return serial_payload.decode(data, ring, cluster, 2)
 
 
@@ -84,11 +84,11 @@ def read(data: bytes, ring: Keyring = RING, cluster: bytes = CLUSTER) -> Heartbe
 def test_a_rich_beat_says_all_that_a_datagram_says(key: AuthKey) -> None:
     beat = with_rules(RULE)
     assert (
-        read(serial_payload.encode(beat, key, rich=True))
+        read(serial_payload.encode(beat, key, extended=True))
         == beat
         == envelope.decode(envelope.encode(beat, key), RING, CLUSTER, 2)
     )
-    plain = read(serial_payload.encode(beat, key, rich=False))
+    plain = read(serial_payload.encode(beat, key, extended=False))
     assert isinstance(plain, Heartbeat)
     assert plain.header == beat.header
     assert plain.report == replace(beat.report, interfaces=(), overrides=())
@@ -96,7 +96,7 @@ def test_a_rich_beat_says_all_that_a_datagram_says(key: AuthKey) -> None:
 
 def test_every_rule_has_its_turn() -> None:
     rules = tuple(replace(RULE, subject=f"node{n}") for n in range(5))
-    said = [read(serial_payload.encode(with_rules(*rules, seq=seq), SHA1, rich=True)) for seq in range(1, 60)]
+    said = [read(serial_payload.encode(with_rules(*rules, seq=seq), SHA1, extended=True)) for seq in range(1, 60)]
     assert {rule for beat in said if isinstance(beat, Heartbeat) for rule in beat.report.overrides} == set(rules)
 
 
@@ -108,9 +108,12 @@ def test_it_is_as_small_as_check_believes() -> None:
     group = replace(GROUP, epoch=16_000)
     for groups in range(MAX_GROUPS + 1):
         words = replace(YOUNG.report, groups=(group,) * groups, deadtime_ms=3_600_000)
-        data = serial_payload.encode(Heartbeat(frame, words, (65535,) * groups), SHA1, rich=False)
-        assert len(cobs.frame(data)) <= serial_timing.frame_bytes(groups)
-    assert len(cobs.frame(serial_payload.encode(YOUNG, SHA1, rich=False))) < len(envelope.encode(YOUNG, SHA1)) * 2 // 3
+        data = serial_payload.encode(Heartbeat(frame, words, (65535,) * groups), SHA1, extended=False)
+        assert len(cobs.encode(data)) <= serial_timing.frame_bytes(groups)
+    assert (
+        len(cobs.encode(serial_payload.encode(YOUNG, SHA1, extended=False)))
+        < len(envelope.encode(YOUNG, SHA1)) * 2 // 3
+    )
 
 
 def test_the_longest_beat_fits() -> None:
@@ -118,32 +121,32 @@ def test_the_longest_beat_fits() -> None:
     frame = replace(beat.header, node=1)
     for rich in (False, True):
         full = replace(beat, header=frame, report=replace(beat.report, overrides=(RULE,)))
-        data = serial_payload.encode(full, SHA1, rich=rich)
-        assert len(data) <= serial_payload.MAX_FRAME
+        data = serial_payload.encode(full, SHA1, extended=rich)
+        assert len(data) <= serial_payload.MAX_FRAME_BYTES
         assert isinstance(read(data), Heartbeat)
 
 
 def test_what_is_no_beat_has_one_reason() -> None:
-    data = serial_payload.encode(YOUNG, SHA1, rich=True)
+    data = serial_payload.encode(YOUNG, SHA1, extended=True)
     other = AuthKey(2, AuthMethod.SHA1, b"another")
-    assert read(b"") is Reject.NOT_OURS
-    assert read(data[:9]) is Reject.TRUNCATED
-    assert read(bytes(serial_payload.MAX_FRAME + 1)) is Reject.OVERSIZED
-    assert read(serial_payload.encode(YOUNG, other, rich=False)) is Reject.BAD_SIGNATURE
-    assert read(data, cluster=b"another1") is Reject.BAD_SIGNATURE
-    assert read(data, Keyring(4, RING.keys[3:])) is Reject.UNKNOWN_KEY
-    assert serial_payload.decode(data, RING, CLUSTER, 1) is Reject.UNKNOWN_NODE
-    assert isinstance(read(envelope.encode(YOUNG, SHA1)), Reject)
+    assert read(b"") is RejectReason.BAD_MAGIC
+    assert read(data[:9]) is RejectReason.TRUNCATED
+    assert read(bytes(serial_payload.MAX_FRAME_BYTES + 1)) is RejectReason.OVERSIZED
+    assert read(serial_payload.encode(YOUNG, other, extended=False)) is RejectReason.BAD_SIGNATURE
+    assert read(data, cluster=b"another1") is RejectReason.BAD_SIGNATURE
+    assert read(data, Keyring(4, RING.keys[3:])) is RejectReason.UNKNOWN_KEY
+    assert serial_payload.decode(data, RING, CLUSTER, 1) is RejectReason.UNKNOWN_NODE
+    assert isinstance(read(envelope.encode(YOUNG, SHA1)), RejectReason)
     for at in range(len(data)):
-        assert isinstance(read(data[:at] + bytes([data[at] ^ 1]) + data[at + 1 :]), Reject), at
+        assert isinstance(read(data[:at] + bytes([data[at] ^ 1]) + data[at + 1 :]), RejectReason), at
 
 
 @settings(max_examples=300)
 @given(st.binary(max_size=200))
 def test_a_signed_body_of_any_bytes_never_raises(body: bytes) -> None:
     head = bytes([0x10 | SHA1.id])
-    data = head + serial_payload._signature(SHA1, CLUSTER, head + body) + body
-    assert isinstance(read(data), (Heartbeat, Reject))
+    data = head + serial_payload._sign(SHA1, CLUSTER, head + body) + body
+    assert isinstance(read(data), (Heartbeat, RejectReason))
 
 
 # -- over a cable ------------------------------------------------------------------------------------------------------
@@ -173,10 +176,10 @@ class Station:
     def __post_init__(self) -> None:
         link = LinkConfig("line", Media.SERIAL, str(self.device), "", 0, baud=self.baud)
         config = ClusterConfig("web", ("node1", "node2"), (link,), (), (), self.timing)
-        self.rejects: list[Reject] = []
+        self.rejects: list[RejectReason] = []
         self.rules: set[Override] = set()
         self.words = WORDS
-        self.links = Carriers(config, clock)
+        self.links = LinkSet(config, clock)
         now = clock.now_ns()
         self.heart = PulseCore(
             node_index=self.me, cluster=config.cluster_id, incarnation=1_753_000_000 + self.me, generation=0,
@@ -187,20 +190,20 @@ class Station:
 
     @property
     def health(self) -> tuple[str, dict[str, str]]:
-        health = self.links.health["line"]
-        return health.trouble, dict(health.details)
+        health = self.links.stats["line"]
+        return health.error_code, dict(health.details)
 
     def turn(self) -> None:
         for received in self.links.drain(100, self.keys):
-            if isinstance(received.beat, Reject):
-                self.rejects.append(received.beat)
+            if isinstance(received.message, RejectReason):
+                self.rejects.append(received.message)
                 continue
-            assert isinstance(received.beat, Heartbeat)
-            self.rules |= set(received.beat.report.overrides)
-            kind, tell = self.heart.receive_heartbeat(received.link, received.at_ns, received.beat)
+            assert isinstance(received.message, Heartbeat)
+            self.rules |= set(received.message.report.overrides)
+            kind, tell = self.heart.receive_heartbeat(received.link, received.at_ns, received.message)
             if kind is HeartbeatClass.ACCEPTED and tell is not None:
                 self.heard.append((received.at_ns, getattr(tell.event, "echo_sent_ns", 0)))
-                self.seqs.append(received.beat.header.seq)
+                self.seqs.append(received.message.header.seq)
         now = clock.now_ns()
         self.heart.handle_daemon_message(now, PublishReport(self.words, False))
         for effect in self.heart.on_timer(now):
@@ -291,7 +294,7 @@ def test_noise_costs_the_frame_it_hits_and_no_more(pair: tuple[Cable, list[Stati
 def test_unplugged_it_says_so_and_plugged_in_again_it_goes_on(pair: tuple[Cable, list[Station]]) -> None:
     cable, stations = pair
     cable.do("unplug")
-    run_until(stations, lambda: all(station.links.health["line"].unsent for station in stations))
+    run_until(stations, lambda: all(station.links.stats["line"].send_errors for station in stations))
     for station in stations:
         assert station.health[0] == "serial-missing" and station.health[1]["device"] == str(station.device)
     cable.do("plug")
@@ -316,8 +319,8 @@ def test_a_line_that_takes_nothing_is_no_reason_to_wait(pair: tuple[Cable, list[
     cable.do("stick")
     run_until(stations, lambda: all(filled(station) for station in stations))
     for station in stations:
-        was = station.links.health["line"].unsent
-        run_until([station], lambda: station.links.health["line"].unsent > was)  # noqa: B023 - called at once
+        was = station.links.stats["line"].send_errors
+        run_until([station], lambda: station.links.stats["line"].send_errors > was)  # noqa: B023 - called at once
 
 
 def test_wrong_keys_and_other_speeds_are_no_beats(ends: tuple[Path, Path]) -> None:
@@ -325,7 +328,7 @@ def test_wrong_keys_and_other_speeds_are_no_beats(ends: tuple[Path, Path]) -> No
         stations = [Station(me, end, 38400) for me, end in enumerate(ends)]
         stations[1].keys = Keyring(1, (AuthKey(1, AuthMethod.SHA1, b"another"),))
         run_until(stations, lambda: all(len(station.rejects) > 5 for station in stations))
-        assert set(stations[0].rejects) == set(stations[1].rejects) == {Reject.BAD_SIGNATURE}
+        assert set(stations[0].rejects) == set(stations[1].rejects) == {RejectReason.BAD_SIGNATURE}
         assert not stations[0].heard
 
 

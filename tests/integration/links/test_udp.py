@@ -9,7 +9,7 @@ import struct
 import time
 
 from hbcore.host import clock
-from hbcore.links.codec.envelope import Reject, decode, encode
+from hbcore.links.codec.envelope import RejectReason, decode, encode
 from hbcore.links.sockets import IP_MULTICAST_ALL, SO_RCVBUFFORCE, LinkError
 from hbcore.messages.en.links import MESSAGES
 from hbcore.model.config import MS, SECOND, LinkConfig, Media, Timing
@@ -37,15 +37,15 @@ from tests.support.wait import until
 def test_unicast_with_the_same_lines_on_both_nodes() -> None:
     a, b = two_nodes()
     node1, node2 = opened(a, *BOTH), opened(b, *BOTH)
-    assert (node1.health["eth0>10.0.0.1"].own, node1.health["eth0>10.0.0.2"].own) == (True, False)
-    assert (node2.health["eth0>10.0.0.1"].own, node2.health["eth0>10.0.0.2"].own) == (False, True)
+    assert (node1.stats["eth0>10.0.0.1"].is_local, node1.stats["eth0>10.0.0.2"].is_local) == (True, False)
+    assert (node2.stats["eth0>10.0.0.1"].is_local, node2.stats["eth0>10.0.0.2"].is_local) == (False, True)
     node1.send(b"one")
     node2.send(b"two")
     assert [(d.link, d.data, d.source) for d in arrived(node2)] == [("eth0>10.0.0.1", b"one", "10.0.0.1")]
     assert [(d.link, d.data, d.source) for d in arrived(node1)] == [("eth0>10.0.0.2", b"two", "10.0.0.2")]
     assert silent(node1) and silent(node2)
-    mine, theirs = node1.health["eth0>10.0.0.1"], node1.health["eth0>10.0.0.2"]
-    assert (mine.sent, mine.heard, theirs.sent, theirs.heard, theirs.trouble) == (0, 0, 1, 1, "")
+    mine, theirs = node1.stats["eth0>10.0.0.1"], node1.stats["eth0>10.0.0.2"]
+    assert (mine.sent, mine.received, theirs.sent, theirs.received, theirs.error_code) == (0, 0, 1, 1, "")
 
 
 @in_namespace
@@ -74,17 +74,17 @@ def test_each_kind_of_datagram_over_the_wire() -> None:
     cluster, key = b"webpair1", AuthKey(1, AuthMethod.SHA1, b"secret")
     beat = Heartbeat(HeartbeatHeader(cluster, 1, 1, 1, 1, 5), NodeReport())
     good = encode(beat, key)
-    sent: dict[bytes, Heartbeat | Reject] = {
+    sent: dict[bytes, Heartbeat | RejectReason] = {
         good: beat,
-        encode(beat, AuthKey(1, AuthMethod.SHA1, b"another")): Reject.BAD_SIGNATURE,
-        encode(beat, AuthKey(2, AuthMethod.SHA1, b"secret")): Reject.UNKNOWN_KEY,
-        encode(Heartbeat(HeartbeatHeader(b"another1", 1, 1, 1, 1, 5), NodeReport()), key): Reject.FOREIGN_CLUSTER,
-        good[:-1]: Reject.TRUNCATED,
-        b"": Reject.TRUNCATED,
-        good + bytes(MAX_BYTES): Reject.OVERSIZED,
-        bytes(60_000): Reject.OVERSIZED,  # in fragments
-        b"###\n" + bytes(3000): Reject.OLD_HEARTBEAT,
-        b"hello": Reject.NOT_OURS,
+        encode(beat, AuthKey(1, AuthMethod.SHA1, b"another")): RejectReason.BAD_SIGNATURE,
+        encode(beat, AuthKey(2, AuthMethod.SHA1, b"secret")): RejectReason.UNKNOWN_KEY,
+        encode(Heartbeat(HeartbeatHeader(b"another1", 1, 1, 1, 1, 5), NodeReport()), key): RejectReason.FOREIGN_CLUSTER,
+        good[:-1]: RejectReason.TRUNCATED,
+        b"": RejectReason.TRUNCATED,
+        good + bytes(MAX_BYTES): RejectReason.OVERSIZED,
+        bytes(60_000): RejectReason.OVERSIZED,  # in fragments
+        b"###\n" + bytes(3000): RejectReason.LEGACY_HEARTBEAT,
+        b"hello": RejectReason.BAD_MAGIC,
     }
     for data in sent:
         shout(b, data, "10.0.0.1")
@@ -105,7 +105,7 @@ def test_the_peers_other_address_is_heard_and_a_broadcast_is_not() -> None:
     assert [(d.link, d.source) for d in arrived(node1)] == [("eth0>10.0.0.2", "10.0.0.99")]
     shout(b, b"all of you", "10.0.0.255")
     shout(b, b"all of you", "255.255.255.255", "eth0")
-    until(lambda: not node1.drain() and node1.health["eth0>10.0.0.1"].stray == 2)
+    until(lambda: not node1.drain() and node1.stats["eth0>10.0.0.1"].stray == 2)
 
 
 @in_namespace
@@ -117,7 +117,7 @@ def test_only_the_named_device_is_listened_to() -> None:
     assert silent(node1)
     shout(b, b"y", "10.0.0.1", "eth0")
     assert [d.data for d in arrived(node1)] == [b"y"]
-    assert sum(h.heard for h in node1.health.values()) == 1
+    assert sum(h.received for h in node1.stats.values()) == 1
 
 
 # -- multicast ---------------------------------------------------------------------------------------------------------
@@ -135,7 +135,7 @@ def test_multicast_on_two_devices_does_not_leak() -> None:
     both.send(b"by eth0")
     assert [(d.link, d.source) for d in arrived(node1)] == [("eth0@" + GROUP, "10.0.0.2")]
     assert silent(node1)
-    assert [h.heard for h in node1.health.values()] == [1, 1]
+    assert [h.received for h in node1.stats.values()] == [1, 1]
 
 
 @in_namespace
@@ -155,7 +155,7 @@ def test_what_other_programs_joined_does_not_come_here() -> None:
         assert other.recv(100) == b"other group"  # it did come to this machine
         shout(b, b"other device", GROUP, "eth1")
         assert silent(node1)
-        assert not any(h.heard or h.stray for h in node1.health.values())
+        assert not any(h.received or h.stray for h in node1.stats.values())
 
 
 @in_namespace
@@ -204,8 +204,8 @@ def test_a_device_goes_down_and_comes_up() -> None:
         ip("link set eth0 down")
     node1.send(b"lost")
     for name in links:
-        health = node1.health[name]
-        assert (health.sent, health.unsent, health.trouble) == (0, 1, "link-unreachable"), name
+        health = node1.stats[name]
+        assert (health.sent, health.send_errors, health.error_code) == (0, 1, "link-unreachable"), name
         assert health.details["device"] == "eth0"
     assert node1.drain() == []
     with a:
@@ -217,7 +217,7 @@ def test_a_device_goes_down_and_comes_up() -> None:
         return {d.link for d in node1.drain() + node2.drain()} == {"eth0>10.0.0.1", "eth0>10.0.0.2", "eth0@" + GROUP}
 
     until(both_ways)
-    assert [node1.health[name].trouble for name in links] == ["", ""]
+    assert [node1.stats[name].error_code for name in links] == ["", ""]
 
 
 @in_namespace
@@ -230,8 +230,8 @@ def test_a_device_vanishes_and_another_of_its_name_comes() -> None:
     node1.send(b"lost")
     time.sleep(LOOK_S)
     node1.send(b"lost")
-    assert node1.health["eth0>10.0.0.2"].unsent == 2
-    assert {h.trouble for h in node1.health.values()} == {"link-no-device"}
+    assert node1.stats["eth0>10.0.0.2"].send_errors == 2
+    assert {h.error_code for h in node1.stats.values()} == {"link-no-device"}
     assert node1.drain() == []
     with a:
         ip(f"link add eth0 type veth peer name eth0 netns {b.path}")
@@ -252,14 +252,14 @@ def test_a_device_vanishes_and_another_of_its_name_comes() -> None:
 
     until(heard_on_all)
     assert node1.fileno() == fd
-    assert {h.trouble for h in node1.health.values()} == {""}
+    assert {h.error_code for h in node1.stats.values()} == {""}
 
 
 @in_namespace
 def test_a_missing_device_is_no_error_at_the_start() -> None:
     net = Net()
     node1 = opened(net, ucast("10.9.0.2", "eth9"), mcast("eth9"))
-    assert {h.trouble for h in node1.health.values()} == {"link-no-device"}
+    assert {h.error_code for h in node1.stats.values()} == {"link-no-device"}
     with net:
         ip("link add eth9 type veth peer name far9")
         for device in ("eth9", "far9"):
@@ -268,7 +268,7 @@ def test_a_missing_device_is_no_error_at_the_start() -> None:
 
     def sent_on_all() -> bool:
         node1.send(b"x")
-        return all(h.sent for h in node1.health.values())
+        return all(h.sent for h in node1.stats.values())
 
     until(sent_on_all)
 
@@ -281,8 +281,8 @@ def test_an_address_that_became_mine_is_not_spoken_to() -> None:
         ip("address add 10.0.0.2/24 dev eth0")
     time.sleep(LOOK_S)
     node1.send(b"x")
-    assert node1.health["eth0>10.0.0.2"].own
-    assert node1.health["eth0>10.0.0.2"].sent == 0
+    assert node1.stats["eth0>10.0.0.2"].is_local
+    assert node1.stats["eth0>10.0.0.2"].sent == 0
 
 
 # -- time and queues ---------------------------------------------------------------------------------------------------
@@ -323,7 +323,7 @@ def test_a_beat_is_never_older_than_the_last_time_its_queue_was_empty() -> None:
         now_ns = staticmethod(clock.now_ns)
         floors: list[int] = []
 
-        def received_ns(self, realtime_ns: int, floor_ns: int = 0) -> int:
+        def to_boottime_ns(self, realtime_ns: int, floor_ns: int = 0) -> int:
             self.floors.append(floor_ns)
             return clock.received_ns(realtime_ns - 3600 * SECOND, floor_ns)
 
@@ -346,12 +346,12 @@ def test_drain_reads_all_that_four_deadtimes_bring() -> None:
         if n % 50 == 0:
             time.sleep(0.005)  # a burst would be lost on the way, in the device
     part = node2.drain(100)
-    assert (len(part), node2.dry) == (100, False)
+    assert (len(part), node2.is_drained) == (100, False)
     rest = arrived(node2, 3900)
-    assert node2.dry
+    assert node2.is_drained
     for link in ("eth0>10.0.0.1", "eth1@" + GROUP):
         assert [int.from_bytes(d.data[:4], "big") for d in part + rest if d.link == link] == list(range(2000))
-        assert node2.health[link].dropped == 0
+        assert node2.stats[link].dropped == 0
     assert {d.link for d in part} == {"eth0>10.0.0.1", "eth1@" + GROUP}  # a flood on one link starves no other
 
 
@@ -367,7 +367,7 @@ def test_what_found_no_room_is_counted() -> None:
     kept = len(node2.drain())
     node1.send(b"one more carries the count")
     kept += len(arrived(node2))
-    assert node2.health["eth0>10.0.0.1"].dropped == 5001 - kept > 0
+    assert node2.stats["eth0>10.0.0.1"].dropped == 5001 - kept > 0
 
 
 # -- refusals ----------------------------------------------------------------------------------------------------------
@@ -387,8 +387,12 @@ def test_a_port_that_is_taken() -> None:
     a, b = two_nodes()
     first = opened(a, *BOTH)
     second = opened(a, *BOTH)
-    for health in second.health.values():
-        assert (health.trouble, health.details["port"], health.details["device"]) == ("link-port-busy", "694", "eth0")
+    for health in second.stats.values():
+        assert (health.error_code, health.details["port"], health.details["device"]) == (
+            "link-port-busy",
+            "694",
+            "eth0",
+        )
     node2 = opened(b, *BOTH)
     node2.send(b"x")
     assert len(arrived(first)) == 1  # the first one still hears

@@ -6,7 +6,7 @@ import random
 
 import msgspec
 
-from hbcore.links.codec.envelope import seal
+from hbcore.links.codec.envelope import sign_payload
 from hbcore.model.heartbeat import (
     MAX_BYTES,
     Connectivity,
@@ -138,7 +138,9 @@ def unsigned(data: bytes, key: AuthKey, rng: random.Random) -> bytes:
         case 2:
             return data + rng.randbytes(rng.randrange(1, 2 * MAX_BYTES))
         case 3:
-            return seal(data[HEADER + 32 :], CLUSTER, AuthKey(key.id, AuthMethod.SHA256, rng.randbytes(8)), data[4])
+            return sign_payload(
+                data[HEADER + 32 :], CLUSTER, AuthKey(key.id, AuthMethod.SHA256, rng.randbytes(8)), data[4]
+            )
         case 4:
             return data[:4] + bytes([rng.randrange(256)]) + data[5:]
         case 5:

@@ -7,7 +7,7 @@ import socket
 import time
 
 from hbcore.host import clock
-from hbcore.links.sockets import LOOK_NS, Clock
+from hbcore.links.sockets import ADDRESS_POLL_INTERVAL_NS, LinkClock
 from hbcore.links.stats import Datagram
 from hbcore.links.udp import UdpLinks
 from hbcore.model.config import SECOND, LinkConfig, Media, Timing
@@ -17,7 +17,7 @@ from tests.support.wait import until
 PORT = 694
 GROUP = "225.100.0.1"
 STANDARD = Timing()
-LOOK_S = 1.1 * LOOK_NS / SECOND
+LOOK_S = 1.1 * ADDRESS_POLL_INTERVAL_NS / SECOND
 
 
 def ucast(target: str, device: str = "eth0", port: int = PORT) -> LinkConfig:
@@ -39,7 +39,7 @@ class Node(UdpLinks):
         net: Net | contextlib.nullcontext[None],
         *links: LinkConfig,
         timing: Timing = STANDARD,
-        clock: Clock = clock,
+        clock: LinkClock = clock,
     ) -> None:
         super().__init__(links, timing, clock)
         self._net = net
@@ -54,7 +54,7 @@ class Node(UdpLinks):
 
 
 def opened(
-    net: Net | contextlib.nullcontext[None], *links: LinkConfig, timing: Timing = STANDARD, clock: Clock = clock
+    net: Net | contextlib.nullcontext[None], *links: LinkConfig, timing: Timing = STANDARD, clock: LinkClock = clock
 ) -> Node:
     node = Node(net, *links, timing=timing, clock=clock)
     node.open()

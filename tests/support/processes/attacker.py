@@ -27,8 +27,8 @@ from msgspec.structs import replace
 
 from hbcore.config.load import load_config
 from hbcore.links.codec import tcp_flows
-from hbcore.links.codec.envelope import decode, encode, seal
-from hbcore.links.link_set import read
+from hbcore.links.codec.envelope import decode, encode, sign_payload
+from hbcore.links.link_set import decode_datagram
 from hbcore.model.config import ClusterConfig
 from hbcore.model.heartbeat import Connectivity, Echo, GroupReport, GroupRunState, Heartbeat, NodeMode, OwnershipState
 from hbcore.model.keys import Keyring
@@ -82,7 +82,7 @@ def counted(datagrams: Iterable[bytes], config: ClusterConfig, keys: Keyring) ->
     total = 0
     for data in datagrams:
         total += 1
-        got = read(data, keys, config.cluster_id, len(nodes))
+        got = decode_datagram(data, keys, config.cluster_id, len(nodes))
         for me, node in enumerate(nodes):
             if isinstance(got, Heartbeat):
                 mine = "namesake" if got.report.interfaces else "own"  # no card that is drawn is the node's
@@ -115,7 +115,7 @@ def fuzzed(count: int, seed: int, config: ClusterConfig, keys: Keyring) -> Itera
             continue
         payload = good[len(good) - int.from_bytes(good[6:8], "big") :]
         payload = misused(payload, rng) if rng.random() < 0.5 else damaged(payload, rng)
-        yield seal(payload, config.cluster_id if rng.random() < 0.98 else FOREIGN, key, good[4], good[:4])
+        yield sign_payload(payload, config.cluster_id if rng.random() < 0.98 else FOREIGN, key, good[4], good[:4])
 
 
 def forged(seconds: float, seed: int, wire: Wire, config: ClusterConfig, keys: Keyring) -> Iterator[bytes]:

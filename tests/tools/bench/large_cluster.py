@@ -25,7 +25,7 @@ from hbcore.engine.operator.overrides import OverrideSet
 from hbcore.engine.pulse.core import PulseCore
 from hbcore.engine.pulse.effects import SendHeartbeat
 from hbcore.host import clock
-from hbcore.links.codec.envelope import Reject, decode, encode
+from hbcore.links.codec.envelope import RejectReason, decode, encode
 from hbcore.model.config import SECOND, ClusterConfig
 from hbcore.model.effects import PublishReport
 from hbcore.model.heartbeat import (
@@ -89,7 +89,7 @@ def play(folder: str) -> None:
         sock.settimeout(max(0.0005, (due - now) / 1e9))
         try:
             beat = decode(sock.recv(2000), keys, config.cluster_id, count)
-            if not isinstance(beat, Reject):
+            if not isinstance(beat, RejectReason):
                 for core, ahead in zip(cores, clocks, strict=True):
                     core.receive_heartbeat("eth0", clock.now_ns() + ahead, beat)
         except TimeoutError:

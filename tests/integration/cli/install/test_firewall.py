@@ -313,7 +313,7 @@ def test_answers_of_ping_nodes_need_no_opening() -> None:
     wall(b, "ct state established,related accept;")
     typed(b, firewall.nftables(wanted(mcast6())))
     forgotten(a, b)
-    pingers = [Pinger(clock), Pinger(clock, six=True)]
+    pingers = [Pinger(clock), Pinger(clock, ipv6=True)]
     with b:
         for pinger, target in zip(pingers, ("10.0.0.1", "fd00::1"), strict=True):
             pinger.open()

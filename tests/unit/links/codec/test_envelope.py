@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from hbcore.links.codec import envelope
-from hbcore.links.codec.envelope import Reject, decode, encode, seal
+from hbcore.links.codec.envelope import RejectReason, decode, encode, sign_payload
 from hbcore.model.heartbeat import (
     MAX_BYTES,
     MAX_GROUPS,
@@ -40,7 +40,7 @@ from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 from tests.support.links.heartbeats import CLUSTER, GROUP, KEYS, RING, RULE, SHA1, YOUNG, longest, with_rules
 
 
-def read(data: bytes, ring: Keyring = RING) -> Heartbeat | Reject:
+def read(data: bytes, ring: Keyring = RING) -> Heartbeat | RejectReason:
     return decode(data, ring, CLUSTER, 2)
 
 
@@ -166,40 +166,44 @@ PAYLOAD = GOOD[36:]
 @pytest.mark.parametrize(
     ("data", "reject"),
     [
-        (b"###\n9:(0)t=test,%%%\n", Reject.OLD_HEARTBEAT),
-        (b">>>\nt=status\n<<<\n", Reject.OLD_HEARTBEAT),
-        (b"###" + b"x" * 5000, Reject.OLD_HEARTBEAT),
-        (b"", Reject.TRUNCATED),
-        (GOOD[:3], Reject.TRUNCATED),
-        (GOOD[:15], Reject.TRUNCATED),
-        (GOOD[:36], Reject.TRUNCATED),
-        (GOOD[:-1], Reject.TRUNCATED),
-        (GOOD + b"\0", Reject.OVERSIZED),
-        (b"x" * (MAX_BYTES + 1), Reject.OVERSIZED),
-        (b"x" * MAX_BYTES, Reject.NOT_OURS),
-        (b"##", Reject.NOT_OURS),
-        (GOOD[:4] + b"\3" + GOOD[5:], Reject.VERSION),
-        (seal(PAYLOAD, CLUSTER, SHA1, version=VERSION - 1), Reject.VERSION),
-        (GOOD[:5] + b"\7" + GOOD[6:], Reject.UNKNOWN_KEY),
-        (GOOD[:-1] + bytes([GOOD[-1] ^ 1]), Reject.BAD_SIGNATURE),
-        (GOOD[:16] + bytes(20) + PAYLOAD, Reject.BAD_SIGNATURE),
-        (GOOD[:8] + b"another1" + GOOD[16:], Reject.BAD_SIGNATURE),
-        (encode(YOUNG, AuthKey(2, AuthMethod.SHA1, b"guess")), Reject.BAD_SIGNATURE),
-        (encode(replace(YOUNG, header=replace(YOUNG.header, cluster=b"another1")), SHA1), Reject.FOREIGN_CLUSTER),
-        (encode(replace(YOUNG, header=replace(YOUNG.header, node=2)), SHA1), Reject.UNKNOWN_NODE),
-        (seal(b"", CLUSTER, SHA1, VERSION), Reject.MALFORMED),
-        (seal(b"\xdd\xff\xff\xff\xff", CLUSTER, SHA1, VERSION), Reject.MALFORMED),
-        (seal(PAYLOAD + b"\0", CLUSTER, SHA1, VERSION), Reject.MALFORMED),
-        (seal(b"\x9a" + PAYLOAD[1:] + b"\xc0", CLUSTER, SHA1, VERSION), Reject.MALFORMED),
+        (b"###\n9:(0)t=test,%%%\n", RejectReason.LEGACY_HEARTBEAT),
+        (b">>>\nt=status\n<<<\n", RejectReason.LEGACY_HEARTBEAT),
+        (b"###" + b"x" * 5000, RejectReason.LEGACY_HEARTBEAT),
+        (b"", RejectReason.TRUNCATED),
+        (GOOD[:3], RejectReason.TRUNCATED),
+        (GOOD[:15], RejectReason.TRUNCATED),
+        (GOOD[:36], RejectReason.TRUNCATED),
+        (GOOD[:-1], RejectReason.TRUNCATED),
+        (GOOD + b"\0", RejectReason.OVERSIZED),
+        (b"x" * (MAX_BYTES + 1), RejectReason.OVERSIZED),
+        (b"x" * MAX_BYTES, RejectReason.BAD_MAGIC),
+        (b"##", RejectReason.BAD_MAGIC),
+        (GOOD[:4] + b"\3" + GOOD[5:], RejectReason.VERSION),
+        (sign_payload(PAYLOAD, CLUSTER, SHA1, version=VERSION - 1), RejectReason.VERSION),
+        (GOOD[:5] + b"\7" + GOOD[6:], RejectReason.UNKNOWN_KEY),
+        (GOOD[:-1] + bytes([GOOD[-1] ^ 1]), RejectReason.BAD_SIGNATURE),
+        (GOOD[:16] + bytes(20) + PAYLOAD, RejectReason.BAD_SIGNATURE),
+        (GOOD[:8] + b"another1" + GOOD[16:], RejectReason.BAD_SIGNATURE),
+        (encode(YOUNG, AuthKey(2, AuthMethod.SHA1, b"guess")), RejectReason.BAD_SIGNATURE),
+        (encode(replace(YOUNG, header=replace(YOUNG.header, cluster=b"another1")), SHA1), RejectReason.FOREIGN_CLUSTER),
+        (encode(replace(YOUNG, header=replace(YOUNG.header, node=2)), SHA1), RejectReason.UNKNOWN_NODE),
+        (sign_payload(b"", CLUSTER, SHA1, VERSION), RejectReason.MALFORMED),
+        (sign_payload(b"\xdd\xff\xff\xff\xff", CLUSTER, SHA1, VERSION), RejectReason.MALFORMED),
+        (sign_payload(PAYLOAD + b"\0", CLUSTER, SHA1, VERSION), RejectReason.MALFORMED),
+        (sign_payload(b"\x9a" + PAYLOAD[1:] + b"\xc0", CLUSTER, SHA1, VERSION), RejectReason.MALFORMED),
     ],
 )
-def test_class(data: bytes, reject: Reject) -> None:
+def test_class(data: bytes, reject: RejectReason) -> None:
     assert read(data) is reject
 
 
 def test_a_key_of_another_method_does_not_verify() -> None:
     """Whoever strips the key to crc, which needs none, is refused where crc is not listed under that number."""
-    assert read(encode(YOUNG, AuthKey(2, AuthMethod.CRC))) in {Reject.TRUNCATED, Reject.OVERSIZED, Reject.BAD_SIGNATURE}
+    assert read(encode(YOUNG, AuthKey(2, AuthMethod.CRC))) in {
+        RejectReason.TRUNCATED,
+        RejectReason.OVERSIZED,
+        RejectReason.BAD_SIGNATURE,
+    }
 
 
 SPELLED_WRONG = [  # addresses of IPv6 that are no such, or not whole
@@ -263,7 +267,7 @@ BAD_REPORT = [
 @pytest.mark.parametrize(("part", "field", "value"), [*((0, *o) for o in BAD_HEAD), *((1, *o) for o in BAD_REPORT)])
 def test_out_of_bounds_is_malformed(part: int, field: int, value: object) -> None:
     head: list[object] = msgspec.msgpack.decode(PAYLOAD, type=list[object])
-    assert read(seal(msgspec.msgpack.encode(head), CLUSTER, SHA1, VERSION)) == YOUNG
+    assert read(sign_payload(msgspec.msgpack.encode(head), CLUSTER, SHA1, VERSION)) == YOUNG
     assert isinstance(head[8], bytes)
     report = msgspec.msgpack.decode(head[8], type=list[object])
     if part:
@@ -272,12 +276,15 @@ def test_out_of_bounds_is_malformed(part: int, field: int, value: object) -> Non
     else:
         head[field] = value
     for _ in range(2):  # also when it is known
-        assert read(seal(msgspec.msgpack.encode(head), CLUSTER, SHA1, VERSION)) is Reject.MALFORMED
+        assert read(sign_payload(msgspec.msgpack.encode(head), CLUSTER, SHA1, VERSION)) is RejectReason.MALFORMED
 
 
 def test_text_that_is_not_utf8_is_malformed() -> None:
     assert PAYLOAD.count(b"\xa50.1.0") == 1
-    assert read(seal(PAYLOAD.replace(b"\xa50.1.0", b"\xa5\xff.1.0"), CLUSTER, SHA1, VERSION)) is Reject.MALFORMED
+    assert (
+        read(sign_payload(PAYLOAD.replace(b"\xa50.1.0", b"\xa5\xff.1.0"), CLUSTER, SHA1, VERSION))
+        is RejectReason.MALFORMED
+    )
 
 
 # -- what the sender does to stay within bounds ------------------------------------------------------------------------
@@ -416,13 +423,13 @@ def test_round_trip(beat: Heartbeat, key: AuthKey) -> None:
 @given(st.binary(max_size=2000))
 @settings(max_examples=300)
 def test_any_bytes_get_one_class(data: bytes) -> None:
-    assert isinstance(read(data), Reject)
+    assert isinstance(read(data), RejectReason)
 
 
 @given(st.binary(max_size=1300), st.sampled_from(KEYS))
 @settings(max_examples=300)
 def test_any_bytes_rightly_signed_get_one_class(payload: bytes, key: AuthKey) -> None:
-    assert read(seal(payload, CLUSTER, key, VERSION)) in {Reject.MALFORMED, Reject.UNKNOWN_NODE}
+    assert read(sign_payload(payload, CLUSTER, key, VERSION)) in {RejectReason.MALFORMED, RejectReason.UNKNOWN_NODE}
 
 
 def test_of_many_echoes_each_is_found_as_it_was_sent() -> None:

@@ -11,7 +11,7 @@ from ipaddress import ip_address
 
 import pytest
 
-from hbcore.links.codec.envelope import Reject, decode, encode, seal
+from hbcore.links.codec.envelope import RejectReason, decode, encode, sign_payload
 from hbcore.model.heartbeat import (
     Connectivity,
     GroupRunState,
@@ -91,7 +91,7 @@ def test_one_class_for_each_of_a_hundred_thousand() -> None:
         if rightly:
             payload = good[len(good) - int.from_bytes(good[6:8], "big") :]
             payload = misused(payload, rng) if rng.random() < 0.5 else damaged(payload, rng)
-            data = seal(payload, CLUSTER if rng.random() < 0.98 else b"another1", key, good[4])
+            data = sign_payload(payload, CLUSTER if rng.random() < 0.98 else b"another1", key, good[4])
         else:
             data = unsigned(good, key, rng)
         got = decode(data, RING, CLUSTER, 2)
@@ -101,9 +101,9 @@ def test_one_class_for_each_of_a_hundred_thousand() -> None:
             assert rightly or data == good or RING.find(data[5]) == KEYS[0]
             classes["beat, rightly signed" if rightly else "beat, not"] += 1
         else:
-            assert isinstance(got, Reject)
+            assert isinstance(got, RejectReason)
             classes[got] += 1
     print(dict(classes))
     assert classes.total() == DATAGRAMS
-    assert all(classes[reject] > 100 for reject in Reject)  # each class was met, and often
+    assert all(classes[reject] > 100 for reject in RejectReason)  # each class was met, and often
     assert classes["beat, rightly signed"] > 1000  # and the damage was not so heavy that bounds were never asked

@@ -13,8 +13,8 @@ from hbcore.engine.pulse.core import PulseCore
 from hbcore.engine.pulse.flow_reassembly import FlowReassembler
 from hbcore.engine.pulse.peer_session import HeartbeatClass
 from hbcore.links.codec import envelope, tcp_flows
-from hbcore.links.codec.envelope import Reject, seal
-from hbcore.links.link_set import read
+from hbcore.links.codec.envelope import RejectReason, sign_payload
+from hbcore.links.link_set import decode_datagram
 from hbcore.model.config import MS, SECOND, Timing
 from hbcore.model.heartbeat import MAX_BYTES, Echo, IncarnationKey
 from hbcore.model.keys import AuthKey
@@ -86,8 +86,8 @@ def test_many_addresses_fill_the_pages_and_no_more_than_there_may_be() -> None:
 
 def test_older_releases_count_it_as_another_protocol() -> None:
     (data,) = told(some(1))
-    assert envelope.decode(data, RING, CLUSTER, 2) is Reject.NOT_OURS
-    assert tcp_flows.decode(envelope.encode(YOUNG, SHA1), RING, CLUSTER, 2) is Reject.NOT_OURS
+    assert envelope.decode(data, RING, CLUSTER, 2) is RejectReason.BAD_MAGIC
+    assert tcp_flows.decode(envelope.encode(YOUNG, SHA1), RING, CLUSTER, 2) is RejectReason.BAD_MAGIC
 
 
 def record(client: str, port: int = 443, client_port: int = 1024) -> bytes:
@@ -115,13 +115,15 @@ BAD: list[dict[str, object]] = [
 
 @pytest.mark.parametrize("changed", BAD, ids=str)
 def test_what_is_out_of_bounds_is_no_page(changed: dict[str, object]) -> None:
-    def decoded(**fields: object) -> FlowPage | Reject:
+    def decoded(**fields: object) -> FlowPage | RejectReason:
         payload = msgspec.msgpack.encode(list((GOOD | fields).values()))
-        return tcp_flows.decode(seal(payload, CLUSTER, SHA1, tcp_flows.VERSION, tcp_flows.MAGIC), RING, CLUSTER, 2)
+        return tcp_flows.decode(
+            sign_payload(payload, CLUSTER, SHA1, tcp_flows.VERSION, tcp_flows.MAGIC), RING, CLUSTER, 2
+        )
 
     assert isinstance(decoded(), FlowPage)
-    assert decoded(**changed) is Reject.MALFORMED
-    assert decoded(node=2) is Reject.UNKNOWN_NODE
+    assert decoded(**changed) is RejectReason.MALFORMED
+    assert decoded(node=2) is RejectReason.UNKNOWN_NODE
 
 
 def in_bounds(page: FlowPage) -> bool:
@@ -149,20 +151,22 @@ def test_one_class_for_each_damaged_datagram() -> None:
         if rightly:
             inner = good[len(good) - int.from_bytes(good[6:8], "big") :]
             inner = misused(inner, rng) if rng.random() < 0.5 else damaged(inner, rng)
-            data = seal(inner, CLUSTER if rng.random() < 0.98 else b"another1", key, tcp_flows.VERSION, tcp_flows.MAGIC)
+            data = sign_payload(
+                inner, CLUSTER if rng.random() < 0.98 else b"another1", key, tcp_flows.VERSION, tcp_flows.MAGIC
+            )
         else:
             data = unsigned(good, key, rng)
-        got = read(data, RING, CLUSTER, 2)
+        got = decode_datagram(data, RING, CLUSTER, 2)
         if isinstance(got, FlowPage):
             assert in_bounds(got), got
             assert rightly or data == good or RING.find(data[5]) == KEYS[0]
             classes["page"] += 1
         else:
-            assert isinstance(got, Reject)
+            assert isinstance(got, RejectReason)
             classes[got] += 1
     print(dict(classes))
     assert classes.total() == DATAGRAMS and classes["page"] > 300
-    assert all(classes[reject] > 10 for reject in Reject)
+    assert all(classes[reject] > 10 for reject in RejectReason)
 
 
 # -- what is told when -------------------------------------------------------------------------------------------------
