@@ -14,7 +14,7 @@ from hbcore.admin.doctor.collect import at_boot, output
 from hbcore.agents.lookup import INIT_DIR, UNIT_DIRS
 from hbcore.agents.search_path import MAX_LISTING, listing
 from hbcore.api.schema import DiskInfo, NodeInventory, ServiceInfo
-from hbcore.host.procfs import ROOT, children
+from hbcore.host.procfs import ROOT, list_directory
 
 COLUMNS = ("path", "fstype", "label", "uuid", "size", "mountpoint")  # of lsblk(8)
 MOST_DISKS = 500
@@ -33,7 +33,7 @@ def services(folder: Path, root: Path = ROOT) -> Iterator[ServiceInfo]:
         yield ServiceInfo(word=name)
     booted = (root / "run/systemd/system").is_dir()  # sd_booted(3)
     if booted:
-        found = {path.name for place in UNIT_DIRS for path in children(root / str(place).lstrip("/"))}
+        found = {path.name for place in UNIT_DIRS for path in list_directory(root / str(place).lstrip("/"))}
         names = [name for name in found if name.endswith(".service") and "@" not in name]
     else:
         names = list(listing(root / str(INIT_DIR).lstrip("/")))

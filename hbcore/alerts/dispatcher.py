@@ -23,7 +23,7 @@ from hbcore import low_priority_argv
 from hbcore.alerts.compose import Errand, Message, Reached, cause_of, written
 from hbcore.alerts.incidents import TAKEN, Incident, heard, judge
 from hbcore.api.schema import Alarm, ClusterEvent, ClusterStatus
-from hbcore.host.process.run import told
+from hbcore.host.process.run import call_helper
 from hbcore.host.storage import atomic_file
 from hbcore.messages.coded_text import coded, get_argument, with_ref
 from hbcore.model.config import AlertTarget
@@ -176,7 +176,9 @@ class Alerts:
         """Whether each address has all messages."""
         errand = Errand(self._targets, tuple(self._kept.waiting), self._kept.dropped)
         try:
-            answer = await told(low_priority_argv("hbcore.alerts.delivery"), msgspec.json.encode(errand), LIMIT_S)
+            answer = await call_helper(
+                low_priority_argv("hbcore.alerts.delivery"), msgspec.json.encode(errand), LIMIT_S
+            )
             found = msgspec.json.decode(answer, type=list[Reached])
         except (OSError, TimeoutError, msgspec.MsgspecError) as error:
             found = []

@@ -16,11 +16,11 @@ from hbcore.admin.change import changeset
 from hbcore.admin.change.changeset import Draft
 from hbcore.api.schema import ValidateConfigResult
 from hbcore.cli.operate.status import put_json, put_lines
-from hbcore.host.storage.config_versions import Texts, Versions
+from hbcore.host.storage.config_versions import FileContents, VersionStore
 from hbcore.messages import format_message
 
 
-def change(args: argparse.Namespace, versions: Versions, before: Texts, after: Texts) -> int:
+def change(args: argparse.Namespace, versions: VersionStore, before: FileContents, after: FileContents) -> int:
     """Show a configuration change, ask for confirmation, apply it and return the exit code.
 
     Raises ControlError if a file has changed meanwhile, a node refuses the change, or it does not take effect.

@@ -23,9 +23,9 @@ from hbcore.admin.check.preflight import examine, render
 from hbcore.config.load import load_config
 from hbcore.host import clock, procfs
 from hbcore.host.process import async_writer, instance_lock
-from hbcore.host.sd_notify import Notifier
+from hbcore.host.sd_notify import SystemdNotifier
 from hbcore.host.storage import atomic_file, node_state
-from hbcore.host.storage.config_versions import Versions
+from hbcore.host.storage.config_versions import VersionStore
 from hbcore.ipc.protocol import Told, left_behind
 from hbcore.links.sockets import LinkError
 from hbcore.links.udp import UdpLinks
@@ -50,8 +50,8 @@ def main(argv: list[str] | None = None) -> NoReturn:
     set_process_name("hbcored")
     options = build().parse_args(argv)
     signal.pthread_sigmask(signal.SIG_BLOCK, SUCCEED)  # Pulse.run takes them; until then they would end this process
-    async_writer.patient_stderr(lambda count: format_message("lines-lost", count=count))
-    async_writer.leave(_run(options))
+    async_writer.install_async_stderr(lambda count: format_message("lines-lost", count=count))
+    async_writer.exit_now(_run(options))
 
 
 def _run(options: argparse.Namespace) -> int:
@@ -67,8 +67,8 @@ def _run(options: argparse.Namespace) -> int:
         return _elsewhere(running.args[0], options.runtime)
     except LinkError as error:
         print(format_message(error.code, **error.details), file=sys.stderr)
-    except atomic_file.FileTrouble as error:
-        print(format_message(error.code, **error.args_), file=sys.stderr)
+    except atomic_file.StateFileError as error:
+        print(format_message(error.code, **error.details), file=sys.stderr)
     except OSError as error:
         print(
             format_message("hbcored-os-error", error=error.strerror or str(error), path=error.filename or "-"),
@@ -91,8 +91,8 @@ def _go_home(options: argparse.Namespace) -> None:
 def _read(options: argparse.Namespace) -> Start | None:
     """From the files, without a life yet; None (and sentences on stderr) where they are wrong."""
     node = (options.node or os.uname().nodename).lower()
-    with contextlib.suppress(atomic_file.FileTrouble, OSError):  # else the files count as they are
-        Versions(options.config).finish()
+    with contextlib.suppress(atomic_file.StateFileError, OSError):  # else the files count as they are
+        VersionStore(options.config).complete_pending()
     found = examine(options.config, node)
     for line in render(found.problems, f"{options.config}/"):
         print(line, file=sys.stderr, flush=True)
@@ -134,7 +134,7 @@ def _fresh(options: argparse.Namespace) -> Start | None:
         print(format_message("socket-path-long", path=str(options.runtime), most=MAX_SOCKET_PATH), file=sys.stderr)
         return None
     options.runtime.mkdir(mode=0o750, parents=True, exist_ok=True)
-    if holder := instance_lock.take(options.runtime):
+    if holder := instance_lock.acquire(options.runtime):
         raise Running(holder)
     start = replace(start, incarnation=_remembered(options.state))
     _be_alone(start.config)
@@ -151,7 +151,7 @@ def _be_alone(config: ClusterConfig) -> None:
         links.open()
         busy = [health.details for health in links.stats.values() if health.error_code == "link-port-busy"]
         links.close()
-        programs = procfs.taken(procfs.ROOT, {int(details["port"]) for details in busy}) if busy else ()
+        programs = procfs.find_udp_port_owners(procfs.ROOT, {int(details["port"]) for details in busy}) if busy else ()
         if not any(name.startswith(RIVALS) for _, name in programs):
             return
         if time.monotonic() > end_s:
@@ -162,27 +162,27 @@ def _be_alone(config: ClusterConfig) -> None:
 def _elsewhere(pid: int, runtime: Path) -> int:
     """A service manager that lost sight of us (pulse died, and its daemon took its place) is shown whom to watch."""
     print(format_message("hbcored-runs", pid=pid, path=runtime), file=sys.stderr, flush=True)
-    return 0 if pid > 0 and Notifier().adopt(pid) else 1
+    return 0 if pid > 0 and SystemdNotifier().notify_main_pid(pid) else 1
 
 
 def _remembered(folder: Path) -> int:
     """The incarnation of this life. What is damaged is told here at once, and by the daemons as long as they live."""
     now = int(time.time())
     _, stored_lost = node_state.load(folder, now)
-    incarnation, incarnation_lost = node_state.next_incarnation(folder, now)
+    incarnation, incarnation_lost = node_state.advance_incarnation(folder, now)
     lost = [kept for kept in (stored_lost, incarnation_lost) if kept is not None]
     for kept in lost:
         print(format_message(kept.code, **dict(kept.args)), file=sys.stderr, flush=True)
     if lost:
-        async_writer.drained()  # whatever comes next, it is said
-    node_state.tell(lost)
+        async_writer.flush_all()  # whatever comes next, it is said
+    node_state.export_quarantined(lost)
     return incarnation
 
 
 def _resumed(options: argparse.Namespace) -> Start:
     """From what the former pulse ran with: what lies on disk now is taken at a real start only."""
     hello = left_behind(int(os.environ.pop(RESUME)))
-    instance_lock.succeed(options.runtime)
+    instance_lock.update_pid(options.runtime)
     return Start(
         hello.node, hello.config, hello.keys, options.config, options.state, options.runtime,
         hello.incarnation, hello.generation + 1,

@@ -46,7 +46,7 @@ def main() -> NoReturn:
 
     set_process_name("hbcored-daemon")
 
-    realtime.ordinary()  # pulse's place is not for us, still less for the services we start
+    realtime.restore_defaults()  # pulse's place is not for us, still less for the services we start
     from hbcore.daemon.startup import run
 
     sys.meta_path.remove(progress)

@@ -81,7 +81,7 @@ class Journal:
         self._elsewhere: dict[str, deque[ClusterEvent]] = {}  # by node
         self._node = node
         self._path = Path(logfile) if logfile else None
-        self._log_file = async_writer.Outlet(self._put, self._lost)
+        self._log_file = async_writer.AsyncWriter(self._put, self._lost)
         self._fd = -1
         self._inode = 0
         self._told = told
@@ -190,7 +190,7 @@ class Journal:
         """In the outlet's thread: all of it may wait for a disk."""
         try:
             self._open()
-            async_writer.write(self._fd, data)
+            async_writer.write_all(self._fd, data)
         except OSError as error:
             self._close()
             print(f"<4>hbcored: {self._path}: {error.strerror}", file=sys.stderr, flush=True)

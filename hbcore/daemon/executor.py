@@ -18,8 +18,8 @@ from hbcore.daemon.drivers.guard import Gatekeeper
 from hbcore.daemon.monitors.network_mounts import Shares
 from hbcore.daemon.state_writer import Disk
 from hbcore.host.neighbor.probe import ProbeResult
-from hbcore.host.neighbor.service import ArpBook
-from hbcore.host.net.vip import Addresses
+from hbcore.host.neighbor.service import NeighborService
+from hbcore.host.net.vip import VipManager
 from hbcore.host.process import realtime
 from hbcore.model.effects import (
     LogEvent,
@@ -50,10 +50,10 @@ class Hands:
         self,
         *,
         runner: Runner,
-        addresses: Addresses,
+        addresses: VipManager,
         gates: Gatekeeper,
         shares: Shares,
-        arp: ArpBook,
+        arp: NeighborService,
         disk: Disk,
         power: Power,
         step: Step,
@@ -124,14 +124,14 @@ class Hands:
                 late.setdefault(run.group, []).append(result)
         self._late_results.extend(late.values())
         if late and not self._boosted:
-            self._boosted = not realtime.schedule(LATE_START_PRIORITY)
+            self._boosted = not realtime.enable_scheduling(LATE_START_PRIORITY)
         if others := [result for result in results if result.outcome is not OperationOutcome.LATE]:
             self._step(*others)
         while self._late_results and not self._address_starts:
             self._step(*self._late_results.popleft())
         if self._boosted and not self._address_starts:
             self._boosted = False
-            realtime.unschedule()
+            realtime.disable_scheduling()
 
     async def _held_up(
         self, runs: Sequence[RunOperation], dones: Sequence[OperationFinished]
@@ -149,11 +149,11 @@ class Hands:
 
     async def _probe(self, probes: Sequence[SendProbe]) -> None:
         one = probes[0]
-        known = await self._addresses.neighbours(one.device, NEIGHBOURS) if one.neighbours else []
+        known = await self._addresses.list_neighbors(one.device, NEIGHBOURS) if one.neighbours else []
         neighbours = {n.ip for n in known}
         targets = neighbours.union(*(probe.targets for probe in probes))
         own = self._own().get(one.device, ())
-        result = await self._arp.probe(one.device, targets, one.source, one.confirm, one.attempts, others=own)
+        result = await self._arp.probe(one.device, targets, one.source, one.confirm, one.attempts, other_sources=own)
         self._step(*(_probed(probe, result, neighbours) for probe in probes))
 
     async def _persist(self, persist: PersistState) -> None:
@@ -161,9 +161,9 @@ class Hands:
 
 
 def _probed(probe: SendProbe, result: ProbeResult, neighbours: Collection[str]) -> ProbeFinished:
-    if result.trouble:
-        return ProbeFinished(probe.probe, result.begun_ns, result.ended_ns, failed=True)
+    if result.error:
+        return ProbeFinished(probe.probe, result.started_ns, result.ended_ns, failed=True)
     targets = set(probe.targets)
-    answers = tuple(ProbeReply(ip, a.mac, a.confirmed) for ip in sorted(targets) for a in result.answers[ip])
-    others = any(result.answers[ip] for ip in neighbours if ip not in targets)
-    return ProbeFinished(probe.probe, result.begun_ns, result.ended_ns, answers, others)
+    answers = tuple(ProbeReply(ip, a.mac, a.confirmed) for ip in sorted(targets) for a in result.replies[ip])
+    others = any(result.replies[ip] for ip in neighbours if ip not in targets)
+    return ProbeFinished(probe.probe, result.started_ns, result.ended_ns, answers, others)

@@ -49,10 +49,10 @@ from hbcore.history.recorder import Recorder
 from hbcore.history.store import Chronicle
 from hbcore.host import clock
 from hbcore.host.process import async_writer, realtime, threads
-from hbcore.host.process.run import asked
+from hbcore.host.process.run import capture_output
 from hbcore.host.process.spawn import spawn
 from hbcore.host.storage import free_space, node_state
-from hbcore.host.timer_alignment import next_turn
+from hbcore.host.timer_alignment import sleep_until_tick
 from hbcore.ipc import protocol
 from hbcore.messages.coded_text import coded
 from hbcore.model import events
@@ -83,7 +83,7 @@ class Manager:
         self._runtime = Path(arguments["runtime"])
         self._restart = restart
         self._loop = asyncio.get_running_loop()
-        self._loop.set_default_executor(threads.started(THREADS, "daemon"))
+        self._loop.set_default_executor(threads.start_pool(THREADS, "daemon"))
         self._jobs = Jobs()
         self._disk = Disk(folder, hello.incarnation, self._log)
         self._extra = Extra(key_bits=hello.keys.weakest_bits, incarnation=hello.incarnation)
@@ -93,7 +93,7 @@ class Manager:
         self._extra.failures, self._extra.seen = self._journal.failures, self._journal.seen
         self._journal.take_over(self._runtime / EVENTS)
         stored, kept = node_state.load(folder, clock.unix_ns() // SECOND)
-        self._extra.lost = node_state.told() + ([kept] if kept else [])
+        self._extra.lost = node_state.get_quarantined() + ([kept] if kept else [])
         now = clock.now_ns()
         self._engine = Engine(
             config,
@@ -130,8 +130,8 @@ class Manager:
         )
         self._runner = Runner(
             node=hello.node, places=places, output_dir=self._output(),
-            addresses=addresses, now_ns=clock.now_ns, say=coded, logs=logs, printed=asked,
-            directors=self._directors.ask, full=free_space.full,
+            addresses=addresses, now_ns=clock.now_ns, say=coded, logs=logs, printed=capture_output,
+            directors=self._directors.ask, full=free_space.find_full_filesystems,
         )  # fmt: skip
         self._power = Power(config.fencing, self._step, self._jobs.spawn)
         self._extra.power = self._power.answers
@@ -228,7 +228,7 @@ class Manager:
         looked = self._loop.time()
         children = False
         while True:
-            await next_turn(PUBLISH_S)
+            await sleep_until_tick(PUBLISH_S)
             self._engine.state.extend_steady_state(clock.now_ns())
             for peer, ways in self._ways:
                 for note in ways.look(unrelated_links(self._engine.state, peer, self._extra.own), clock.now_ns()):
@@ -265,7 +265,7 @@ class Manager:
         while True:
             self._engine.state.extend_steady_state(clock.now_ns())
             self._extra.causes = await self._link_causes.look(self._engine.state, self._extra)
-            await next_turn(PUBLISH_S)
+            await sleep_until_tick(PUBLISH_S)
 
     async def _look_ahead(self) -> None:
         """Whether there could be a next daemon, should this one die."""
@@ -373,12 +373,12 @@ class Manager:
             self._jobs.end(1)
             return
         os.environ["HBCORE_RESUME"] = str(protocol.leave_behind(self._hello))
-        realtime.schedule()  # nobody beats until the next one does
-        closed = self._disk.close(TURN_S) and self._chronicle.close(TURN_S) and async_writer.drained(TURN_S)
+        realtime.enable_scheduling()  # nobody beats until the next one does
+        closed = self._disk.close(TURN_S) and self._chronicle.close(TURN_S) and async_writer.flush_all(TURN_S)
         if closed and self._recorder.idle():
             os.execv(self._restart[0], self._restart)
         spawn(self._restart, os.environ)  # exec waits for a thread that a disk holds
-        async_writer.leave(0)
+        async_writer.exit_now(0)
 
     def _step(self, *facts: events.Event) -> None:
         """Facts for the engine, after all that pulse said before: a heartbeat that nobody read is no silence."""

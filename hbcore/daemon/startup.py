@@ -49,12 +49,12 @@ async def _main(sock: socket.socket, argv: list[str]) -> int:
 def run(sock: socket.socket, argv: list[str]) -> NoReturn:
     """The daemon until it ends, and this process with it. asyncio.run would wait for threads that a disk holds."""
     sys.setswitchinterval(SWITCH_S)
-    async_writer.patient_stderr(lambda count: format_message("lines-lost", count=count))
+    async_writer.install_async_stderr(lambda count: format_message("lines-lost", count=count))
     status = 1
     try:
         status = asyncio.new_event_loop().run_until_complete(_main(sock, argv))
-    except atomic_file.FileTrouble as trouble:
-        print(format_message(trouble.code, **trouble.args_), file=sys.stderr)
+    except atomic_file.StateFileError as trouble:
+        print(format_message(trouble.code, **trouble.details), file=sys.stderr)
     except Exception:
         traceback.print_exc()
-    async_writer.leave(status)
+    async_writer.exit_now(status)

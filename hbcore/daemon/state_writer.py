@@ -17,7 +17,7 @@ from pathlib import Path
 
 from hbcore.host.process import threads
 from hbcore.host.storage import node_state
-from hbcore.host.timer_alignment import next_turn
+from hbcore.host.timer_alignment import sleep_until_tick
 from hbcore.messages.coded_text import coded
 from hbcore.model.effects import StoredState
 from hbcore.model.heartbeat import AlarmFlag
@@ -57,7 +57,7 @@ class Disk:
         self._errno = 0
         self._pending: deque[float] = deque()  # when each unfinished job was submitted, in monotonic seconds
         self._probe_due = 0.0
-        self._thread = threads.started(1, "disk")
+        self._thread = threads.start_pool(1, "disk")
 
     def fault(self, hang_s: float = HANG_S) -> tuple[AlarmFlag, str]:
         """Return why the state cannot be written now, as a flag and as text. Both are empty if it can."""
@@ -79,11 +79,11 @@ class Disk:
                 self._told("persist-failed", {"error": self.error}, "error")
             elif before and not self.error:
                 self._told("persist-again", {}, "info")
-            await next_turn(again_s)
+            await sleep_until_tick(again_s)
 
     def close(self, limit_s: float = CLOSE_S) -> bool:
         """Wait at most `limit_s` for pending writes. Return whether they have finished."""
-        return threads.done(self._thread, limit_s)
+        return threads.wait_until_idle(self._thread, limit_s)
 
     async def _run(self, job: Callable[[], None]) -> str:
         self._pending.append(time.monotonic())
@@ -100,7 +100,7 @@ class Disk:
     def _put(self, stored: StoredState | None) -> None:
         self._unsaved = True
         if not self._known:
-            node_state.keep(self._folder, self._incarnation)
+            node_state.save_incarnation(self._folder, self._incarnation)
             self._known = True
         if stored is not None:
             node_state.save(self._folder, stored)
@@ -111,5 +111,5 @@ class Disk:
             self._put(stored)
         if time.monotonic() >= self._probe_due or not os.access(self._folder, os.W_OK):
             self._probe_due = 0.0  # repeat it until it succeeds
-            node_state.probe(self._folder)
+            node_state.probe_write(self._folder)
             self._probe_due = time.monotonic() + PROBE_S

@@ -41,7 +41,7 @@ class Recorder:
 
     def __init__(self, engine: Engine, folder: Path, now_ns: int, told: Told) -> None:
         self._engine, self._told = engine, told
-        self._thread = threads.started(1, "recorder")
+        self._thread = threads.start_pool(1, "recorder")
         self._tape = Tape(folder / RECORDINGS)
         self._waiting: list[Beginning | Step] = []
         self._writing: Future[None] | None = None

@@ -50,8 +50,8 @@ class Chronicle:
         self._booted = not marker.exists()
         with contextlib.suppress(OSError):
             marker.touch(0o600)
-        self._outlet = async_writer.Outlet(self._put, self._lost)
-        self._reader = threads.started(1, "history")
+        self._outlet = async_writer.AsyncWriter(self._put, self._lost)
+        self._reader = threads.start_pool(1, "history")
         self._fd = -1
         self._status: ClusterStatus | None = None  # as it was written down last; None: the next one is written whole
         self._early: deque[HistoryRecord] = deque(maxlen=EARLY)  # events for which there is no file yet
@@ -128,7 +128,7 @@ class Chronicle:
 
     def close(self, limit_s: float) -> bool:
         """Whether no reader waits for the disk any more within `limit_s`."""
-        return threads.done(self._reader, limit_s)
+        return threads.wait_until_idle(self._reader, limit_s)
 
     async def read(self, at: float) -> msgspec.Raw:
         """A Past, as it is sent. Raises ControlError where the disk does not answer."""
@@ -156,12 +156,12 @@ class Chronicle:
             elif _WHOLE in line[:64]:
                 path = self._open(time.time())
                 try:
-                    async_writer.write(self._fd, line)
+                    async_writer.write_all(self._fd, line)
                 except OSError:
                     path.unlink(missing_ok=True)  # without it nobody can read what follows
                     raise
             elif self._fd >= 0:
-                async_writer.write(self._fd, line)
+                async_writer.write_all(self._fd, line)
         except OSError:
             self._close()
             self._broken = True
@@ -180,7 +180,7 @@ class Chronicle:
             self._fd = -1
 
     def _read(self, at: float) -> msgspec.Raw:
-        self._outlet.drained(1.0)
+        self._outlet.flush(1.0)
         return read(self._folder, self._node, at)
 
 

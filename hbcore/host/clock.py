@@ -20,12 +20,12 @@ def unix_ns() -> int:
     return time.clock_gettime_ns(time.CLOCK_REALTIME)
 
 
-def received_ns(realtime_ns: int, floor_ns: int = 0) -> int:
+def to_boottime_ns(realtime_ns: int, floor_ns: int = 0) -> int:
     """The kernel's receive stamp (SO_TIMESTAMPNS, wall clock) on our clock, clipped to floor_ns..now.
 
     `floor_ns`: a time at which the packet was certainly not there yet, such as the last time its socket was empty. It
     bounds what a step of the wall clock can do to the age of a packet.
     """
     now = now_ns()
-    age = time.clock_gettime_ns(time.CLOCK_REALTIME) - realtime_ns
-    return max(min(now, floor_ns), min(now, now - age))
+    age_ns = time.clock_gettime_ns(time.CLOCK_REALTIME) - realtime_ns
+    return max(min(now, floor_ns), min(now, now - age_ns))

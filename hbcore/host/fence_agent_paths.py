@@ -8,13 +8,13 @@ from __future__ import annotations
 
 import os
 
-FOLDERS = "/usr/sbin:/usr/bin:/sbin:/bin:/usr/local/sbin:/usr/local/bin"
-MAX_SECRET = 4096
+SEARCH_PATH = "/usr/sbin:/usr/bin:/sbin:/bin:/usr/local/sbin:/usr/local/bin"
+MAX_SECRET_BYTES = 4096
 
 
-def secret_of(path: str) -> str:
+def read_secret(path: str) -> str:
     """The first line. Raises OSError, also where others may read the file."""
     with open(path, "rb") as file:
         if os.fstat(file.fileno()).st_mode & 0o077:
             raise PermissionError(1, "others may read it: chmod 600", path)
-        return file.readline(MAX_SECRET).decode("utf-8", "replace").rstrip("\r\n")
+        return file.readline(MAX_SECRET_BYTES).decode("utf-8", "replace").rstrip("\r\n")

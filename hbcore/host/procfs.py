@@ -11,28 +11,28 @@ from collections.abc import Iterator
 from pathlib import Path
 
 ROOT = Path("/")
-MOST_PIDS = 20_000
+MAX_PIDS = 20_000
 
 
-def programs(root: Path = ROOT) -> Iterator[tuple[int, str]]:
+def list_processes(root: Path = ROOT) -> Iterator[tuple[int, str]]:
     """Number and name (at most 15 bytes: the kernel's comm) of what runs."""
-    for path in children(root / "proc", MOST_PIDS):
-        if path.name.isdigit() and (name := read(path / "comm").strip()):
+    for path in list_directory(root / "proc", MAX_PIDS):
+        if path.name.isdigit() and (name := read_text(path / "comm").strip()):
             yield int(path.name), name
 
 
-def taken(root: Path, ports: set[int]) -> Iterator[tuple[int, str]]:
+def find_udp_port_owners(root: Path, ports: set[int]) -> Iterator[tuple[int, str]]:
     """UDP ports of these that somebody has, and whose they are ("" where that cannot be seen)."""
-    for line in (line for name in ("udp", "udp6") for line in read(root / "proc/net" / name).splitlines()[1:]):
-        words = line.split()  # slot, local address:port, remote, ..., the tenth: inode
-        if len(words) > 9 and (port := int(words[1].rpartition(":")[2], 16)) in ports:
+    for line in (line for name in ("udp", "udp6") for line in read_text(root / "proc/net" / name).splitlines()[1:]):
+        fields = line.split()  # slot, local address:port, remote, ..., the tenth: inode
+        if len(fields) > 9 and (port := int(fields[1].rpartition(":")[2], 16)) in ports:
             ports = ports - {port}
-            yield port, _holder(root, words[9])
+            yield port, _find_socket_owner(root, fields[9])
 
 
-def _holder(root: Path, inode: str) -> str:
-    for pid, name in programs(root):
-        for path in children(root / "proc" / str(pid) / "fd"):
+def _find_socket_owner(root: Path, inode: str) -> str:
+    for pid, name in list_processes(root):
+        for path in list_directory(root / "proc" / str(pid) / "fd"):
             try:
                 if os.readlink(path) == f"socket:[{inode}]":
                     return name
@@ -41,19 +41,19 @@ def _holder(root: Path, inode: str) -> str:
     return ""
 
 
-def children(folder: Path, most: int = 4096) -> Iterator[Path]:
+def list_directory(directory: Path, max_entries: int = 4096) -> Iterator[Path]:
     try:
-        with os.scandir(folder) as entries:
-            for entry, _ in zip(entries, range(most), strict=False):
-                yield folder / entry.name
+        with os.scandir(directory) as entries:
+            for entry, _ in zip(entries, range(max_entries), strict=False):
+                yield directory / entry.name
     except OSError:
         return
 
 
-def read(path: Path, most: int = 1 << 20) -> str:
+def read_text(path: Path, max_bytes: int = 1 << 20) -> str:
     """ "" where it cannot be read. `most`: bytes."""
     try:
         with path.open("rb") as stream:
-            return stream.read(most).decode("utf-8", "replace")
+            return stream.read(max_bytes).decode("utf-8", "replace")
     except OSError:
         return ""

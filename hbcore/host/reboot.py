@@ -8,12 +8,12 @@ from __future__ import annotations
 import ctypes
 import os
 
-RESTART = 0x01234567  # LINUX_REBOOT_CMD_RESTART
+REBOOT_CMD_RESTART = 0x01234567  # LINUX_REBOOT_CMD_RESTART
 
 
 def reboot() -> None:
     """Does not return. Raises OSError where the system refuses."""
     libc = ctypes.CDLL(None, use_errno=True)
-    if libc.reboot(RESTART) != 0:
+    if libc.reboot(REBOOT_CMD_RESTART) != 0:
         code = ctypes.get_errno()
         raise OSError(code, os.strerror(code), "reboot(2)")

@@ -9,11 +9,11 @@ from __future__ import annotations
 import asyncio
 
 
-def until_next(period_s: float) -> float:
+def seconds_until_tick(period_s: float) -> float:
     """Seconds until the running loop's clock shows the next multiple of the period."""
     return period_s - asyncio.get_running_loop().time() % period_s
 
 
-async def next_turn(period_s: float) -> None:
+async def sleep_until_tick(period_s: float) -> None:
     """Sleeps for the period at most."""
-    await asyncio.sleep(until_next(period_s))
+    await asyncio.sleep(seconds_until_tick(period_s))

@@ -15,18 +15,18 @@ from pathlib import Path
 from hbcore.model.config import SECOND
 from hbcore.model.timing import WATCHDOG_NS
 
-SETTIMEOUT = 0xC0045706  # WDIOC_SETTIMEOUT
-MISC = 10  # major number of /dev/watchdog, which is the first of them
-FEED_NS = SECOND
-AGAIN_NS = 10 * SECOND  # after the device could not be opened
-FOOD, STOP = b"\0", b"V"
+WDIOC_SETTIMEOUT = 0xC0045706  # WDIOC_SETTIMEOUT
+MISC_MAJOR = 10  # major number of /dev/watchdog, which is the first of them
+FEED_INTERVAL_NS = SECOND
+RETRY_INTERVAL_NS = 10 * SECOND  # after the device could not be opened
+KEEPALIVE, MAGIC_CLOSE = b"\0", b"V"
 
 
 class Watchdog:
     """`path`: "" where none is configured. `trouble`: why it does not run, "" where it does."""
 
     def __init__(self, path: str) -> None:
-        self.trouble = "not yet" if path else "none"
+        self.error = "not yet" if path else "none"
         self._path = path
         self._fd = -1
         self._due_ns = 0
@@ -35,29 +35,29 @@ class Watchdog:
         """Call as often as you like, as long as this machine may run on."""
         if not self._path or now_ns < self._due_ns:
             return
-        self._due_ns = now_ns + FEED_NS
+        self._due_ns = now_ns + FEED_INTERVAL_NS
         try:
             if self._fd < 0:
-                if _for_ever(self._path):
+                if _is_nowayout(self._path):
                     raise OSError(errno.EPERM, "nothing could stop it again: load its module with nowayout=0")
                 self._fd = os.open(self._path, os.O_WRONLY | os.O_CLOEXEC)
-                self._set_time()
-            os.write(self._fd, FOOD)
-            self.trouble = ""
+                self._set_timeout()
+            os.write(self._fd, KEEPALIVE)
+            self.error = ""
         except OSError as error:
-            self.trouble = error.strerror or "EIO"
-            self._due_ns = now_ns + AGAIN_NS
-            self.leave()
+            self.error = error.strerror or "EIO"
+            self._due_ns = now_ns + RETRY_INTERVAL_NS
+            self.close_armed()
 
-    def _set_time(self) -> None:
+    def _set_timeout(self) -> None:
         """Raises OSError where the device cannot have ours: then its own may be too long."""
-        wanted = WATCHDOG_NS // SECOND
-        (got,) = struct.unpack("i", fcntl.ioctl(self._fd, SETTIMEOUT, struct.pack("i", wanted)))
-        if got > wanted:
-            os.write(self._fd, STOP)
+        requested_s = WATCHDOG_NS // SECOND
+        (actual_s,) = struct.unpack("i", fcntl.ioctl(self._fd, WDIOC_SETTIMEOUT, struct.pack("i", requested_s)))
+        if actual_s > requested_s:
+            os.write(self._fd, MAGIC_CLOSE)
             raise OSError(errno.ERANGE, "it does not take 10 s")
 
-    def leave(self) -> None:
+    def close_armed(self) -> None:
         """It runs on: the next process feeds it, or the machine restarts."""
         if self._fd >= 0:
             with contextlib.suppress(OSError):
@@ -67,14 +67,18 @@ class Watchdog:
     def stop(self) -> None:
         if self._fd >= 0:
             with contextlib.suppress(OSError):
-                os.write(self._fd, STOP)
-        self.leave()
+                os.write(self._fd, MAGIC_CLOSE)
+        self.close_armed()
 
 
-def _for_ever(path: str) -> bool:
+def _is_nowayout(path: str) -> bool:
     """It could not be stopped again, and would restart the machine after `hbctl stop`."""
     device = os.stat(path).st_rdev
-    name = "class/watchdog/watchdog0" if os.major(device) == MISC else f"dev/char/{os.major(device)}:{os.minor(device)}"
+    sysfs_name = (
+        "class/watchdog/watchdog0"
+        if os.major(device) == MISC_MAJOR
+        else f"dev/char/{os.major(device)}:{os.minor(device)}"
+    )
     with contextlib.suppress(OSError):
-        return Path("/sys", name, "nowayout").read_text().strip() == "1"
+        return Path("/sys", sysfs_name, "nowayout").read_text().strip() == "1"
     return False

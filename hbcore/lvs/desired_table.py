@@ -21,15 +21,15 @@ from hbcore.config.lvs.model import (
 )
 from hbcore.config.syntax.values import PORT_BY_SERVICE
 from hbcore.host.netlink.ipvs import (
-    FORWARD,
+    FORWARD_METHODS,
     ONE_PACKET,
     PERSISTENT,
     SCHEDULER_FLAGS,
-    Manner,
-    Server,
-    Service,
-    Table,
-    Way,
+    IpvsServerKey,
+    IpvsServerOptions,
+    IpvsServiceKey,
+    IpvsServiceOptions,
+    IpvsTable,
 )
 from hbcore.lvs.checks.base import Check
 
@@ -41,9 +41,9 @@ class Change(Struct, frozen=True):
     """One entry of the table. `verb`: add, set or del. `to`: of a server its way, of a service its manner."""
 
     verb: str
-    service: Service
-    server: Server | None = None
-    to: Way | Manner | None = None
+    service: IpvsServiceKey
+    server: IpvsServerKey | None = None
+    to: IpvsServerOptions | IpvsServiceOptions | None = None
 
 
 def located(virtual: VirtualServiceConfig, addresses: Addresses) -> VirtualServiceConfig | None:
@@ -70,19 +70,19 @@ def _located(place: LvsEndpoint, addresses: Addresses, six: bool) -> LvsEndpoint
     return LvsEndpoint(known[0], place.port, hostname="" if known[0] == place.host else place.host) if known else None
 
 
-def called(service: Service) -> str:
+def called(service: IpvsServiceKey) -> str:
     """As people read it, and as hbcore.config.lvs.model.called has it."""
-    if service.mark:
-        return f"mark {service.mark}"
+    if service.fwmark:
+        return f"mark {service.fwmark}"
     return format_endpoint(service.ip, service.port) + "/udp" * (service.protocol == IPPROTO_UDP)
 
 
-def service_of(virtual: VirtualServiceConfig) -> Service:
+def service_of(virtual: VirtualServiceConfig) -> IpvsServiceKey:
     if virtual.endpoint is None:
         servers = (*virtual.real_servers, *([virtual.fallback] if virtual.fallback else []))
-        return Service(mark=virtual.mark, six=any(":" in real.endpoint.host for real in servers))
+        return IpvsServiceKey(fwmark=virtual.mark, ipv6=any(":" in real.endpoint.host for real in servers))
     place = virtual.endpoint
-    return Service(place.host, place.port, PROTOCOLS[virtual.protocol], six=":" in place.host)
+    return IpvsServiceKey(place.host, place.port, PROTOCOLS[virtual.protocol], ipv6=":" in place.host)
 
 
 def check_of(virtual: VirtualServiceConfig, real: RealServerConfig) -> Check:
@@ -119,11 +119,15 @@ def check_of(virtual: VirtualServiceConfig, real: RealServerConfig) -> Check:
 
 def servers_of(
     virtual: VirtualServiceConfig, healthy: Collection[Check], maintained: Collection[LvsEndpoint]
-) -> dict[Server, Way]:
+) -> dict[IpvsServerKey, IpvsServerOptions]:
     """Those of this service that get connections now. If none is healthy, the fallback does. `maintained`: servers in
     maintenance, which keep the connections that they have.
     """
-    up, down, drained = dict[Server, Way](), dict[Server, Way](), dict[Server, Way]()
+    up, down, drained = (
+        dict[IpvsServerKey, IpvsServerOptions](),
+        dict[IpvsServerKey, IpvsServerOptions](),
+        dict[IpvsServerKey, IpvsServerOptions](),
+    )
     for real in virtual.real_servers:
         server = server_of(virtual, real)
         well = check_of(virtual, real) in healthy
@@ -146,20 +150,20 @@ def is_drained(virtual: VirtualServiceConfig, real: RealServerConfig, maintained
     return not real.weight or any(LvsEndpoint(host, one) in maintained for host in hosts for one in (0, port))
 
 
-def manner_of(virtual: VirtualServiceConfig, six: bool) -> Manner:
+def manner_of(virtual: VirtualServiceConfig, six: bool) -> IpvsServiceOptions:
     flags = PERSISTENT * bool(virtual.persistent) | ONE_PACKET * virtual.ops
     for name in virtual.schedflags.split(","):
         flags |= SCHEDULER_FLAGS.get(name.strip(), 0)
     bits = min(virtual.netmask or 128, 128 if six else 32)
-    return Manner(virtual.scheduler, flags, virtual.persistent, bits)
+    return IpvsServiceOptions(virtual.scheduler, flags, virtual.persistent, bits)
 
 
-def changes(now: Table, wanted: Table, ours: Collection[Service]) -> Iterator[Change]:
+def changes(now: IpvsTable, wanted: IpvsTable, ours: Collection[IpvsServiceKey]) -> Iterator[Change]:
     """From one table to the other. `ours`: services that may go if they are no longer wanted."""
     for service, entry in wanted.items():
         there = now.get(service)
-        if there is None or there.manner != entry.manner:
-            yield Change("set" if there else "add", service, None, entry.manner)
+        if there is None or there.options != entry.options:
+            yield Change("set" if there else "add", service, None, entry.options)
         before = there.servers if there else {}
         for server, way in entry.servers.items():
             if before.get(server) != way:
@@ -172,11 +176,13 @@ def changes(now: Table, wanted: Table, ours: Collection[Service]) -> Iterator[Ch
             yield Change("del", service)
 
 
-def server_of(virtual: VirtualServiceConfig, real: RealServerConfig) -> Server:
+def server_of(virtual: VirtualServiceConfig, real: RealServerConfig) -> IpvsServerKey:
     """The port can be another one only where the packets are rewritten."""
     port = virtual.endpoint.port if virtual.endpoint else 0
-    return Server(real.endpoint.host, (real.endpoint.port if real.forward is ForwardingMethod.MASQ else 0) or port)
+    return IpvsServerKey(
+        real.endpoint.host, (real.endpoint.port if real.forward is ForwardingMethod.MASQ else 0) or port
+    )
 
 
-def _way(real: RealServerConfig, weight: int) -> Way:
-    return Way(FORWARD[real.forward], weight, real.lower, real.upper)
+def _way(real: RealServerConfig, weight: int) -> IpvsServerOptions:
+    return IpvsServerOptions(FORWARD_METHODS[real.forward], weight, real.lower, real.upper)

@@ -17,7 +17,7 @@ from pathlib import Path
 from hbcore.api.schema import Message
 from hbcore.config.lvs.model import DirectorConfig, LvsEndpoint, VirtualServiceConfig, format_endpoint
 from hbcore.engine.groups.log_buffer import abbreviate_names
-from hbcore.host.netlink.ipvs import Entry, Service, Table
+from hbcore.host.netlink.ipvs import IpvsEntry, IpvsServiceKey, IpvsTable
 from hbcore.lvs import desired_table
 from hbcore.lvs.checks.base import Answer, Check
 from hbcore.lvs.checks.runner import Asker
@@ -48,8 +48,8 @@ class Work:
         self.ready = asyncio.Event()  # for `start` and `stop`
         self._told = told
         self._ours = Ours(noted)
-        self._former: Table = {}  # the kernel's when this process began
-        self._partly: set[Service] = set()  # servers of theirs are still looked up
+        self._former: IpvsTable = {}  # the kernel's when this process began
+        self._partly: set[IpvsServiceKey] = set()  # servers of theirs are still looked up
         self._new = asyncio.Event()
         self._names = Names(self._new.set)
         self._turn = asyncio.Lock()
@@ -179,7 +179,7 @@ class Work:
         self._ours.put(self._ours.services | self._named)
 
     @property
-    def _named(self) -> set[Service]:
+    def _named(self) -> set[IpvsServiceKey]:
         """By the file as it is."""
         return {desired_table.service_of(virtual) for virtual in self.virtuals}
 
@@ -203,7 +203,7 @@ class Work:
                 self._ours.put(self._named)
         self._last_resort.look(self.virtuals, self.watch.healthy, serving=self.serving)
 
-    def _wanted(self) -> Iterator[tuple[Service, Entry]]:
+    def _wanted(self) -> Iterator[tuple[IpvsServiceKey, IpvsEntry]]:
         healthy = self.watch.healthy
         for virtual in self.virtuals:
             service = desired_table.service_of(virtual)
@@ -212,7 +212,7 @@ class Work:
                 # a server whose name is still looked up stays: this process may be new, and the name server down
                 known = {one.endpoint.host for one in (*virtual.real_servers, virtual.fallback) if one}
                 servers |= {server: way for server, way in entry.servers.items() if server.ip not in known}
-            yield service, Entry(desired_table.manner_of(virtual, service.six), servers)
+            yield service, IpvsEntry(desired_table.manner_of(virtual, service.ipv6), servers)
 
 
 def said_of(answer: Answer) -> str:

@@ -8,7 +8,7 @@ from collections.abc import Collection, Sequence
 from contextlib import suppress
 
 from hbcore.config.lvs.model import VirtualServiceConfig, format_endpoint
-from hbcore.host.netlink.ipvs import Service
+from hbcore.host.netlink.ipvs import IpvsServiceKey
 from hbcore.lvs import desired_table
 from hbcore.lvs.checks.base import Check
 from hbcore.lvs.checks.external import run
@@ -20,7 +20,7 @@ class LastResort:
     """ldirectord(8): `fallbackcommand start|stop ADDRESS:PORT PROTOCOL`."""
 
     def __init__(self) -> None:
-        self._told = set[Service]()  # that they have no server
+        self._told = set[IpvsServiceKey]()  # that they have no server
         self._running = set[asyncio.Task[None]]()
 
     def look(self, virtuals: Sequence[VirtualServiceConfig], healthy: Collection[Check], *, serving: bool) -> None:

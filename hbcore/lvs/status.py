@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from hbcore.api.schema import LvsDirector, LvsServer, LvsService
 from hbcore.config.lvs.model import RealServerConfig, VirtualServiceConfig, format_endpoint, format_service
-from hbcore.host.netlink.ipvs import Entry
+from hbcore.host.netlink.ipvs import IpvsEntry
 from hbcore.lvs import desired_table
 from hbcore.lvs.director import Work, said_of
 from hbcore.lvs.health_monitor import Health
@@ -30,7 +30,7 @@ def _service(virtual: VirtualServiceConfig, work: Work) -> LvsService:
     )  # fmt: skip
 
 
-def _servers(virtual: VirtualServiceConfig, work: Work, entry: Entry | None) -> Iterator[LvsServer]:
+def _servers(virtual: VirtualServiceConfig, work: Work, entry: IpvsEntry | None) -> Iterator[LvsServer]:
     for real in virtual.real_servers:
         health = work.watch.health.get(desired_table.check_of(virtual, real), Health())
         state = {None: "unknown", True: "up", False: "down"}[health.up]
@@ -40,13 +40,15 @@ def _servers(virtual: VirtualServiceConfig, work: Work, entry: Entry | None) -> 
         yield _server(virtual, real, entry, state=state, since=health.since_s or None, said=said)
 
 
-def _fallback(virtual: VirtualServiceConfig, entry: Entry | None) -> Iterator[LvsServer]:
+def _fallback(virtual: VirtualServiceConfig, entry: IpvsEntry | None) -> Iterator[LvsServer]:
     """Only while it gets connections."""
     if virtual.fallback and entry and desired_table.server_of(virtual, virtual.fallback) in entry.servers:
         yield _server(virtual, virtual.fallback, entry, state="fallback")
 
 
-def _server(virtual: VirtualServiceConfig, real: RealServerConfig, entry: Entry | None, **more: object) -> LvsServer:
+def _server(
+    virtual: VirtualServiceConfig, real: RealServerConfig, entry: IpvsEntry | None, **more: object
+) -> LvsServer:
     server = desired_table.server_of(virtual, real)
     connections = entry.connections.get(server, 0) if entry else None
     place = format_endpoint(real.endpoint.host, real.endpoint.port or server.port)

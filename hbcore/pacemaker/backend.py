@@ -34,7 +34,7 @@ from hbcore.api.schema import (
     SettleResult,
 )
 from hbcore.api.server.server import ApiServer
-from hbcore.host.process.run import end, told
+from hbcore.host.process.run import call_helper, kill_process
 from hbcore.messages.coded_text import coded
 from hbcore.pacemaker import history, planner, snapshot, stop_reasons
 from hbcore.pacemaker.cib import constraint_edit
@@ -278,7 +278,7 @@ class Backend:
                 os.close(ours)
                 os.close(theirs)
                 if process is not None:
-                    end(process)
+                    kill_process(process)
                     await process.wait()
             await asyncio.sleep(AGAIN_S)
 
@@ -391,6 +391,8 @@ async def _in_own_process(method: str, params: schema.ApiStruct) -> msgspec.Raw:
         APPLY_S if method == "apply" else PATIENCE_S,
     )
     try:
-        return check_helper_reply(await told(argv, msgspec.json.encode(params), seconds, goes_on=method == "apply"))
+        return check_helper_reply(
+            await call_helper(argv, msgspec.json.encode(params), seconds, keep_running=method == "apply")
+        )
     except TimeoutError:
         raise ControlError("files-late", seconds=f"{seconds:g}") from None

@@ -13,7 +13,7 @@ from pathlib import Path
 import msgspec
 
 from hbcore.api.schema import ClusterEvent
-from hbcore.host.process.async_writer import Outlet
+from hbcore.host.process.async_writer import AsyncWriter
 
 PLACE = Path("/var/lib/hbcore/pacemaker-events")
 MOST_BYTES = 8 << 20  # of the file, and of the one before it
@@ -22,7 +22,7 @@ MOST_BYTES = 8 << 20  # of the file, and of the one before it
 class Archive:
     def __init__(self, path: Path = PLACE) -> None:
         self._path = path
-        self._outlet = Outlet(self._write, lambda _: b"")
+        self._outlet = AsyncWriter(self._write, lambda _: b"")
 
     def read(self) -> list[ClusterEvent]:
         """The oldest first. A line that a power loss cut off is left out."""
@@ -40,7 +40,7 @@ class Archive:
 
     def written(self, limit_s: float) -> bool:
         """Waits until the disk has all; False where that takes longer."""
-        return self._outlet.drained(limit_s)
+        return self._outlet.flush(limit_s)
 
     @property
     def _before(self) -> Path:

@@ -29,7 +29,7 @@ class Gates:
 
     def __init__(self, beside: Callable[[str, Job], None]) -> None:
         self._guard = Guard()
-        self.trouble = self._guard.trouble
+        self.trouble = self._guard.error
         # The kernel gives a process's first socket the process's own number: so the daemon knows these reports
         self._refreshing: socket.socket = rtnetlink.open_socket()
         self._netlink: socket.socket = rtnetlink.open_socket()
@@ -61,7 +61,7 @@ class Gates:
 
     def _install(self, places: Iterable[Place]) -> None:
         gates = [Gate(place.ip, place.neighbours) for place in places]
-        if gates and not self._guard.install(gates):
+        if gates and not self._guard.install_gates(gates):
             self._installed.update(gate.ip for gate in gates)
 
     def _gated(self, group: str) -> list[Place]:
@@ -102,10 +102,10 @@ class Gates:
         leases = {renew: self._renewed[renew] for renew in steps}
         swaps = {leases[renew]: step for renew, step in steps.items() if isinstance(step, GateUpdate)}
         if not swaps:
-            answer = self._guard.ticket(leases.values(), ticket_ns)
-            self._looked_ns = clock.now_ns() if self._guard.alone else 0  # not alone: look soon
+            answer = self._guard.begin_renewal(leases.values(), ticket_ns)
+            self._looked_ns = clock.now_ns() if self._guard.ruleset_unchanged else 0  # not alone: look soon
             return dict.fromkeys(steps, answer)
-        said = self._guard.swap(swaps)
+        said = self._guard.commit_renewal(swaps)
         return {renew: said[lease] for renew, lease in leases.items()}
 
     def is_other(self, renew: LeaseRenewal) -> bool:
@@ -121,7 +121,7 @@ class Gates:
         wanted = {valid_s: [_where(p) for p in places if p.valid_s == valid_s] for valid_s in times}
         self._beside("refresh", lambda: self._refresh(wanted))
 
-    def _refresh(self, wanted: dict[int, list[rtnetlink.Where]]) -> None:
+    def _refresh(self, wanted: dict[int, list[rtnetlink.InterfaceAddress]]) -> None:
         for valid_s, places in wanted.items():
             with contextlib.suppress(OSError):
                 rtnetlink.refresh_addresses(self._refreshing, places, valid_s)
@@ -130,9 +130,9 @@ class Gates:
 
     def rebuild(self) -> str:
         """Reinstall all gates and revoke their leases. Returns "" on success, or the name of an errno."""
-        trouble = self._guard.install(())
+        trouble = self._guard.install_gates(())
         if not trouble:  # a loaded ruleset brings back the leases that were open when it was saved
-            self._guard.shut((ip,) for ip in self._installed)
+            self._guard.close_gates((ip,) for ip in self._installed)
         return trouble
 
     def next_ns(self) -> int:
@@ -144,15 +144,15 @@ class Gates:
         if not self._installed or now_ns - self._looked_ns < LOOK_NS:
             return False
         self._looked_ns = now_ns
-        return self._guard.changed() and not self.stands()
+        return self._guard.poll_changes() and not self.stands()
 
     def stands(self) -> bool:
-        return self._guard.stands()
+        return self._guard.verify()
 
     def lifted(self, ips: Iterable[str]) -> None:
         """The daemon took these addresses off and lifts their gates itself."""
         known = set(ips)
-        self._guard.forget(known)
+        self._guard.forget_gates(known)
         self._lifted |= known
         self._leases = {}
         self._installed -= known
@@ -167,7 +167,7 @@ class Gates:
     # -- the end -------------------------------------------------------------------------------------------------------
 
     def shut(self, groups: Iterable[str]) -> None:
-        self._guard.shut(map(self._lease, groups))
+        self._guard.close_gates(map(self._lease, groups))
 
     def take_off(self, groups: Sequence[str]) -> None:
         """They lapsed, or the daemon is gone and nobody manages them any more."""
@@ -178,5 +178,5 @@ class Gates:
             )
 
 
-def _where(place: Place) -> rtnetlink.Where:
-    return rtnetlink.Where(place.ifindex, place.ip, place.prefix)
+def _where(place: Place) -> rtnetlink.InterfaceAddress:
+    return rtnetlink.InterfaceAddress(place.ifindex, place.ip, place.prefix)

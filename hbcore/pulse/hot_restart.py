@@ -15,7 +15,7 @@ from pathlib import Path
 from hbcore import python_argv
 from hbcore.host.process import instance_lock, realtime
 from hbcore.host.process.spawn import spawn
-from hbcore.host.sd_notify import Notifier
+from hbcore.host.sd_notify import SystemdNotifier
 from hbcore.ipc import protocol
 from hbcore.model.config import ClusterConfig
 
@@ -68,7 +68,7 @@ class Succession:
         if self.pipe.closed or self.pipe.lost:
             return False
         if not self.managed:
-            Notifier().adopt(self.pid)
+            SystemdNotifier().notify_main_pid(self.pid)
         return True
 
 
@@ -77,7 +77,7 @@ def adopt(fd: int, config: ClusterConfig, node: str, runtime: Path) -> protocol.
 
     `fd`: the descriptor that SUCCESSOR names. Raises ValueError for an undecodable message.
     """
-    realtime.never_late()  # once the former is gone nothing may hold this process up
+    realtime.minimize_latency()  # once the former is gone nothing may hold this process up
     with socket.socket(fileno=fd) as sock:
         former = protocol.Pipe(sock)
         former.send(
@@ -88,5 +88,5 @@ def adopt(fd: int, config: ClusterConfig, node: str, runtime: Path) -> protocol.
         message = protocol.decode(packet) if packet else None
         if not isinstance(message, protocol.FormerPulse):
             return None
-        instance_lock.succeed(runtime)
+        instance_lock.update_pid(runtime)
         return message

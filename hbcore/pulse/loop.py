@@ -37,8 +37,8 @@ from hbcore.engine.pulse.peer_session import HeartbeatClass
 from hbcore.engine.pulse.renumbering import renumber_state
 from hbcore.host import clock
 from hbcore.host.process import realtime
-from hbcore.host.process.worker_thread import Beside
-from hbcore.host.sd_notify import Notifier
+from hbcore.host.process.worker_thread import WorkerThread
+from hbcore.host.sd_notify import SystemdNotifier
 from hbcore.host.watchdog import Watchdog
 from hbcore.ipc import protocol
 from hbcore.links.codec.envelope import RejectReason
@@ -103,7 +103,7 @@ class Pulse:
         self._found: Found | None = None
         now = clock.now_ns()
         config = start.config
-        beside = Beside().do
+        beside = WorkerThread().submit
         self._gates = Gates(beside)
         self._nodes = sorted(config.nodes)
         self._core = PulseCore(
@@ -137,7 +137,7 @@ class Pulse:
         self._exit: int | None = None
         self._resumed = start.generation > 0
         self._realtime = ""
-        self._service_manager = Notifier(
+        self._service_manager = SystemdNotifier(
             successor=start.generation > 0 or former is not None,
             silent=former is not None and former.managed,
         )
@@ -158,7 +158,7 @@ class Pulse:
         self._links.open()
         self._pinger.open()
         sys.setswitchinterval(SWITCH_S)
-        self._realtime = realtime.never_late()
+        self._realtime = realtime.minimize_latency()
         for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD, *SUCCEED):
             signal.signal(number, lambda n, _: self._pending.add(n))
         signal.set_wakeup_fd(self._wake, warn_on_full_buffer=False)
@@ -204,15 +204,15 @@ class Pulse:
         self._look_after_child(now)
         if self._exit is None and self._core.can_feed_watchdog(now):
             self._watchdog.feed(now)
-        if self._child.pipe is not None and self._watched != self._watchdog.trouble:
-            self._watched = self._watchdog.trouble
+        if self._child.pipe is not None and self._watched != self._watchdog.error:
+            self._watched = self._watchdog.error
             self._child.pipe.send(WatchdogStatus(self._watched))
         if now // SECOND > self._counted:
             self._counted = now // SECOND
             if self._child.pipe is not None:
                 self._child.pipe.send(self._counts.told(self._links, self._realtime, self._core, now))
             if self._ready and now - self._daemon_seen_ns < HANG_KILL_NS:
-                self._service_manager.well(now)
+                self._service_manager.notify_watchdog(now)
 
     def _birth(self, now: int) -> None:
         """Start a daemon and tell it all it needs."""
@@ -249,7 +249,7 @@ class Pulse:
         )
         self._resumed = True
         child.send(GuardStatus(self._core.leases.guard_error))
-        self._watched = self._watchdog.trouble
+        self._watched = self._watchdog.error
         child.send(WatchdogStatus(self._watched))
         if self._core.duplicate_detector.refused:
             child.send(DuplicateNodeName(now, refused=True))
@@ -377,7 +377,7 @@ class Pulse:
                 case protocol.Ready():
                     self._core.on_daemon_changed(now)
                     self._ready = True
-                    self._service_manager.ready()
+                    self._service_manager.notify_ready()
                 case PublishReport() | SetLeases() | ReportEvidence():
                     self._carry_out(self._core.handle_daemon_message(now, message))
                 case protocol.Places(places):
@@ -493,7 +493,7 @@ class Pulse:
         if successors := pending & SUCCEED:
             self._succeed(managed=signal.SIGUSR1 in successors)
         if pending & {signal.SIGTERM, signal.SIGINT}:
-            self._service_manager.stopping()
+            self._service_manager.notify_stopping()
             if not self._leaving_ns and self._child.pipe is not None:
                 self._child.pipe.send(protocol.Asked("leave"))
             self._leaving_ns = self._leaving_ns or now
@@ -504,14 +504,14 @@ class Pulse:
             self._pending.add(signal.SIGHUP)
             return
         self._reading = True
-        self._service_manager.reloading()
+        self._service_manager.notify_reloading()
         try:
             threading.Thread(target=self._read, name="files", daemon=True).start()
         except RuntimeError as error:  # the system has no thread for us now
             self._take(*_unread(error))
 
     def _read(self) -> None:
-        realtime.schedule()  # as an ordinary one on a busy machine it would keep the interpreter from the other thread
+        realtime.enable_scheduling()  # as an ordinary one on a busy machine it would keep the interpreter from the other thread
         try:
             self._found = self._reread()
         except Exception as error:  # a folder that went stale, for one: the next signal reads again
@@ -528,7 +528,7 @@ class Pulse:
             self._child.pipe.send(protocol.Keys(self._keys))
             for note in notes:
                 self._child.pipe.send(note)
-        self._service_manager.ready()
+        self._service_manager.notify_ready()
 
 
 def _unread(error: Exception) -> Found:

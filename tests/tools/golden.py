@@ -190,7 +190,7 @@ def digests() -> Iterator[str]:
     yield f"group-defaults {plain.digest():08x}"
     yield f"group-guard-off {replace(plain, guard=GuardMode.OFF).digest():08x}"
     yield f"overrides {OverrideSet(RULES).digest():08x}"
-    yield f"files {config_versions.digest({name: name.encode() for name in config_versions.NAMES})}"
+    yield f"files {config_versions.compute_shared_digest({name: name.encode() for name in config_versions.VERSIONED_FILES})}"
 
 
 def ipc() -> Iterator[str]:
@@ -216,7 +216,7 @@ def recording_lines() -> Iterator[str]:
 def _state_file(name: str) -> Iterator[str]:
     with TemporaryDirectory() as folder:
         node_state.save(Path(folder), example(StoredState))
-        node_state.keep(Path(folder), 1_753_000_000)
+        node_state.save_incarnation(Path(folder), 1_753_000_000)
         yield (Path(folder) / name).read_text().rstrip()  # without the reserved space
 
 
@@ -224,9 +224,9 @@ def schema() -> Iterator[str]:
     """Yield every serialised key with its type. Covers what examples miss: enumerations, and optional keys."""
     roots = {
         "state.json": StoredState,
-        "state-envelope": atomic_file.Envelope,
-        "state-lost": atomic_file.Kept,
-        "config-version": config_versions.Version,
+        "state-envelope": atomic_file.FileEnvelope,
+        "state-lost": atomic_file.QuarantinedFile,
+        "config-version": config_versions.StoredVersion,
         **by_tag(protocol.Message | Event | Effect),
         "checkpoint": Checkpoint,
         "tunnel-setup": Setup,

@@ -25,13 +25,13 @@ from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.config.parsers import haresources
 from hbcore.host.storage.config_versions import (
     LDIRECTORD_CF,
-    NAMES,
-    SHARED,
-    ChangedMeanwhile,
-    Texts,
-    Versions,
-    digest,
-    new_id,
+    SHARED_FILES,
+    VERSIONED_FILES,
+    ConcurrentChangeError,
+    FileContents,
+    VersionStore,
+    compute_shared_digest,
+    generate_version_id,
 )
 from hbcore.model.config import Resource
 
@@ -41,9 +41,9 @@ class Draft(Struct, frozen=True):
     each node's ha.cf. `needs_quorum`: see `make`.
     """
 
-    versions: Versions
-    before: Texts
-    after: Texts
+    versions: VersionStore
+    before: FileContents
+    after: FileContents
     cluster: Cluster | None
     found: Mapping[str, ValidateConfigResult]
     nodes: NodeEdit | None = None
@@ -52,7 +52,7 @@ class Draft(Struct, frozen=True):
     @property
     def names(self) -> list[str]:
         """Of the files that change."""
-        return [name for name in NAMES if self.before[name] != self.after[name]]
+        return [name for name in VERSIONED_FILES if self.before[name] != self.after[name]]
 
     @property
     def refused(self) -> bool:
@@ -102,10 +102,10 @@ class Draft(Struct, frozen=True):
         changes at the same time the first node takes one and refuses the other. Raises ControlError.
         """
         cluster = self.cluster
-        files = {name: self.after[name] for name in SHARED}
+        files = {name: self.after[name] for name in SHARED_FILES}
         by, at = by or who(), time.time()
         version = ConfigVersionInfo(
-            id=new_id(), digest=digest(self.after), at=at, by=by, what=what, reason=reason, files=files,
+            id=generate_version_id(), digest=compute_shared_digest(self.after), at=at, by=by, what=what, reason=reason, files=files,
             nodes=told(self.nodes),
         )  # fmt: skip
         if cluster is None:
@@ -142,7 +142,7 @@ class Draft(Struct, frozen=True):
     def _write_on_peer(self, cluster: Cluster, node: str, version: ConfigVersionInfo) -> None:
         """Raise Gone if the node was lost and the change can go on without it, otherwise ControlError on failure."""
         try:
-            cluster.take(node, version, digest(self.before))
+            cluster.take(node, version, compute_shared_digest(self.before))
         except Gone:
             if self.nodes is None:
                 self.require_quorum()
@@ -151,11 +151,11 @@ class Draft(Struct, frozen=True):
     def _write_here(self, new: ConfigVersionInfo) -> int:
         try:
             made = self.versions.commit(
-                self.before, self.after, id=new.id, at=new.at, by=new.by, what=new.what, reason=new.reason,
+                self.before, self.after, id=new.id, at=new.at, by=new.by, command=new.what, reason=new.reason,
                 nodes=msgspec.to_builtins(new.nodes),
             )  # fmt: skip
             return made.number
-        except ChangedMeanwhile as name:
+        except ConcurrentChangeError as name:
             raise ControlError("review-changed", name=name) from None
         except OSError as error:
             raise ControlError("receive-failed", path=error.filename or "-", error=error.strerror or error) from None
@@ -180,7 +180,7 @@ class Draft(Struct, frozen=True):
 
 
 def make(
-    folder: Path, versions: Versions, before: Texts, after: Texts, *, only_here: bool = False,
+    folder: Path, versions: VersionStore, before: FileContents, after: FileContents, *, only_here: bool = False,
     nodes: NodeEdit | None = None, needs_quorum: bool = True,
 ) -> Draft:  # fmt: skip
     """Draft a change and validate it on every node that is up.
@@ -191,14 +191,14 @@ def make(
     Every replicated edit passes through this function. `needs_quorum` is False only to finish or roll back a change of
     the node list whose first step had quorum.
     """
-    changes = nodes is not None or any(before[name] != after[name] for name in NAMES)
+    changes = nodes is not None or any(before[name] != after[name] for name in VERSIONED_FILES)
     cluster = Cluster.around(folder) if changes and not only_here else None
     running = cluster.definition if cluster else ""
     found = {cluster.me if cluster else "": examine_offered(folder, after, running)}
     if cluster is not None:
-        found |= cluster.examine({name: after[name] for name in SHARED}, nodes)
+        found |= cluster.examine({name: after[name] for name in SHARED_FILES}, nodes)
         for node in cluster.others:
-            if found[node].base != digest(before):
+            if found[node].base != compute_shared_digest(before):
                 newest = cluster.newest(node)
                 code = "files-newer" if newest.what and newest.digest == found[node].base else "files-differ"
                 raise ControlError(code, node=node, here=cluster.me, by=newest.by, what=newest.what)
@@ -221,7 +221,7 @@ def stop_leftovers(folder: Path) -> None:
     Raises ControlError if a group does not stop.
     """
     if (cluster := Cluster.around(folder)) is not None:
-        gone = set(cluster.groups) - set(_groups(Versions(folder).present()))
+        gone = set(cluster.groups) - set(_groups(VersionStore(folder).read_files()))
         cluster.stop([name for name in sorted(gone) if cluster.is_partly_running_here(name)], "")
 
 
@@ -239,7 +239,7 @@ def _words(resources: Mapping[str, Resource]) -> tuple[object, ...]:
     return tuple((one.agent, one.kind, one.args, one.address) for one in resources.values())
 
 
-def _groups(texts: Texts) -> dict[str, dict[str, Resource]]:
+def _groups(texts: FileContents) -> dict[str, dict[str, Resource]]:
     """Groups and their resources, by name."""
     groups = haresources.parse((texts["haresources"] or b"").decode("utf-8", "replace"))[0]
     return {group.name: {one.name: one for one in group.resources} for group in groups}

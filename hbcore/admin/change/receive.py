@@ -141,9 +141,9 @@ def _take(folder: Path, offered: Mapping[str, bytes], before: Mapping[str, bytes
                 continue
             mode = _mode(path)
             if was is not None:
-                atomic_file.put(path.with_name(name + KEPT), was, mode)
+                atomic_file.write_bytes(path.with_name(name + KEPT), was, mode)
                 kept.append(name + KEPT)
-            atomic_file.put(path, data, mode)
+            atomic_file.write_bytes(path, data, mode)
             replaced.append(name)
         if SECRET in offered:
             _close(folder / SECRET)

@@ -25,7 +25,7 @@ async def reread() -> str:
     """ "" where it is in force, or no hbcored runs here; else a sentence."""
     runtime = Path(os.environ.get("HBCORE_RUNTIME", "/run/hbcore"))
     try:
-        if not instance_lock.holder(runtime):
+        if not instance_lock.find_holder(runtime):
             return ""
         async with connect(ConnectionTarget(socket=runtime / SOCKET_NAME), tool="hbctl") as client:
             me, begun = (await client.get_status()).node, time.time()

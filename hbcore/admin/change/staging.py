@@ -22,7 +22,7 @@ from hbcore.admin.check.ocf_validate import opinions
 from hbcore.admin.check.preflight import examine
 from hbcore.api.schema import ConfigFinding, ValidateConfigResult
 from hbcore.config.load import CONFIG_FILES, get_size_limit
-from hbcore.host.storage.config_versions import Versions, digest
+from hbcore.host.storage.config_versions import VersionStore, compute_shared_digest
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import Problem
 
@@ -81,7 +81,9 @@ def examine_offered(folder: Path, offered: Mapping[str, bytes | None], running: 
             ConfigFinding(severity="warning", code="files-pending", text=coded("files-pending"), place="ha.cf")
         )
     definition = f"{result.config.digest():08x}" if result.config else ""
-    return ValidateConfigResult(found=found, definition=definition, base=digest(Versions(folder).present()))
+    return ValidateConfigResult(
+        found=found, definition=definition, base=compute_shared_digest(VersionStore(folder).read_files())
+    )
 
 
 def _at_home(one: Problem, made: Path, folder: Path) -> Problem:

@@ -45,7 +45,13 @@ from hbcore.cli.configure import group, lvs
 from hbcore.config.edit import node_edit
 from hbcore.daemon.api.config_worker import CatchUpResult
 from hbcore.host.storage import config_versions
-from hbcore.host.storage.config_versions import SHARED, ChangedMeanwhile, Relation, Step, Versions
+from hbcore.host.storage.config_versions import (
+    SHARED_FILES,
+    ConcurrentChangeError,
+    VersionRef,
+    VersionRelation,
+    VersionStore,
+)
 from hbcore.messages.coded_text import coded, ref_of
 from hbcore.tunnel.protocol import path_to
 
@@ -64,7 +70,7 @@ def main() -> int:
     if isinstance(params, ApplyParams):
         return apply(folder, params)
     try:
-        put(_answer(Versions(folder), folder, params))
+        put(_answer(VersionStore(folder), folder, params))
     except ControlError as error:
         put({"error": error.message})
     except OSError as error:
@@ -83,8 +89,8 @@ def put(answer: Any) -> None:
         out.write(msgspec.json.encode(answer) + b"\n")
 
 
-def _answer(kept: Versions, folder: Path, params: Any) -> Any:
-    kept.finish()
+def _answer(kept: VersionStore, folder: Path, params: Any) -> Any:
+    kept.complete_pending()
     match params:
         case GroupConfigParams(group=name):
             return group.written(folder, kept, name)
@@ -93,14 +99,14 @@ def _answer(kept: Versions, folder: Path, params: Any) -> Any:
         case DraftParams(words=words):
             return drafted(folder, kept, words)
         case ConfigVersionParams(id=id):
-            found = next((one for one in kept.all() if one.id == id), None)
+            found = next((one for one in kept.list_versions() if one.id == id), None)
             if found is None:
                 raise ControlError("no-version", number=id, path=folder)
             return shown(found, files=True)
         case ValidateConfigParams(files=files, nodes=nodes):
             running = os.environ.get("HBCORE_RUNNING", "")
             return examine_offered(
-                folder, {name: files.get(name) for name in SHARED} | listed_here(kept, nodes), running
+                folder, {name: files.get(name) for name in SHARED_FILES} | listed_here(kept, nodes), running
             )
         case InstallConfigParams(version=version, onto=onto):
             return take(kept, version, onto)
@@ -108,7 +114,7 @@ def _answer(kept: Versions, folder: Path, params: Any) -> Any:
             return listed(kept)
 
 
-def drafted(folder: Path, kept: Versions, words: Sequence[str]) -> DraftResult:
+def drafted(folder: Path, kept: VersionStore, words: Sequence[str]) -> DraftResult:
     """What a change would do, for a person to read before it is made."""
     command = _of(words).line(words)
     try:
@@ -118,7 +124,7 @@ def drafted(folder: Path, kept: Versions, words: Sequence[str]) -> DraftResult:
     found = {node: there.found for node, there in made.found.items()}
     return DraftResult(
         command=command, files=made.differences(), found=found, stops=made.gone, later=made.later, down=made.down,
-        base=config_versions.digest(made.before),
+        base=config_versions.compute_shared_digest(made.before),
     )  # fmt: skip
 
 
@@ -130,12 +136,12 @@ def surveyed(folder: Path, *, own: bool) -> list[NodeInventory]:
 
 def apply(folder: Path, asked: ApplyParams) -> int:
     """Answers once all nodes have the files; then they are loaded, here last."""
-    kept = Versions(folder)
-    kept.finish()
+    kept = VersionStore(folder)
+    kept.complete_pending()
     try:
         made = _draft(folder, kept, asked.words)
-        if config_versions.digest(made.before) != asked.base:
-            raise ControlError("review-changed", name=SHARED[0])
+        if config_versions.compute_shared_digest(made.before) != asked.base:
+            raise ControlError("review-changed", name=SHARED_FILES[0])
         if made.refused:
             raise ControlError("review-refused")
         number = made.write(_of(asked.words).line(asked.words), asked.reason, asked.by)
@@ -152,7 +158,7 @@ def apply(folder: Path, asked: ApplyParams) -> int:
     return 0
 
 
-def _draft(folder: Path, kept: Versions, words: Sequence[str]) -> Draft:
+def _draft(folder: Path, kept: VersionStore, words: Sequence[str]) -> Draft:
     """Raises ControlError."""
     change = _of(words)
     return changeset.make(folder, kept, *change.changed(change.parsed(words), folder, kept))
@@ -163,43 +169,43 @@ def _of(words: Sequence[str]) -> Any:
     return lvs if words[:1] == ["lvs"] else group
 
 
-def listed(kept: Versions) -> list[ConfigVersionInfo]:
+def listed(kept: VersionStore) -> list[ConfigVersionInfo]:
     """The newest first; what was edited by hand since is the first."""
-    known = [shown(one) for one in kept.all()]
-    now = kept.steps()[0]
+    known = [shown(one) for one in kept.list_versions()]
+    now = kept.list_refs()[0]
     return known if now.id else [ConfigVersionInfo(id="", digest=now.digest), *known]
 
 
-def shown(one: config_versions.Version, *, files: bool = False) -> ConfigVersionInfo:
+def shown(one: config_versions.StoredVersion, *, files: bool = False) -> ConfigVersionInfo:
     """As the API has it."""
-    texts = {name: one.files.get(name) for name in SHARED} if files else {}
+    texts = {name: one.files.get(name) for name in SHARED_FILES} if files else {}
     return ConfigVersionInfo(
-        id=one.id, digest=config_versions.digest(one.files), at=one.at, by=one.by, what=one.what,
+        id=one.id, digest=config_versions.compute_shared_digest(one.files), at=one.at, by=one.by, what=one.command,
         reason=one.reason, files=texts, nodes=msgspec.convert(one.nodes, NodeChange | None),
     )  # fmt: skip
 
 
-def listed_here(kept: Versions, nodes: NodeChange | None) -> dict[str, bytes | None]:
+def listed_here(kept: VersionStore, nodes: NodeChange | None) -> dict[str, bytes | None]:
     """This node's ha.cf with another list of nodes; nothing where that stays."""
     if nodes is None:
         return {}
     change = node_edit.NodeEdit(nodes.add, nodes.drop, tuple(nodes.ucast), tuple(nodes.gone))
-    text = (kept.present()["ha.cf"] or b"").decode("utf-8", "surrogateescape")
+    text = (kept.read_files()["ha.cf"] or b"").decode("utf-8", "surrogateescape")
     return {"ha.cf": node_edit.edit_ha_cf(text, change).encode("utf-8", "surrogateescape")}
 
 
-def take(kept: Versions, version: ConfigVersionInfo, onto: str) -> InstallConfigResult:
+def take(kept: VersionStore, version: ConfigVersionInfo, onto: str) -> InstallConfigResult:
     """A version that was made on another node."""
-    made = config_versions.Version(
-        number=0, id=version.id, at=version.at, by=version.by, what=version.what, reason=version.reason,
+    made = config_versions.StoredVersion(
+        number=0, id=version.id, at=version.at, by=version.by, command=version.what, reason=version.reason,
         files=version.files, nodes=msgspec.to_builtins(version.nodes),
     )  # fmt: skip
     try:
-        kept.take(made, onto, listed_here(kept, version.nodes))
-    except ChangedMeanwhile:
-        newest = kept.all()[0]
-        code = "take-changed" if newest.what else "take-by-hand"
-        return InstallConfigResult(refused=Message(code=code, text=coded(code, by=newest.by, what=newest.what)))
+        kept.apply_remote(made, onto, listed_here(kept, version.nodes))
+    except ConcurrentChangeError:
+        newest = kept.list_versions()[0]
+        code = "take-changed" if newest.command else "take-by-hand"
+        return InstallConfigResult(refused=Message(code=code, text=coded(code, by=newest.by, what=newest.command)))
     except OSError as error:
         return InstallConfigResult(refused=_unwritable(error))
     return InstallConfigResult()
@@ -207,22 +213,27 @@ def take(kept: Versions, version: ConfigVersionInfo, onto: str) -> InstallConfig
 
 async def catch_up(folder: Path, runtime: Path, node: str) -> CatchUpResult:
     """Take the files of `node` where they are newer than ours, and right here. The daemon loads them."""
-    kept = Versions(folder)
-    kept.finish()
+    kept = VersionStore(folder)
+    kept.complete_pending()
     try:
         async with connect(ConnectionTarget(socket=path_to(runtime, node)), tool="hbcored") as client:
             if client.hello.role != "admin":
                 return CatchUpResult()  # a weak key: the alarm that the files differ says what to do
             theirs = await client.list_config_versions()
-            mine = kept.steps()
-            relation = config_versions.relation(mine, [Step(one.id, one.digest) for one in theirs])
-            if relation is Relation.APART:
+            mine = kept.list_refs()
+            relation = config_versions.compare_histories(mine, [VersionRef(one.id, one.digest) for one in theirs])
+            if relation is VersionRelation.DIVERGED:
                 return CatchUpResult(code="files-apart", args={"node": node})
-            missed = theirs[: config_versions.missed(mine, [Step(one.id, one.digest) for one in theirs])]
+            missed = theirs[: config_versions.count_missing(mine, [VersionRef(one.id, one.digest) for one in theirs])]
             lists = [one for one in missed if one.nodes is not None]  # each changes ha.cf, which no other one brings
-            if relation is Relation.SAME and not lists and mine[0].id and kept.present() == kept.all()[0].files:
+            if (
+                relation is VersionRelation.SAME
+                and not lists
+                and mine[0].id
+                and kept.read_files() == kept.list_versions()[0].files
+            ):
                 return CatchUpResult(definition=examine_offered(folder, {}).definition)  # nor was ha.cf edited
-            if relation is not Relation.BEHIND and not lists:
+            if relation is not VersionRelation.BEHIND and not lists:
                 return CatchUpResult()
             wanted = [*reversed(lists), *([] if theirs[0] in lists else theirs[:1])]
             newer = [await client.get_config_version(one.id) for one in wanted]
@@ -236,12 +247,12 @@ async def catch_up(folder: Path, runtime: Path, node: str) -> CatchUpResult:
     return CatchUpResult(True, "files-caught", {"node": node, "what": newer[-1].what, "by": newer[-1].by})
 
 
-def _refused(kept: Versions, folder: Path, version: ConfigVersionInfo) -> str:
+def _refused(kept: VersionStore, folder: Path, version: ConfigVersionInfo) -> str:
     """Takes a version that another node has; why not, "" where it did."""
     found = examine_offered(folder, {**version.files, **listed_here(kept, version.nodes)}).found
     if wrong := [one for one in found if one.severity == "error"]:
         return wrong[0].coded
-    said = take(kept, version, kept.steps()[0].digest).refused
+    said = take(kept, version, kept.list_refs()[0].digest).refused
     return said.coded if said is not None else ""
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 import shutil
 
 from hbcore.config.syntax.lines import ProblemReport
-from hbcore.host.fence_agent_paths import FOLDERS, secret_of
+from hbcore.host.fence_agent_paths import SEARCH_PATH, read_secret
 from hbcore.model.config import ClusterConfig, Problem
 
 
@@ -16,11 +16,11 @@ def problems(config: ClusterConfig) -> tuple[Problem, ...]:
     """Warnings: without a device the groups still run, and the status has an alarm."""
     found = ProblemReport("hbcore.yaml")
     for device in config.fencing:
-        if shutil.which(device.agent, path=FOLDERS) is None:
+        if shutil.which(device.agent, path=SEARCH_PATH) is None:
             found.warning(device.location.line, "fencing-missing", agent=device.agent, node=device.node)
         for _, path in device.secrets:
             try:
-                secret_of(path)
+                read_secret(path)
             except OSError as error:
                 found.warning(
                     device.location.line, "fencing-file", path=path, node=device.node, why=error.strerror or ""

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from hbcore.config.mounts import iter_mounts, to_device_path
 from hbcore.config.syntax.lines import ProblemReport, find_closest
-from hbcore.host.procfs import read
+from hbcore.host.procfs import read_text
 from hbcore.model.config import ClusterConfig, GroupDef, Problem
 
 FSTAB = Path("/etc/fstab")
@@ -47,8 +47,8 @@ def problems(config: ClusterConfig, fstab: Path = FSTAB, kinds: Collection[str] 
 def mountable(proc: Path = Path("/proc"), modules: Path | None = None, helpers: Path = Path("/sbin")) -> set[str]:
     """What the kernel mounts now, what it has modules for (modules.alias, depmod(8)), and what has a mount.KIND."""
     modules = modules or Path("/lib/modules", os.uname().release)
-    known = {line.split()[-1] for line in read(proc / "filesystems").splitlines() if line.strip()}
-    for line in read(modules / "modules.alias", 16 << 20).splitlines():
+    known = {line.split()[-1] for line in read_text(proc / "filesystems").splitlines() if line.strip()}
+    for line in read_text(modules / "modules.alias", 16 << 20).splitlines():
         if line.startswith("alias fs-"):
             known.add(line.split()[1].removeprefix("fs-"))
     return known | {path.name.partition(".")[2] for path in helpers.glob("mount.*")}
@@ -56,12 +56,12 @@ def mountable(proc: Path = Path("/proc"), modules: Path | None = None, helpers: 
 
 def mounted(proc: Path = Path("/proc")) -> set[str]:
     """Folders at which something is mounted (proc_pid_mountinfo(5)); none of them is touched."""
-    return {line.split()[4] for line in read(proc / "self/mountinfo").splitlines()}
+    return {line.split()[4] for line in read_text(proc / "self/mountinfo").splitlines()}
 
 
 def _mounted_at_boot(fstab: Path) -> Iterator[str]:
     """Devices that fstab(5) mounts without being asked."""
-    for line in read(fstab).splitlines() if fstab.is_file() else ():
+    for line in read_text(fstab).splitlines() if fstab.is_file() else ():
         device, _, _, options, *_ = [*line.partition("#")[0].split(), "", "", "", ""]
         path = to_device_path(device)
         if path and "noauto" not in options.split(","):

@@ -34,20 +34,20 @@ from hbcore.host.net import vip_placement
 from hbcore.host.net.procfs_net import (
     PROC,
     Subnets,
-    answers_for_all,
-    arp_ignore,
-    device_of,
-    name_behind,
-    on_loopback,
-    own_addresses,
-    own_devices,
-    own_subnets,
-    plain_addresses,
-    port_of,
-    routed,
-    speaks_ipv6,
+    find_master,
+    find_route_interfaces,
+    find_subnet_interface,
+    has_proxy_arp_pvlan,
+    is_ipv6_enabled,
+    list_connected_subnets,
+    list_interfaces,
+    list_local_addresses,
+    list_loopback_addresses,
+    list_non_alias_addresses,
+    read_arp_ignore,
+    resolve_altname,
 )
-from hbcore.host.net.real_server import SILENT
+from hbcore.host.net.real_server import ARP_SYSCTL_VALUES
 from hbcore.host.process import realtime
 from hbcore.messages import format_message
 from hbcore.model.config import (
@@ -100,7 +100,7 @@ def examine(config_dir: Path, node: str | None = None, *, here: bool = True, pro
         if here and me in draft.nodes:
             problems += (*_network(mine, proc), *mounts.problems(mine), *fence_agents.problems(draft))
     if config is not None:
-        own = own_addresses(proc) if here and me in config.nodes else ()
+        own = list_local_addresses(proc) if here and me in config.nodes else ()
         problems += (*_told(config), *_secrets(config, config_dir), *unicast.problems(config, me, own))
         if here and me in config.nodes:
             problems += _scheduling(config)
@@ -294,7 +294,11 @@ def _parameters(agent: Agent, resource: Resource, line: int, found: ProblemRepor
             found.error(line, "ocf-param-near", resource=resource.name, name=name, near=near)
         else:
             found.warning(
-                line, "ocf-param-unknown", resource=resource.name, name=name, known=vip_placement.some(list(known))
+                line,
+                "ocf-param-unknown",
+                resource=resource.name,
+                name=name,
+                known=vip_placement.format_names(list(known)),
             )
     for name in (name for name, required in known.items() if required and name not in given):
         if (agent.name, name) not in ocf.STARTS_WITHOUT:
@@ -330,8 +334,8 @@ def _users(config: ClusterConfig) -> tuple[Problem, ...]:
 
 
 def _network(config: ClusterConfig, proc: Path) -> list[Problem]:
-    devices = own_devices(proc)
-    subnets = own_subnets(proc)
+    devices = list_interfaces(proc)
+    subnets = list_connected_subnets(proc)
     ha, res = ProblemReport("ha.cf"), ProblemReport("haresources")
     for link in config.links:
         if not link.is_network:
@@ -339,22 +343,26 @@ def _network(config: ClusterConfig, proc: Path) -> list[Problem]:
         elif link.device not in devices:
             near = _instead(link.device, config, devices, subnets)
             _missing(link.device, near, devices, "device-missing", link.location.line, ha)
-        elif whole := port_of(link.device):
+        elif whole := find_master(link.device):
             ha.warning(link.location.line, "device-port", device=link.device, whole=whole)
     for link in config.links:
-        if link.is_unicast and not _within_reach(link, subnets) and link.device not in routed(link.target, proc):
+        if (
+            link.is_unicast
+            and not _within_reach(link, subnets)
+            and link.device not in find_route_interfaces(link.target, proc)
+        ):
             ha.warning(link.location.line, "ucast-no-subnet", device=link.device, target=link.target)
-    own = own_addresses(proc)
+    own = list_local_addresses(proc)
     for ip in dict.fromkeys(ip.partition("%")[0] for ping in config.pings for ip in config.ping_addresses(ping)):
         if ip in own:
             ha.error(0, "ping-is-own", word=ip)
     for group in config.groups:
         homeless: dict[str | None, list[str]] = {}  # by the network device that is missing
         for address in group.addresses:
-            device = address.device or device_of(address.ip, subnets)
+            device = address.device or find_subnet_interface(address.ip, subnets)
             if device is None or device not in devices:
                 homeless.setdefault(device, []).append(address.ip)
-            elif whole := port_of(device):
+            elif whole := find_master(device):
                 res.warning(group.location.line, "device-port", device=device, whole=whole)
             elif wider := _wider(address, device, subnets):
                 res.warning(
@@ -362,11 +370,11 @@ def _network(config: ClusterConfig, proc: Path) -> list[Problem]:
                     right=wider.prefixlen,
                 )  # fmt: skip
             elif ":" in address.ip:
-                if not speaks_ipv6(device, proc):
+                if not is_ipv6_enabled(device, proc):
                     res.warning(group.location.line, "ipv6-off", ip=address.ip, device=device)
-            elif silent := _silent(device, arp_ignore(device, proc)):
+            elif silent := _silent(device, read_arp_ignore(device, proc)):
                 res.warning(group.location.line, "arp-ignore", ip=address.ip, device=device, value=silent)
-            elif answers_for_all(device, proc):
+            elif has_proxy_arp_pvlan(device, proc):
                 res.warning(group.location.line, "arp-proxy", ip=address.ip, device=device)
         for device, ips in homeless.items():
             if device is None:
@@ -385,18 +393,20 @@ def _instead(device: str, config: ClusterConfig, devices: Sequence[str], subnets
     """
     there = [link.target for link in config.links if link.is_unicast and link.device == device]
     there += [address.ip for group in config.groups for address in group.addresses if address.device == device]
-    return next(filter(None, (device_of(ip, subnets) for ip in there)), "") or vip_placement.meant(device, devices)
+    return next(filter(None, (find_subnet_interface(ip, subnets) for ip in there)), "") or vip_placement.suggest_device(
+        device, devices
+    )
 
 
 def _missing(
     device: str, near: str, devices: Sequence[str], code: str, line: int, found: ProblemReport, **args: str
 ) -> None:  # fmt: skip
     """A network device that is not there may come (a bridge, a slow card), and is looked for all the time."""
-    if real := name_behind(device):
+    if real := resolve_altname(device):
         found.error(line, "device-altname", device=device, real=real)
         return
     found.warning(
-        line, code + "-near" * bool(near), device=device, near=near, devices=vip_placement.some(devices), **args
+        line, code + "-near" * bool(near), device=device, near=near, devices=vip_placement.format_names(devices), **args
     )
 
 
@@ -429,7 +439,7 @@ def _line(link: LinkConfig, found: ProblemReport) -> None:
 
 def _scheduling(config: ClusterConfig) -> tuple[Problem, ...]:
     found = ProblemReport("hbcore.yaml")
-    if needs_realtime(config.timing) and realtime.refused():
+    if needs_realtime(config.timing) and realtime.probe_scheduling():
         found.error(0, "fast-needs-realtime")
     return found.finish()
 
@@ -440,14 +450,14 @@ def _fixed(config: ClusterConfig, proc: Path) -> tuple[Problem, ...]:
     """
     found = ProblemReport("haresources")
     virtual = {address.ip for group in config.groups for address in group.addresses}
-    if not virtual & own_addresses(proc):
+    if not virtual & list_local_addresses(proc):
         return ()  # and no socket was opened for it
     try:
-        plain = plain_addresses()
+        plain = list_non_alias_addresses()
     except OSError:
         return ()
     others = plain.keys() - virtual
-    subnets = own_subnets(proc)
+    subnets = list_connected_subnets(proc)
     for group in config.groups:
         for ip in (address.ip for address in group.addresses if address.ip in plain):
             subnet = next((net for net, device in subnets if device == plain[ip] and ip_address(ip) in net), None)
@@ -459,17 +469,17 @@ def _fixed(config: ClusterConfig, proc: Path) -> tuple[Problem, ...]:
 def _answering(config: ClusterConfig, proc: Path) -> tuple[Problem, ...]:
     """A load balancer's address on lo, for which this machine answers beside the node that runs the group."""
     found = ProblemReport("haresources")
-    if not {address.ip for group in config.groups for address in group.addresses} & own_addresses(proc):
+    if not {address.ip for group in config.groups for address in group.addresses} & list_local_addresses(proc):
         return ()  # and no socket was opened for it
     try:
-        there = on_loopback()
+        there = list_loopback_addresses()
     except OSError:
         return ()
-    subnets = own_subnets(proc)
+    subnets = list_connected_subnets(proc)
     for group in config.groups:
         for one in (address for address in group.addresses if address.ip in there):
-            device = one.device or device_of(one.ip, subnets) or "all"
-            if arp_ignore(device, proc) not in SILENT["arp_ignore"]:
+            device = one.device or find_subnet_interface(one.ip, subnets) or "all"
+            if read_arp_ignore(device, proc) not in ARP_SYSCTL_VALUES["arp_ignore"]:
                 found.warning(group.location.line, "vip-on-lo", ip=one.ip)
     return found.finish()
 
@@ -494,4 +504,4 @@ def guard_trouble() -> str:
 
     guard = KernelGuard()
     guard.close()
-    return guard.trouble
+    return guard.error

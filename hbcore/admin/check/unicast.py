@@ -11,7 +11,7 @@ from collections.abc import Collection
 from pathlib import Path
 
 from hbcore.config.syntax.lines import ProblemReport
-from hbcore.host.procfs import read
+from hbcore.host.procfs import read_text
 from hbcore.model.config import ClusterConfig, Problem
 
 HOSTS = Path("/etc/hosts")
@@ -47,7 +47,7 @@ def problems(config: ClusterConfig, me: str, own: Collection[str] = (), hosts: P
 def known(hosts: Path = HOSTS) -> dict[str, set[str]]:
     """The addresses that /etc/hosts has for each name."""
     found: dict[str, set[str]] = {}
-    for line in read(hosts).splitlines():
+    for line in read_text(hosts).splitlines():
         address, *names = line.partition("#")[0].split() or [""]
         for name in names:
             found.setdefault(name.lower(), set()).add(address)

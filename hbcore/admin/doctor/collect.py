@@ -42,7 +42,7 @@ from hbcore.config.load import CONFIG_FILES, load_config
 from hbcore.config.mounts import iter_mounts
 from hbcore.host.firewall import inspect_nftables
 from hbcore.host.net import procfs_net
-from hbcore.host.procfs import ROOT, children, programs, read, taken
+from hbcore.host.procfs import ROOT, find_udp_port_owners, list_directory, list_processes, read_text
 from hbcore.messages import format_message
 from hbcore.model.config import ClusterConfig, Problem, Resource, Severity
 
@@ -67,8 +67,8 @@ def facts(folder: Path, root: Path = ROOT) -> Facts:
     status, trouble = _status()
     if trouble not in ("", "no-daemon"):
         unseen.append("daemon")
-    running = dict(programs(root))
-    own = sorted(procfs_net.own_addresses(root / "proc"))
+    running = dict(list_processes(root))
+    own = sorted(procfs_net.list_local_addresses(root / "proc"))
     known = Facts(
         node=node,
         uname=uname,
@@ -92,7 +92,7 @@ def facts(folder: Path, root: Path = ROOT) -> Facts:
         return known
     ports = {link.port for link in config.links if link.is_network}
     wanted = openings(config, set(own))
-    rules = asyncio.run(inspect_nftables.ruleset())
+    rules = asyncio.run(inspect_nftables.read_ruleset())
     if rules is None:
         unseen.append("firewall")
     found = {
@@ -125,7 +125,7 @@ def checked(folder: Path, problems: Iterable[Problem]) -> list[Checked]:
 def digests(folder: Path) -> Iterator[FileSeen]:
     """Of the files that the two nodes should have alike."""
     for name in CONFIG_FILES:
-        if text := read(folder / name, MOST_BYTES):
+        if text := read_text(folder / name, MOST_BYTES):
             digest = hashlib.sha256(text.encode("utf-8", "replace")).hexdigest()
             yield FileSeen(name, digest[: 4 if name == "authkeys" else 16])
 
@@ -149,7 +149,7 @@ def resolved(name: str) -> list[str]:
 
 def macs(root: Path = ROOT) -> list[str]:
     """Hardware addresses of all network cards. The loopback has only zeros and is left out."""
-    found = (read(path / "address").strip() for path in children(root / "sys/class/net"))
+    found = (read_text(path / "address").strip() for path in list_directory(root / "sys/class/net"))
     return sorted({mac for mac in found if mac and mac.strip("0:")})
 
 
@@ -173,7 +173,7 @@ def services(config: ClusterConfig, root: Path, running: set[str]) -> Iterator[S
 def at_boot(unit: str, root: Path, booted: bool = True) -> bool:
     """`systemctl enable` left a link, or, where systemd does not run, update-rc.d did."""
     if booted:
-        wanting = (f for f in children(root / "etc/systemd/system") if f.suffix in (".wants", ".requires"))
+        wanting = (f for f in list_directory(root / "etc/systemd/system") if f.suffix in (".wants", ".requires"))
         return any(os.path.lexists(folder / unit) for folder in wanting)
     name = unit.removesuffix(".service")
     return any(True for level in "2345" for _ in (root / f"etc/rc{level}.d").glob(f"S[0-9][0-9]{name}"))
@@ -183,7 +183,7 @@ def in_cgroup(unit: str, root: Path) -> bool:
     """A process of that unit runs: asked of the kernel, not of systemd."""
     for tree in ("sys/fs/cgroup", "sys/fs/cgroup/systemd"):
         place = root / tree / "system.slice" / unit
-        if "populated 1" in read(place / "cgroup.events") or read(place / "cgroup.procs").strip():
+        if "populated 1" in read_text(place / "cgroup.events") or read_text(place / "cgroup.procs").strip():
             return True
     return False
 
@@ -218,7 +218,7 @@ def folders(config: ClusterConfig, root: Path) -> Iterator[Folder]:
 
 def owners(config: ClusterConfig, root: Path) -> Iterator[Owner]:
     """Of what is mounted here and belongs to nobody. A program looks: the server of a share may hang."""
-    at = {line.split()[4] for line in read(root / "proc/self/mountinfo").splitlines()}
+    at = {line.split()[4] for line in read_text(root / "proc/self/mountinfo").splitlines()}
     for mount in iter_mounts(config.groups):
         if mount.directory in at:
             listed = output(["find", mount.directory, "-maxdepth", "1", "-printf", "%U\\n"])
@@ -240,7 +240,7 @@ def _is_known(uid: int) -> bool:
 
 def occupied(root: Path, ports: set[int]) -> Iterator[Occupied]:
     """By others than hbcored, which may run though it cannot be asked."""
-    for port, program in taken(root, ports):
+    for port, program in find_udp_port_owners(root, ports):
         if not program.startswith("hbcored"):
             yield Occupied(port, program)
 
@@ -256,17 +256,17 @@ def audited(root: Path, running: set[str]) -> bool:
     """Whether auditd keeps a line for each commit to the packet filter: 20 a second for each group, which leaves two
     hours of audit history. A rule `exclude` for NETFILTER_CFG ends that (auditctl(8)).
     """
-    rules = "".join(read(path) for path in sorted((root / "etc/audit/rules.d").glob("*.rules")))
-    return "auditd" in running and "NETFILTER_CFG" not in rules + read(root / "etc/audit/audit.rules")
+    rules = "".join(read_text(path) for path in sorted((root / "etc/audit/rules.d").glob("*.rules")))
+    return "auditd" in running and "NETFILTER_CFG" not in rules + read_text(root / "etc/audit/audit.rules")
 
 
-def shut(rules: Iterable[dict[str, object]], wanted: Iterable[inspect_nftables.Packet]) -> Iterator[Shut]:
+def shut(rules: Iterable[dict[str, object]], wanted: Iterable[inspect_nftables.SimulatedPacket]) -> Iterator[Shut]:
     """Those of another node that a rule here surely drops."""
     book = list(rules)
     for packet in wanted:
-        ruled = inspect_nftables.dropped(book, packet)
-        if ruled is not None and ruled.sure:
-            yield Shut(packet.device, packet.port, ruled.chain, packet.kind)
+        ruled = inspect_nftables.find_dropping_chain(book, packet)
+        if ruled is not None and ruled.certain:
+            yield Shut(packet.device, packet.port, ruled.chain, packet.protocol)
 
 
 def _status() -> tuple[ClusterStatus | None, str]:

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from hbcore.admin.check.preflight import examine, guard_trouble
 from hbcore.admin.load_config import readable
 from hbcore.api.errors import ControlError
-from hbcore.host.net.procfs_net import Subnets, own_subnets
+from hbcore.host.net.procfs_net import Subnets, list_connected_subnets
 from hbcore.messages import format_message
 from hbcore.model.config import ClusterConfig, GroupDef, GuardMode, Severity
 from hbcore.sim.cluster.network import service_of
@@ -44,7 +44,7 @@ def scene(path: Path) -> Scene:
     ):
         config = replace(config, groups=tuple(replace(group, guard=GuardMode.AUTO) for group in config.groups))
         guard = (("drill-guard-taken", ()),)
-    config, control = _control(config, own_subnets() if here else [])
+    config, control = _control(config, list_connected_subnets() if here else [])
     return Scene(config, (capable, capable), (*unfit, *guard, *control, *_networks(config)))
 
 

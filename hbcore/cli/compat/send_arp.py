@@ -59,7 +59,7 @@ def _send(args: argparse.Namespace) -> None:
             sock.bind((device, arp_frames.ETHERTYPE))
             own = bytes(sock.getsockname()[4])
             # the frame itself comes from this card, whatever it says: switches learn from that where the card is
-            both = [frame[:6] + own + frame[12:] for frame in arp_frames.tell(args.mac or own, args.ip)]
+            both = [frame[:6] + own + frame[12:] for frame in arp_frames.build_announcements(args.mac or own, args.ip)]
             for left in range(args.times * len(both) - 1, -1, -1):
                 sock.send(both[-1 - left % len(both)])
                 if left:

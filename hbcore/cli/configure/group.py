@@ -29,7 +29,7 @@ from hbcore.config.parsers import ha_cf, haresources, hbcore_yaml
 from hbcore.config.parsers.haresources import GroupLine
 from hbcore.config.parsers.hbcore_yaml import GroupOptions
 from hbcore.config.syntax import address
-from hbcore.host.storage.config_versions import LDIRECTORD_CF, Texts, Versions
+from hbcore.host.storage.config_versions import LDIRECTORD_CF, FileContents, VersionStore
 from hbcore.messages import format_message
 from hbcore.model.config import DEFAULT_RESOURCE_POLICY, SECOND, Problem, Resource, Severity
 from hbcore.redact import MASK
@@ -46,8 +46,8 @@ _TIMES = (
 def group(args: argparse.Namespace) -> int:
     """Exit code. Raises ControlError for names that mean nothing here, and for files that cannot be edited."""
     folder = Path(args.config).absolute()
-    versions = Versions(folder)
-    versions.finish()
+    versions = VersionStore(folder)
+    versions.complete_pending()
     _refuse_masks(args.words)
     args.line = line(args.words)
     before, after = changed(args, folder, versions)
@@ -74,14 +74,14 @@ def _refuse_masks(words: Sequence[str]) -> None:
         raise ControlError("group-masked", mask=MASK)
 
 
-def changed(args: argparse.Namespace, folder: Path, versions: Versions) -> tuple[Texts, Texts]:
+def changed(args: argparse.Namespace, folder: Path, versions: VersionStore) -> tuple[FileContents, FileContents]:
     """The files before and after. Raises ControlError as `group`."""
     if args.act == "undo":
         return config.before_last(folder, versions)
     for option in parser.RELATIONS:
         if getattr(args, option.replace("-", "_"), None) is not None:
             raise ControlError("only-pacemaker", option=f"--{option}")
-    before = versions.present()
+    before = versions.read_files()
     old = _files(before)
     _readable(folder, old)
     nodes = [one.word for one in ha_cf.parse((before["ha.cf"] or b"").decode("utf-8", "replace"))[0].nodes]
@@ -110,9 +110,9 @@ def _balanced(args: argparse.Namespace, before: bytes | None, servers: Sequence[
         raise ControlError(why.code, path=LDIRECTORD_CF, **why.message_args) from None
 
 
-def written(folder: Path, versions: Versions, name: str) -> GroupConfigInfo:
+def written(folder: Path, versions: VersionStore, name: str) -> GroupConfigInfo:
     """A group as the files have it. Raises ControlError."""
-    files = _files(versions.present())
+    files = _files(versions.read_files())
     place, found = _find(name, files)
     nodes = {one.node for one in haresources.parse(files.haresources)[0]}
     said = next((tag for tag in _tags(files) if tag.group == found.name), None)
@@ -127,7 +127,7 @@ def written(folder: Path, versions: Versions, name: str) -> GroupConfigInfo:
     )  # fmt: skip
 
 
-def _files(texts: Texts) -> GroupFiles:
+def _files(texts: FileContents) -> GroupFiles:
     return GroupFiles(
         *((texts[name] or b"").decode("utf-8", "surrogateescape") for name in ("haresources", "hbcore.yaml"))
     )

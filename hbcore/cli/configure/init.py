@@ -104,8 +104,8 @@ def wished(args: argparse.Namespace, proc: Path = procfs_net.PROC) -> Wish:
     peers = tuple(dict.fromkeys((*(_read("--peer", name, values.parse_node_name) for name in args.peer), *witness)))
     if node in peers:
         raise ControlError("init-peer-self", peer=node)
-    vip = _vip(args.address, procfs_net.own_subnets(proc)) if args.address else None
-    route = procfs_net.default_route(proc)
+    vip = _vip(args.address, procfs_net.list_connected_subnets(proc)) if args.address else None
+    route = procfs_net.find_default_route(proc)
     ping = _read("--ping", args.ping, values.parse_host_ipv4) if args.ping else route[0] if route else None
     wires = tuple(_wires(args, vip, route, proc))
     spec = "/".join(str(part) for part in (vip.ip, vip.prefix, vip.device, vip.broadcast) if part) if vip else None
@@ -145,7 +145,7 @@ def _vip(spec: str, subnets: procfs_net.Subnets) -> Address:
 def _wires(
     args: argparse.Namespace, vip: Address | None, route: tuple[str, str] | None, proc: Path
 ) -> Iterator[tuple[str, tuple[str, ...]]]:
-    devices = [d for d in procfs_net.own_devices(proc) if d != "lo"]
+    devices = [d for d in procfs_net.list_interfaces(proc) if d != "lo"]
     for device in args.device or ():
         if device not in devices:
             raise ControlError("init-device", device=device, devices=", ".join(devices) or "-")
@@ -163,8 +163,10 @@ def _wires(
 
 def _ucast(ip: str, vip: Address | None, proc: Path) -> tuple[str, tuple[str, ...]]:
     """Device, own address and the peer's."""
-    for net, device in procfs_net.own_subnets(proc):
-        own = sorted(a for a in procfs_net.own_addresses(proc) if ip_address(a) in net and (vip is None or a != vip.ip))
+    for net, device in procfs_net.list_connected_subnets(proc):
+        own = sorted(
+            a for a in procfs_net.list_local_addresses(proc) if ip_address(a) in net and (vip is None or a != vip.ip)
+        )
         if ip_address(ip) in net and own:
             return device, (own[0], ip)
     raise ControlError("init-peer-far", ip=ip)

@@ -62,7 +62,7 @@ def renew(args: argparse.Namespace) -> int:
 def _put_here(path: Path, text: str, before: str, me: str) -> None:
     if digest(path.read_bytes()) != before:
         raise ControlError("key-kept", node=me, why=format_message("review-changed", name=SECRET))
-    atomic_file.put(path, text.encode(), 0o600)
+    atomic_file.write_bytes(path, text.encode(), 0o600)
     if why := asyncio.run(reread()):
         raise ControlError("key-kept", node=me, why=why)
 

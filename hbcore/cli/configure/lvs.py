@@ -14,14 +14,14 @@ from pathlib import Path
 from hbcore.api.errors import ControlError
 from hbcore.cli import confirm, parser, remote_argv
 from hbcore.config.edit import ldirectord_edit
-from hbcore.host.storage.config_versions import LDIRECTORD_CF, Texts, Versions
+from hbcore.host.storage.config_versions import LDIRECTORD_CF, FileContents, VersionStore
 
 
 def change(args: argparse.Namespace) -> int:
     """Exit code. Raises ControlError for servers that are not there, and for a file that cannot be edited."""
     folder = Path(args.config).absolute()
-    versions = Versions(folder)
-    versions.finish()
+    versions = VersionStore(folder)
+    versions.complete_pending()
     return confirm.change(args, versions, *changed(args, folder, versions))
 
 
@@ -38,9 +38,9 @@ def parsed(words: Sequence[str]) -> argparse.Namespace:
     return args
 
 
-def changed(args: argparse.Namespace, folder: Path, versions: Versions) -> tuple[Texts, Texts]:
+def changed(args: argparse.Namespace, folder: Path, versions: VersionStore) -> tuple[FileContents, FileContents]:
     """The files before and after. Raises ControlError."""
-    before = versions.present()
+    before = versions.read_files()
     data = before[LDIRECTORD_CF]
     if data is None:
         raise ControlError("lvs-no-file", path=folder / LDIRECTORD_CF)

@@ -30,7 +30,7 @@ from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.config.load import CONFIG_FILES, load_config
 from hbcore.config.parsers import ha_cf, haresources
 from hbcore.config.syntax import values
-from hbcore.host.storage.config_versions import Texts, Versions
+from hbcore.host.storage.config_versions import FileContents, VersionStore
 from hbcore.messages import format_message
 from hbcore.model.config import SECOND
 
@@ -42,9 +42,9 @@ STEP_S = 0.1
 def change(args: argparse.Namespace) -> int:
     """Exit code. Raises ControlError where the list cannot change now."""
     folder = Path(args.config).absolute()
-    versions = Versions(folder)
-    versions.finish()
-    present = versions.present()
+    versions = VersionStore(folder)
+    versions.complete_pending()
+    present = versions.read_files()
     if present["ha.cf"] is None:
         raise ControlError("node-no-files", path=folder / "ha.cf")
     cluster = None if args.only_here else Cluster.around(folder)
@@ -79,7 +79,7 @@ def change(args: argparse.Namespace) -> int:
     return 1 if refused else 0
 
 
-def _interrupted(present: Texts, cluster: Cluster | None) -> NodeEdit:
+def _interrupted(present: FileContents, cluster: Cluster | None) -> NodeEdit:
     """What leads from the files back to the list that is in use: another change was written, and never loaded."""
     if cluster is None:
         return NodeEdit()
@@ -90,11 +90,11 @@ def _interrupted(present: Texts, cluster: Cluster | None) -> NodeEdit:
     return NodeEdit("".join(less), "".join(more))
 
 
-def _nodes(texts: Texts) -> list[str]:
+def _nodes(texts: FileContents) -> list[str]:
     return [one.word for one in ha_cf.parse((texts["ha.cf"] or b"").decode("utf-8", "replace"))[0].nodes]
 
 
-def _wanted(args: argparse.Namespace, before: Texts) -> NodeEdit:
+def _wanted(args: argparse.Namespace, before: FileContents) -> NodeEdit:
     """Raises ControlError for what the files cannot have."""
     if args.act == "cancel":
         return NodeEdit()
@@ -125,11 +125,11 @@ def _name(given: str) -> str:
     return name
 
 
-def _text(texts: Texts, name: str) -> str:
+def _text(texts: FileContents, name: str) -> str:
     return (texts[name] or b"").decode("utf-8", "surrogateescape")
 
 
-def _after(before: Texts, wanted: NodeEdit, *, witness: bool) -> Texts:
+def _after(before: FileContents, wanted: NodeEdit, *, witness: bool) -> FileContents:
     yaml = node_edit.edit_yaml(_text(before, "hbcore.yaml"), wanted, witness=witness)
     made = {
         "ha.cf": node_edit.edit_ha_cf(_text(before, "ha.cf"), wanted),
@@ -140,7 +140,9 @@ def _after(before: Texts, wanted: NodeEdit, *, witness: bool) -> Texts:
     return {**before, **changed}
 
 
-def _steps(before: Texts, after: Texts, nodes: NodeEdit, back: NodeEdit) -> Iterator[tuple[Texts, NodeEdit]]:
+def _steps(
+    before: FileContents, after: FileContents, nodes: NodeEdit, back: NodeEdit
+) -> Iterator[tuple[FileContents, NodeEdit]]:
     """Two nodes alone go by what the network tells them, and three by their votes. Between the two both nodes have to
     agree, so that no node ever goes by the one while another goes by the other. `back`: see _interrupted.
     """
@@ -153,7 +155,7 @@ def _steps(before: Texts, after: Texts, nodes: NodeEdit, back: NodeEdit) -> Iter
     yield after, nodes if nodes != NodeEdit() else back
 
 
-def _agreeing(texts: Texts) -> Texts:
+def _agreeing(texts: FileContents) -> FileContents:
     yaml = node_edit.set_majority(_text(texts, "hbcore.yaml"), enabled=True)
     return {**texts, "hbcore.yaml": yaml.encode("utf-8", "surrogateescape")}
 
@@ -178,7 +180,11 @@ def _refuse(cluster: Cluster, wanted: NodeEdit) -> None:
 
 
 def _carried_out(
-    args: argparse.Namespace, folder: Path, versions: Versions, steps: list[tuple[Texts, NodeEdit]], wanted: NodeEdit
+    args: argparse.Namespace,
+    folder: Path,
+    versions: VersionStore,
+    steps: list[tuple[FileContents, NodeEdit]],
+    wanted: NodeEdit,
 ) -> bool:
     """Whether a new node is heard."""
     new = bool(wanted.add) and not args.only_here and not args.no_copy
@@ -189,7 +195,7 @@ def _carried_out(
     for number, (texts, nodes) in enumerate(steps):
         # The last step from three nodes to two must go through, or a pair that has just lost a node serves nothing.
         needs_quorum = number == 0 or bool(nodes.add)
-        present = versions.present()
+        present = versions.read_files()
         try:
             step = changeset.make(
                 folder, versions, present, texts, only_here=args.only_here, nodes=nodes, needs_quorum=needs_quorum
@@ -208,19 +214,21 @@ def _carried_out(
     return new and _copy(args, folder, steps[-1][0], start=True) and _heard(wanted.add)
 
 
-def _take_back(args: argparse.Namespace, folder: Path, versions: Versions, agreeing: Texts, wanted: NodeEdit) -> None:
+def _take_back(
+    args: argparse.Namespace, folder: Path, versions: VersionStore, agreeing: FileContents, wanted: NodeEdit
+) -> None:
     """Two nodes that both had to agree for a third one go on as before."""
     _rest(folder)  # until a node that was lost counts as down
     yaml = node_edit.set_majority(_text(agreeing, "hbcore.yaml"), enabled=False)
     before = {**agreeing, "hbcore.yaml": yaml.encode("utf-8", "surrogateescape")}
     targets = tuple(words.split()[-1] for words in wanted.ucast)
     nodes = NodeEdit("", wanted.add, (), targets)
-    step = changeset.make(folder, versions, versions.present(), before, nodes=nodes, needs_quorum=False)
+    step = changeset.make(folder, versions, versions.read_files(), before, nodes=nodes, needs_quorum=False)
     step.write(args.line, args.reason)
     step.load(together=True)
 
 
-def _copy(args: argparse.Namespace, folder: Path, texts: Texts, *, start: bool = False) -> bool:
+def _copy(args: argparse.Namespace, folder: Path, texts: FileContents, *, start: bool = False) -> bool:
     """The new node gets its files, by SSH. `start`: it has them, and hbcored is started there; whether it was. Raises
     ControlError.
     """

@@ -95,7 +95,7 @@ def _install(pieces: Sequence[Piece], prefix: Path) -> list[Path]:
             path.unlink(missing_ok=True)
             path.symlink_to(_target(piece, prefix))
         else:
-            atomic_file.put(path, piece.text.encode(), piece.mode)
+            atomic_file.write_bytes(path, piece.text.encode(), piece.mode)
         made.append(path)
     return made
 

@@ -17,8 +17,8 @@ from pathlib import Path
 
 from hbcore.admin.load_config import readable
 from hbcore.cli.operate.status import put_json, put_lines
-from hbcore.host.firewall.inspect_nftables import Packet
-from hbcore.host.net.procfs_net import own_addresses
+from hbcore.host.firewall.inspect_nftables import SimulatedPacket
+from hbcore.host.net.procfs_net import list_local_addresses
 from hbcore.links.sockets import get_broadcast_address
 from hbcore.messages import format_message
 from hbcore.model.config import ClusterConfig, Media
@@ -31,7 +31,7 @@ MLD_QUERY = "130"  # RFC 3810; iptables has no name for it
 def firewall(args: argparse.Namespace) -> int:
     """Raises ControlError where the files are wrong."""
     config, _, _ = readable(Path(args.config), "firewall")
-    wanted = openings(config, own_addresses())
+    wanted = openings(config, list_local_addresses())
     if args.json:
         put_json({name: commands(wanted) for name, commands in KINDS.items()})
         return 0
@@ -42,7 +42,7 @@ def firewall(args: argparse.Namespace) -> int:
     return 0
 
 
-def openings(config: ClusterConfig, own: set[str]) -> list[Packet]:
+def openings(config: ClusterConfig, own: set[str]) -> list[SimulatedPacket]:
     """The heartbeats that come in from others by a network, then their connections. `own`: addresses of this machine; a
     ucast line that names one leads to us. A broadcast's `target` is "" where its device has no address now.
     """
@@ -50,34 +50,36 @@ def openings(config: ClusterConfig, own: set[str]) -> list[Packet]:
     for link in (one for one in config.links if one.is_network and one.target not in own):
         six = link.media in SIX
         source = link.target if link.is_unicast else ""
-        connections.append(Packet("in", link.device, link.port, six, source, kind="tcp"))
+        connections.append(SimulatedPacket("in", link.device, link.port, six, source, protocol="tcp"))
         if link.is_unicast:
-            found.append(Packet("in", link.device, link.port, six, source))
+            found.append(SimulatedPacket("in", link.device, link.port, six, source))
         else:
             found.append(
-                Packet("in", link.device, link.port, six, target=link.target or get_broadcast_address(link.device))
+                SimulatedPacket(
+                    "in", link.device, link.port, six, destination=link.target or get_broadcast_address(link.device)
+                )
             )
     return list(dict.fromkeys(found + connections))
 
 
-def nftables(wanted: Sequence[Packet]) -> list[str]:
+def nftables(wanted: Sequence[SimulatedPacket]) -> list[str]:
     """Inserted, so that they stand before what drops."""
     rules = []
     for one in wanted:
-        which = f"saddr {one.source}" if one.source else f"daddr {one.target}" if one.target else ""
-        family = "ip6 " if one.six else "ip "
-        rules.append(f'"{one.device}" {family + which + " " if which else ""}{one.kind} dport {one.port}')
+        which = f"saddr {one.source}" if one.source else f"daddr {one.destination}" if one.destination else ""
+        family = "ip6 " if one.ipv6 else "ip "
+        rules.append(f'"{one.device}" {family + which + " " if which else ""}{one.protocol} dport {one.port}')
     rules += [f'"{device}" ip protocol igmp' for device in _joined(wanted, six=False)]
     rules += [f'"{device}" icmpv6 type {{ nd-neighbor-solicit, nd-neighbor-advert }}' for device in _six(wanted)]
     rules += [f'"{device}" icmpv6 type mld-listener-query' for device in _joined(wanted, six=True)]
     return [f"nft insert rule inet filter input iifname {rule} accept" for rule in dict.fromkeys(rules)]
 
 
-def iptables(wanted: Sequence[Packet]) -> list[str]:
+def iptables(wanted: Sequence[SimulatedPacket]) -> list[str]:
     rules = []
     for one in wanted:
-        which = f" -s {one.source}" if one.source else f" -d {one.target}" if one.target else ""
-        rules.append((one.six, f"{one.device}{which} -p {one.kind} --dport {one.port}"))
+        which = f" -s {one.source}" if one.source else f" -d {one.destination}" if one.destination else ""
+        rules.append((one.ipv6, f"{one.device}{which} -p {one.protocol} --dport {one.port}"))
     rules += [(False, f"{device} -p igmp") for device in _joined(wanted, six=False)]
     icmp = [(device, kind) for device in _six(wanted) for kind in DISCOVERY]
     icmp += [(device, MLD_QUERY) for device in _joined(wanted, six=True)]
@@ -85,42 +87,44 @@ def iptables(wanted: Sequence[Packet]) -> list[str]:
     return [f"{'ip6tables' if six else 'iptables'} -I INPUT -i {rule} -j ACCEPT" for six, rule in rules]
 
 
-def firewalld(wanted: Sequence[Packet]) -> list[str]:
+def firewalld(wanted: Sequence[SimulatedPacket]) -> list[str]:
     """firewalld has zones where others have interfaces; the default zone's, unless --zone is added. Most of its zones
     let all of ICMPv6 in, and it has no name for a part of it that we need.
     """
     rules = []
     for one in wanted:
         which = f'source address="{one.source}" ' if one.source else ""
-        which += f'destination address="{one.target}" ' if one.target else ""
-        family = "ipv6" if one.six else "ipv4"
-        rules.append(f'rich-rule=\'rule family="{family}" {which}port port="{one.port}" protocol="{one.kind}" accept\'')
+        which += f'destination address="{one.destination}" ' if one.destination else ""
+        family = "ipv6" if one.ipv6 else "ipv4"
+        rules.append(
+            f'rich-rule=\'rule family="{family}" {which}port port="{one.port}" protocol="{one.protocol}" accept\''
+        )
     rules += ["protocol=igmp"] if _joined(wanted, six=False) else []
     rules += ["protocol=ipv6-icmp"] if _six(wanted) else []
     lines = [f"firewall-cmd --permanent --add-{rule}" for rule in dict.fromkeys(rules)]
     return [*lines, "firewall-cmd --reload"] if lines else []
 
 
-def ufw(wanted: Sequence[Packet]) -> list[str]:
+def ufw(wanted: Sequence[SimulatedPacket]) -> list[str]:
     """Its own rules (before6.rules) let neighbour discovery and MLD in."""
     rules = []
     for one in wanted:
-        which = f"from {one.source} to any" if one.source else f"to {one.target or 'any'}"
-        rules.append(f"{one.device} {which} port {one.port} proto {one.kind}")
+        which = f"from {one.source} to any" if one.source else f"to {one.destination or 'any'}"
+        rules.append(f"{one.device} {which} port {one.port} proto {one.protocol}")
     rules += [f"{device} to 224.0.0.0/4 proto igmp" for device in _joined(wanted, six=False)]
     return [f"ufw allow in on {rule}" for rule in dict.fromkeys(rules)]
 
 
-def _joined(wanted: Sequence[Packet], *, six: bool) -> list[str]:
+def _joined(wanted: Sequence[SimulatedPacket], *, six: bool) -> list[str]:
     """Devices on which groups of this family are joined."""
-    groups = (one for one in wanted if one.target and ip_address(one.target).is_multicast)
-    return list(dict.fromkeys(one.device for one in groups if one.six is six))
+    groups = (one for one in wanted if one.destination and ip_address(one.destination).is_multicast)
+    return list(dict.fromkeys(one.device for one in groups if one.ipv6 is six))
 
 
-def _six(wanted: Sequence[Packet]) -> list[str]:
-    return list(dict.fromkeys(one.device for one in wanted if one.six))
+def _six(wanted: Sequence[SimulatedPacket]) -> list[str]:
+    return list(dict.fromkeys(one.device for one in wanted if one.ipv6))
 
 
-KINDS: dict[str, Callable[[Sequence[Packet]], list[str]]] = {
+KINDS: dict[str, Callable[[Sequence[SimulatedPacket]], list[str]]] = {
     "nftables": nftables, "iptables": iptables, "firewalld": firewalld, "ufw": ufw,
 }  # fmt: skip

@@ -17,22 +17,22 @@ from hbcore.api.errors import ControlError
 from hbcore.cli import confirm
 from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.host.net import real_server as real
-from hbcore.host.net.interface_table import Tables
-from hbcore.host.net.real_server import Steps
-from hbcore.host.netlink.dump import Dumps
+from hbcore.host.net.interface_table import InterfaceTable
+from hbcore.host.net.real_server import RealServerPlan
+from hbcore.host.netlink.dump import NetlinkDumper
 from hbcore.messages import format_message
 
 
 def real_server(args: argparse.Namespace) -> int:
     """Exit code. Raises ControlError."""
-    ip, host, old = args.address, asyncio.run(_host()), real.recorded()
+    ip, host, old = args.address, asyncio.run(_host()), real.load_setup()
     if args.undo:
         new = real.without_address(old, ip)
-        todo = real.steps(old, new, host) if ip in old.addresses else Steps()
+        todo = real.plan_changes(old, new, host) if ip in old.addresses else RealServerPlan()
         remarks = []
     else:
         new = real.with_address(old, ip, host)
-        todo = real.steps(old, new, host)
+        todo = real.plan_changes(old, new, host)
         remarks = list(_remarks(host, ip, first=not old.addresses))
     if not args.json:
         nothing = "lvs-not-here" if args.undo else "lvs-here"
@@ -42,8 +42,8 @@ def real_server(args: argparse.Namespace) -> int:
         raise ControlError("not-permitted", format_message("lvs-root-only"))
     agreed = wanted and confirm.consents(args, format_message("act-ask"))
     if agreed:
-        said = real.carry_out(todo)
-        if left := real.steps(old, new, asyncio.run(_host())):
+        said = real.apply_plan(todo)
+        if left := real.plan_changes(old, new, asyncio.run(_host())):
             raise ControlError("lvs-unfinished", ip=ip, why=said or "; ".join(_lines(left)))
     if args.json:
         put_json({**_plain(todo), "done": agreed})
@@ -54,40 +54,42 @@ def real_server(args: argparse.Namespace) -> int:
     return 1 if wanted and not agreed else 0
 
 
-def _remarks(host: Tables, ip: str, *, first: bool) -> Iterator[str]:
+def _remarks(host: InterfaceTable, ip: str, *, first: bool) -> Iterator[str]:
     """Raises ControlError where the address is not a load balancer's."""
-    if (there := real.elsewhere(host, ip)) is not None:
-        device = host.device(there.ifindex)
-        if real.is_own(host, there):
+    if (there := real.find_non_loopback(host, ip)) is not None:
+        device = host.get_device_name(there.ifindex)
+        if real.is_base_address(host, there):
             raise ControlError("lvs-own-address", ip=ip, device=device)
         yield format_message("lvs-elsewhere", ip=ip, device=device, address=f"{ip}/{there.prefix}")
-    if first and not Path(real.BOOTED).is_dir():
-        yield format_message("lvs-no-systemd", path=real.SCRIPT)
+    if first and not Path(real.SYSTEMD_RUNTIME_DIR).is_dir():
+        yield format_message("lvs-no-systemd", path=real.SCRIPT_PATH)
 
 
-async def _host() -> Tables:
-    dumps = Dumps()
+async def _host() -> InterfaceTable:
+    dumps = NetlinkDumper()
     try:
-        return Tables(await dumps.links(), await dumps.addresses(), ())
+        return InterfaceTable(await dumps.list_interfaces(), await dumps.list_addresses(), ())
     finally:
         dumps.close()
 
 
-def _lines(todo: Steps) -> Iterator[str]:
+def _lines(todo: RealServerPlan) -> Iterator[str]:
     """Every value and file, in the order in which they change."""
-    yield from (format_message("lvs-off", address=real.shown(ip)) for ip in todo.off)
-    yield from (format_message("lvs-set", key=key, value=value) for key, value in todo.back.items())
+    yield from (format_message("lvs-off", address=real.format_cidr(ip)) for ip in todo.remove_ips)
+    yield from (format_message("lvs-set", key=key, value=value) for key, value in todo.restore_sysctls.items())
     for path, text in todo.files.items():
         yield format_message("lvs-write" if text else "lvs-delete", path=path)
         yield from (f"    {line}" for line in text.splitlines())
-    yield from (format_message("lvs-set", key=key, value=value) for key, value in todo.settings.items())
-    yield from (format_message("lvs-on", address=real.shown(ip)) for ip in todo.on)
+    yield from (format_message("lvs-set", key=key, value=value) for key, value in todo.set_sysctls.items())
+    yield from (format_message("lvs-on", address=real.format_cidr(ip)) for ip in todo.add_ips)
 
 
-def _plain(todo: Steps) -> dict[str, object]:
+def _plain(todo: RealServerPlan) -> dict[str, object]:
     return {
-        "removed": [real.shown(ip) for ip in todo.off],
-        "added": [real.shown(ip) for ip in todo.on],
-        "settings": {f"net.ipv4.conf.all.{key}": value for key, value in {**todo.back, **todo.settings}.items()},
+        "removed": [real.format_cidr(ip) for ip in todo.remove_ips],
+        "added": [real.format_cidr(ip) for ip in todo.add_ips],
+        "settings": {
+            f"net.ipv4.conf.all.{key}": value for key, value in {**todo.restore_sysctls, **todo.set_sysctls}.items()
+        },
         "files": {path: text or None for path, text in todo.files.items()},
     }

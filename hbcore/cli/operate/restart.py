@@ -61,7 +61,7 @@ def again(runtime: Path, *, managed: bool = False) -> tuple[int, int]:
     except PermissionError:
         raise ControlError("not-permitted", format_message("root-only")) from None
     if not old:
-        raise ControlError("no-daemon", path=runtime / instance_lock.NAME)
+        raise ControlError("no-daemon", path=runtime / instance_lock.LOCK_FILE)
     if not (new := _successor(runtime, old, until)):
         raise ControlError("restart-refused", pid=old, why=_why(asked_s))
     if not managed:  # systemd has its own readiness protocol
@@ -76,7 +76,7 @@ def _await_answer(runtime: Path, until: float) -> None:
             local_daemon.status()
             return
         except ControlError:
-            if time.monotonic() > until or not instance_lock.holder(runtime):
+            if time.monotonic() > until or not instance_lock.find_holder(runtime):
                 raise
         time.sleep(STEP_S)
 
@@ -95,7 +95,7 @@ def _successor(runtime: Path, old: int, until: float) -> int:
     """Process number of the new hbcored, 0 where none came up."""
     seen = time.monotonic()
     while (at := time.monotonic()) < until:
-        now = instance_lock.holder(runtime)
+        now = instance_lock.find_holder(runtime)
         if now not in (0, old):
             return now
         if _children(old):

@@ -44,11 +44,11 @@ def stop(args: argparse.Namespace) -> int:
     if args.dry_run:
         return actions.show_plan(args, local_daemon.ask(lambda client: client.plan_action(SHUTDOWN)))
     try:
-        pid = instance_lock.holder(runtime)
+        pid = instance_lock.find_holder(runtime)
     except PermissionError:
         raise ControlError("not-permitted", format_message("root-only")) from None
     if not pid:
-        raise ControlError("no-daemon", path=runtime / instance_lock.NAME)
+        raise ControlError("no-daemon", path=runtime / instance_lock.LOCK_FILE)
     before, plan = _preview(args)
     if plan is not None and not args.force and actions.interactive(args):
         if not actions.confirm(plan, SHUTDOWN):
@@ -147,7 +147,7 @@ async def _terminate(runtime: Path, timeout_s: float) -> None:
     """Ask hbcored to stop and wait until it has exited."""
     pid = _signal(runtime)
     begun = reported = time.monotonic()
-    while instance_lock.holder(runtime):
+    while instance_lock.find_holder(runtime):
         now = time.monotonic()
         if now - begun > timeout_s:
             raise ControlError("stop-late", pid=pid, seconds=round(timeout_s))
@@ -160,7 +160,7 @@ async def _terminate(runtime: Path, timeout_s: float) -> None:
 def _signal(runtime: Path) -> int:
     """Send the stop request and return hbcored's process ID."""
     try:
-        pid = instance_lock.holder(runtime)
+        pid = instance_lock.find_holder(runtime)
         if not _is_service(pid):
             return instance_lock.signal_holder(runtime, signal.SIGTERM)
         if subprocess.run(["systemctl", "stop", "--no-block", UNIT], check=False, capture_output=True).returncode:

@@ -18,8 +18,8 @@ from hbcore.api.errors import ControlError, check_helper_reply
 from hbcore.api.schema import ApiStruct, EmptyPayload
 from hbcore.daemon.state_writer import Told
 from hbcore.host.process import instance_lock
-from hbcore.host.process.run import told
-from hbcore.host.timer_alignment import next_turn
+from hbcore.host.process.run import call_helper
+from hbcore.host.timer_alignment import sleep_until_tick
 from hbcore.messages.coded_text import MessageRef, with_ref
 
 CHANGED = "files-written"  # the event
@@ -77,7 +77,7 @@ class ConfigFiles:
         seen = await asyncio.to_thread(self._changed_ns)
         while True:
             self.versioned = seen > 0
-            await next_turn(WATCH_S)
+            await sleep_until_tick(WATCH_S)
             now = await asyncio.to_thread(self._changed_ns)
             if now != seen:
                 told(CHANGED, {}, "info")
@@ -115,4 +115,4 @@ class ConfigFiles:
         """
         seconds = APPLY_S if method in STOPS_GROUPS else PATIENCE_S
         argv = low_priority_argv("hbcore.admin.change.worker", method)
-        return await told(argv, said, seconds, self._environment, goes_on=method in WRITING)
+        return await call_helper(argv, said, seconds, self._environment, keep_running=method in WRITING)

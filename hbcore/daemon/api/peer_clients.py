@@ -30,7 +30,7 @@ from hbcore.api.client.public import (
 from hbcore.api.errors import make_message
 from hbcore.api.schema import ClusterEvent, HistoryParams, LvsDirector, Message, OperationOutput, OutputParams
 from hbcore.daemon.state_writer import Told
-from hbcore.host.process.run import end
+from hbcore.host.process.run import kill_process
 from hbcore.model.config import ClusterConfig, Media
 from hbcore.model.keys import MIN_STRONG_KEY_BITS, Keyring
 from hbcore.tunnel.protocol import Addresses, Listener, Secret, Setup, Trouble, path_to
@@ -183,7 +183,7 @@ class OtherNodes:
             async with asyncio.timeout(AGAIN_S):
                 return await process.wait()
         except TimeoutError:
-            end(process)
+            kill_process(process)
             return await process.wait()
 
     def _setup(self) -> Setup:

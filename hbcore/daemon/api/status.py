@@ -39,7 +39,7 @@ from hbcore.engine.policy.placement import choose_placement
 from hbcore.engine.policy.protection_gaps import find_protection_gaps, protection_level
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
-from hbcore.host.storage.atomic_file import Kept
+from hbcore.host.storage.atomic_file import QuarantinedFile
 from hbcore.messages.coded_text import coded, join_reasons
 from hbcore.messages.time_format import format_time
 from hbcore.model.config import MANUAL_TAKEOVER, MS, RELATIONS, SECOND, FenceDevice
@@ -80,7 +80,7 @@ class Extra(Struct):
     awaited: Mapping[str, tuple[str, ...]] = field(default_factory=dict)  # missing network devices: facts.Look
     namesake: tuple[bytes, ...] = ()  # MACs of a machine that beats in this node's name
     beside: tuple[bytes, ...] = ()  # and of one in the peer's
-    lost: list[Kept] = field(default_factory=list)
+    lost: list[QuarantinedFile] = field(default_factory=list)
     failures: Mapping[tuple[str, str], str] = field(default_factory=dict)  # journal.Journal.failures
     there: dict[str, tuple[str, str, float | None]] = field(default_factory=dict)  # state, node, since: _there_since
     unreachable: Mapping[str, Message] = field(default_factory=dict)  # by node: other_nodes.OtherNodes.unreachable

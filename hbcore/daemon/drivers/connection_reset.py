@@ -18,7 +18,7 @@ from hbcore.engine.state import EngineState
 from hbcore.host import clock
 from hbcore.host.net import tcp_tickle
 from hbcore.host.process import threads
-from hbcore.host.timer_alignment import until_next
+from hbcore.host.timer_alignment import seconds_until_tick
 from hbcore.ipc.protocol import Clients
 from hbcore.model.config import SECOND
 from hbcore.model.tcp_flows import Flow, FlowsByAddress, FlowTracker
@@ -66,7 +66,7 @@ class OldConnections:
         self._theirs: dict[str, tuple[Flow, ...]] = {}
         self._came: dict[str, tuple[str, float]] = {}  # what was put on here: its device, and how long it counts as new
         self._resets: dict[str, asyncio.Task[None]] = {}
-        self._thread = threads.started(1, "clients")
+        self._thread = threads.start_pool(1, "clients")
 
     def close(self) -> None:
         for task in self._resets.values():
@@ -80,7 +80,7 @@ class OldConnections:
         while True:
             pause_s = await self._look()
             try:
-                await asyncio.wait_for(self._wake.wait(), until_next(ceil(pause_s)))
+                await asyncio.wait_for(self._wake.wait(), seconds_until_tick(ceil(pause_s)))
             except TimeoutError:
                 pass
             self._wake.clear()
@@ -111,9 +111,11 @@ class OldConnections:
 
     async def _connections(self, ips: set[str]) -> dict[str, list[Flow]]:
         """Looked at anew only where this machine accepted or ended one since: it takes the kernel milliseconds."""
-        at = ips, tcp_tickle.counts()
+        at = ips, tcp_tickle.read_tcp_counters()
         if at != self._seen_at:
-            self._seen = await asyncio.get_running_loop().run_in_executor(self._thread, tcp_tickle.established, ips)
+            self._seen = await asyncio.get_running_loop().run_in_executor(
+                self._thread, tcp_tickle.list_established, ips
+            )
             self._seen_at = at
         return self._seen
 
@@ -127,7 +129,7 @@ class OldConnections:
         for ip in told.keys() & self._came.keys() - self._resets.keys():
             self._begin(ip)
 
-    def announce(self, device: str, ips: Iterable[str], sure_ns: int = 0) -> None:
+    def announce(self, device: str, ips: Iterable[str], verified_until_ns: int = 0) -> None:
         """These addresses are on this host, and the neighbours are told so."""
         for ip in ips:
             self._stop(ip)
@@ -135,7 +137,7 @@ class OldConnections:
             self._came[ip] = device, _now_s() + SHUT_S
             self._begin(ip)
 
-    def hush(self, ips: Iterable[str]) -> None:
+    def stop_announcing(self, ips: Iterable[str]) -> None:
         """They go: their connections are looked at once more, so that the other node knows the youngest, too. They stay
         in the kernel after them."""
         for ip in ips:
@@ -169,7 +171,7 @@ class OldConnections:
             sent = 0
             for at in range(0, len(old), AT_ONCE):
                 try:
-                    sent += tcp_tickle.tickle(ip, old[at : at + AT_ONCE], device)
+                    sent += tcp_tickle.send_tickles(ip, old[at : at + AT_ONCE], device)
                 except OSError:
                     return  # it is gone, or its device
                 await asyncio.sleep(GAP_S)

@@ -16,7 +16,7 @@ from typing import Any, Protocol
 
 from msgspec import Struct
 
-from hbcore.host.fence_agent_paths import FOLDERS, secret_of
+from hbcore.host.fence_agent_paths import SEARCH_PATH, read_secret
 from hbcore.host.process.run import run_process
 from hbcore.messages.coded_text import coded, join_reasons
 from hbcore.model.config import SECOND, FenceDevice
@@ -177,11 +177,11 @@ async def state(device: FenceDevice) -> str:
 
 async def run(device: FenceDevice, action: str) -> tuple[int, str]:
     """Exit code and the end of what the agent complained of; 1 where it could not run, or took too long."""
-    path = shutil.which(device.agent, path=FOLDERS)
+    path = shutil.which(device.agent, path=SEARCH_PATH)
     if path is None:
-        return 1, f"there is no {device.agent} in {FOLDERS}"
+        return 1, f"there is no {device.agent} in {SEARCH_PATH}"
     try:
-        secrets = [(option, await asyncio.to_thread(secret_of, file)) for option, file in device.secrets]
+        secrets = [(option, await asyncio.to_thread(read_secret, file)) for option, file in device.secrets]
     except OSError as error:
         return 1, f"{error.filename}: {error.strerror}"
     options = [(name, value) for name, value in device.options if name != "delay" or not device.delay_ns]
@@ -191,7 +191,7 @@ async def run(device: FenceDevice, action: str) -> tuple[int, str]:
             [path],
             device.timeout_ns / SECOND,
             stdin="".join(f"{name}={value}\n" for name, value in given).encode(),
-            env={"PATH": FOLDERS, "LC_ALL": "C.UTF-8"},
+            env={"PATH": SEARCH_PATH, "LC_ALL": "C.UTF-8"},
             max_stderr=READ,
             kill="group-on-timeout",  # a daemon that stops must not interrupt a power operation
         )

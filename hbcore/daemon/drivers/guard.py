@@ -33,7 +33,7 @@ class Gatekeeper:
         self._definitions = definitions
         self._valid_s = address_lifetime_s(compute_lease_timing(timing))
 
-    def gate(self, ip: str) -> Gate | None:
+    def get_gate(self, ip: str) -> Gate | None:
         """None: this address needs none."""
         return next(self._gates((ip,)), None)
 
@@ -42,7 +42,7 @@ class Gatekeeper:
             Gate(a.ip, g.is_director) for g in self._definitions() if g.is_gated for a in g.addresses if a.ip in ips
         )
 
-    def uses(self, ip: str) -> bool:
+    def is_in_use(self, ip: str) -> bool:
         """Whether a group runs with this address here now."""
         return any(address.ip == ip for group in self._definitions() for address in group.addresses)
 
@@ -57,32 +57,32 @@ class Gatekeeper:
         """
         self._usable = self._usable or not trouble
 
-    def shut(self, ips: Sequence[str]) -> str:
+    def install_gates(self, ips: Sequence[str]) -> str:
         """Before these addresses are put on; "", or the errno for which they must not be. What is open stays so."""
         needed = list(self._gates(frozenset(ips)))
         # Loading a saved ruleset can restore the gate of an address that is no longer guarded; nobody would open it.
-        if stale := self.installed().intersection(ips).difference(gate.ip for gate in needed):
-            self.lift(sorted(stale))
+        if stale := self.list_gated_addresses().intersection(ips).difference(gate.ip for gate in needed):
+            self.remove_gates(sorted(stale))
         gates = needed if self._usable else []
-        trouble = self._guard.install(gates) if gates else ""
+        trouble = self._guard.install_gates(gates) if gates else ""
         if not trouble and (again := self._lifted.intersection(gate.ip for gate in gates)):
             self._lifted -= again
             self._back(tuple(again))
         return trouble
 
-    def installed(self) -> set[str]:
+    def list_gated_addresses(self) -> set[str]:
         """Return the addresses that have a gate in the kernel, including gates restored from a saved ruleset."""
-        return self._guard.gated_addresses()
+        return self._guard.list_gated_addresses()
 
     def silenced(self, ip: str) -> bool:
         """Whether the kernel keeps it silent now: then nobody may speak for it past the gate either."""
-        return self._usable and self._guard.remaining(ip) is None and self.gate(ip) is not None
+        return self._usable and self._guard.read_remaining_ns(ip) is None and self.get_gate(ip) is not None
 
-    def lift(self, ips: Sequence[str]) -> None:
+    def remove_gates(self, ips: Sequence[str]) -> None:
         """After they are off. Also where they need none: another definition may have had one."""
         self._lifting(tuple(ips))
         self._lifted.update(ips)
-        self._guard.lift(ips)
+        self._guard.remove_gates(ips)
 
     def close(self) -> None:
         self._guard.close()

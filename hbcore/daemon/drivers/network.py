@@ -12,9 +12,9 @@ from hbcore.daemon.drivers.guard import Gatekeeper
 from hbcore.daemon.state_writer import Told
 from hbcore.engine.engine import Engine
 from hbcore.host.neighbor.arp_frames import UNMARKED
-from hbcore.host.neighbor.service import ArpBook
-from hbcore.host.net.vip import Addresses
-from hbcore.host.netlink.client import Netlink
+from hbcore.host.neighbor.service import NeighborService
+from hbcore.host.net.vip import VipManager
+from hbcore.host.netlink.client import NetlinkClient
 from hbcore.ipc import protocol
 from hbcore.model.events import AddressObserved
 
@@ -27,23 +27,28 @@ class Network:
         seen: Callable[[list[AddressObserved]], None], tell: Told,
     ) -> None:  # fmt: skip
         config, groups = engine.state.config, engine.state.groups.values()
-        self._netlink = Netlink()
+        self._netlink = NetlinkClient()
         self._vips = [address for group in groups for d in group.definitions for address in d.addresses]
         self.gates = Gatekeeper(
             config.timing, lambda: engine.definitions, lambda ips: send(protocol.Lifted(ips)),
             lambda ips: send(protocol.Lifted(ips, back=True)),
         )  # fmt: skip
-        self.addresses = Addresses(self._netlink, [address.ip for address in self._vips], gates=self.gates)
+        self.addresses = VipManager(self._netlink, [address.ip for address in self._vips], gates=self.gates)
         mark = config.cluster_id[: len(UNMARKED)]
-        self.arp = ArpBook(self.addresses.present, seen, mark, silenced=self.gates.silenced)
+        self.arp = NeighborService(self.addresses.filter_present, seen, mark, is_silenced=self.gates.silenced)
         self.clients = OldConnections(
-            self.addresses.vips, lambda: held(engine.state), send, tell, self.addresses.present, self.gates.silenced
+            self.addresses.vips,
+            lambda: held(engine.state),
+            send,
+            tell,
+            self.addresses.filter_present,
+            self.gates.silenced,
         )
         self.addresses.announcers = (self.arp, self.clients)
 
     async def lift_stale(self) -> None:
         """Gates that a daemon left which died; before the engine may start anything."""
-        await self.addresses.lift_stale(self._vips)
+        await self.addresses.remove_stale_gates(self._vips)
 
     def close(self) -> None:
         self.clients.close()

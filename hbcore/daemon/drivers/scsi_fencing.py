@@ -16,7 +16,7 @@ from pathlib import Path
 from hbcore.daemon.drivers.fencing import LOOK_S, run
 from hbcore.host.reboot import reboot
 from hbcore.host.storage import atomic_file, scsi_reservations
-from hbcore.host.storage.scsi_reservations import Registered
+from hbcore.host.storage.scsi_reservations import RegisteredKeys
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import FenceDevice
 
@@ -84,18 +84,18 @@ class DiskLock:
         except OSError as error:
             self.trouble = f"{error.filename}: {error.strerror}"
 
-    async def _read(self) -> dict[str, Registered]:
+    async def _read(self) -> dict[str, RegisteredKeys]:
         """Raises OSError."""
-        return {disk: await asyncio.to_thread(scsi_reservations.read, disk) for disk in self._disks}
+        return {disk: await asyncio.to_thread(scsi_reservations.read_keys, disk) for disk in self._disks}
 
     def _remember(self, seen: dict[str, int]) -> None:
         """Before anything can be mounted here. Raises OSError."""
         if seen != self._seen:
-            atomic_file.put(self._kept, json.dumps({f"{self._key:x}": seen}).encode())
+            atomic_file.write_bytes(self._kept, json.dumps({f"{self._key:x}": seen}).encode())
             self._seen = seen
 
 
-def taken_away(seen: int | None, now: Registered, key: int) -> bool:
+def taken_away(seen: int | None, now: RegisteredKeys, key: int) -> bool:
     """Another node removed the key. `seen`: the disk's generation when it was last there, None: never since this
     machine started. A disk that lost all keys with its power counts from 0 again, and that is nobody's doing.
     """

@@ -17,8 +17,8 @@ from msgspec.structs import replace
 from hbcore.agents.lookup import Missing, Places, find
 from hbcore.engine.groups.blockers import DISK_LOCKED, SCRIPT_MISSING
 from hbcore.host.net import vip
-from hbcore.host.net.interface_table import Tables
-from hbcore.host.net.vip_placement import HostAddress, Resolved, network
+from hbcore.host.net.interface_table import InterfaceTable
+from hbcore.host.net.vip_placement import HostAddress, VipPlacement, parse_network
 from hbcore.ipc.protocol import Place
 from hbcore.model.config import ClusterConfig, GroupDef, Weight
 from hbcore.model.events import GroupEnvironment, InterfacesRead
@@ -38,22 +38,27 @@ class Look(Struct, frozen=True):
 
 
 def gather(
-    config: ClusterConfig, definitions: tuple[GroupDef, ...], host: Tables, config_dir: Path, *, locked: bool = False
+    config: ClusterConfig,
+    definitions: tuple[GroupDef, ...],
+    host: InterfaceTable,
+    config_dir: Path,
+    *,
+    locked: bool = False,
 ) -> Look:
     """`definitions`: what the groups run by here, be it that of the files in `config_dir` or the one last agreed.
     `locked`: this node may not write to the shared disks (hbcore/daemon/drivers/scsi_fencing.py).
     """
     groups, places = [], []
     own: dict[str, tuple[str, ...]] = {}
-    gateway = functools.cache(vip.gateway)  # asked once for a device, however many groups are there
+    gateway = functools.cache(vip.find_default_gateway)  # asked once for a device, however many groups are there
     for group in definitions:
         facts, found = _group(config, group, host, config_dir, own, gateway)
         if locked and group.weight is Weight.HEAVY and not facts.problem:
             facts = replace(facts, problem=DISK_LOCKED)
         groups.append(facts)
         places += found
-    services = host.services([a for g in definitions for a in g.addresses], _devices(config))
-    awaited = missing(config, definitions, host.devices)
+    services = host.list_service_interfaces([a for g in definitions for a in g.addresses], _devices(config))
+    awaited = missing(config, definitions, host.device_names)
     return Look(InterfacesRead(services, tuple(groups)), tuple(places), own, awaited)
 
 
@@ -74,20 +79,20 @@ def missing(
 def _group(
     config: ClusterConfig,
     group: GroupDef,
-    host: Tables,
+    host: InterfaceTable,
     config_dir: Path,
     own: dict[str, tuple[str, ...]],
     gateway: Callable[[str], str],
 ) -> tuple[GroupEnvironment, list[Place]]:
     problem = ""
     places: list[Place] = []
-    first: Resolved | None = None
+    first: VipPlacement | None = None
     devices: dict[str, str] = {}
     ends = address_lifetime_s(compute_lease_timing(config.timing)) if group.can_be_gated else 0
     gated, director = group.is_gated, group.is_director
     for wanted in group.addresses:
         place = host.resolve(wanted)
-        if isinstance(place, Resolved):
+        if isinstance(place, VipPlacement):
             first = first or place
             devices[wanted.ip] = place.device
             places.append(Place(group.name, place.ifindex, place.ip, place.prefix, gated, director, ends))
@@ -99,24 +104,24 @@ def _group(
     if group.addresses and first is None:
         return GroupEnvironment(group.name, problem=problem), places
     if first is None:  # no address: its machine is asked for where the heartbeats go
-        first = host.base(next(iter(_devices(config)), ""))
+        first = host.get_base_placement(next(iter(_devices(config)), ""))
     if first is None:
         device = next(iter(_devices(config)), "")
-        on_port = any(link.name == device and link.port_of for link in host.links)
+        on_port = any(link.name == device and link.master_index for link in host.interfaces)
         return GroupEnvironment(group.name, problem=problem or ("address-on-port" if on_port else "")), places
-    here = host.own(first.device)
+    here = host.get_base_addresses(first.device)
     own[first.device] = tuple(a.ip for a in here)
     links = (host.by_index[place.ifindex] for place in places)
     no_carrier = tuple(sorted({link.name for link in links if not link.carrier}))
     return GroupEnvironment(
         group.name,
         first.device,
-        first.base,
+        first.base_ip,
         _control(config, first, here, gateway),
         problem,
         no_carrier,
         tuple((ip, device) for ip, device in devices.items() if device != first.device),
-        any(host.instances(ip, device) for ip, device in devices.items()),
+        any(host.find_addresses(ip, device) for ip, device in devices.items()),
     ), places
 
 
@@ -125,7 +130,7 @@ def _devices(config: ClusterConfig) -> list[str]:
 
 
 def _control(
-    config: ClusterConfig, place: Resolved, own: list[HostAddress], gateway: Callable[[str], str]
+    config: ClusterConfig, place: VipPlacement, own: list[HostAddress], gateway: Callable[[str], str]
 ) -> str:  # fmt: skip
     """Return the ping node or gateway that tests the connectivity of the VIP's interface, or "" (safety.md 1).
 
@@ -133,7 +138,7 @@ def _control(
     interface, cable and switch, whatever the VIP's own prefix is. The interface's default gateway always counts, even
     outside those subnets (an `onlink` route). A ping group counts only if all members do, since any one answers for it.
     """
-    subnets = [network(place.ip, place.prefix), *(a.network for a in own)]
+    subnets = [parse_network(place.ip, place.prefix), *(a.network for a in own)]
     router = gateway(place.device)
 
     def on_link(ip: str) -> bool:

@@ -15,9 +15,9 @@ from hbcore.daemon.monitors import host_facts
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.host import clock
-from hbcore.host.neighbor.service import ArpBook
-from hbcore.host.net.vip import Addresses
-from hbcore.host.netlink.client import AddressEvent, LinkEvent
+from hbcore.host.neighbor.service import NeighborService
+from hbcore.host.net.vip import VipManager
+from hbcore.host.netlink.client import AddressEvent, InterfaceEvent
 from hbcore.ipc import protocol
 from hbcore.model import events
 from hbcore.model.config import ClusterConfig, GroupDef
@@ -32,7 +32,7 @@ class Lookout:
     """
 
     def __init__(
-        self, config: ClusterConfig, config_dir: Path, engine: Engine, addresses: Addresses, arp: ArpBook, *,
+        self, config: ClusterConfig, config_dir: Path, engine: Engine, addresses: VipManager, arp: NeighborService, *,
         step: Step, send: Callable[[protocol.Places | protocol.Watch], None], note: Callable[[LogEvent], object],
         locked: Callable[[], bool],
     ) -> None:  # fmt: skip
@@ -62,14 +62,14 @@ class Lookout:
         """
         while True:
             by = self._engine.definitions
-            host = await self._addresses.look_around()
+            host = await self._addresses.read_interfaces()
             if by == self._engine.definitions:  # else pulse would be told the places of before
                 break
-        self._arp.own = host.macs
+        self._arp.local_macs = host.macs
         look = host_facts.gather(self._config, by, host, self._config_dir, locked=self._locked())
         found, self.own, self._looked = look.facts, look.own, by
         self._devices = frozenset([link.device for link in self._config.links] + [g.device for g in found.groups])
-        self._devices |= {host.device(place.ifindex) for place in look.places}
+        self._devices |= {host.get_device_name(place.ifindex) for place in look.places}
         watched: dict[str, list[str]] = {}
         addresses = {g.name: [a.ip for a in g.addresses] for g in by}
         for group in found.groups:
@@ -106,20 +106,20 @@ class Lookout:
         there are by now, one look answers them all. What concerns none of our devices is looked at soon, and once for
         all that was told meanwhile: containers come and go by the hundred.
         """
-        async for reports in self._addresses.reports():
+        async for reports in self._addresses.watch_events():
             ours = {a.ip: a.device or "" for g in self._engine.definitions for a in g.addresses}
             gone: set[str] = set()
             now = False
             for report in reports:
                 if isinstance(report, AddressEvent):
-                    if report.ip in ours and not report.added and not report.ours:
+                    if report.ip in ours and not report.added and not report.self_initiated:
                         gone.add(report.ip)
                     elif report.ip not in ours or (report.added and self._is_stray(report.ip)):
                         self._look_soon()
-                elif isinstance(report, LinkEvent):
+                elif isinstance(report, InterfaceEvent):
                     if report.device in self._devices:
                         now = True
-                        self._step(events.CarrierChanged(report.device, report.up, report.other_mac))
+                        self._step(events.CarrierChanged(report.device, report.up, report.mac_changed))
                     else:
                         self._look_soon()
                 else:
@@ -149,6 +149,6 @@ class Lookout:
     async def _tell_gone(self, ips: Mapping[str, str]) -> None:
         """What is not here any more. With each address comes its device, "" where any will do."""
         if ips:
-            here = await self._addresses.present(ips)
+            here = await self._addresses.filter_present(ips)
             now_ns = clock.now_ns()
             self._step(*(events.AddressRemoved(ip, now_ns) for ip in sorted(ips.keys() - here)))

@@ -17,9 +17,9 @@ from hbcore.daemon.api.status import Extra
 from hbcore.engine.state import EngineState
 from hbcore.host import clock
 from hbcore.host.firewall import inspect_nftables
-from hbcore.host.firewall.inspect_nftables import Packet
-from hbcore.host.net.vip import Addresses
-from hbcore.host.net.vip_placement import Link as Interface
+from hbcore.host.firewall.inspect_nftables import SimulatedPacket
+from hbcore.host.net.vip import VipManager
+from hbcore.host.net.vip_placement import HostInterface as Interface
 from hbcore.model.config import SECOND, LinkConfig, Media
 
 FILTER_NS = 10 * SECOND  # how long what the packet filter said is believed
@@ -32,8 +32,8 @@ class LinkCauses(Struct):
     """Remembers nothing but what the packet filter said."""
 
     links: tuple[LinkConfig, ...]
-    addresses: Addresses
-    _filter: dict[Packet, Cause] = field(default_factory=dict)
+    addresses: VipManager
+    _filter: dict[SimulatedPacket, Cause] = field(default_factory=dict)
     _filtered_ns: int = 0
 
     async def look(self, state: EngineState, met: Extra) -> dict[str, Cause]:
@@ -45,7 +45,7 @@ class LinkCauses(Struct):
         ]
         states = {name: min((one[name] for one in seen), key=BEST.index) for name in seen[0]}
         silent = [link for link in self.links if states.get(link.name, "up") != "up"]
-        interfaces = {i.name: i for i in (await self.addresses.look_around()).links} if silent else {}
+        interfaces = {i.name: i for i in (await self.addresses.read_interfaces()).interfaces} if silent else {}
         names = {i.index: i.name for i in interfaces.values()}
         found: dict[str, Cause] = {}
         for link in silent:
@@ -63,7 +63,9 @@ class LinkCauses(Struct):
         if not link.is_network:
             return "link-line-silent", {"device": link.device, "baud": str(link.baud)}
         if link.is_unicast and not ip_address(link.target).is_link_local:
-            subnets = [address.network for address in (await self.addresses.look_around()).own(link.device)]
+            subnets = [
+                address.network for address in (await self.addresses.read_interfaces()).get_base_addresses(link.device)
+            ]
             if not any(ip_address(link.target) in subnet for subnet in subnets):
                 listed = ", ".join(dict.fromkeys(map(str, subnets))) or "-"
                 return "link-not-on-device", {"target": link.target, "device": link.device, "subnets": listed}
@@ -76,9 +78,9 @@ class LinkCauses(Struct):
             self._filter.clear()
             self._filtered_ns = now
         source, target = (link.target, "") if link.is_unicast else ("", link.target)
-        asked = Packet("in", link.device, link.port, link.media in SIX, source, target)
+        asked = SimulatedPacket("in", link.device, link.port, link.media in SIX, source, target)
         if asked not in self._filter:
-            rules = await inspect_nftables.ruleset()
+            rules = await inspect_nftables.read_ruleset()
             self._filter[asked] = await asyncio.to_thread(_ruled, asked, rules)  # thousands of rules take a while
         return self._filter[asked]
 
@@ -90,17 +92,17 @@ def _at_hand(link: LinkConfig, interface: Interface | None, names: Mapping[int, 
             return "link-device-off", {"device": link.device}
         if not interface.carrier:
             return "link-no-carrier", {"device": link.device}
-        if interface.port_of:
-            return "link-on-port", {"device": link.device, "whole": names.get(interface.port_of, "its bridge")}
+        if interface.master_index:
+            return "link-on-port", {"device": link.device, "whole": names.get(interface.master_index, "its bridge")}
     return trouble if trouble[0] not in ("", "link-send-failed") else None
 
 
-def _ruled(asked: Packet, rules: list[dict[str, object]] | None) -> Cause:
+def _ruled(asked: SimulatedPacket, rules: list[dict[str, object]] | None) -> Cause:
     args = {"device": asked.device, "port": str(asked.port)}
     if rules is None:
         return "link-none-comes", args
-    leaving = replace(asked, way="out", source="", target=asked.source or asked.target)
+    leaving = replace(asked, direction="out", source="", destination=asked.source or asked.destination)
     for packet, code in ((asked, "link-rule-in"), (leaving, "link-rule-out")):
-        if ruled := inspect_nftables.dropped(rules, packet):
-            return code if ruled.sure else f"{code}-perhaps", {**args, "chain": ruled.chain}
+        if ruled := inspect_nftables.find_dropping_chain(rules, packet):
+            return code if ruled.certain else f"{code}-perhaps", {**args, "chain": ruled.chain}
     return "link-none-comes-unfiltered", args

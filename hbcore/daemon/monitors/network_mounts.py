@@ -13,8 +13,8 @@ from collections.abc import Callable, Collection, Iterable
 from hbcore.config.mounts import Mount, iter_mounts
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
-from hbcore.host.process.run import end
-from hbcore.host.timer_alignment import next_turn
+from hbcore.host.process.run import kill_process
+from hbcore.host.timer_alignment import sleep_until_tick
 
 EVERY_S = 10.0
 PATIENCE_S = 5.0
@@ -33,7 +33,7 @@ class Shares:
     async def watch(self) -> None:
         """As long as the daemon lives."""
         while True:
-            await next_turn(EVERY_S)
+            await sleep_until_tick(EVERY_S)
             await self.look()
 
     async def look(self) -> None:
@@ -75,6 +75,6 @@ async def _ends(process: asyncio.subprocess.Process) -> bool:
         async with asyncio.timeout(PATIENCE_S):
             await process.wait()
     except TimeoutError:
-        end(process)
+        kill_process(process)
         return False
     return True

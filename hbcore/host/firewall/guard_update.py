@@ -11,195 +11,237 @@ from __future__ import annotations
 import functools
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from collections.abc import Set as AnySet
+from collections.abc import Set as AbstractSet
 
 from msgspec import Struct
 
 from hbcore.engine.pulse.leases import GateUpdate
-from hbcore.host.firewall.guard_ruleset import ALIVE, KEPT, TICKETS, V4, V6, Set, Version
-from hbcore.host.netlink.nftables import Message
-from hbcore.host.netlink.rtnetlink import packed
+from hbcore.host.firewall.guard_ruleset import (
+    ALIVE_KEYS,
+    IPV4_SETS,
+    IPV6_SETS,
+    SHARED_BY_OPEN,
+    TOKEN_SETS,
+    IpVersionSets,
+    NftSet,
+)
+from hbcore.host.netlink.nftables import NftMessage
+from hbcore.host.netlink.rtnetlink import pack_ip
 from hbcore.model.timing import timeout_ms
 
-FEWEST = 8  # addresses for which it is worth to share: fewer are renewed as cheaply each for itself
-SPREAD_MS = 1  # leases of one proof may differ by so much, by where their milliseconds begin
+MIN_SHARED_ADDRESSES = 8  # addresses for which it is worth to share: fewer are renewed as cheaply each for itself
+MAX_SPREAD_MS = 1  # leases of one proof may differ by so much, by where their milliseconds begin
 
 LeasedAddresses = tuple[str, ...]  # addresses that are opened and renewed together
-Elements = Mapping[Set, AnySet[bytes]]
+Elements = Mapping[NftSet, AbstractSet[bytes]]
 
 
-class Change(Struct, frozen=True, dict=True):
+class GuardUpdate(Struct, frozen=True, dict=True):
     """`going` is refused where one is not there, `timed` where one is. `lapsed`: leases that stay as they are."""
 
-    lapsed: AnySet[LeasedAddresses] = frozenset()
-    going: Elements = {}
-    lasting: Elements = {}
-    timed: Mapping[Set, Sequence[tuple[AnySet[bytes], int]]] = {}
+    expired: AbstractSet[LeasedAddresses] = frozenset()
+    deletions: Elements = {}
+    additions: Elements = {}
+    timed_additions: Mapping[NftSet, Sequence[tuple[AbstractSet[bytes], int]]] = {}
 
     @functools.cached_property
-    def messages(self) -> list[Message]:
-        lasting = [message for one, keys in self.lasting.items() for message in one.lasting(keys)]
-        return without(self.going) + lasting + put(self.timed)
+    def messages(self) -> list[NftMessage]:
+        additions = [message for nft_set, keys in self.additions.items() for message in nft_set.add_elements(keys)]
+        return build_deletions(self.deletions) + additions + build_timed_additions(self.timed_additions)
 
-    def kept(self, before: Elements) -> dict[Set, AnySet[bytes]]:
+    def apply_to_shared(self, before: Elements) -> dict[NftSet, AbstractSet[bytes]]:
         """What is in these sets after it."""
-        return {one: before[one] - self.going.get(one, set()) | self.lasting.get(one, set()) for one in KEPT.values()}
+        return {
+            nft_set: before[nft_set] - self.deletions.get(nft_set, set()) | self.additions.get(nft_set, set())
+            for nft_set in SHARED_BY_OPEN.values()
+        }
 
     @functools.cached_property
-    def shares(self) -> bool:
+    def uses_shared(self) -> bool:
         """Whether it relies on what is in `kept`, or changes it."""
-        touched = [one for some in (self.going, self.lasting, self.timed) for one, keys in some.items() if keys]
-        return any(one not in KEPT and one not in TICKETS for one in touched)
+        touched = [
+            nft_set
+            for elements in (self.deletions, self.additions, self.timed_additions)
+            for nft_set, keys in elements.items()
+            if keys
+        ]
+        return any(nft_set not in SHARED_BY_OPEN and nft_set not in TOKEN_SETS for nft_set in touched)
 
 
-def guessed(leases: Mapping[LeasedAddresses, GateUpdate], kept: Elements) -> Change | None:
+def plan_fast_renewal(leases: Mapping[LeasedAddresses, GateUpdate], shared: Elements) -> GuardUpdate | None:
     """The two that are usual, where `kept` is true: no look is needed, and the kernel refuses where they are wrong.
 
     All that is in `kept` comes, and nothing else: then only ALIVE is new. Or one lease that does not share, and is too
     small to.
     """
-    times = {timeout_ms(swap.remaining_ns) for swap in leases.values()}
-    ms = min(times, default=0)
-    if ms < 1 or max(times) > ms + SPREAD_MS or any(swap.open_gate for swap in leases.values()):
+    timeouts = {timeout_ms(update.remaining_ns) for update in leases.values()}
+    ms = min(timeouts, default=0)
+    if ms < 1 or max(timeouts) > ms + MAX_SPREAD_MS or any(update.open_gate for update in leases.values()):
         return None
-    some, none = tuple(leases), frozenset[bytes]()
-    places = _all_spots(some)
-    if len(some) == 1 and not _is_much(some) and not any(places.get(one, none) & kept[KEPT[one]] for one in KEPT):
-        return _alone(some, ms)
-    return None if any(places.get(one, none) != kept[KEPT[one]] for one in KEPT) else _all_kept(some, ms)
+    addresses, empty = tuple(leases), frozenset[bytes]()
+    elements = _get_renewal_elements(addresses)
+    if (
+        len(addresses) == 1
+        and not _is_worth_sharing(addresses)
+        and not any(elements.get(nft_set, empty) & shared[SHARED_BY_OPEN[nft_set]] for nft_set in SHARED_BY_OPEN)
+    ):
+        return _plan_single_renewal(addresses, ms)
+    return (
+        None
+        if any(elements.get(nft_set, empty) != shared[SHARED_BY_OPEN[nft_set]] for nft_set in SHARED_BY_OPEN)
+        else _plan_shared_renewal(addresses, ms)
+    )
 
 
 @functools.lru_cache(maxsize=8)  # what is left of a lease at its renewal hardly ever changes
-def _alone(leases: tuple[LeasedAddresses, ...], ms: int) -> Change:
-    places = _all_spots(leases)
-    return Change(going=places, timed={one: [(keys, ms)] for one, keys in places.items() if one in KEPT})
+def _plan_single_renewal(leases: tuple[LeasedAddresses, ...], ms: int) -> GuardUpdate:
+    elements = _get_renewal_elements(leases)
+    return GuardUpdate(
+        deletions=elements,
+        timed_additions={nft_set: [(keys, ms)] for nft_set, keys in elements.items() if nft_set in SHARED_BY_OPEN},
+    )
 
 
 @functools.lru_cache(maxsize=8)
-def _all_kept(leases: tuple[LeasedAddresses, ...], ms: int) -> Change:
-    going = {one: keys for one, keys in _all_spots(leases).items() if one in TICKETS} | ALIVE
-    return Change(going=going, timed={one: [(keys, ms)] for one, keys in ALIVE.items()})
+def _plan_shared_renewal(leases: tuple[LeasedAddresses, ...], ms: int) -> GuardUpdate:
+    deletions = {
+        nft_set: keys for nft_set, keys in _get_renewal_elements(leases).items() if nft_set in TOKEN_SETS
+    } | ALIVE_KEYS
+    return GuardUpdate(
+        deletions=deletions, timed_additions={nft_set: [(keys, ms)] for nft_set, keys in ALIVE_KEYS.items()}
+    )
 
 
-def swapped(
+def plan_renewal(
     leases: Mapping[LeasedAddresses, GateUpdate],
-    there: Elements,
-    outlasts: Callable[[LeasedAddresses], bool],
+    present: Elements,
+    outlasts_token: Callable[[LeasedAddresses], bool],
     *,
     may_share: bool,
-) -> Change:
+) -> GuardUpdate:
     """`there`: all elements of every set that opens or is a ticket. `outlasts`: whether ALIVE lives longer than the
     ticket of this lease. `may_share`: whether `there` is sure to be true of `kept` when this is done.
     """
-    alive = all(keys <= there[one] for one, keys in ALIVE.items())
-    usable = {one: there[one] | there[kept] if alive else there[one] for one, kept in KEPT.items()}
-    usable |= {one: there[one] for one in TICKETS}
-    times: dict[LeasedAddresses, int] = {}
-    coming: dict[Set, set[bytes]] = defaultdict(set)
-    relying: LeasedAddresses | None = None
-    for lease, swap in leases.items():
-        ms, places = timeout_ms(swap.remaining_ns), spots(lease)
-        needed = [one for one in places if one in TICKETS or not swap.open_gate]
-        if ms < 1 or not all(places[one] <= usable[one] for one in needed):
+    alive = all(keys <= present[nft_set] for nft_set, keys in ALIVE_KEYS.items())
+    usable = {
+        nft_set: present[nft_set] | present[shared_set] if alive else present[nft_set]
+        for nft_set, shared_set in SHARED_BY_OPEN.items()
+    }
+    usable |= {nft_set: present[nft_set] for nft_set in TOKEN_SETS}
+    timeouts: dict[LeasedAddresses, int] = {}
+    renewed: dict[NftSet, set[bytes]] = defaultdict(set)
+    dependent_lease: LeasedAddresses | None = None
+    for lease, update in leases.items():
+        ms, elements = timeout_ms(update.remaining_ns), get_lease_elements(lease)
+        needed = [nft_set for nft_set in elements if nft_set in TOKEN_SETS or not update.open_gate]
+        if ms < 1 or not all(elements[nft_set] <= usable[nft_set] for nft_set in needed):
             continue
-        times[lease] = ms
-        for one, keys in places.items():
-            coming[one] |= keys
-        if not all(places[one] <= there[one] for one in needed):
-            relying = lease
+        timeouts[lease] = ms
+        for nft_set, keys in elements.items():
+            renewed[nft_set] |= keys
+        if not all(elements[nft_set] <= present[nft_set] for nft_set in needed):
+            dependent_lease = lease
 
     # What is in `kept` and has no new right goes on until ALIVE ends, so that is left alone. That it lived when the
     # others went is then proved by a ticket that ends before it. Where none does, the rest goes, a ticket's time early.
-    others = alive and any(there[kept] - coming[one] for one, kept in KEPT.items())
-    untouched = others and (relying is None or outlasts(relying))
-    together, common_ms = _alike(leases, times) if may_share and not untouched else (set[LeasedAddresses](), 0)
+    others_share = alive and any(
+        present[shared_set] - renewed[nft_set] for nft_set, shared_set in SHARED_BY_OPEN.items()
+    )
+    keep_alive = others_share and (dependent_lease is None or outlasts_token(dependent_lease))
+    sharing, common_ms = (
+        _select_sharing_leases(leases, timeouts) if may_share and not keep_alive else (set[LeasedAddresses](), 0)
+    )
 
-    going: dict[Set, AnySet[bytes]] = {one: coming[one] & there[one] for one in (*KEPT, *TICKETS)}
-    lasting: dict[Set, AnySet[bytes]] = {}
-    timed: dict[Set, list[tuple[AnySet[bytes], int]]] = defaultdict(list)
-    for one, kept in KEPT.items():
-        placed = {key for lease in together for key in spots(lease).get(one, ())}
-        going[kept] = there[kept] & coming[one] if untouched else there[kept] - placed
-        lasting[kept] = placed - there[kept]
-        for lease in times.keys() - together:  # an address on its way to another group may be in two leases
-            keys = spots(lease).get(one, frozenset()) - placed
-            timed[one].append((keys, times[lease]))
+    deletions: dict[NftSet, AbstractSet[bytes]] = {
+        nft_set: renewed[nft_set] & present[nft_set] for nft_set in (*SHARED_BY_OPEN, *TOKEN_SETS)
+    }
+    additions: dict[NftSet, AbstractSet[bytes]] = {}
+    timed_additions: dict[NftSet, list[tuple[AbstractSet[bytes], int]]] = defaultdict(list)
+    for nft_set, shared_set in SHARED_BY_OPEN.items():
+        placed = {key for lease in sharing for key in get_lease_elements(lease).get(nft_set, ())}
+        deletions[shared_set] = present[shared_set] & renewed[nft_set] if keep_alive else present[shared_set] - placed
+        additions[shared_set] = placed - present[shared_set]
+        for lease in timeouts.keys() - sharing:  # an address on its way to another group may be in two leases
+            keys = get_lease_elements(lease).get(nft_set, frozenset()) - placed
+            timed_additions[nft_set].append((keys, timeouts[lease]))
             placed |= keys
-    if not untouched:
-        going |= {one: keys & there[one] for one, keys in ALIVE.items()}
-    if together:
-        timed |= {one: [(keys, common_ms)] for one, keys in ALIVE.items()}
-    return Change(leases.keys() - times.keys(), going, lasting, timed)
+    if not keep_alive:
+        deletions |= {nft_set: keys & present[nft_set] for nft_set, keys in ALIVE_KEYS.items()}
+    if sharing:
+        timed_additions |= {nft_set: [(keys, common_ms)] for nft_set, keys in ALIVE_KEYS.items()}
+    return GuardUpdate(leases.keys() - timeouts.keys(), deletions, additions, timed_additions)
 
 
-def _alike(
-    leases: Mapping[LeasedAddresses, GateUpdate], times: Mapping[LeasedAddresses, int]
+def _select_sharing_leases(
+    leases: Mapping[LeasedAddresses, GateUpdate], timeouts: Mapping[LeasedAddresses, int]
 ) -> tuple[set[LeasedAddresses], int]:
     """The renewals that leave most addresses the same time, and the shortest of it."""
-    renewed = {lease: ms for lease, ms in times.items() if not leases[lease].open_gate}
-    addresses = Counter[int]()
+    renewed = {lease: ms for lease, ms in timeouts.items() if not leases[lease].open_gate}
+    address_counts = Counter[int]()
     for lease, ms in renewed.items():
-        addresses[ms] += len(lease)
-    for usual_ms, _ in addresses.most_common(1):
-        least_ms = min(ms for ms in addresses if ms >= usual_ms - SPREAD_MS)
-        together = {lease for lease, ms in renewed.items() if least_ms <= ms <= least_ms + SPREAD_MS}
-        if _is_much(together):
-            return together, least_ms
+        address_counts[ms] += len(lease)
+    for common_ms, _ in address_counts.most_common(1):
+        min_ms = min(ms for ms in address_counts if ms >= common_ms - MAX_SPREAD_MS)
+        sharing = {lease for lease, ms in renewed.items() if min_ms <= ms <= min_ms + MAX_SPREAD_MS}
+        if _is_worth_sharing(sharing):
+            return sharing, min_ms
     return set(), 0
 
 
-def _is_much(leases: Iterable[LeasedAddresses]) -> bool:
-    return sum(map(len, leases)) >= FEWEST
+def _is_worth_sharing(leases: Iterable[LeasedAddresses]) -> bool:
+    return sum(map(len, leases)) >= MIN_SHARED_ADDRESSES
 
 
 @functools.lru_cache(maxsize=8)
-def tickets(leases: tuple[LeasedAddresses, ...], ms: int) -> tuple[dict[Set, set[bytes]], list[Message]]:
+def plan_tokens(leases: tuple[LeasedAddresses, ...], ms: int) -> tuple[dict[NftSet, set[bytes]], list[NftMessage]]:
     """Where the tickets of these leases belong, and the messages that put them there."""
-    wanted = spots_of(leases, TICKETS)
-    return wanted, put({one: [(keys, ms)] for one, keys in wanted.items()})
+    token_keys = collect_elements(leases, TOKEN_SETS)
+    return token_keys, build_timed_additions({nft_set: [(keys, ms)] for nft_set, keys in token_keys.items()})
 
 
 # -- where a lease has its elements ------------------------------------------------------------------------------------
 
 
 @functools.lru_cache(maxsize=256)  # the same few, many times a second
-def spots(lease: LeasedAddresses) -> dict[Set, frozenset[bytes]]:
+def get_lease_elements(lease: LeasedAddresses) -> dict[NftSet, frozenset[bytes]]:
     """A ticket on its first address for all of them, and each in every set that opens it."""
-    keys = list(map(key_of, lease))
-    found: dict[Set, set[bytes]] = defaultdict(set)
+    keys = list(map(ip_to_key, lease))
+    elements: dict[NftSet, set[bytes]] = defaultdict(set)
     for key in keys:
-        for one in version_of(key).opens:
-            found[one].add(key)
+        for nft_set in get_version_sets(key).open_sets:
+            elements[nft_set].add(key)
     for key in keys[:1]:
-        found[version_of(key).ticket].add(key)
-    return {one: frozenset(some) for one, some in found.items()}
+        elements[get_version_sets(key).tokens].add(key)
+    return {nft_set: frozenset(set_keys) for nft_set, set_keys in elements.items()}
 
 
 @functools.lru_cache(maxsize=4)
-def _all_spots(leases: tuple[LeasedAddresses, ...]) -> dict[Set, frozenset[bytes]]:
-    return {one: frozenset(keys) for one, keys in spots_of(leases, (*KEPT, *TICKETS)).items()}
+def _get_renewal_elements(leases: tuple[LeasedAddresses, ...]) -> dict[NftSet, frozenset[bytes]]:
+    return {
+        nft_set: frozenset(keys) for nft_set, keys in collect_elements(leases, (*SHARED_BY_OPEN, *TOKEN_SETS)).items()
+    }
 
 
-def spots_of(leases: Iterable[LeasedAddresses], sets: Iterable[Set]) -> dict[Set, set[bytes]]:
+def collect_elements(leases: Iterable[LeasedAddresses], sets: Iterable[NftSet]) -> dict[NftSet, set[bytes]]:
     """Of all of them, in these sets."""
-    found: dict[Set, set[bytes]] = defaultdict(set)
-    for places in map(spots, leases):
-        for one in places.keys() & sets:
-            found[one] |= places[one]
-    return found
+    elements: dict[NftSet, set[bytes]] = defaultdict(set)
+    for lease_elements in map(get_lease_elements, leases):
+        for nft_set in lease_elements.keys() & sets:
+            elements[nft_set] |= lease_elements[nft_set]
+    return elements
 
 
-def key_of(ip: str) -> bytes:
-    return packed(ip)[1]
+def ip_to_key(ip: str) -> bytes:
+    return pack_ip(ip)[1]
 
 
-def version_of(key: bytes) -> Version:
-    return V4 if len(key) == 4 else V6
+def get_version_sets(key: bytes) -> IpVersionSets:
+    return IPV4_SETS if len(key) == 4 else IPV6_SETS
 
 
-def without(going: Mapping[Set, Iterable[bytes]]) -> list[Message]:
-    return [message for one, keys in going.items() for message in one.without(keys)]
+def build_deletions(elements: Mapping[NftSet, Iterable[bytes]]) -> list[NftMessage]:
+    return [message for nft_set, keys in elements.items() for message in nft_set.delete_elements(keys)]
 
 
-def put(coming: Mapping[Set, Iterable[tuple[Iterable[bytes], int]]]) -> list[Message]:
-    return [message for one, some in coming.items() for message in one.timed(some)]
+def build_timed_additions(elements: Mapping[NftSet, Iterable[tuple[Iterable[bytes], int]]]) -> list[NftMessage]:
+    return [message for nft_set, batches in elements.items() for message in nft_set.add_timed_elements(batches)]

@@ -17,19 +17,19 @@ from msgspec import Struct
 ETHERTYPE = 0x0806
 BROADCAST = b"\xff" * 6
 REQUEST, REPLY = 1, 2
-ANY = ANYONE = "0.0.0.0"
-SNAP = 128  # bytes worth reading of a frame
+UNSPECIFIED_IP = UNSPECIFIED_REPLY_IP = "0.0.0.0"
+SNAPLEN_BYTES = 128  # bytes worth reading of a frame
 
 UNMARKED = b"\0" * 6
 _ARP = struct.Struct("!6s6sHHHBBH6s4s6s4s")
-_MIN_FRAME = 60
-_SENDER_AT, _TARGET_AT = 28, 38
+_MIN_FRAME_BYTES = 60
+_SENDER_OFFSET, _TARGET_OFFSET = 28, 38
 _MAX_RANGES = 60  # a jump of the kernel's filter reaches 255 instructions; a range takes two for each place
-_LOAD, _LOAD_BYTE, _EQUAL, _GREATER, _AT_LEAST, _GIVE = 0x20, 0x30, 0x15, 0x25, 0x35, 0x06
+_LOAD, _LOAD_BYTE, _JEQ, _JGT, _JGE, _RET = 0x20, 0x30, 0x15, 0x25, 0x35, 0x06
 _ACCEPT, _REJECT = -1, -2
 
 
-class Spoken(Struct, frozen=True):
+class NeighborPacket(Struct, frozen=True):
     """What a frame says. A request asks who has `target`; a reply says that `sender` is at `source`, to `target`.
 
     `source` is the MAC that the payload claims, `frame_source` that of the frame around it. `mark`: 6 bytes that nodes
@@ -37,80 +37,97 @@ class Spoken(Struct, frozen=True):
     """
 
     op: int
-    source: bytes
-    sender: str
-    target: str
-    frame_source: bytes
+    sender_mac: bytes
+    sender_ip: str
+    target_ip: str
+    frame_mac: bytes
     mark: bytes = UNMARKED
 
 
-def ask(mac: bytes, source: str, ip: str, to: bytes | None = None, mark: bytes = UNMARKED) -> bytes:
+def build_request(mac: bytes, source: str, ip: str, to_mac: bytes | None = None, mark: bytes = UNMARKED) -> bytes:
     """Who has `ip`? To everybody, or to one machine."""
-    return build(REQUEST, mac, source, ip, to or BROADCAST, mark)
+    return build_frame(REQUEST, mac, source, ip, to_mac or BROADCAST, mark)
 
 
-def tell(mac: bytes, ip: str, *, router: bool = False) -> list[bytes]:
+def build_announcements(mac: bytes, ip: str, *, router: bool = False) -> list[bytes]:
     """`ip` is here: both forms of gratuitous ARP, for some listen to one of them only."""
-    return [build(op, mac, ip, ip) for op in (REQUEST, REPLY)]
+    return [build_frame(op, mac, ip, ip) for op in (REQUEST, REPLY)]
 
 
-def build(op: int, mac: bytes, sender: str, target: str, to: bytes = BROADCAST, mark: bytes = UNMARKED) -> bytes:
+def build_frame(
+    op: int, mac: bytes, sender: str, target: str, to_mac: bytes = BROADCAST, mark: bytes = UNMARKED
+) -> bytes:
     """One frame. A reply names its receiver in the payload, too; in a request that field means nothing (RFC 826), and
     has the mark.
     """
-    named = to if op == REPLY else mark
-    packed = _ARP.pack(to, mac, ETHERTYPE, 1, 0x0800, 6, 4, op, mac, inet_aton(sender), named, inet_aton(target))
-    return packed.ljust(_MIN_FRAME, b"\0")
+    target_mac = to_mac if op == REPLY else mark
+    packed = _ARP.pack(
+        to_mac, mac, ETHERTYPE, 1, 0x0800, 6, 4, op, mac, inet_aton(sender), target_mac, inet_aton(target)
+    )
+    return packed.ljust(_MIN_FRAME_BYTES, b"\0")
 
 
-def read(frame: bytes) -> Spoken | None:
+def parse_frame(frame: bytes) -> NeighborPacket | None:
     if len(frame) < _ARP.size:
         return None
-    _, source, ethertype, hardware, protocol, hlen, plen, op, mac, sender, named, target = _ARP.unpack_from(frame)
+    _, frame_mac, ethertype, hardware, protocol, hlen, plen, op, mac, sender, target_mac, target = _ARP.unpack_from(
+        frame
+    )
     if (ethertype, hardware, protocol, hlen, plen) != (ETHERTYPE, 1, 0x0800, 6, 4) or op not in (REQUEST, REPLY):
         return None
-    return Spoken(op, mac, inet_ntoa(sender), inet_ntoa(target), source, named if op == REQUEST else UNMARKED)
+    return NeighborPacket(
+        op, mac, inet_ntoa(sender), inet_ntoa(target), frame_mac, target_mac if op == REQUEST else UNMARKED
+    )
 
 
-def only_about(ips: Collection[str]) -> bytes:
+def build_filter(ips: Collection[str]) -> bytes:
     """The filter for frames whose sender or target address is one of `ips`, or near them where those are many."""
-    return passing((), map(inet_aton, ips), (_SENDER_AT, _TARGET_AT))
+    return compile_bpf((), map(inet_aton, ips), (_SENDER_OFFSET, _TARGET_OFFSET))
 
 
-def groups(ips: Collection[str]) -> frozenset[str]:
+def get_multicast_groups(ips: Collection[str]) -> frozenset[str]:
     """The multicast groups in which others are asked for these addresses: none, everybody is asked."""
     return frozenset()
 
 
-def passing(bytes_at: Collection[tuple[int, bytes]], words: Iterable[bytes], places: Collection[int]) -> bytes:
+def compile_bpf(
+    byte_matches: Collection[tuple[int, bytes]], words: Iterable[bytes], word_offsets: Collection[int]
+) -> bytes:
     """Classic BPF: frames with one of the values at each of `bytes_at`, and one of `words` (4 bytes) in one of
     `places`, or one between two of them, where they make more than _MAX_RANGES ranges.
 
     An array of struct sock_filter {u16 code, u8 jt, u8 jf, u32 k}, for SO_ATTACH_FILTER.
     """
-    rows: list[tuple[int, int | None, int | None, int]] = []  # code, where to if true and if false (None: on), value
-    for at, values in bytes_at:
-        rows.append((_LOAD_BYTE, None, None, at))
-        behind = len(rows) + len(values)
-        rows += [(_EQUAL, behind, None, value) for value in values[:-1]] + [(_EQUAL, behind, _REJECT, values[-1])]
-    wanted = ranges({int.from_bytes(word, "big") for word in words})
-    for at in places:
-        rows.append((_LOAD, None, None, at))
-        behind = len(rows) + 2 * len(wanted)
-        for low, high in wanted:
-            rows += [(_GREATER, len(rows) + 2, None, high), (_AT_LEAST, _ACCEPT, behind, low)]
-    rows += [(_GIVE, None, None, 0), (_GIVE, None, None, SNAP)]
+    program: list[tuple[int, int | None, int | None, int]] = []  # code, where to if true and if false (None: on), value
+    for offset, values in byte_matches:
+        program.append((_LOAD_BYTE, None, None, offset))
+        next_block = len(program) + len(values)
+        program += [(_JEQ, next_block, None, value) for value in values[:-1]] + [
+            (_JEQ, next_block, _REJECT, values[-1])
+        ]
+    word_ranges = merge_ranges({int.from_bytes(word, "big") for word in words})
+    for offset in word_offsets:
+        program.append((_LOAD, None, None, offset))
+        next_block = len(program) + 2 * len(word_ranges)
+        for low, high in word_ranges:
+            program += [(_JGT, len(program) + 2, None, high), (_JGE, _ACCEPT, next_block, low)]
+    program += [(_RET, None, None, 0), (_RET, None, None, SNAPLEN_BYTES)]
 
-    def jump(here: int, to: int | None) -> int:
-        return 0 if to is None else to % len(rows) - here - 1
+    def jump(index: int, target: int | None) -> int:
+        return 0 if target is None else target % len(program) - index - 1
 
-    packed = [struct.pack("=HBBI", code, jump(n, yes), jump(n, no), k) for n, (code, yes, no, k) in enumerate(rows)]
+    packed = [
+        struct.pack("=HBBI", code, jump(n, if_true), jump(n, if_false), k)
+        for n, (code, if_true, if_false, k) in enumerate(program)
+    ]
     return b"".join(packed)
 
 
-def ranges(numbers: Collection[int], most: int = _MAX_RANGES) -> list[tuple[int, int]]:
+def merge_ranges(numbers: Collection[int], max_ranges: int = _MAX_RANGES) -> list[tuple[int, int]]:
     """First and last of each run of `numbers`, in order; where there are more than `most`, the nearest ones are one."""
-    every = sorted(numbers)
-    gaps = sorted((low - high, at) for at, (high, low) in enumerate(itertools.pairwise(every), 1) if low - high > 1)
-    cuts = [0, *sorted(at for _, at in gaps[-(most - 1) :]), len(every)]
-    return [(every[begin], every[end - 1]) for begin, end in itertools.pairwise(cuts)] if every else []
+    ordered = sorted(numbers)
+    gaps = sorted(
+        (low - high, index) for index, (high, low) in enumerate(itertools.pairwise(ordered), 1) if low - high > 1
+    )
+    cuts = [0, *sorted(index for _, index in gaps[-(max_ranges - 1) :]), len(ordered)]
+    return [(ordered[begin], ordered[end - 1]) for begin, end in itertools.pairwise(cuts)] if ordered else []

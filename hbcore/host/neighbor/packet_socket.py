@@ -14,55 +14,59 @@ import struct
 from collections.abc import Callable, Collection
 
 from hbcore.host import clock
-from hbcore.host.neighbor.arp_frames import SNAP, Spoken
-from hbcore.host.neighbor.protocol import Spelling
+from hbcore.host.neighbor.arp_frames import SNAPLEN_BYTES, NeighborPacket
+from hbcore.host.neighbor.protocol import NeighborCodec
 from hbcore.host.net import bpf
 
 _SO_RCVBUFFORCE, _SO_TIMESTAMPNS = 33, 35  # asm-generic/socket.h
-_ROOM = 2 << 20  # the answers of a machine that has a thousand addresses, while this process has no turn
+_RECEIVE_BUFFER_BYTES = (
+    2 << 20
+)  # the answers of a machine that has a thousand addresses, while this process has no turn
 _TIMESPEC = struct.Struct("@ll")
-_ANCILLARY = socket.CMSG_SPACE(_TIMESPEC.size)
+_ANCILLARY_BYTES = socket.CMSG_SPACE(_TIMESPEC.size)
 _PACKET_OUTGOING = 4
 _SOL_PACKET, _IGNORE_OUTGOING = 263, 23  # linux/if_packet.h; from Linux 4.20 on
-_PER_WAKE = 64
-_DRAIN_WAKES = 64  # draining reads at most this many times _PER_WAKE frames
-_LOST = (errno.ENXIO, errno.ENODEV, errno.EBADF)
+_BATCH_FRAMES = 64
+_MAX_DRAIN_BATCHES = 64  # draining reads at most this many times _PER_WAKE frames
+_DEVICE_GONE_ERRNOS = (errno.ENXIO, errno.ENODEV, errno.EBADF)
 
-Heard = Callable[["Port", Spoken, int, bytes], None]  # on which port, what, when, and that card's MAC then
+PacketHandler = Callable[
+    ["Port", NeighborPacket, int, bytes], None
+]  # on which port, what, when, and that card's MAC then
 
 
-class Port:
+class PacketSocket:
     """Open on `device` from the start (raises OSError), hearing nothing until `listen`."""
 
-    def __init__(self, device: str, spelling: Spelling, heard: Heard) -> None:
+    def __init__(self, device: str, codec: NeighborCodec, on_packet: PacketHandler) -> None:
         self.device = device
-        self.spelling = spelling
-        self._members: list[socket.socket] = []  # in the multicast groups, as long as they are open
+        self.codec = codec
+        self._member_socks: list[socket.socket] = []  # in the multicast groups, as long as they are open
         self._joined: dict[str, socket.socket] = {}  # group -> which of them
-        self._listening: frozenset[str] = frozenset()
-        self._lost = False
-        self._heard = heard
+        self._filter_ips: frozenset[str] = frozenset()
+        self._stale = False
+        self._on_packet = on_packet
         self._empty_ns = clock.now_ns()
         self._sock = socket.socket(socket.AF_PACKET, socket.SOCK_RAW | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC, 0)
         try:
             self._sock.setsockopt(socket.SOL_SOCKET, _SO_TIMESTAMPNS, 1)
             with contextlib.suppress(PermissionError):  # root of a container: what the system allows has to do
-                self._sock.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, _ROOM)
+                self._sock.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, _RECEIVE_BUFFER_BYTES)
             with contextlib.suppress(OSError):
                 self._sock.setsockopt(_SOL_PACKET, _IGNORE_OUTGOING, 1)
-            bpf.attach(self._sock, spelling.only_about(()))
-            self._sock.bind((device, spelling.ETHERTYPE))
-            self._index = socket.if_nametoindex(device)
-            asyncio.get_running_loop().add_reader(self._sock, self._readable)
+            bpf.attach(self._sock, codec.build_filter(()))
+            self._sock.bind((device, codec.ETHERTYPE))
+            self._ifindex = socket.if_nametoindex(device)
+            asyncio.get_running_loop().add_reader(self._sock, self._read_batch)
         except OSError:
             self._sock.close()
             raise
 
     @property
-    def lost(self) -> bool:
+    def is_stale(self) -> bool:
         """The interface is gone or has another name now; whatever has this name needs a new socket."""
         try:
-            return self._lost or self._sock.getsockname()[0] != self.device
+            return self._stale or self._sock.getsockname()[0] != self.device
         except OSError:
             return True
 
@@ -76,84 +80,86 @@ class Port:
 
     def listen(self, ips: Collection[str]) -> None:
         """Hear what is said about these addresses only."""
-        if self._listening != frozenset(ips):
-            bpf.attach(self._sock, self.spelling.only_about(ips))
-            self._listening = frozenset(ips)
-        self._join(self.spelling.groups(ips))
+        if self._filter_ips != frozenset(ips):
+            bpf.attach(self._sock, self.codec.build_filter(ips))
+            self._filter_ips = frozenset(ips)
+        self._sync_groups(self.codec.get_multicast_groups(ips))
 
-    def hears(self, ips: Collection[str]) -> bool:
-        return self._listening.issuperset(ips)
+    def is_listening(self, ips: Collection[str]) -> bool:
+        return self._filter_ips.issuperset(ips)
 
     def send(self, frame: bytes) -> int:
         """0, or the errno where the frame did not leave."""
         try:
             self._sock.send(frame)
         except OSError as error:
-            self._lost = self._lost or error.errno in _LOST
+            self._stale = self._stale or error.errno in _DEVICE_GONE_ERRNOS
             return error.errno or errno.EIO
         return 0
 
     def drain(self) -> None:
         """Read all there is now."""
-        for _ in range(_DRAIN_WAKES):
-            if not self._readable():
+        for _ in range(_MAX_DRAIN_BATCHES):
+            if not self._read_batch():
                 return
 
     def close(self) -> None:
         asyncio.get_running_loop().remove_reader(self._sock)
         self._sock.close()
-        for member in self._members:
+        for member in self._member_socks:
             member.close()
 
-    def _join(self, groups: frozenset[str]) -> None:
+    def _sync_groups(self, groups: frozenset[str]) -> None:
         """Be in exactly these multicast groups, so that card and switches let through what is asked in them. Where IPv6
         is switched off nobody asks there; it is tried again each time.
         """
         with contextlib.suppress(OSError):
             for group in self._joined.keys() - groups:
-                self._joined.pop(group).setsockopt(socket.IPPROTO_IPV6, socket.IPV6_LEAVE_GROUP, self._packed(group))
+                self._joined.pop(group).setsockopt(
+                    socket.IPPROTO_IPV6, socket.IPV6_LEAVE_GROUP, self._pack_membership(group)
+                )
             for group in groups - self._joined.keys():
-                self._joined[group] = self._member(self._packed(group))
+                self._joined[group] = self._join_group(self._pack_membership(group))
 
-    def _member(self, group: bytes) -> socket.socket:
+    def _join_group(self, group: bytes) -> socket.socket:
         """A socket that is in this group now. One has room for some 300 (net.core.optmem_max)."""
-        for one in self._members:
+        for sock in self._member_socks:
             try:
-                one.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_JOIN_GROUP, group)
+                sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_JOIN_GROUP, group)
             except OSError as error:
                 if error.errno != errno.ENOMEM:
                     raise
             else:
-                return one
-        self._members.append(socket.socket(socket.AF_INET6, socket.SOCK_DGRAM | socket.SOCK_CLOEXEC))
-        self._members[-1].setsockopt(socket.IPPROTO_IPV6, socket.IPV6_JOIN_GROUP, group)
-        return self._members[-1]
+                return sock
+        self._member_socks.append(socket.socket(socket.AF_INET6, socket.SOCK_DGRAM | socket.SOCK_CLOEXEC))
+        self._member_socks[-1].setsockopt(socket.IPPROTO_IPV6, socket.IPV6_JOIN_GROUP, group)
+        return self._member_socks[-1]
 
-    def _packed(self, group: str) -> bytes:
-        return struct.pack("@16sI", socket.inet_pton(socket.AF_INET6, group), self._index)
+    def _pack_membership(self, group: str) -> bytes:
+        return struct.pack("@16sI", socket.inet_pton(socket.AF_INET6, group), self._ifindex)
 
-    def _readable(self) -> bool:
+    def _read_batch(self) -> bool:
         """Read up to a bound; whether there may be more."""
         mac = self.mac
-        for _ in range(_PER_WAKE):
-            floor = self._empty_ns
+        for _ in range(_BATCH_FRAMES):
+            floor_ns = self._empty_ns
             try:
-                frame, ancillary, _, sender = self._sock.recvmsg(SNAP, _ANCILLARY)
+                frame, ancillary, _, sender = self._sock.recvmsg(SNAPLEN_BYTES, _ANCILLARY_BYTES)
             except (BlockingIOError, InterruptedError):
                 self._empty_ns = clock.now_ns()
                 return False
             except OSError as error:  # ENETDOWN is told once per fall; the socket hears again when the card is up
-                self._lost = self._lost or error.errno in _LOST
+                self._stale = self._stale or error.errno in _DEVICE_GONE_ERRNOS
                 return False
-            spoken = self.spelling.read(frame) if sender[2] != _PACKET_OUTGOING else None
-            if spoken is not None:
-                self._heard(self, spoken, _stamp(ancillary, floor), mac)
+            packet = self.codec.parse_frame(frame) if sender[2] != _PACKET_OUTGOING else None
+            if packet is not None:
+                self._on_packet(self, packet, _parse_receive_time(ancillary, floor_ns), mac)
         return True
 
 
-def _stamp(ancillary: list[tuple[int, int, bytes]], floor_ns: int) -> int:
+def _parse_receive_time(ancillary: list[tuple[int, int, bytes]], floor_ns: int) -> int:
     for level, kind, data in ancillary:
         if (level, kind) == (socket.SOL_SOCKET, _SO_TIMESTAMPNS) and len(data) >= _TIMESPEC.size:
             seconds, nanoseconds = _TIMESPEC.unpack_from(data)
-            return clock.received_ns(seconds * 1_000_000_000 + nanoseconds, floor_ns)
+            return clock.to_boottime_ns(seconds * 1_000_000_000 + nanoseconds, floor_ns)
     return clock.now_ns()

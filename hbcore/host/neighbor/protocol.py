@@ -9,32 +9,32 @@ from collections.abc import Collection
 from typing import Protocol
 
 from hbcore.host.neighbor import arp_frames, ndp
-from hbcore.host.neighbor.arp_frames import Spoken
+from hbcore.host.neighbor.arp_frames import NeighborPacket
 from hbcore.host.net.vip_placement import is_ipv6
 
 
-class Spelling(Protocol):
+class NeighborCodec(Protocol):
     """What `frames` and `ndp` both offer. ANY: the source of who has no address; ANYONE: where answers to it go."""
 
     ETHERTYPE: int
-    ANY: str
-    ANYONE: str
+    UNSPECIFIED_IP: str
+    UNSPECIFIED_REPLY_IP: str
 
-    def ask(
-        self, mac: bytes, source: str, ip: str, to: bytes | None = None, mark: bytes = arp_frames.UNMARKED
+    def build_request(
+        self, mac: bytes, source: str, ip: str, to_mac: bytes | None = None, mark: bytes = arp_frames.UNMARKED
     ) -> bytes: ...
 
-    def tell(self, mac: bytes, ip: str, *, router: bool = False) -> list[bytes]: ...
+    def build_announcements(self, mac: bytes, ip: str, *, router: bool = False) -> list[bytes]: ...
 
-    def read(self, frame: bytes) -> Spoken | None: ...
+    def parse_frame(self, frame: bytes) -> NeighborPacket | None: ...
 
-    def only_about(self, ips: Collection[str]) -> bytes: ...
+    def build_filter(self, ips: Collection[str]) -> bytes: ...
 
-    def groups(self, ips: Collection[str]) -> frozenset[str]: ...
-
-
-BOTH: tuple[Spelling, ...] = (arp_frames, ndp)
+    def get_multicast_groups(self, ips: Collection[str]) -> frozenset[str]: ...
 
 
-def of(ip: str) -> Spelling:
+CODECS: tuple[NeighborCodec, ...] = (arp_frames, ndp)
+
+
+def get_codec(ip: str) -> NeighborCodec:
     return ndp if is_ipv6(ip) else arp_frames

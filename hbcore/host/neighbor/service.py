@@ -17,21 +17,23 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 
 from hbcore.host import sysctl
 from hbcore.host.neighbor import ndp, protocol
-from hbcore.host.neighbor.announcer import Announcing, Has, Pace, Silenced
-from hbcore.host.neighbor.arp_frames import REQUEST, Spoken
-from hbcore.host.neighbor.packet_socket import Port
-from hbcore.host.neighbor.probe import ProbeResult, Round
-from hbcore.host.neighbor.protocol import Spelling
+from hbcore.host.neighbor.announcer import FrameRateLimiter, InterfaceAnnouncer, PresenceCheck, SilenceCheck
+from hbcore.host.neighbor.arp_frames import REQUEST, NeighborPacket
+from hbcore.host.neighbor.packet_socket import PacketSocket
+from hbcore.host.neighbor.probe import NeighborProbe, ProbeResult
+from hbcore.host.neighbor.protocol import NeighborCodec
 from hbcore.model.config import MS
 from hbcore.model.events import AddressObserved
 
-WINDOW_NS = 100 * MS
-SEEN_PER_WINDOW = 64  # sightings told per interface and window, and one more for each address; the rest is counted only
-TOGETHER_S = 0.005  # what is seen within this time is told at once: another node asks for all addresses in one go
-MARGIN_S = 0.005
+RATE_WINDOW_NS = 100 * MS
+MAX_OBSERVATIONS_PER_WINDOW = (
+    64  # sightings told per interface and window, and one more for each address; the rest is counted only
+)
+COALESCE_S = 0.005  # what is seen within this time is told at once: another node asks for all addresses in one go
+REPLY_MARGIN_S = 0.005
 
 
-class ArpBook:
+class NeighborService:
     """All interfaces of one daemon, in its running loop.
 
     `mark`: 6 bytes in the questions of this cluster's nodes. `has`, `silenced`: see announcing.Announcing.
@@ -40,69 +42,69 @@ class ArpBook:
     """
 
     def __init__(
-        self, has: Has, on_seen: Callable[[list[AddressObserved]], None], mark: bytes, own: Collection[bytes] = (),
-        silenced: Silenced = lambda ip: False,
+        self, filter_present: PresenceCheck, on_observed: Callable[[list[AddressObserved]], None], mark: bytes, local_macs: Collection[bytes] = (),
+        is_silenced: SilenceCheck = lambda ip: False,
     ) -> None:  # fmt: skip
-        self._has = has
+        self._filter_present = filter_present
         self._mark = mark
-        self._silenced = silenced
-        self._on_seen = on_seen
-        self._ports: dict[tuple[str, Spelling], Port] = {}
+        self._is_silenced = is_silenced
+        self._on_observed = on_observed
+        self._sockets: dict[tuple[str, NeighborCodec], PacketSocket] = {}
         self._watched: dict[str, frozenset[str]] = {}
-        self._rounds: defaultdict[str, defaultdict[str, set[Round]]] = defaultdict(lambda: defaultdict(set))
-        self._announcing: dict[str, Announcing] = {}
-        self._paces: defaultdict[str, Pace] = defaultdict(Pace)
-        self._seen: list[AddressObserved] = []
-        self._telling: asyncio.TimerHandle | None = None
-        self._told: dict[str, tuple[int, set[tuple[bytes, str, str]]]] = {}
-        self.own = frozenset(own)
-        self.unsaid = 0  # sightings above the bound
+        self._probes: defaultdict[str, defaultdict[str, set[NeighborProbe]]] = defaultdict(lambda: defaultdict(set))
+        self._announcers: dict[str, InterfaceAnnouncer] = {}
+        self._limiters: defaultdict[str, FrameRateLimiter] = defaultdict(FrameRateLimiter)
+        self._observations: list[AddressObserved] = []
+        self._flush_timer: asyncio.TimerHandle | None = None
+        self._rate_windows: dict[str, tuple[int, set[tuple[bytes, str, str]]]] = {}
+        self.local_macs = frozenset(local_macs)
+        self.suppressed = 0  # sightings above the bound
 
     def watch(self, addresses: Mapping[str, Iterable[str]]) -> dict[str, str]:
         """Listen on exactly these devices for what is said about these addresses; again after a device came back.
 
         Gives the devices that cannot be listened on, each with the name of its errno (ENODEV, EPERM).
         """
-        deaf: dict[str, str] = {}
+        errors: dict[str, str] = {}
         for device in set(self._watched) - set(addresses):
             del self._watched[device]
-            self._settle(device)
+            self._sync_sockets(device)
         for device, ips in addresses.items():
             self._watched[device] = frozenset(ips)
             try:
-                self._settle(device)
+                self._sync_sockets(device)
             except OSError as error:
-                deaf[device] = errno.errorcode.get(error.errno or 0, "EIO")
-        return deaf
+                errors[device] = errno.errorcode.get(error.errno or 0, "EIO")
+        return errors
 
-    def announce(self, device: str, ips: Sequence[str], sure_ns: int = 0) -> None:
+    def announce(self, device: str, ips: Sequence[str], verified_until_ns: int = 0) -> None:
         """Tell all, in every form they may listen to, where these addresses are, again and again until `hush`.
 
         `sure_ns`: until then nobody need be asked before the first time.
         """
-        for one in self._announcing.values():  # they may have been on another device
-            one.end(ips)
-        if device not in self._announcing:
-            self._announcing[device] = Announcing(
-                device, lambda ip: self._tell(device, ip), self._has, self._silenced
+        for announcer in self._announcers.values():  # they may have been on another device
+            announcer.remove(ips)
+        if device not in self._announcers:
+            self._announcers[device] = InterfaceAnnouncer(
+                device, lambda ip: self._send_announcement(device, ip), self._filter_present, self._is_silenced
             )  # fmt: skip
-        self._announcing[device].begin(ips, sure_ns)
+        self._announcers[device].add(ips, verified_until_ns)
 
-    def hush(self, ips: Sequence[str]) -> None:
-        for device in [device for device, one in self._announcing.items() if not one.end(ips)]:
-            del self._announcing[device]
+    def stop_announcing(self, ips: Sequence[str]) -> None:
+        for device in [device for device, announcer in self._announcers.items() if not announcer.remove(ips)]:
+            del self._announcers[device]
             with contextlib.suppress(OSError):
-                self._settle(device)
+                self._sync_sockets(device)
 
     async def probe(
         self,
         device: str,
         targets: Iterable[str],
         source: str = "",
-        confirm: Collection[bytes] = (),
+        confirm_macs: Collection[bytes] = (),
         rounds: int = 3,
         gap_ms: int = 30,
-        others: Iterable[str] = (),
+        other_sources: Iterable[str] = (),
     ) -> ProbeResult:
         """Ask for all targets at once, `rounds` times `gap_ms` apart; takes rounds x gap + 5 ms, a gap more in doubt.
 
@@ -110,126 +112,133 @@ class ArpBook:
         An answer from a MAC in `confirm` is asked again by unicast, since a switch may answer for a machine that is
         gone. Errors of the card are in the result, not raised.
         """
-        one = Round(targets, (source, *others), confirm)
+        probe = NeighborProbe(targets, (source, *other_sources), confirm_macs)
         try:
-            ports = {how: self._port(device, how) for how in one.spellings}
+            sockets = {codec: self._get_socket(device, codec) for codec in probe.codecs}
         except OSError as error:
-            return Round.impossible(one.targets, error)
-        for ip in one.targets:
-            self._rounds[device][ip].add(one)
-        if not all(port.hears([ip for ip in one.targets if protocol.of(ip) is how]) for how, port in ports.items()):
-            self._settle(device)
+            return NeighborProbe.build_failure(probe.targets, error)
+        for ip in probe.targets:
+            self._probes[device][ip].add(probe)
+        if not all(
+            sock.is_listening([ip for ip in probe.targets if protocol.get_codec(ip) is codec])
+            for codec, sock in sockets.items()
+        ):
+            self._sync_sockets(device)
         try:
             loop = asyncio.get_running_loop()
-            for number in range(rounds):
-                for how, port in ports.items():
-                    await self._ask(port, one, one.ask(how, port.mac, self._mark))
-                await asyncio.sleep(max(0.0, one.begun_s + (number + 1) * gap_ms / 1000 - loop.time()))
-            await asyncio.sleep(MARGIN_S)
-            self._drain(ports.values())  # judge only after all that the kernel has was read
-            if one.doubtful():
-                for how, port in ports.items():
-                    await self._ask(port, one, one.ask_again(how, port.mac))
+            for round_index in range(rounds):
+                for codec, sock in sockets.items():
+                    await self._send_requests(sock, probe, probe.build_requests(codec, sock.mac, self._mark))
+                await asyncio.sleep(max(0.0, probe.started_s + (round_index + 1) * gap_ms / 1000 - loop.time()))
+            await asyncio.sleep(REPLY_MARGIN_S)
+            self._drain(sockets.values())  # judge only after all that the kernel has was read
+            if probe.list_unconfirmed():
+                for codec, sock in sockets.items():
+                    await self._send_requests(sock, probe, probe.begin_confirmation(codec, sock.mac))
                 await asyncio.sleep(gap_ms / 1000)
-                self._drain(ports.values())
-            return one.result()
+                self._drain(sockets.values())
+            return probe.build_result()
         finally:
-            for ip in one.targets:
-                self._rounds[device][ip].discard(one)
-                if not self._rounds[device][ip]:
-                    del self._rounds[device][ip]
+            for ip in probe.targets:
+                self._probes[device][ip].discard(probe)
+                if not self._probes[device][ip]:
+                    del self._probes[device][ip]
             if device not in self._watched:  # else these are heard until it is watched anew: others may ask, too
                 with contextlib.suppress(OSError):  # the card went away meanwhile; the result says so
-                    self._settle(device)
+                    self._sync_sockets(device)
 
     def close(self) -> None:
-        if self._telling is not None:
-            self._telling.cancel()
-        for one in self._announcing.values():
-            one.close()
-        for port in self._ports.values():
-            port.close()
-        self._ports.clear()
+        if self._flush_timer is not None:
+            self._flush_timer.cancel()
+        for announcer in self._announcers.values():
+            announcer.close()
+        for sock in self._sockets.values():
+            sock.close()
+        self._sockets.clear()
 
-    def _port(self, device: str, how: Spelling) -> Port:
-        port = self._ports.get((device, how))
-        if port is not None and not port.lost:
-            return port
-        if port is not None:
-            self._ports.pop((device, how)).close()
-        self._ports[device, how] = fresh = Port(device, how, self._heard)
-        fresh.listen(self._interesting(device, how))
-        return fresh
+    def _get_socket(self, device: str, codec: NeighborCodec) -> PacketSocket:
+        sock = self._sockets.get((device, codec))
+        if sock is not None and not sock.is_stale:
+            return sock
+        if sock is not None:
+            self._sockets.pop((device, codec)).close()
+        self._sockets[device, codec] = new_sock = PacketSocket(device, codec, self._handle_packet)
+        new_sock.listen(self._get_filter_ips(device, codec))
+        return new_sock
 
-    def _interesting(self, device: str, how: Spelling) -> set[str]:
-        return {ip for ip in self._rounds[device].keys() | self._watched.get(device, ()) if protocol.of(ip) is how}
+    def _get_filter_ips(self, device: str, codec: NeighborCodec) -> set[str]:
+        return {
+            ip for ip in self._probes[device].keys() | self._watched.get(device, ()) if protocol.get_codec(ip) is codec
+        }
 
-    def _settle(self, device: str) -> None:
+    def _sync_sockets(self, device: str) -> None:
         """Have the kernel pass what we want to hear on `device`, and close what we need not hear."""
-        for how in protocol.BOTH:
-            ips = self._interesting(device, how)
+        for codec in protocol.CODECS:
+            ips = self._get_filter_ips(device, codec)
             if ips:
-                self._port(device, how).listen(ips)
-            elif (device, how) in self._ports and device in self._announcing:
-                self._ports[device, how].listen(ips)
-            elif (device, how) in self._ports:
-                self._ports.pop((device, how)).close()
+                self._get_socket(device, codec).listen(ips)
+            elif (device, codec) in self._sockets and device in self._announcers:
+                self._sockets[device, codec].listen(ips)
+            elif (device, codec) in self._sockets:
+                self._sockets.pop((device, codec)).close()
         if device not in self._watched:
-            self._told.pop(device, None)
+            self._rate_windows.pop(device, None)
 
     @staticmethod
-    def _drain(ports: Iterable[Port]) -> None:
-        for port in ports:
-            port.drain()
+    def _drain(sockets: Iterable[PacketSocket]) -> None:
+        for sock in sockets:
+            sock.drain()
 
-    async def _ask(self, port: Port, one: Round, questions: Iterable[bytes]) -> None:
-        for frame in questions:
-            await self._paces[port.device].turn()  # meanwhile the answers are read
-            one.note_sent(port.send(frame))
+    async def _send_requests(self, sock: PacketSocket, probe: NeighborProbe, frames: Iterable[bytes]) -> None:
+        for frame in frames:
+            await self._limiters[sock.device].acquire()  # meanwhile the answers are read
+            probe.record_send(sock.send(frame))
 
-    def _tell(self, device: str, ip: str) -> bool:
-        how = protocol.of(ip)
+    def _send_announcement(self, device: str, ip: str) -> bool:
+        codec = protocol.get_codec(ip)
         try:
-            port = self._port(device, how)
+            sock = self._get_socket(device, codec)
         except OSError:  # no such card now: it is told when it is back
             return True
-        frames = how.tell(port.mac, ip, router=how is ndp and sysctl.is_router(device))
-        if not self._paces[device].room(len(frames)):
+        frames = codec.build_announcements(sock.mac, ip, router=codec is ndp and sysctl.is_router(device))
+        if not self._limiters[device].try_acquire(len(frames)):
             return False
         for frame in frames:
-            port.send(frame)
+            sock.send(frame)
         return True
 
-    def _heard(self, port: Port, spoken: Spoken, at_ns: int, mac: bytes) -> None:
-        if any(source == mac or source in self.own for source in (spoken.source, spoken.frame_source)):
+    def _handle_packet(self, sock: PacketSocket, packet: NeighborPacket, at_ns: int, mac: bytes) -> None:
+        if any(source == mac or source in self.local_macs for source in (packet.sender_mac, packet.frame_mac)):
             return
-        for one in tuple(self._rounds[port.device].get(spoken.sender, ())):
-            again = one.take(spoken, at_ns, mac)
-            if again is not None:
-                one.note_sent(port.send(again))
-        watched = self._watched.get(port.device, frozenset())
-        if spoken.sender in watched:
-            self._sight(AddressObserved(port.device, spoken.sender, spoken.source, "announce", at_ns))
-        elif spoken.op == REQUEST and spoken.target in watched:
-            kind = "probe" if spoken.mark == self._mark else "question"
-            self._sight(AddressObserved(port.device, spoken.target, spoken.source, kind, at_ns))
+        for probe in tuple(self._probes[sock.device].get(packet.sender_ip, ())):
+            confirm_request = probe.handle_packet(packet, at_ns, mac)
+            if confirm_request is not None:
+                probe.record_send(sock.send(confirm_request))
+        watched = self._watched.get(sock.device, frozenset())
+        if packet.sender_ip in watched:
+            self._queue_observation(
+                AddressObserved(sock.device, packet.sender_ip, packet.sender_mac, "announce", at_ns)
+            )
+        elif packet.op == REQUEST and packet.target_ip in watched:
+            kind = "probe" if packet.mark == self._mark else "question"
+            self._queue_observation(AddressObserved(sock.device, packet.target_ip, packet.sender_mac, kind, at_ns))
 
-    def _sight(self, seen: AddressObserved) -> None:
-        begun, told = self._told.get(seen.device, (0, set()))
-        if seen.at_ns - begun >= WINDOW_NS:
-            begun, told = seen.at_ns, set()
-            self._told[seen.device] = (begun, told)
-        key = (seen.mac, seen.ip, seen.kind)
-        if key in told:
+    def _queue_observation(self, observation: AddressObserved) -> None:
+        started_ns, reported = self._rate_windows.get(observation.device, (0, set()))
+        if observation.at_ns - started_ns >= RATE_WINDOW_NS:
+            started_ns, reported = observation.at_ns, set()
+            self._rate_windows[observation.device] = (started_ns, reported)
+        key = (observation.mac, observation.ip, observation.kind)
+        if key in reported:
             return
-        if len(told) >= SEEN_PER_WINDOW + len(self._watched.get(seen.device, ())):
-            self.unsaid += 1
+        if len(reported) >= MAX_OBSERVATIONS_PER_WINDOW + len(self._watched.get(observation.device, ())):
+            self.suppressed += 1
             return
-        told.add(key)
-        self._seen.append(seen)
-        if self._telling is None:
-            self._telling = asyncio.get_running_loop().call_later(TOGETHER_S, self._tell_seen)
+        reported.add(key)
+        self._observations.append(observation)
+        if self._flush_timer is None:
+            self._flush_timer = asyncio.get_running_loop().call_later(COALESCE_S, self._flush_observations)
 
-    def _tell_seen(self) -> None:
-        seen, self._seen, self._telling = self._seen, [], None
-        self._on_seen(seen)
+    def _flush_observations(self) -> None:
+        observations, self._observations, self._flush_timer = self._observations, [], None
+        self._on_observed(observations)

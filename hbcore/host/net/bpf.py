@@ -10,11 +10,11 @@ import socket
 import struct
 from array import array
 
-_ATTACH = 26  # SO_ATTACH_FILTER of asm-generic/socket.h
+_SO_ATTACH_FILTER = 26  # SO_ATTACH_FILTER of asm-generic/socket.h
 
 
 def attach(sock: socket.socket, program: bytes) -> None:
     """`program`: an array of struct sock_filter, 8 bytes each. Raises OSError."""
-    code = array("B", program)  # lives until the kernel has copied it
-    at, length = code.buffer_info()
-    sock.setsockopt(socket.SOL_SOCKET, _ATTACH, struct.pack("HP", length // 8, at))
+    buffer = array("B", program)  # lives until the kernel has copied it
+    address, length = buffer.buffer_info()
+    sock.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, struct.pack("HP", length // 8, address))

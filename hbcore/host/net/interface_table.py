@@ -9,88 +9,100 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 
 from hbcore.host.net import vip_placement
-from hbcore.host.net.vip_placement import HostAddress, Labels, Link, Refused, Resolved
+from hbcore.host.net.vip_placement import HostAddress, HostInterface, LabelAllocator, PlacementFailure, VipPlacement
 from hbcore.model.config import Address
 from hbcore.model.heartbeat import MAX_MACS, InterfaceInfo
 
 
-class Tables:
+class InterfaceTable:
     """`vips`: every virtual IP of the configuration, none of which is a base address. `at_ns`: when it was looked."""
 
-    def __init__(self, links: list[Link], have: list[HostAddress], vips: Collection[str], at_ns: int = 0) -> None:
-        self.links = links
-        self.have = have
+    def __init__(
+        self, interfaces: list[HostInterface], addresses: list[HostAddress], vips: Collection[str], at_ns: int = 0
+    ) -> None:
+        self.interfaces = interfaces
+        self.addresses = addresses
         self.vips = vips
         self.at_ns = at_ns
-        self.by_index = {link.index: link for link in links}
-        self._by_name = {link.name: link for link in links}
+        self.by_index = {interface.index: interface for interface in interfaces}
+        self._by_name = {interface.name: interface for interface in interfaces}
         self._by_ip: dict[str, list[HostAddress]] = {}
-        self._own: dict[int, list[HostAddress]] = {link.index: [] for link in links}
-        self._labels = {link.index: Labels(link.name) for link in links}
-        self._places: dict[Address, Resolved | Refused] = {}
-        for one in have:
-            self._by_ip.setdefault(one.ip, []).append(one)
-            if one.ifindex in self.by_index:  # an interface may have come since they were listed
-                self._labels[one.ifindex].take(one)
-                if one.ip not in vips and one.settled:
-                    self._own[one.ifindex].append(one)
+        self._base_addresses: dict[int, list[HostAddress]] = {interface.index: [] for interface in interfaces}
+        self._labels = {interface.index: LabelAllocator(interface.name) for interface in interfaces}
+        self._placements: dict[Address, VipPlacement | PlacementFailure] = {}
+        for address in addresses:
+            self._by_ip.setdefault(address.ip, []).append(address)
+            if address.ifindex in self.by_index:  # an interface may have come since they were listed
+                self._labels[address.ifindex].register(address)
+                if address.ip not in vips and address.usable:
+                    self._base_addresses[address.ifindex].append(address)
 
-    def resolve(self, wanted: Address) -> Resolved | Refused:
+    def resolve(self, address: Address) -> VipPlacement | PlacementFailure:
         """Where `wanted` belongs now; see placing.resolve for the rules and codes."""
-        if wanted not in self._places:
-            self._places[wanted] = vip_placement.resolve(wanted, self.by_index, self._by_name, self._own, self._labels)
-        return self._places[wanted]
+        if address not in self._placements:
+            self._placements[address] = vip_placement.resolve(
+                address, self.by_index, self._by_name, self._base_addresses, self._labels
+            )
+        return self._placements[address]
 
-    def instances(self, ip: str, device: str = "") -> list[HostAddress]:
+    def find_addresses(self, ip: str, device: str = "") -> list[HostAddress]:
         """Where the host has `ip`. A loopback does not count: there it serves a director's real server, not clients.
         Nor does another interface than `device` for a link-local address: there it is another address.
         """
-        found = self._by_ip.get(ip, [])
-        alone = bool(found) and vip_placement.is_link_local(ip)
-        links = ((a, self.by_index.get(a.ifindex)) for a in found)
-        return [a for a, link in links if link is None or not (link.loopback or (alone and link.name != device))]
+        matches = self._by_ip.get(ip, [])
+        link_local = bool(matches) and vip_placement.is_link_local(ip)
+        pairs = ((a, self.by_index.get(a.ifindex)) for a in matches)
+        return [
+            a
+            for a, interface in pairs
+            if interface is None or not (interface.loopback or (link_local and interface.name != device))
+        ]
 
-    def device(self, ifindex: int) -> str:
+    def get_device_name(self, ifindex: int) -> str:
         """Its name; "" where it came after the interfaces were listed."""
         return self.by_index[ifindex].name if ifindex in self.by_index else ""
 
-    def base(self, device: str) -> Resolved | None:
+    def get_base_placement(self, device: str) -> VipPlacement | None:
         """Our own first address on a device, as a place; None where the device or such an address is missing."""
-        own = self.own(device)
-        if not own or self._by_name[device].port_of:
+        addresses = self.get_base_addresses(device)
+        if not addresses or self._by_name[device].master_index:
             return None
-        first = own[0]
-        broadcast = vip_placement.broadcast(first.ip, first.prefix)
-        return Resolved(first.ifindex, device, first.ip, first.prefix, broadcast, "", first.ip)
+        first = addresses[0]
+        broadcast = vip_placement.compute_broadcast(first.ip, first.prefix)
+        return VipPlacement(first.ifindex, device, first.ip, first.prefix, broadcast, "", first.ip)
 
-    def own(self, device: str) -> list[HostAddress]:
+    def get_base_addresses(self, device: str) -> list[HostAddress]:
         """All our own addresses on a device, those of IPv4 first, link-local ones last: who asks there asks as the
         first of its family.
         """
-        link = self._by_name.get(device)
-        own = self._own[link.index] if link else []
-        return sorted(own, key=lambda a: (vip_placement.is_ipv6(a.ip), vip_placement.is_link_local(a.ip), a.secondary))
+        interface = self._by_name.get(device)
+        addresses = self._base_addresses[interface.index] if interface else []
+        return sorted(
+            addresses, key=lambda a: (vip_placement.is_ipv6(a.ip), vip_placement.is_link_local(a.ip), a.secondary)
+        )
 
     @property
-    def devices(self) -> frozenset[str]:
+    def device_names(self) -> frozenset[str]:
         return frozenset(self._by_name)
 
     @property
     def macs(self) -> frozenset[bytes]:
-        return frozenset(link.mac for link in self.links if link.mac)
+        return frozenset(interface.mac for interface in self.interfaces if interface.mac)
 
-    def services(self, wanted: Iterable[Address], devices: Iterable[str] = ()) -> tuple[InterfaceInfo, ...]:
+    def list_service_interfaces(
+        self, addresses: Iterable[Address], devices: Iterable[str] = ()
+    ) -> tuple[InterfaceInfo, ...]:
         """The interfaces those addresses belong on, then `devices`, each once, with its MAC and our base address: of
         IPv4 where it has any, which every version can ask for.
         """
-        bases = {device: self.base(device) for device in self._by_name}
-        found: dict[InterfaceInfo, None] = {}
-        for place in map(self.resolve, wanted):
-            if isinstance(place, Resolved) and vip_placement.is_ipv6(place.ip):
-                place = bases[place.device] or place
-            if isinstance(place, Resolved) and self.by_index[place.ifindex].mac:
-                found[InterfaceInfo(self.by_index[place.ifindex].mac, place.base)] = None
+        bases = {device: self.get_base_placement(device) for device in self._by_name}
+        interfaces: dict[InterfaceInfo, None] = {}
+        for placement in map(self.resolve, addresses):
+            if isinstance(placement, VipPlacement) and vip_placement.is_ipv6(placement.ip):
+                placement = bases[placement.device] or placement
+            if isinstance(placement, VipPlacement) and self.by_index[placement.ifindex].mac:
+                interfaces[InterfaceInfo(self.by_index[placement.ifindex].mac, placement.base_ip)] = None
         for base in map(bases.get, devices):
             if base is not None and self.by_index[base.ifindex].mac:
-                found[InterfaceInfo(self.by_index[base.ifindex].mac, base.base)] = None
-        return tuple(found)[:MAX_MACS]
+                interfaces[InterfaceInfo(self.by_index[base.ifindex].mac, base.base_ip)] = None
+        return tuple(interfaces)[:MAX_MACS]

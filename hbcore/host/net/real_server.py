@@ -24,25 +24,28 @@ from pathlib import Path
 from msgspec import Struct
 
 from hbcore.host import sysctl
-from hbcore.host.net.interface_table import Tables
+from hbcore.host.net.interface_table import InterfaceTable
 from hbcore.host.net.vip_placement import HostAddress, is_ipv6
 from hbcore.host.netlink import rtnetlink
 from hbcore.host.storage import atomic_file
 
-SCRIPT = "/etc/lvs-real-server.sh"
-UNIT = "/etc/systemd/system/lvs-real-server.service"
-ENABLED = "/etc/systemd/system/multi-user.target.wants/lvs-real-server.service"  # as `systemctl enable` links it
-BOOTED = "/run/systemd/system"  # sd_booted(3)
-SILENT: Mapping[str, tuple[int, ...]] = {"arp_ignore": (1, 2, 8), "arp_announce": (2,)}  # what will do; else the first
+SCRIPT_PATH = "/etc/lvs-real-server.sh"
+UNIT_PATH = "/etc/systemd/system/lvs-real-server.service"
+UNIT_LINK_PATH = "/etc/systemd/system/multi-user.target.wants/lvs-real-server.service"  # as `systemctl enable` links it
+SYSTEMD_RUNTIME_DIR = "/run/systemd/system"  # sd_booted(3)
+ARP_SYSCTL_VALUES: Mapping[str, tuple[int, ...]] = {
+    "arp_ignore": (1, 2, 8),
+    "arp_announce": (2,),
+}  # what will do; else the first
 
-_CONF = "/proc/sys/net/ipv4/conf/all"
-_SETTING = re.compile(rf"^echo (\d+) >{_CONF}/(\w+) .*# (\d+) before$", re.MULTILINE)
-_ADDRESS = re.compile(r"^ip address replace (\S+)/\d+ dev lo [^#\n]*(# there before)?$", re.MULTILINE)
-_HEAD = """#!/bin/sh
+_CONF_DIR = "/proc/sys/net/ipv4/conf/all"
+_SYSCTL_LINE = re.compile(rf"^echo (\d+) >{_CONF_DIR}/(\w+) .*# (\d+) before$", re.MULTILINE)
+_ADDRESS_LINE = re.compile(r"^ip address replace (\S+)/\d+ dev lo [^#\n]*(# there before)?$", re.MULTILINE)
+_SCRIPT_HEADER = """#!/bin/sh
 # This machine is a real server of a load balancer (direct routing). `hbctl lvs real-server` writes this file.
 # It is run at each boot, and needs no hbtui.
 """
-_SERVICE = f"""# `hbctl lvs real-server` writes this file.
+_UNIT_TEXT = f"""# `hbctl lvs real-server` writes this file.
 [Unit]
 Description=The addresses of a load balancer on lo, for direct routing
 DefaultDependencies=no
@@ -51,144 +54,164 @@ Before=network.target
 
 [Service]
 Type=oneshot
-ExecStart=/bin/sh {SCRIPT}
+ExecStart=/bin/sh {SCRIPT_PATH}
 
 [Install]
 WantedBy=multi-user.target
 """
 
 
-class Record(Struct, frozen=True):
+class RealServerSetup(Struct, frozen=True):
     """`addresses`: those that are to be on lo, and whether each was there before. `settings`: of net.ipv4.conf.all, the
     value that is to be there and the one that was.
     """
 
     addresses: Mapping[str, bool] = {}
-    settings: Mapping[str, tuple[int, int]] = {}
+    sysctls: Mapping[str, tuple[int, int]] = {}
 
     @property
     def script(self) -> str:
-        lines = [f"echo {value} >{_CONF}/{key} || exit  # {old} before" for key, (value, old) in self.settings.items()]
-        for ip, before in self.addresses.items():
-            how = "preferred_lft 0" if is_ipv6(ip) else "scope host"
-            lines.append(f"ip address replace {shown(ip)} dev lo {how}" + "  # there before" * before)
-        return _HEAD + "".join(f"{line}\n" for line in lines)
+        lines = [
+            f"echo {value} >{_CONF_DIR}/{key} || exit  # {old} before" for key, (value, old) in self.sysctls.items()
+        ]
+        for ip, preexisting in self.addresses.items():
+            options = "preferred_lft 0" if is_ipv6(ip) else "scope host"
+            lines.append(f"ip address replace {format_cidr(ip)} dev lo {options}" + "  # there before" * preexisting)
+        return _SCRIPT_HEADER + "".join(f"{line}\n" for line in lines)
 
 
-class Steps(Struct, frozen=True):
+class RealServerPlan(Struct, frozen=True):
     """What is still to do, in this order. `back`, `settings`: of net.ipv4.conf.all. `files`: "" removes one."""
 
-    off: tuple[str, ...] = ()
-    back: Mapping[str, int] = {}
+    remove_ips: tuple[str, ...] = ()
+    restore_sysctls: Mapping[str, int] = {}
     files: Mapping[str, str] = {}
-    settings: Mapping[str, int] = {}
-    on: tuple[str, ...] = ()
+    set_sysctls: Mapping[str, int] = {}
+    add_ips: tuple[str, ...] = ()
 
     def __bool__(self) -> bool:
-        return any((self.off, self.back, self.files, self.settings, self.on))
+        return any((self.remove_ips, self.restore_sysctls, self.files, self.set_sysctls, self.add_ips))
 
 
-def shown(ip: str) -> str:
-    return f"{ip}/{_bits(ip)}"
+def format_cidr(ip: str) -> str:
+    return f"{ip}/{_get_host_prefix(ip)}"
 
 
-def recorded() -> Record:
-    text = _present(Path(SCRIPT))
-    return Record(
-        {ip: bool(before) for ip, before in _ADDRESS.findall(text)},
-        {key: (int(value), int(old)) for value, key, old in _SETTING.findall(text)},
+def load_setup() -> RealServerSetup:
+    text = _read_file_or_link(Path(SCRIPT_PATH))
+    return RealServerSetup(
+        {ip: bool(preexisting) for ip, preexisting in _ADDRESS_LINE.findall(text)},
+        {key: (int(value), int(old)) for value, key, old in _SYSCTL_LINE.findall(text)},
     )
 
 
-def elsewhere(host: Tables, ip: str) -> HostAddress | None:
+def find_non_loopback(table: InterfaceTable, ip: str) -> HostAddress | None:
     """Where another interface than lo has it."""
-    return next(iter(host.instances(ip)), None)
+    return next(iter(table.find_addresses(ip)), None)
 
 
-def is_own(host: Tables, one: HostAddress) -> bool:
+def is_base_address(table: InterfaceTable, address: HostAddress) -> bool:
     """This machine's own address gives it that subnet, and has no alias. (Of IPv6 none has an alias, and one of a group
     looks the same.)
     """
-    alone = not any(a.ip != one.ip and (a.ifindex, a.network) == (one.ifindex, one.network) for a in host.have)
-    return alone and not is_ipv6(one.ip) and one.prefix < 32 and one.label == host.device(one.ifindex)
-
-
-def with_address(old: Record, ip: str, host: Tables) -> Record:
-    addresses = {**old.addresses, ip: old.addresses.get(ip, ip in _on_lo(host))}
-    if is_ipv6(ip) or old.settings:
-        return Record(addresses, old.settings)
-    now = _now()
-    settings = {key: (now[key] if now[key] in good else good[0], now[key]) for key, good in SILENT.items()}
-    return Record(addresses, settings)
-
-
-def without_address(old: Record, ip: str) -> Record:
-    addresses = {one: before for one, before in old.addresses.items() if one != ip}
-    return Record(addresses, {} if all(map(is_ipv6, addresses)) else old.settings)
-
-
-def steps(old: Record, new: Record, host: Tables) -> Steps:
-    """From what this machine has now to `new`. A setting that somebody else changed since is not put back."""
-    here, now = _on_lo(host), _now()
-    gone = {key: pair for key, pair in old.settings.items() if key not in new.settings}
-    texts = {SCRIPT: new.script if new.addresses else ""}
-    if not new.addresses:
-        texts |= {ENABLED: "", UNIT: ""}
-    elif Path(BOOTED).is_dir():
-        texts |= {UNIT: _SERVICE, ENABLED: UNIT}
-    return Steps(
-        off=tuple(ip for ip, before in old.addresses.items() if ip not in new.addresses and not before and ip in here),
-        back={key: before for key, (value, before) in gone.items() if now[key] == value != before},
-        files={path: text for path, text in texts.items() if _present(Path(path)) != text},
-        settings={key: value for key, (value, _) in new.settings.items() if now[key] != value},
-        on=tuple(ip for ip in new.addresses if ip not in here),
+    only_in_subnet = not any(
+        a.ip != address.ip and (a.ifindex, a.network) == (address.ifindex, address.network) for a in table.addresses
+    )
+    return (
+        only_in_subnet
+        and not is_ipv6(address.ip)
+        and address.prefix < 32
+        and address.label == table.get_device_name(address.ifindex)
     )
 
 
-def carry_out(todo: Steps) -> str:
+def with_address(old: RealServerSetup, ip: str, table: InterfaceTable) -> RealServerSetup:
+    addresses = {**old.addresses, ip: old.addresses.get(ip, ip in _list_loopback_ips(table))}
+    if is_ipv6(ip) or old.sysctls:
+        return RealServerSetup(addresses, old.sysctls)
+    current = _read_arp_sysctls()
+    sysctls = {
+        key: (current[key] if current[key] in accepted else accepted[0], current[key])
+        for key, accepted in ARP_SYSCTL_VALUES.items()
+    }
+    return RealServerSetup(addresses, sysctls)
+
+
+def without_address(old: RealServerSetup, ip: str) -> RealServerSetup:
+    addresses = {other: preexisting for other, preexisting in old.addresses.items() if other != ip}
+    return RealServerSetup(addresses, {} if all(map(is_ipv6, addresses)) else old.sysctls)
+
+
+def plan_changes(old: RealServerSetup, new: RealServerSetup, table: InterfaceTable) -> RealServerPlan:
+    """From what this machine has now to `new`. A setting that somebody else changed since is not put back."""
+    loopback_ips, current = _list_loopback_ips(table), _read_arp_sysctls()
+    dropped = {key: pair for key, pair in old.sysctls.items() if key not in new.sysctls}
+    contents = {SCRIPT_PATH: new.script if new.addresses else ""}
+    if not new.addresses:
+        contents |= {UNIT_LINK_PATH: "", UNIT_PATH: ""}
+    elif Path(SYSTEMD_RUNTIME_DIR).is_dir():
+        contents |= {UNIT_PATH: _UNIT_TEXT, UNIT_LINK_PATH: UNIT_PATH}
+    return RealServerPlan(
+        remove_ips=tuple(
+            ip for ip, before in old.addresses.items() if ip not in new.addresses and not before and ip in loopback_ips
+        ),
+        restore_sysctls={key: before for key, (value, before) in dropped.items() if current[key] == value != before},
+        files={path: text for path, text in contents.items() if _read_file_or_link(Path(path)) != text},
+        set_sysctls={key: value for key, (value, _) in new.sysctls.items() if current[key] != value},
+        add_ips=tuple(ip for ip in new.addresses if ip not in loopback_ips),
+    )
+
+
+def apply_plan(plan: RealServerPlan) -> str:
     """What the system's programs complain of. Raises OSError.
 
     The order lets an interrupted run begin again: addresses are taken off, settings go back, the record is written, and
     only then are addresses added. The script that adds them is the one that does so at each boot.
     """
-    if todo.off:
+    if plan.remove_ips:
         index = socket.if_nametoindex("lo")
         with closing(rtnetlink.open_socket()) as sock:
-            codes = rtnetlink.delete_addresses(sock, [rtnetlink.Where(index, ip, _bits(ip)) for ip in todo.off])
+            codes = rtnetlink.delete_addresses(
+                sock, [rtnetlink.InterfaceAddress(index, ip, _get_host_prefix(ip)) for ip in plan.remove_ips]
+            )
         if code := next(filter(None, codes), 0):
             raise OSError(code, os.strerror(code), "lo")
-    for key, value in todo.back.items():
-        sysctl.put("all", key, value)
-    for path, text in todo.files.items():
-        _put(Path(path), text)
-    if not (todo.settings or todo.on):
+    for key, value in plan.restore_sysctls.items():
+        sysctl.write("all", key, value)
+    for path, text in plan.files.items():
+        _write_file_or_link(Path(path), text)
+    if not (plan.set_sysctls or plan.add_ips):
         return ""
-    return subprocess.run(["/bin/sh", SCRIPT], check=False, capture_output=True, text=True).stderr.strip()
+    return subprocess.run(["/bin/sh", SCRIPT_PATH], check=False, capture_output=True, text=True).stderr.strip()
 
 
-def _bits(ip: str) -> int:
+def _get_host_prefix(ip: str) -> int:
     return 128 if is_ipv6(ip) else 32
 
 
-def _on_lo(host: Tables) -> set[str]:
-    return {one.ip for one in host.have if host.device(one.ifindex) == "lo" and one.prefix == _bits(one.ip)}
+def _list_loopback_ips(table: InterfaceTable) -> set[str]:
+    return {
+        address.ip
+        for address in table.addresses
+        if table.get_device_name(address.ifindex) == "lo" and address.prefix == _get_host_prefix(address.ip)
+    }
 
 
-def _now() -> dict[str, int]:
-    return {key: sysctl.get("all", key) for key in SILENT}
+def _read_arp_sysctls() -> dict[str, int]:
+    return {key: sysctl.get_effective("all", key) for key in ARP_SYSCTL_VALUES}
 
 
-def _present(path: Path) -> str:
+def _read_file_or_link(path: Path) -> str:
     """Of a link its target; "" where nothing is."""
     if path.is_symlink():
         return str(path.readlink())
     return path.read_text("utf-8") if path.exists() else ""
 
 
-def _put(path: Path, text: str) -> None:
+def _write_file_or_link(path: Path, text: str) -> None:
     path.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
-    if str(path) != ENABLED and text:
-        atomic_file.put(path, text.encode(), 0o644)
+    if str(path) != UNIT_LINK_PATH and text:
+        atomic_file.write_bytes(path, text.encode(), 0o644)
         return
     path.unlink(missing_ok=True)
     if text:

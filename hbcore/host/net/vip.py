@@ -17,69 +17,74 @@ from msgspec import Struct
 
 from hbcore.host import clock, sysctl
 from hbcore.host.net import vip_placement
-from hbcore.host.net.interface_table import Tables
-from hbcore.host.net.vip_placement import HostAddress, Refused, Resolved
-from hbcore.host.netlink.client import Netlink, NetlinkRefused, Put, Report
-from hbcore.host.netlink.dump import Neighbour
+from hbcore.host.net.interface_table import InterfaceTable
+from hbcore.host.net.vip_placement import HostAddress, PlacementFailure, VipPlacement
+from hbcore.host.netlink.client import AddAddressRequest, NetlinkClient, NetlinkEvent, NetlinkRequestError
+from hbcore.host.netlink.dump import NeighborEntry
 from hbcore.model.config import Address
 from hbcore.model.events import OperationOutcome
 
-Finding = tuple[OperationOutcome, str, Mapping[str, str]]  # outcome, code for `words`, its arguments
-Wanted = tuple[Address, int, int | None]  # see Addresses.up
+VipResult = tuple[OperationOutcome, str, Mapping[str, str]]  # outcome, code for `words`, its arguments
+VipRequest = tuple[Address, int, int | None]  # see Addresses.up
 
 _MAX_ROUTES = 4096
-_ANY_TIME = 1 << 62
-_AT_ONCE = 100  # addresses put on between two looks at the clock
-_SO_ALREADY = {Put: (0, errno.EEXIST), HostAddress: (0, errno.EADDRNOTAVAIL, errno.ENODEV)}  # since it was looked
+_NO_DEADLINE_NS = 1 << 62
+_BATCH_SIZE = 100  # addresses put on between two looks at the clock
+_SUCCESS_ERRNOS = {
+    AddAddressRequest: (0, errno.EEXIST),
+    HostAddress: (0, errno.EADDRNOTAVAIL, errno.ENODEV),
+}  # since it was looked
 
 
-class Announcer(Protocol):
+class VipAnnouncer(Protocol):
     """Who tells others that addresses are here, and stops to before they go (hbcore.host.neighbor.service: the
     neighbours).
     """
 
-    def announce(self, device: str, ips: Sequence[str], sure_ns: int = 0) -> None:
+    def announce(self, device: str, ips: Sequence[str], verified_until_ns: int = 0) -> None:
         """`sure_ns`: until then the guard need not be asked, which opens a moment after they were put on."""
 
-    def hush(self, ips: Sequence[str]) -> None: ...
+    def stop_announcing(self, ips: Sequence[str]) -> None: ...
 
 
-class Gates(Protocol):
+class GateProvider(Protocol):
     """Who keeps addresses silent until they may speak (hbcore.daemon.drivers.guard)."""
 
-    def gate(self, ip: str) -> object | None: ...
+    def get_gate(self, ip: str) -> object | None: ...
 
-    def uses(self, ip: str) -> bool: ...
+    def is_in_use(self, ip: str) -> bool: ...
 
-    def installed(self) -> set[str]: ...
+    def list_gated_addresses(self) -> set[str]: ...
 
-    def shut(self, ips: Sequence[str]) -> str: ...
+    def install_gates(self, ips: Sequence[str]) -> str: ...
 
-    def lift(self, ips: Sequence[str]) -> None: ...
+    def remove_gates(self, ips: Sequence[str]) -> None: ...
 
 
-class Coming(Struct, frozen=True):
+class PendingVip(Struct, frozen=True):
     """An address that has a place here. `right`: there it is already; `strays`: it is elsewhere, or in another way.
     `until_ns`: it must not come later.
     """
 
-    place: Resolved
-    right: HostAddress | None
-    strays: list[HostAddress]
-    until_ns: int
-    valid_s: int | None
+    placement: VipPlacement
+    existing: HostAddress | None
+    misplaced: list[HostAddress]
+    deadline_ns: int
+    lifetime_s: int | None
 
     @property
-    def changes(self) -> list[Put | HostAddress]:
+    def changes(self) -> list[AddAddressRequest | HostAddress]:
         """An interface has an IPv6 address once only, so what is wrong with it there has to go first."""
-        put: list[Put | HostAddress] = []
-        if self.right is None or self.valid_s is not None or self.right.ends:
-            put = [Put(self.place, self.valid_s, renew=self.right is not None)]
-        first = [a for a in self.strays if vip_placement.is_ipv6(a.ip) and a.ifindex == self.place.ifindex]
-        return [*first, *put, *(a for a in self.strays if a not in first)]
+        additions: list[AddAddressRequest | HostAddress] = []
+        if self.existing is None or self.lifetime_s is not None or self.existing.expires:
+            additions = [AddAddressRequest(self.placement, self.lifetime_s, replace=self.existing is not None)]
+        remove_first = [
+            a for a in self.misplaced if vip_placement.is_ipv6(a.ip) and a.ifindex == self.placement.ifindex
+        ]
+        return [*remove_first, *additions, *(a for a in self.misplaced if a not in remove_first)]
 
 
-class Addresses:
+class VipManager:
     """One per daemon. `vips`: every virtual IP of the configuration, none of which is a base address.
 
     What is read of the host still holds when it is changed: nobody else of this process has a turn in between.
@@ -87,126 +92,137 @@ class Addresses:
 
     def __init__(
         self,
-        netlink: Netlink,
+        netlink: NetlinkClient,
         vips: Iterable[str],
-        announcers: Iterable[Announcer] = (),
-        gates: Gates | None = None,
+        announcers: Iterable[VipAnnouncer] = (),
+        gates: GateProvider | None = None,
     ) -> None:
         self._netlink = netlink
         self.announcers = tuple(announcers)
         self._gates = gates
-        self._looking = asyncio.Lock()
-        self._next: asyncio.Future[Tables] | None = None
+        self._read_lock = asyncio.Lock()
+        self._pending_read: asyncio.Future[InterfaceTable] | None = None
         self._changed_ns = 0
         self.vips = frozenset(vips)
 
-    async def look_around(self) -> Tables:
+    async def read_interfaces(self) -> InterfaceTable:
         """The host as it is after this call began. All who ask at the same time share one look."""
-        if self._next is None:
-            self._next = asyncio.ensure_future(self._next_look())
-            self._next.add_done_callback(_heeded)  # those who asked may all have been cancelled: the daemon ends
-        return await asyncio.shield(self._next)
+        if self._pending_read is None:
+            self._pending_read = asyncio.ensure_future(self._dump_interfaces())
+            self._pending_read.add_done_callback(
+                _consume_exception
+            )  # those who asked may all have been cancelled: the daemon ends
+        return await asyncio.shield(self._pending_read)
 
-    async def _next_look(self) -> Tables:
-        async with self._looking:
-            self._next = None  # the tables may be older than who asks from now on
+    async def _dump_interfaces(self) -> InterfaceTable:
+        async with self._read_lock:
+            self._pending_read = None  # the tables may be older than who asks from now on
             while True:
-                begun_ns = clock.now_ns()
+                started_ns = clock.now_ns()
                 try:
-                    return Tables(await self._netlink.links(), await self._netlink.addresses(), self.vips, begun_ns)
-                except NetlinkRefused as refused:  # one lock serves all networks of a machine: containers can hold it
-                    if refused.errno != errno.ETIMEDOUT:
+                    return InterfaceTable(
+                        await self._netlink.list_interfaces(),
+                        await self._netlink.list_addresses(),
+                        self.vips,
+                        started_ns,
+                    )
+                except (
+                    NetlinkRequestError
+                ) as error:  # one lock serves all networks of a machine: containers can hold it
+                    if error.errno != errno.ETIMEDOUT:
                         raise
 
-    async def _current(self) -> Tables:
+    async def _read_fresh_interfaces(self) -> InterfaceTable:
         """A look that is younger than our last change."""
-        while (host := await self.look_around()).at_ns <= self._changed_ns:
+        while (table := await self.read_interfaces()).at_ns <= self._changed_ns:
             pass
-        return host
+        return table
 
-    async def up(self, wanted: Sequence[Wanted]) -> list[Finding]:
+    async def up(self, wanted: Sequence[VipRequest]) -> list[VipResult]:
         """Put them on and announce them; for each OK, FAILED, UNKNOWN, LATE (nothing was done) or UNREADY (it has no
         place on this host now).
 
         With each address comes the moment after which it is too late (0: none), and the seconds after which the kernel
         takes it off, unless somebody refreshes it (None: it stays).
         """
-        host = await self._current()
-        found: dict[int, Finding] = {}
-        coming: dict[int, Coming] = {}
-        for n, (address, not_after_ns, valid_s) in enumerate(wanted):
-            place = host.resolve(address)
-            if isinstance(place, Refused):
-                found[n] = OperationOutcome.NOT_READY, place.code, dict(place.args)
+        table = await self._read_fresh_interfaces()
+        results: dict[int, VipResult] = {}
+        pending: dict[int, PendingVip] = {}
+        for n, (address, not_after_ns, lifetime_s) in enumerate(wanted):
+            placement = table.resolve(address)
+            if isinstance(placement, PlacementFailure):
+                results[n] = OperationOutcome.NOT_READY, placement.code, dict(placement.args)
                 continue
-            here = host.instances(address.ip, place.device)
-            right = next((a for a in here if _is_right(a, place, valid_s)), None)
-            strays = [a for a in here if a is not right]
-            coming[n] = Coming(place, right, strays, not_after_ns or _ANY_TIME, valid_s)
-        found |= self._put_on(host, coming)
-        self._announce([one for n, one in coming.items() if found[n][0] is OperationOutcome.OK])
-        return [found[n] for n in range(len(wanted))]
+            matches = table.find_addresses(address.ip, placement.device)
+            existing = next((a for a in matches if _matches_placement(a, placement, lifetime_s)), None)
+            misplaced = [a for a in matches if a is not existing]
+            pending[n] = PendingVip(placement, existing, misplaced, not_after_ns or _NO_DEADLINE_NS, lifetime_s)
+        results |= self._add_pending(table, pending)
+        self._announce([vip for n, vip in pending.items() if results[n][0] is OperationOutcome.OK])
+        return [results[n] for n in range(len(wanted))]
 
-    def _put_on(self, host: Tables, coming: Mapping[int, Coming]) -> dict[int, Finding]:
-        ips = [one.place.ip for one in coming.values()]
-        if ips and self._gates is not None and (why := self._gates.shut(ips)):
+    def _add_pending(self, table: InterfaceTable, pending: Mapping[int, PendingVip]) -> dict[int, VipResult]:
+        ips = [vip.placement.ip for vip in pending.values()]
+        if ips and self._gates is not None and (error := self._gates.install_gates(ips)):
             return {
                 n: (
                     OperationOutcome.FAILED,
                     "address-ungated",
-                    {"ip": one.place.ip, "device": one.place.device, "why": why},
+                    {"ip": vip.placement.ip, "device": vip.placement.device, "why": error},
                 )
-                for n, one in coming.items()
+                for n, vip in pending.items()
             }
-        ending = {
-            c.place.device for c in coming.values() if c.valid_s is not None and not vip_placement.is_ipv6(c.place.ip)
+        expiring_devices = {
+            c.placement.device
+            for c in pending.values()
+            if c.lifetime_s is not None and not vip_placement.is_ipv6(c.placement.ip)
         }
-        for device in ending:
-            sysctl.keep_others(device)  # nobody of ours may be there when the kernel takes one off
-        found: dict[int, Finding] = {}
-        order = list(coming)
-        for some in (order[at : at + _AT_ONCE] for at in range(0, len(order), _AT_ONCE)):
+        for device in expiring_devices:
+            sysctl.ensure_promote_secondaries(device)  # nobody of ours may be there when the kernel takes one off
+        results: dict[int, VipResult] = {}
+        indexes = list(pending)
+        for batch in (indexes[start : start + _BATCH_SIZE] for start in range(0, len(indexes), _BATCH_SIZE)):
             now_ns = clock.now_ns()
-            late = [n for n in some if coming[n].until_ns < now_ns]
-            found |= {n: (OperationOutcome.LATE, "address-late", {"ip": coming[n].place.ip}) for n in late}
-            codes = self._change(host, {n: coming[n].changes for n in some if n not in found})
-            found |= {n: _came(coming[n], code) for n, code in codes.items()}
+            late = [n for n in batch if pending[n].deadline_ns < now_ns]
+            results |= {n: (OperationOutcome.LATE, "address-late", {"ip": pending[n].placement.ip}) for n in late}
+            codes = self._apply_changes(table, {n: pending[n].changes for n in batch if n not in results})
+            results |= {n: _build_add_result(pending[n], code) for n, code in codes.items()}
         absent = [
-            one.place.ip for n, one in coming.items()
-            if found[n][0] in (OperationOutcome.LATE, OperationOutcome.NOT_READY) and not (one.right or one.strays)
+            vip.placement.ip for n, vip in pending.items()
+            if results[n][0] in (OperationOutcome.LATE, OperationOutcome.NOT_READY) and not (vip.existing or vip.misplaced)
         ]  # fmt: skip
         if absent and self._gates is not None:
-            self._gates.lift(absent)
-        return found
+            self._gates.remove_gates(absent)
+        return results
 
-    def _announce(self, here: Sequence[Coming]) -> None:
+    def _announce(self, added: Sequence[PendingVip]) -> None:
         now_ns = clock.now_ns()
-        by_device: dict[tuple[str, bool], list[Coming]] = {}
-        for one in here:
-            late = one.until_ns < now_ns  # we were stopped meanwhile: it may be the other node's by now
-            by_device.setdefault((one.place.device, late), []).append(one)
-        for (device, late), some in by_device.items():
-            sure_ns = 0 if late else min(one.until_ns for one in some)
+        by_device: dict[tuple[str, bool], list[PendingVip]] = {}
+        for vip in added:
+            late = vip.deadline_ns < now_ns  # we were stopped meanwhile: it may be the other node's by now
+            by_device.setdefault((vip.placement.device, late), []).append(vip)
+        for (device, late), batch in by_device.items():
+            verified_until_ns = 0 if late else min(vip.deadline_ns for vip in batch)
             for announcer in self.announcers:
-                announcer.announce(device, [one.place.ip for one in some], sure_ns)
+                announcer.announce(device, [vip.placement.ip for vip in batch], verified_until_ns)
 
-    async def down(self, wanted: Sequence[Address]) -> list[Finding]:
+    async def down(self, wanted: Sequence[Address]) -> list[VipResult]:
         """Fall silent and take them off, wherever they are; for each OK (also where it was absent), or why not."""
         for announcer in self.announcers:
-            announcer.hush([one.ip for one in wanted])
-        host = await self._current()
+            announcer.stop_announcing([address.ip for address in wanted])
+        table = await self._read_fresh_interfaces()
         # the last first: with a primary address the kernel puts on the routes of all others of its subnet anew
-        here = {n: host.instances(wanted[n].ip, wanted[n].device or "") for n in reversed(range(len(wanted)))}
-        codes = self._change(host, here)
-        if self._gates is not None and (gone := [wanted[n].ip for n, code in codes.items() if not code]):
-            self._gates.lift(gone)
+        matches = {n: table.find_addresses(wanted[n].ip, wanted[n].device or "") for n in reversed(range(len(wanted)))}
+        codes = self._apply_changes(table, matches)
+        if self._gates is not None and (removed := [wanted[n].ip for n, code in codes.items() if not code]):
+            self._gates.remove_gates(removed)
         return [
-            _refusal(codes[n], one.ip, "any interface") if codes[n]
-            else (OperationOutcome.OK, "address-down" if here[n] else "address-absent", {"ip": one.ip})
-            for n, one in enumerate(wanted)
+            _build_error_result(codes[n], address.ip, "any interface") if codes[n]
+            else (OperationOutcome.OK, "address-down" if matches[n] else "address-absent", {"ip": address.ip})
+            for n, address in enumerate(wanted)
         ]  # fmt: skip
 
-    async def lift_stale(self, wanted: Sequence[Address]) -> None:
+    async def remove_stale_gates(self, addresses: Sequence[Address]) -> None:
         """Lift the gates that a daemon left which died between an address and its gate, or had other files. What is
         there and has to have one keeps it, also while the kernel still asks about the address. What a daemon put on
         (so it has an end) and no group runs with any more goes first: without its gate it would answer, beside the
@@ -215,131 +231,166 @@ class Addresses:
         Gates of addresses that are not configured at all, as restored from an old saved ruleset, are lifted too,
         unless the address is on this host with a lifetime: a daemon may have added it.
         """
-        host = await self._current()
+        table = await self._read_fresh_interfaces()
         gates = self._gates
         if gates is None:
             return
-        unused = [a for a in wanted if not gates.uses(a.ip)]
-        if left := [a for a in unused if any(one.ends for one in host.instances(a.ip, a.device or ""))]:
-            await self.down(left)
-            host = await self._current()
-        stale = [a.ip for a in wanted if not (host.instances(a.ip, a.device or "") and gates.gate(a.ip))]
-        stale += sorted(gates.installed() - {a.ip for a in wanted} - {one.ip for one in host.have if one.ends})
+        unused = [a for a in addresses if not gates.is_in_use(a.ip)]
+        if leftovers := [
+            a for a in unused if any(entry.expires for entry in table.find_addresses(a.ip, a.device or ""))
+        ]:
+            await self.down(leftovers)
+            table = await self._read_fresh_interfaces()
+        stale = [a.ip for a in addresses if not (table.find_addresses(a.ip, a.device or "") and gates.get_gate(a.ip))]
+        stale += sorted(
+            gates.list_gated_addresses()
+            - {a.ip for a in addresses}
+            - {entry.ip for entry in table.addresses if entry.expires}
+        )
         if stale:
-            gates.lift(stale)
+            gates.remove_gates(stale)
 
-    async def look(self, wanted: Sequence[Address]) -> list[Finding]:
+    async def look(self, wanted: Sequence[Address]) -> list[VipResult]:
         """For each RUNNING where this host has it (a loopback does not count), else STOPPED."""
-        host = await self.look_around()
-        found: list[Finding] = []
-        for one in wanted:
-            here = next((a for a in host.instances(one.ip, one.device or "") if a.settled), None)
-            if here is None:
-                found.append((OperationOutcome.STOPPED, "address-absent", {"ip": one.ip}))
+        table = await self.read_interfaces()
+        results: list[VipResult] = []
+        for address in wanted:
+            entry = next((a for a in table.find_addresses(address.ip, address.device or "") if a.usable), None)
+            if entry is None:
+                results.append((OperationOutcome.STOPPED, "address-absent", {"ip": address.ip}))
             else:
-                name = here.label or host.device(here.ifindex)
-                found.append(
-                    (OperationOutcome.RUNNING, "address-present", {"address": f"{here.ip}/{here.prefix} {name}"})
+                name = entry.label or table.get_device_name(entry.ifindex)
+                results.append(
+                    (OperationOutcome.RUNNING, "address-present", {"address": f"{entry.ip}/{entry.prefix} {name}"})
                 )
-        return found
+        return results
 
-    async def present(self, ips: Mapping[str, str]) -> set[str]:
+    async def filter_present(self, ips: Mapping[str, str]) -> set[str]:
         """Those of these addresses that this host has. With each comes its device, which a link-local one needs."""
-        host = await self.look_around()
-        return {ip for ip, device in ips.items() if any(a.settled for a in host.instances(ip, device))}
+        table = await self.read_interfaces()
+        return {ip for ip, device in ips.items() if any(a.usable for a in table.find_addresses(ip, device))}
 
-    def _change(self, host: Tables, wanted: Mapping[int, Sequence[Put | HostAddress]]) -> dict[int, int]:
+    def _apply_changes(
+        self, table: InterfaceTable, requests: Mapping[int, Sequence[AddAddressRequest | HostAddress]]
+    ) -> dict[int, int]:
         """Carry it all out at once; for each an errno, 0 where it is now as wanted."""
-        every = [(n, one) for n, changes in wanted.items() for one in changes]
-        codes = dict.fromkeys(wanted, 0)
-        if not every:
+        flattened = [(n, change) for n, changes in requests.items() for change in changes]
+        codes = dict.fromkeys(requests, 0)
+        if not flattened:
             return codes
-        leaving = [one for _, one in every if isinstance(one, HostAddress)]
-        others = vip_placement.dependents(leaving, host.have)  # the kernel may take them along
-        lost = {i for i in {a.ifindex for a in others} if not sysctl.keep_others(host.device(i))}
+        removals = [change for _, change in flattened if isinstance(change, HostAddress)]
+        dependents = vip_placement.find_dependents(removals, table.addresses)  # the kernel may take them along
+        unprotected = {
+            i
+            for i in {a.ifindex for a in dependents}
+            if not sysctl.ensure_promote_secondaries(table.get_device_name(i))
+        }
         try:
-            answers = self._netlink.change([one for _, one in every])
-            for (n, one), code in zip(every, answers, strict=True):
-                codes[n] = codes[n] or (0 if code in _SO_ALREADY[type(one)] else code)
-            if lost:  # /proc is read-only: put back what the kernel took along
-                back = [_again(a, host.device(a.ifindex)) for a in others if a.ifindex in lost]
-                failed = [code for code in self._netlink.change(back) if code not in _SO_ALREADY[Put]]
+            replies = self._netlink.apply_changes([change for _, change in flattened])
+            for (n, change), code in zip(flattened, replies, strict=True):
+                codes[n] = codes[n] or (0 if code in _SUCCESS_ERRNOS[type(change)] else code)
+            if unprotected:  # /proc is read-only: put back what the kernel took along
+                restores = [
+                    _build_restore_request(a, table.get_device_name(a.ifindex))
+                    for a in dependents
+                    if a.ifindex in unprotected
+                ]
+                failed = [
+                    code
+                    for code in self._netlink.apply_changes(restores)
+                    if code not in _SUCCESS_ERRNOS[AddAddressRequest]
+                ]
                 codes = {n: code or next(iter(failed), 0) for n, code in codes.items()}
-        except NetlinkRefused as refused:  # no answer: it may yet be done
-            return dict.fromkeys(wanted, refused.errno or errno.EIO)
+        except NetlinkRequestError as error:  # no answer: it may yet be done
+            return dict.fromkeys(requests, error.errno or errno.EIO)
         finally:
             self._changed_ns = clock.now_ns()
         return codes
 
-    async def neighbours(self, device: str, most: int = 8) -> list[Neighbour]:
+    async def list_neighbors(self, device: str, limit: int = 8) -> list[NeighborEntry]:
         """Machines on that network that answered before: to ask whether any neighbour answers."""
-        link = next((link for link in (await self.look_around()).links if link.name == device), None)
+        interface = next(
+            (interface for interface in (await self.read_interfaces()).interfaces if interface.name == device), None
+        )
         try:
-            return await self._netlink.neighbours(link.index, most) if link else []
-        except NetlinkRefused:
+            return await self._netlink.list_neighbors(interface.index, limit) if interface else []
+        except NetlinkRequestError:
             return []
 
-    def reports(self) -> AsyncIterator[list[Report]]:
+    def watch_events(self) -> AsyncIterator[list[NetlinkEvent]]:
         """What the kernel says of addresses and interfaces; see netlink.Netlink.reports."""
-        return self._netlink.reports()
+        return self._netlink.watch_events()
 
 
-def _heeded(look: asyncio.Future[Tables]) -> None:
+def _consume_exception(future: asyncio.Future[InterfaceTable]) -> None:
     """Its error was told to whoever waits; where nobody does, asyncio would print it."""
-    if not look.cancelled():
-        look.exception()
+    if not future.cancelled():
+        future.exception()
 
 
-def placed(place: Resolved, *, ends: bool) -> HostAddress:
+def to_host_address(placement: VipPlacement, *, expires: bool) -> HostAddress:
     """An address as the kernel lists it after it was put there."""
-    return HostAddress(place.ifindex, place.ip, place.prefix, place.label or place.device, bool(place.base), ends=ends)
+    return HostAddress(
+        placement.ifindex,
+        placement.ip,
+        placement.prefix,
+        placement.label or placement.device,
+        bool(placement.base_ip),
+        expires=expires,
+    )
 
 
-def _came(one: Coming, code: int) -> Finding:
-    place = one.place
+def _build_add_result(vip: PendingVip, code: int) -> VipResult:
+    placement = vip.placement
     if not code:
-        return OperationOutcome.OK, "address-adopted" if one.right else "address-up", {"address": place.shown}
-    if code == errno.ENODEV and not one.strays:  # the device went while we were about to
-        return OperationOutcome.NOT_READY, "address-refused", _refused(code, place.ip, place.device)
-    return _refusal(code, place.ip, place.device)
+        return (
+            OperationOutcome.OK,
+            "address-adopted" if vip.existing else "address-up",
+            {"address": placement.description},
+        )
+    if code == errno.ENODEV and not vip.misplaced:  # the device went while we were about to
+        return OperationOutcome.NOT_READY, "address-refused", _build_error_args(code, placement.ip, placement.device)
+    return _build_error_result(code, placement.ip, placement.device)
 
 
-def _again(lost: HostAddress, device: str) -> Put:
-    label = lost.label if lost.label != device else ""
-    broadcast = vip_placement.broadcast(lost.ip, lost.prefix)
-    return Put(Resolved(lost.ifindex, device, lost.ip, lost.prefix, broadcast, label, ""))
+def _build_restore_request(address: HostAddress, device: str) -> AddAddressRequest:
+    label = address.label if address.label != device else ""
+    broadcast = vip_placement.compute_broadcast(address.ip, address.prefix)
+    return AddAddressRequest(VipPlacement(address.ifindex, device, address.ip, address.prefix, broadcast, label, ""))
 
 
-def _is_right(have: HostAddress, place: Resolved, valid_s: int | None) -> bool:
+def _matches_placement(address: HostAddress, placement: VipPlacement, lifetime_s: int | None) -> bool:
     """An IPv6 address without an end is not given one later: the kernel (6.18) then ends its route at once."""
-    may_end = have.ends or valid_s is None or not vip_placement.is_ipv6(have.ip)
-    return have.settled and may_end and (have.ifindex, have.prefix) == (place.ifindex, place.prefix)
+    lifetime_ok = address.expires or lifetime_s is None or not vip_placement.is_ipv6(address.ip)
+    return address.usable and lifetime_ok and (address.ifindex, address.prefix) == (placement.ifindex, placement.prefix)
 
 
-def _refusal(code: int, ip: str, device: str) -> Finding:
+def _build_error_result(code: int, ip: str, device: str) -> VipResult:
     if code == errno.EACCES and vip_placement.is_ipv6(ip):
         return OperationOutcome.FAILED, "address-ipv6-off", {"ip": ip, "device": device}
     outcome = (
         OperationOutcome.UNKNOWN if code == errno.ETIMEDOUT else OperationOutcome.FAILED
     )  # no answer: it may yet be done
-    return outcome, "address-refused", _refused(code, ip, device)
+    return outcome, "address-refused", _build_error_args(code, ip, device)
 
 
-def _refused(code: int, ip: str, device: str) -> dict[str, str]:
+def _build_error_args(code: int, ip: str, device: str) -> dict[str, str]:
     return {"ip": ip, "device": device, "why": errno.errorcode.get(code, str(code))}
 
 
-def gateway(device: str) -> str:
+def find_default_gateway(device: str) -> str:
     """The default gateway reached through `device`, by the lowest metric; "" where there is none."""
-    found: list[tuple[int, str]] = []
+    routes: list[tuple[int, str]] = []
     try:
         with open("/proc/self/net/route", encoding="ascii", errors="replace") as file:
             for row, _ in zip(file, range(_MAX_ROUTES), strict=False):
-                field = row.split()
-                if len(field) > 7 and (field[0], field[1], field[7]) == (device, "00000000", "00000000"):
-                    number = int(field[2], 16)
+                fields = row.split()
+                if len(fields) > 7 and (fields[0], fields[1], fields[7]) == (device, "00000000", "00000000"):
+                    number = int(fields[2], 16)
                     if number:
-                        found.append((int(field[6]), ".".join(str(number >> shift & 255) for shift in (0, 8, 16, 24))))
+                        routes.append(
+                            (int(fields[6]), ".".join(str(number >> shift & 255) for shift in (0, 8, 16, 24)))
+                        )
     except (OSError, ValueError):
         return ""
-    return min(found, default=(0, ""))[1]
+    return min(routes, default=(0, ""))[1]

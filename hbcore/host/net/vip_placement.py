@@ -16,12 +16,12 @@ from msgspec import Struct
 
 from hbcore.model.config import Address
 
-MAX_LABEL = 15  # IFNAMSIZ - 1
+MAX_LABEL_CHARS = 15  # IFNAMSIZ - 1
 _DIGITS = "0123456789"
-_REMEMBERED = 4096  # addresses as ipaddress reads them: it is slow, and a host is looked at again and again
+_CACHE_SIZE = 4096  # addresses as ipaddress reads them: it is slow, and a host is looked at again and again
 
 
-class Link(Struct, frozen=True):
+class HostInterface(Struct, frozen=True):
     """An interface. `mac` is empty where it has none of 6 bytes; `carrier` is LOWER_UP. `port_of`: index of the bridge,
     bond or team that it belongs to, which gets all that arrives here; 0 where it stands alone.
     """
@@ -32,7 +32,7 @@ class Link(Struct, frozen=True):
     up: bool
     carrier: bool
     loopback: bool
-    port_of: int = 0
+    master_index: int = 0
 
 
 class HostAddress(Struct, frozen=True):
@@ -48,15 +48,15 @@ class HostAddress(Struct, frozen=True):
     prefix: int
     label: str
     secondary: bool
-    settled: bool = True
-    ends: bool = False
+    usable: bool = True
+    expires: bool = False
 
     @property
     def network(self) -> IPv4Network | IPv6Network:
-        return network(self.ip, self.prefix)
+        return parse_network(self.ip, self.prefix)
 
 
-class Resolved(Struct, frozen=True):
+class VipPlacement(Struct, frozen=True):
     """An address with its place. `broadcast` "" and `label` "" mean: none. `base`: our own address there, "" = none;
     of IPv6 the link-local one where none is in that subnet.
     """
@@ -67,19 +67,19 @@ class Resolved(Struct, frozen=True):
     prefix: int
     broadcast: str
     label: str
-    base: str
+    base_ip: str
 
     @property
-    def shown(self) -> str:
+    def description(self) -> str:
         return f"{self.ip}/{self.prefix} {self.label or self.device}"
 
     @property
-    def based(self) -> bool:
+    def has_base_in_subnet(self) -> bool:
         """Our base address is in its subnet."""
-        return bool(self.base) and ip_address(self.base) in network(self.ip, self.prefix)
+        return bool(self.base_ip) and ip_address(self.base_ip) in parse_network(self.ip, self.prefix)
 
 
-class Refused(Struct, frozen=True):
+class PlacementFailure(Struct, frozen=True):
     """Why an address has no place here: a code for `words` with its arguments."""
 
     code: str
@@ -95,149 +95,161 @@ def is_link_local(ip: str) -> bool:
     return is_ipv6(ip) and IPv6Address(ip).is_link_local
 
 
-_parsed = functools.lru_cache(_REMEMBERED)(ip_address)
+_parse_ip = functools.lru_cache(_CACHE_SIZE)(ip_address)
 
 
-@functools.lru_cache(_REMEMBERED)
-def network(ip: str, prefix: int) -> IPv4Network | IPv6Network:
+@functools.lru_cache(_CACHE_SIZE)
+def parse_network(ip: str, prefix: int) -> IPv4Network | IPv6Network:
     return IPv6Network((ip, prefix), strict=False) if is_ipv6(ip) else IPv4Network((ip, prefix), strict=False)
 
 
-class Labels:
+class LabelAllocator:
     """The names of the addresses on one interface: `eth0:N`, as users of ifconfig expect. What was given is taken."""
 
     def __init__(self, device: str) -> None:
         self._device = device
-        self._taken: set[str] = set()
-        self._of: dict[str, str] = {}
-        self._free = 0  # all numbers below are taken
+        self._used: set[str] = set()
+        self._by_ip: dict[str, str] = {}
+        self._next_number = 0  # all numbers below are taken
 
-    def take(self, one: HostAddress) -> None:
-        self._taken.add(one.label)
-        if one.label.startswith(f"{self._device}:"):
-            self._of.setdefault(one.ip, one.label)
+    def register(self, address: HostAddress) -> None:
+        self._used.add(address.label)
+        if address.label.startswith(f"{self._device}:"):
+            self._by_ip.setdefault(address.ip, address.label)
 
-    def give(self, ip: str, alias: str) -> str:
+    def allocate(self, ip: str, alias: str) -> str:
         """The one that `ip` has, else the alias asked for, else the first free N from 0. "" where the name is too long
         for any alias, and for IPv6, which has none.
         """
         if is_ipv6(ip):
             return ""
-        if ip in self._of:
-            return self._of[ip]
-        wished = f"{self._device}:{alias}"
-        if not alias or len(wished) > MAX_LABEL or wished in self._taken:
-            while (wished := f"{self._device}:{self._free}") in self._taken:
-                self._free += 1
-            if len(wished) > MAX_LABEL:
+        if ip in self._by_ip:
+            return self._by_ip[ip]
+        label = f"{self._device}:{alias}"
+        if not alias or len(label) > MAX_LABEL_CHARS or label in self._used:
+            while (label := f"{self._device}:{self._next_number}") in self._used:
+                self._next_number += 1
+            if len(label) > MAX_LABEL_CHARS:
                 return ""
-        self._taken.add(wished)
-        self._of[ip] = wished
-        return wished
+        self._used.add(label)
+        self._by_ip[ip] = label
+        return label
 
 
 def resolve(
-    wanted: Address,
-    links: Mapping[int, Link],
-    names: Mapping[str, Link],
-    own: Mapping[int, Sequence[HostAddress]],
-    labels: Mapping[int, Labels],
-) -> Resolved | Refused:
+    address: Address,
+    by_index: Mapping[int, HostInterface],
+    by_name: Mapping[str, HostInterface],
+    base_addresses: Mapping[int, Sequence[HostAddress]],
+    labels: Mapping[int, LabelAllocator],
+) -> VipPlacement | PlacementFailure:
     """Device and prefix as written, else from the interface whose base address shares a subnet with the address.
 
     `own`: by interface, its settled addresses none of which is a virtual IP of the cluster. Where several interfaces
     fit: the longest prefix, then one that is up, then the lowest index. Codes: address-no-device, address-no-subnet,
     address-no-prefix, address-device-down, address-on-port.
     """
-    named, _, alias = (wanted.device or "").partition(":")
-    link: Link | None
-    if named:
-        link = names.get(named)
-        if link is None:
-            return _no_device(named, links.values())
-        base = _base(wanted.ip, own[link.index], links)
+    device, _, alias = (address.device or "").partition(":")
+    interface: HostInterface | None
+    if device:
+        interface = by_name.get(device)
+        if interface is None:
+            return _build_no_device_failure(device, by_index.values())
+        base = _select_base(address.ip, base_addresses[interface.index], by_index)
     else:
-        every = [a for index, there in own.items() for a in there if not links[index].loopback]
-        base = _base(wanted.ip, every, links)
+        candidates = [
+            a for index, addresses in base_addresses.items() for a in addresses if not by_index[index].loopback
+        ]
+        base = _select_base(address.ip, candidates, by_index)
         if base is None:
-            bases = _bases(wanted.ip, every)
-            return Refused("address-no-subnet", (*_example(wanted.ip), ("subnets", _subnets(bases, links))))
-        link = links[base.ifindex]
-    there = _bases(wanted.ip, own[link.index])
-    prefix = wanted.prefix if wanted.prefix is not None else base.prefix if base else None
+            bases = _filter_base_candidates(address.ip, candidates)
+            return PlacementFailure(
+                "address-no-subnet", (*_build_example_args(address.ip), ("subnets", _format_subnets(bases, by_index)))
+            )
+        interface = by_index[base.ifindex]
+    addresses = _filter_base_candidates(address.ip, base_addresses[interface.index])
+    prefix = address.prefix if address.prefix is not None else base.prefix if base else None
     if prefix is None:
-        subnets = _subnets(there, links)
-        return Refused("address-no-prefix", (*_example(wanted.ip), ("device", link.name), ("subnets", subnets)))
-    if not link.up:
-        return Refused("address-device-down", (("ip", wanted.ip), ("device", link.name)))
-    if link.port_of:
-        whole = links[link.port_of].name if link.port_of in links else "its bridge"
-        return Refused("address-on-port", (("ip", wanted.ip), ("device", link.name), ("whole", whole)))
-    first = base or min(there, key=lambda a: (not is_link_local(a.ip), a.secondary), default=None)
-    return Resolved(
-        ifindex=link.index,
-        device=link.name,
-        ip=wanted.ip,
+        subnets = _format_subnets(addresses, by_index)
+        return PlacementFailure(
+            "address-no-prefix", (*_build_example_args(address.ip), ("device", interface.name), ("subnets", subnets))
+        )
+    if not interface.up:
+        return PlacementFailure("address-device-down", (("ip", address.ip), ("device", interface.name)))
+    if interface.master_index:
+        master = by_index[interface.master_index].name if interface.master_index in by_index else "its bridge"
+        return PlacementFailure("address-on-port", (("ip", address.ip), ("device", interface.name), ("whole", master)))
+    first = base or min(addresses, key=lambda a: (not is_link_local(a.ip), a.secondary), default=None)
+    return VipPlacement(
+        ifindex=interface.index,
+        device=interface.name,
+        ip=address.ip,
         prefix=prefix,
-        broadcast=wanted.broadcast or broadcast(wanted.ip, prefix),
-        label=labels[link.index].give(wanted.ip, alias),
-        base=first.ip if first else "",
+        broadcast=address.broadcast or compute_broadcast(address.ip, prefix),
+        label=labels[interface.index].allocate(address.ip, alias),
+        base_ip=first.ip if first else "",
     )
 
 
-@functools.lru_cache(_REMEMBERED)
-def broadcast(ip: str, prefix: int) -> str:
+@functools.lru_cache(_CACHE_SIZE)
+def compute_broadcast(ip: str, prefix: int) -> str:
     """The highest address of the subnet; none for /31 and /32, nor for IPv6."""
-    return "" if is_ipv6(ip) or prefix > 30 else str(network(ip, prefix).broadcast_address)
+    return "" if is_ipv6(ip) or prefix > 30 else str(parse_network(ip, prefix).broadcast_address)
 
 
-def dependents(gone: Iterable[HostAddress], have: Iterable[HostAddress]) -> list[HostAddress]:
+def find_dependents(removed: Iterable[HostAddress], addresses: Iterable[HostAddress]) -> list[HostAddress]:
     """The addresses the kernel takes along when `gone` are deleted and nothing is promoted; none of IPv6."""
-    leaving = set(gone)
-    subnets = {(a.ifindex, a.prefix, a.network) for a in leaving if not (a.secondary or is_ipv6(a.ip))}
+    removed_set = set(removed)
+    subnets = {(a.ifindex, a.prefix, a.network) for a in removed_set if not (a.secondary or is_ipv6(a.ip))}
     return [
-        a for a in have if subnets and a.secondary and a not in leaving and (a.ifindex, a.prefix, a.network) in subnets
+        a
+        for a in addresses
+        if subnets and a.secondary and a not in removed_set and (a.ifindex, a.prefix, a.network) in subnets
     ]
 
 
-def _bases(ip: str, own: Iterable[HostAddress]) -> list[HostAddress]:
+def _filter_base_candidates(ip: str, addresses: Iterable[HostAddress]) -> list[HostAddress]:
     """Those that may decide where `ip` goes."""
-    return [a for a in own if is_ipv6(a.ip) is is_ipv6(ip) and a.ip != ip]
+    return [a for a in addresses if is_ipv6(a.ip) is is_ipv6(ip) and a.ip != ip]
 
 
-def _base(ip: str, own: Iterable[HostAddress], links: Mapping[int, Link]) -> HostAddress | None:
-    address = _parsed(ip)
-    fitting = [a for a in _bases(ip, own) if a.prefix < address.max_prefixlen and address in a.network]
-    return min(fitting, key=lambda a: (-a.prefix, not links[a.ifindex].up, a.ifindex, a.secondary), default=None)
+def _select_base(
+    ip: str, addresses: Iterable[HostAddress], by_index: Mapping[int, HostInterface]
+) -> HostAddress | None:
+    address = _parse_ip(ip)
+    matches = [
+        a for a in _filter_base_candidates(ip, addresses) if a.prefix < address.max_prefixlen and address in a.network
+    ]
+    return min(matches, key=lambda a: (-a.prefix, not by_index[a.ifindex].up, a.ifindex, a.secondary), default=None)
 
 
-def meant(named: str, names: Iterable[str]) -> str:
+def suggest_device(device: str, names: Iterable[str]) -> str:
     """The device that was most likely meant by a name that no device has, "" where it looks like no typing error: one
     that differs in its number only (br7 beside br0) is another device, which may come later.
     """
-    others = [name for name in names if name.rstrip(_DIGITS) != named.rstrip(_DIGITS)]
-    return next(iter(difflib.get_close_matches(named, others, n=1, cutoff=0.5)), "")
+    candidates = [name for name in names if name.rstrip(_DIGITS) != device.rstrip(_DIGITS)]
+    return next(iter(difflib.get_close_matches(device, candidates, n=1, cutoff=0.5)), "")
 
 
-def _no_device(named: str, links: Iterable[Link]) -> Refused:
-    names = [link.name for link in links if not link.loopback]
-    near = meant(named, names)
-    return Refused(
-        "address-no-device-near" if near else "address-no-device",
-        (("device", named), ("near", near), ("have", some(names))),
+def _build_no_device_failure(device: str, interfaces: Iterable[HostInterface]) -> PlacementFailure:
+    names = [interface.name for interface in interfaces if not interface.loopback]
+    suggestion = suggest_device(device, names)
+    return PlacementFailure(
+        "address-no-device-near" if suggestion else "address-no-device",
+        (("device", device), ("near", suggestion), ("have", format_names(names))),
     )
 
 
-def _example(ip: str) -> tuple[tuple[str, str], ...]:
+def _build_example_args(ip: str) -> tuple[tuple[str, str], ...]:
     return ("ip", ip), ("bits", "64" if is_ipv6(ip) else "24")
 
 
-def _subnets(bases: Iterable[HostAddress], links: Mapping[int, Link]) -> str:
-    there = [a for a in bases if not links[a.ifindex].loopback and not is_link_local(a.ip)]
-    return some([f"{a.network} on {links[a.ifindex].name}" for a in there])
+def _format_subnets(bases: Iterable[HostAddress], by_index: Mapping[int, HostInterface]) -> str:
+    addresses = [a for a in bases if not by_index[a.ifindex].loopback and not is_link_local(a.ip)]
+    return format_names([f"{a.network} on {by_index[a.ifindex].name}" for a in addresses])
 
 
-def some(names: Sequence[str], most: int = 8) -> str:
+def format_names(names: Sequence[str], limit: int = 8) -> str:
     """The first few, for a sentence."""
-    shown = ", ".join(names[:most])
-    return (shown + ", ..." if len(names) > most else shown) or "none"
+    text = ", ".join(names[:limit])
+    return (text + ", ..." if len(names) > limit else text) or "none"

@@ -32,65 +32,65 @@ SCHEDULER_FLAGS = {
     "flag-3": 32,
 }
 FORWARD_MASK = 7  # of the flags of a server, those that are its way of forwarding
-FORWARD = {"masq": 0, "ipip": 2, "gate": 3}  # IP_VS_CONN_F_MASQ, _TUNNEL, _DROUTE
+FORWARD_METHODS = {"masq": 0, "ipip": 2, "gate": 3}  # IP_VS_CONN_F_MASQ, _TUNNEL, _DROUTE
 MASTER, BACKUP = 1, 2  # IP_VS_STATE_*
 # The standby then knows a new connection after 20 ms if another one follows it, and within 3 s if none does. The
 # defaults copy it after its third packet, and every 50 packets: an idle connection never. A message of more than one
 # connection would wait until it is full.
-SYNC = {"sync_threshold": "0 0", "sync_refresh_period": "10"}  # docs of ipvs-sysctl; the period is in seconds
+SYNC_SYSCTLS = {"sync_threshold": "0 0", "sync_refresh_period": "10"}  # docs of ipvs-sysctl; the period is in seconds
 # A client whose server is gone from the table is told so at its next packet, and begins anew; by default its packets
 # are dropped without a word. One that is bound to a drained server gets another one.
-EXPIRE = {"expire_nodest_conn": "1", "expire_quiescent_template": "1"}
-SYNC_LENGTH = 1  # bytes: each connection has a message of its own
+EXPIRE_SYSCTLS = {"expire_nodest_conn": "1", "expire_quiescent_template": "1"}
+SYNC_MAXLEN_BYTES = 1  # bytes: each connection has a message of its own
 
 
-class Service(Struct, frozen=True):
+class IpvsServiceKey(Struct, frozen=True):
     """What clients ask for: an address, a port and a protocol (IPPROTO_TCP), or packets with a firewall mark."""
 
     ip: str = ""
     port: int = 0
     protocol: int = 0
-    mark: int = 0
-    six: bool = False
+    fwmark: int = 0
+    ipv6: bool = False
 
 
-class Manner(Struct, frozen=True):
+class IpvsServiceOptions(Struct, frozen=True):
     """How a service is balanced. `persistent`: seconds; `prefix`: how many bits of a client's address count then."""
 
     scheduler: str = "wrr"
     flags: int = 0
-    persistent: int = 0
+    persistence_s: int = 0
     prefix: int = 32
 
 
-class Server(Struct, frozen=True):
+class IpvsServerKey(Struct, frozen=True):
     """A real server of one service."""
 
     ip: str
     port: int
 
 
-class Way(Struct, frozen=True):
+class IpvsServerOptions(Struct, frozen=True):
     """How a real server is reached, and how much it gets."""
 
-    forward: int = FORWARD["gate"]
+    forward_method: int = FORWARD_METHODS["gate"]
     weight: int = 1
-    lower: int = 0
-    upper: int = 0
+    lower_threshold: int = 0
+    upper_threshold: int = 0
 
 
-class Entry(Struct, frozen=True):
+class IpvsEntry(Struct, frozen=True):
     """A service of the table. `connections`: that are active, by server."""
 
-    manner: Manner
-    servers: Mapping[Server, Way]
-    connections: Mapping[Server, int] = {}
+    options: IpvsServiceOptions
+    servers: Mapping[IpvsServerKey, IpvsServerOptions]
+    connections: Mapping[IpvsServerKey, int] = {}
 
 
-Table = Mapping[Service, Entry]
+IpvsTable = Mapping[IpvsServiceKey, IpvsEntry]
 
 
-class _Daemon(genlmsg):  # type: ignore[misc]  # pyroute2 has no types
+class _SyncDaemonMessage(genlmsg):  # type: ignore[misc]  # pyroute2 has no types
     """IPVS_CMD_NEW_DAEMON and IPVS_CMD_DEL_DAEMON."""
 
     prefix = "IPVS_CMD_ATTR_"
@@ -113,7 +113,7 @@ class _Daemon(genlmsg):  # type: ignore[misc]  # pyroute2 has no types
 
 
 @contextmanager
-def _errors() -> Iterator[None]:
+def _translate_errors() -> Iterator[None]:
     """What the kernel refuses, as OSError."""
     try:
         yield
@@ -121,7 +121,7 @@ def _errors() -> Iterator[None]:
         raise OSError(error.code, os.strerror(error.code)) from None
 
 
-class Balancer:
+class IpvsClient:
     """The table of this network namespace. Everything here raises OSError where the kernel refuses: without IPVS at the
     beginning, with ENOENT.
     """
@@ -131,108 +131,127 @@ class Balancer:
             self._socket = IPVS()
         except NetlinkError:  # the module is loaded by nobody else, as ipvsadm(8) does it, too
             subprocess.run(["modprobe", "-q", "ip_vs"], stderr=subprocess.DEVNULL, check=False)
-            with _errors():
+            with _translate_errors():
                 self._socket = IPVS()
 
     def close(self) -> None:
         self._socket.close()
 
-    def expire(self, proc: Path = Path("/proc")) -> None:
+    def enable_expiry(self, proc: Path = Path("/proc")) -> None:
         """Connections and clients leave a server that is gone, or drained."""
-        _set(EXPIRE, proc)
+        _write_sysctls(EXPIRE_SYSCTLS, proc)
 
-    def table(self) -> Table:
+    def read_table(self) -> IpvsTable:
         """All of it, what is not ours included."""
-        with _errors():
-            return dict(self._entries())
+        with _translate_errors():
+            return dict(self._read_entries())
 
-    def service(self, verb: str, service: Service, manner: Manner | None = None) -> None:
+    def change_service(self, verb: str, service: IpvsServiceKey, options: IpvsServiceOptions | None = None) -> None:
         """`verb`: add, set or del; the last needs no manner."""
-        with _errors():
-            self._socket.service(verb, service=_service(service, manner))
+        with _translate_errors():
+            self._socket.service(verb, service=_build_service(service, options))
 
-    def server(self, verb: str, service: Service, server: Server, way: Way | None = None) -> None:
+    def change_server(
+        self, verb: str, service: IpvsServiceKey, server: IpvsServerKey, options: IpvsServerOptions | None = None
+    ) -> None:
         """`verb`: add, set or del; the last needs no way."""
-        way = way or Way()
-        more = {"fwd_method": way.forward, "weight": way.weight, "l_thresh": way.lower, "u_thresh": way.upper}
-        with _errors():
-            self._socket.dest(verb, _service(service, None), IPVSDest(addr=server.ip, port=server.port, **more))
+        options = options or IpvsServerOptions()
+        attributes = {
+            "fwd_method": options.forward_method,
+            "weight": options.weight,
+            "l_thresh": options.lower_threshold,
+            "u_thresh": options.upper_threshold,
+        }
+        with _translate_errors():
+            self._socket.dest(
+                verb, _build_service(service, None), IPVSDest(addr=server.ip, port=server.port, **attributes)
+            )
 
-    def copy_connections(self, device: str, number: int, proc: Path = Path("/proc")) -> None:
+    def start_sync_daemons(self, device: str, sync_id: int, proc: Path = Path("/proc")) -> None:
         """Tell the other director of each connection, and learn its own. `number`: 1 to 255, the same on both."""
-        _set(SYNC, proc)
+        _write_sysctls(SYNC_SYSCTLS, proc)
         for state in (MASTER, BACKUP):
-            more = [("MCAST_IFN", device), ("SYNC_ID", number), *([("SYNC_MAXLEN", SYNC_LENGTH)] * (state == MASTER))]
+            options = [
+                ("MCAST_IFN", device),
+                ("SYNC_ID", sync_id),
+                *([("SYNC_MAXLEN", SYNC_MAXLEN_BYTES)] * (state == MASTER)),
+            ]
             try:
-                self._daemon(IPVS_CMD_NEW_DAEMON, state, more)
+                self._send_daemon_command(IPVS_CMD_NEW_DAEMON, state, options)
             except OSError as error:
                 if error.errno != errno.EEXIST:
                     raise
-                self._daemon(IPVS_CMD_DEL_DAEMON, state, [])  # of a former process, perhaps through another device
-                self._daemon(IPVS_CMD_NEW_DAEMON, state, more)
+                self._send_daemon_command(
+                    IPVS_CMD_DEL_DAEMON, state, []
+                )  # of a former process, perhaps through another device
+                self._send_daemon_command(IPVS_CMD_NEW_DAEMON, state, options)
 
-    def copy_no_more(self) -> None:
+    def stop_sync_daemons(self) -> None:
         for state in (MASTER, BACKUP):
-            self._daemon(IPVS_CMD_DEL_DAEMON, state, [])
+            self._send_daemon_command(IPVS_CMD_DEL_DAEMON, state, [])
 
-    def _daemon(self, command: int, state: int, more: list[tuple[str, object]]) -> None:
-        message = _Daemon()
+    def _send_daemon_command(self, command: int, state: int, options: list[tuple[str, object]]) -> None:
+        message = _SyncDaemonMessage()
         message["cmd"], message["version"] = command, GENL_VERSION
-        attributes = [("IPVS_DAEMON_ATTR_" + name, value) for name, value in (("STATE", state), *more)]
+        attributes = [("IPVS_DAEMON_ATTR_" + name, value) for name, value in (("STATE", state), *options)]
         message["attrs"] = [("IPVS_CMD_ATTR_DAEMON", {"attrs": attributes})]
-        with _errors():
+        with _translate_errors():
             self._socket.nlm_request(message, msg_type=self._socket.prid, msg_flags=NLM_F_REQUEST | NLM_F_ACK)
 
-    def _entries(self) -> Iterator[tuple[Service, Entry]]:
+    def _read_entries(self) -> Iterator[tuple[IpvsServiceKey, IpvsEntry]]:
         for message in self._socket.service("dump"):
-            said = dict(message.get_attr("IPVS_CMD_ATTR_SERVICE")["attrs"])
-            six = said["IPVS_SVC_ATTR_AF"] == AF_INET6
-            if mark := said.get("IPVS_SVC_ATTR_FWMARK", 0):
-                service = Service(mark=mark, six=six)
+            attributes = dict(message.get_attr("IPVS_CMD_ATTR_SERVICE")["attrs"])
+            ipv6 = attributes["IPVS_SVC_ATTR_AF"] == AF_INET6
+            if fwmark := attributes.get("IPVS_SVC_ATTR_FWMARK", 0):
+                service = IpvsServiceKey(fwmark=fwmark, ipv6=ipv6)
             else:
-                place = said["IPVS_SVC_ATTR_ADDR"], said["IPVS_SVC_ATTR_PORT"], said["IPVS_SVC_ATTR_PROTOCOL"]
-                service = Service(*place, six=six)
-            mask = inet_aton(said["IPVS_SVC_ATTR_NETMASK"])
-            manner = Manner(
-                said["IPVS_SVC_ATTR_SCHED_NAME"],
-                said["IPVS_SVC_ATTR_FLAGS"]["flags"] & ~HASHED,
-                said["IPVS_SVC_ATTR_TIMEOUT"],
-                struct.unpack("=I", mask)[0] if six else int.from_bytes(mask, "big").bit_count(),
+                endpoint = (
+                    attributes["IPVS_SVC_ATTR_ADDR"],
+                    attributes["IPVS_SVC_ATTR_PORT"],
+                    attributes["IPVS_SVC_ATTR_PROTOCOL"],
+                )
+                service = IpvsServiceKey(*endpoint, ipv6=ipv6)
+            mask = inet_aton(attributes["IPVS_SVC_ATTR_NETMASK"])
+            options = IpvsServiceOptions(
+                attributes["IPVS_SVC_ATTR_SCHED_NAME"],
+                attributes["IPVS_SVC_ATTR_FLAGS"]["flags"] & ~HASHED,
+                attributes["IPVS_SVC_ATTR_TIMEOUT"],
+                struct.unpack("=I", mask)[0] if ipv6 else int.from_bytes(mask, "big").bit_count(),
             )
-            yield service, self._entry(service, manner)
+            yield service, self._read_entry(service, options)
 
-    def _entry(self, service: Service, manner: Manner) -> Entry:
-        servers, connections = dict[Server, Way](), dict[Server, int]()
-        for message in self._socket.dest("dump", service=_service(service, None)):
-            said = dict(message.get_attr("IPVS_CMD_ATTR_DEST")["attrs"])
-            server = Server(said["IPVS_DEST_ATTR_ADDR"], said["IPVS_DEST_ATTR_PORT"])
-            numbers = (said[f"IPVS_DEST_ATTR_{name}"] for name in ("WEIGHT", "L_THRESH", "U_THRESH"))
-            servers[server] = Way(said["IPVS_DEST_ATTR_FWD_METHOD"] & FORWARD_MASK, *numbers)
-            connections[server] = said["IPVS_DEST_ATTR_ACTIVE_CONNS"]
-        return Entry(manner, servers, connections)
+    def _read_entry(self, service: IpvsServiceKey, options: IpvsServiceOptions) -> IpvsEntry:
+        servers, connections = dict[IpvsServerKey, IpvsServerOptions](), dict[IpvsServerKey, int]()
+        for message in self._socket.dest("dump", service=_build_service(service, None)):
+            attributes = dict(message.get_attr("IPVS_CMD_ATTR_DEST")["attrs"])
+            server = IpvsServerKey(attributes["IPVS_DEST_ATTR_ADDR"], attributes["IPVS_DEST_ATTR_PORT"])
+            numbers = (attributes[f"IPVS_DEST_ATTR_{name}"] for name in ("WEIGHT", "L_THRESH", "U_THRESH"))
+            servers[server] = IpvsServerOptions(attributes["IPVS_DEST_ATTR_FWD_METHOD"] & FORWARD_MASK, *numbers)
+            connections[server] = attributes["IPVS_DEST_ATTR_ACTIVE_CONNS"]
+        return IpvsEntry(options, servers, connections)
 
 
-def _set(values: Mapping[str, str], proc: Path) -> None:
+def _write_sysctls(values: Mapping[str, str], proc: Path) -> None:
     for name, value in values.items():
         (proc / "sys/net/ipv4/vs" / name).write_text(value)
 
 
-def _service(service: Service, manner: Manner | None) -> IPVSService:
+def _build_service(service: IpvsServiceKey, options: IpvsServiceOptions | None) -> IPVSService:
     """`manner` None: what names the service is enough."""
-    key: dict[str, object] = {"af": AF_INET6 if service.six else AF_INET}
-    if service.mark:
-        key["fwmark"] = service.mark
+    key: dict[str, object] = {"af": AF_INET6 if service.ipv6 else AF_INET}
+    if service.fwmark:
+        key["fwmark"] = service.fwmark
     else:
         key |= {"addr": service.ip, "port": service.port, "protocol": service.protocol}
-    if manner is None:
+    if options is None:
         return IPVSService(**key)
     # the kernel takes the length of an IPv6 prefix where IPv4 has its mask
-    bits = (
-        struct.pack("=I", manner.prefix)
-        if service.six
-        else ((1 << 32) - (1 << (32 - manner.prefix))).to_bytes(4, "big")
+    netmask = (
+        struct.pack("=I", options.prefix)
+        if service.ipv6
+        else ((1 << 32) - (1 << (32 - options.prefix))).to_bytes(4, "big")
     )
     return IPVSService(
-        **key, sched_name=manner.scheduler, timeout=manner.persistent, netmask=inet_ntoa(bits),
-        flags={"flags": manner.flags, "mask": 0xFFFFFFFF},
+        **key, sched_name=options.scheduler, timeout=options.persistence_s, netmask=inet_ntoa(netmask),
+        flags={"flags": options.flags, "mask": 0xFFFFFFFF},
     )  # fmt: skip

@@ -18,26 +18,29 @@ from msgspec import Struct
 
 from hbcore.host import clock
 from hbcore.host.netlink import codec, nftables
-from hbcore.host.netlink.nftables import Answer, Message
+from hbcore.host.netlink.nftables import NftMessage, NftReply
 
-ANSWER_NS = 1_000_000_000  # the kernel answers before send() returns; this bounds one that does not
-_BUFFER = 1 << 15  # the kernel makes no larger packet of a dump
-_MOST_BYTES = 1 << 20  # 65,000 elements of a set
-_SMALL = 256  # what the shortest packet counts for
-_DUMPS = 4  # times a dump is asked for until no commit fell into it
+REPLY_TIMEOUT_NS = 1_000_000_000  # the kernel answers before send() returns; this bounds one that does not
+_MAX_PACKET_BYTES = 1 << 15  # the kernel makes no larger packet of a dump
+_MAX_REPLY_BYTES = 1 << 20  # 65,000 elements of a set
+_MIN_PACKET_COST_BYTES = 256  # what the shortest packet counts for
+_MAX_DUMP_ATTEMPTS = 4  # times a dump is asked for until no commit fell into it
 
 _NETLINK_NETFILTER, _SOL_NETLINK, _CAP_ACK = 12, 270, 10
-_SNDBUFFORCE, _ROOM = 32, 1 << 20  # the gates of 10,000 addresses; without that right there is room for 2,000
+_SNDBUFFORCE, _SEND_BUFFER_BYTES = (
+    32,
+    1 << 20,
+)  # the gates of 10,000 addresses; without that right there is room for 2,000
 
 
-class Refused(Struct, frozen=True):
+class NftRejection(Struct, frozen=True):
     """`index`: of the message, -1 where it was the transaction. `code`: an errno."""
 
     index: int
     code: int
 
 
-class Asker:
+class NftSocket:
     """One request at a time. `port`: what the kernel calls this socket.
 
     All raise OSError: of the socket, the kernel's refusal of a question, ETIMEDOUT, EMSGSIZE (more than anybody needs
@@ -46,88 +49,88 @@ class Asker:
 
     def __init__(self) -> None:
         self._sequence = 0
-        self._sock = _open(0)
-        self.port: int = self._sock.getsockname()[0]
+        self._sock = _open_socket(0)
+        self.port_id: int = self._sock.getsockname()[0]
 
     def close(self) -> None:
         self._sock.close()
 
-    def commit(self, messages: Sequence[Message], generation: int = 0, rehearse: bool = False) -> list[Refused]:
+    def commit(self, messages: Sequence[NftMessage], generation: int = 0, dry_run: bool = False) -> list[NftRejection]:
         """One transaction; [] where it is done, else why nothing of it is. `rehearse`: checked, then undone."""
-        first = self._numbers(len(messages) + 2)
+        first = self._allocate_sequences(len(messages) + 2)
         last = len(messages) - 1
-        self._send(nftables.transaction(messages, first, generation, rehearse))
-        refused: list[Refused] = []
-        for answer in self._answers():
-            index = answer.sequence - first - 1
-            if answer.kind != codec.NLMSG_ERROR or not -1 <= index <= last:
+        self._send(nftables.pack_transaction(messages, first, generation, dry_run))
+        rejections: list[NftRejection] = []
+        for reply in self._read_replies():
+            index = reply.sequence - first - 1
+            if reply.kind != codec.NLMSG_ERROR or not -1 <= index <= last:
                 continue
-            if answer.code:
-                refused.append(Refused(index, answer.code))
+            if reply.code:
+                rejections.append(NftRejection(index, reply.code))
             if index in (-1, last):
                 break
-        return refused
+        return rejections
 
-    def ask(self, question: Message) -> list[bytes]:
+    def query(self, request: NftMessage) -> list[bytes]:
         """The attributes of each object that the kernel tells of."""
-        for _ in range(_DUMPS):
-            number = self._numbers(1)
-            self._send(nftables.packed(question, number))
-            found: list[bytes] = []
-            whole = True
-            for answer in self._answers():
-                if answer.sequence != number:
+        for _ in range(_MAX_DUMP_ATTEMPTS):
+            sequence = self._allocate_sequences(1)
+            self._send(nftables.pack_message(request, sequence))
+            bodies: list[bytes] = []
+            consistent = True
+            for reply in self._read_replies():
+                if reply.sequence != sequence:
                     continue
-                whole = whole and not answer.flags & codec.NLM_F_DUMP_INTR
-                if answer.kind in (codec.NLMSG_ERROR, codec.NLMSG_DONE):
-                    if answer.code:
-                        raise _error(answer.code)
+                consistent = consistent and not reply.flags & codec.NLM_F_DUMP_INTR
+                if reply.kind in (codec.NLMSG_ERROR, codec.NLMSG_DONE):
+                    if reply.code:
+                        raise _make_os_error(reply.code)
                     break
-                found.append(answer.body)
-            if whole:
-                return found
-        raise _error(errno.EAGAIN)
+                bodies.append(reply.body)
+            if consistent:
+                return bodies
+        raise _make_os_error(errno.EAGAIN)
 
-    def _answers(self) -> Iterator[Answer]:
+    def _read_replies(self) -> Iterator[NftReply]:
         """What the kernel sends to this socket; does not end, but raises, before what the caller waits for came."""
-        end_ns = clock.now_ns() + ANSWER_NS
-        heard = 0
-        while heard < _MOST_BYTES:
+        deadline_ns = clock.now_ns() + REPLY_TIMEOUT_NS
+        received_bytes = 0
+        while received_bytes < _MAX_REPLY_BYTES:
             try:
-                packet, _, flags, sender = self._sock.recvmsg(_BUFFER)
+                packet, _, flags, sender = self._sock.recvmsg(_MAX_PACKET_BYTES)
             except BlockingIOError:
-                if self._more_until(end_ns):
+                if self._wait_readable(deadline_ns):
                     continue
-                self._afresh()
-                raise _error(errno.ETIMEDOUT) from None
-            heard += max(len(packet), _SMALL)
+                self._reopen()
+                raise _make_os_error(errno.ETIMEDOUT) from None
+            received_bytes += max(len(packet), _MIN_PACKET_COST_BYTES)
             if sender[0] == 0 and not flags & socket.MSG_TRUNC:  # of the kernel, and whole
-                yield from nftables.answers(packet)
-        self._afresh()
-        raise _error(errno.EMSGSIZE)
+                yield from nftables.parse_replies(packet)
+        self._reopen()
+        raise _make_os_error(errno.EMSGSIZE)
 
-    def _more_until(self, end_ns: int) -> bool:
-        left = end_ns - clock.now_ns()
+    def _wait_readable(self, deadline_ns: int) -> bool:
+        remaining_ns = deadline_ns - clock.now_ns()
         poll = select.poll()
         poll.register(self._sock, select.POLLIN)
-        return left > 0 and bool(poll.poll(left // 1_000_000 + 1))
+        return remaining_ns > 0 and bool(poll.poll(remaining_ns // 1_000_000 + 1))
 
     def _send(self, packet: bytes) -> None:
         """With another socket, where there was no room for one the last time."""
         if self._sock.fileno() < 0:
-            self._sock = _open(0)
-            self.port = self._sock.getsockname()[0]
+            self._sock = _open_socket(0)
+            self.port_id = self._sock.getsockname()[0]
         self._sock.send(packet)
 
-    def _afresh(self) -> None:
+    def _reopen(self) -> None:
         """Leave an unfinished answer behind: it would make the next question EBUSY. The port stays, unless another
         process took it in between, which any user's may.
         """
         self._sock.close()
         with contextlib.suppress(OSError):
-            self._sock = _open(self.port)
+            self._sock = _open_socket(self.port_id)
 
-    def _numbers(self, count: int) -> int:
+    def _allocate_sequences(self, count: int) -> int:
         """The first of so many sequence numbers, none of which an answer under way can have."""
         if self._sequence > 1 << 31:
             self._sequence = 0
@@ -136,7 +139,7 @@ class Asker:
 
 
 @contextlib.contextmanager
-def absent() -> Iterator[None]:
+def suppress_enoent() -> Iterator[None]:
     """What the kernel does not have needs nothing: goes on after the question that said so."""
     try:
         yield
@@ -145,18 +148,18 @@ def absent() -> Iterator[None]:
             raise
 
 
-def _error(code: int) -> OSError:
+def _make_os_error(code: int) -> OSError:
     return OSError(code, os.strerror(code))
 
 
-def _open(port: int) -> socket.socket:
+def _open_socket(port_id: int) -> socket.socket:
     sock = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, _NETLINK_NETFILTER)
     try:
         sock.setblocking(False)
         sock.setsockopt(_SOL_NETLINK, _CAP_ACK, 1)  # a refusal does not bring the request back
         with contextlib.suppress(PermissionError):
-            sock.setsockopt(socket.SOL_SOCKET, _SNDBUFFORCE, _ROOM)
-        sock.bind((port, 0))
+            sock.setsockopt(socket.SOL_SOCKET, _SNDBUFFORCE, _SEND_BUFFER_BYTES)
+        sock.bind((port_id, 0))
     except OSError:
         sock.close()
         raise

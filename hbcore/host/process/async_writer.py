@@ -24,31 +24,31 @@ from typing import NoReturn
 
 from hbcore import reopen_closed_streams
 
-ROOM = 1 << 20  # bytes that wait for one place, but for a line that is longer by itself
-END_S = 1.0  # for what still waits when the process ends
+MAX_QUEUED_BYTES = 1 << 20  # bytes that wait for one place, but for a line that is longer by itself
+EXIT_FLUSH_TIMEOUT_S = 1.0  # for what still waits when the process ends
 
-Lost = Callable[[int], bytes]  # the line, with its end, that says how many are missing here
+DropNoticeFormatter = Callable[[int], bytes]  # the line, with its end, that says how many are missing here
 
-_outlets: weakref.WeakSet[Outlet] = weakref.WeakSet()
+_writers: weakref.WeakSet[AsyncWriter] = weakref.WeakSet()
 
 
-class Outlet:
+class AsyncWriter:
     """`write` gets whole lines, one after another, in a thread; it may wait, and raise OSError."""
 
-    def __init__(self, write: Callable[[bytes], None], lost: Lost) -> None:
-        self._write, self._told = write, lost
+    def __init__(self, write: Callable[[bytes], None], format_dropped: DropNoticeFormatter) -> None:
+        self._write, self._format_dropped = write, format_dropped
         self._lines: deque[bytes] = deque()
-        self._held = self._lost = 0
+        self._queued_bytes = self._dropped = 0
         self._busy = False
-        self._turn = threading.Condition()  # reentrant, for a destructor or a signal may have a word to say, too
-        _outlets.add(self)
+        self._condition = threading.Condition()  # reentrant, for a destructor or a signal may have a word to say, too
+        _writers.add(self)
 
     def put(self, line: bytes) -> None:
-        with self._turn:
-            if self._held and self._held + len(line) > ROOM:
-                self._lost += 1
+        with self._condition:
+            if self._queued_bytes and self._queued_bytes + len(line) > MAX_QUEUED_BYTES:
+                self._dropped += 1
             else:
-                self._tell_lost()
+                self._queue_drop_notice()
                 self._append(line)
             if self._busy:
                 return
@@ -58,89 +58,89 @@ class Outlet:
         except RuntimeError:  # the system has no thread for us now; the next line tries again
             self._busy = False
 
-    def drained(self, limit_s: float) -> bool:
+    def flush(self, timeout_s: float) -> bool:
         """Waits until all is written; False where that takes longer."""
-        with self._turn:
-            return self._turn.wait_for(lambda: not self._busy, limit_s)
+        with self._condition:
+            return self._condition.wait_for(lambda: not self._busy, timeout_s)
 
     def _append(self, line: bytes) -> None:
         self._lines.append(line)
-        self._held += len(line)
+        self._queued_bytes += len(line)
 
-    def _tell_lost(self) -> None:
-        if self._lost:
-            count, self._lost = self._lost, 0
-            self._append(self._told(count))
+    def _queue_drop_notice(self) -> None:
+        if self._dropped:
+            count, self._dropped = self._dropped, 0
+            self._append(self._format_dropped(count))
 
     def _run(self) -> None:
         # Signals are the main thread's; and SIGTTOU would stop the process where a terminal has `stty tostop`.
         signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
         while True:
-            with self._turn:
+            with self._condition:
                 if not self._lines:
-                    self._tell_lost()
+                    self._queue_drop_notice()
                 if not self._lines:
                     self._busy = False
-                    self._turn.notify_all()
+                    self._condition.notify_all()
                     return
                 line = self._lines.popleft()
             with contextlib.suppress(OSError):
                 self._write(line)
-            with self._turn:
-                self._held -= len(line)
+            with self._condition:
+                self._queued_bytes -= len(line)
 
 
-def drained(limit_s: float = END_S) -> bool:
+def flush_all(timeout_s: float = EXIT_FLUSH_TIMEOUT_S) -> bool:
     """As Outlet.drained, for all of this process together."""
-    end = time.monotonic() + limit_s
-    return all(outlet.drained(max(0.0, end - time.monotonic())) for outlet in _outlets)
+    deadline = time.monotonic() + timeout_s
+    return all(writer.flush(max(0.0, deadline - time.monotonic())) for writer in _writers)
 
 
-def write(fd: int, data: bytes) -> None:
+def write_all(fd: int, data: bytes) -> None:
     """All of it, also where somebody made the open file non-blocking. Raises OSError."""
     view = memoryview(data)
     while view:
         try:
             view = view[os.write(fd, view) :]
         except BlockingIOError:
-            room = select.poll()
-            room.register(fd, select.POLLOUT)
-            room.poll()
+            poller = select.poll()
+            poller.register(fd, select.POLLOUT)
+            poller.poll()
 
 
-class _Words(io.RawIOBase):
+class _AsyncWriterStream(io.RawIOBase):
     """What TextIOWrapper writes to: a line and its end come together."""
 
-    def __init__(self, outlet: Outlet) -> None:
-        self._outlet = outlet
+    def __init__(self, writer: AsyncWriter) -> None:
+        self._writer = writer
 
     def writable(self) -> bool:
         return True
 
     def write(self, data: object) -> int:
         line = bytes(data)  # type: ignore[call-overload]  # any buffer
-        self._outlet.put(line)
+        self._writer.put(line)
         return len(line)
 
 
-def patient_stderr(lost: Callable[[int], str]) -> None:
+def install_async_stderr(format_dropped: Callable[[int], str]) -> None:
     """From now on whatever this process says on standard error goes by an Outlet: print, tracebacks, warnings, logging.
 
     The descriptor itself stays as it is, since others have it, too: a terminal that is made non-blocking is so for all.
     """
     reopen_closed_streams()
-    outlet = Outlet(lambda line: write(2, line), lambda count: f"{lost(count)}\n".encode())
-    sys.stderr = io.TextIOWrapper(_Words(outlet), "utf-8", "backslashreplace", line_buffering=True)
-    atexit.register(drained)
+    writer = AsyncWriter(lambda line: write_all(2, line), lambda count: f"{format_dropped(count)}\n".encode())
+    sys.stderr = io.TextIOWrapper(_AsyncWriterStream(writer), "utf-8", "backslashreplace", line_buffering=True)
+    atexit.register(flush_all)
 
 
-def leave(status: int) -> NoReturn:
+def exit_now(status: int) -> NoReturn:
     """Ends this process now, whatever its threads wait for.
 
     One that waits for a frozen file system cannot be ended, and all descriptors stay open with it (seen with fsfreeze):
     a socket whose end somebody waits for, a lock. So they are closed first.
     """
-    drained()
+    flush_all()
     for name in os.listdir("/proc/self/fd"):
         with contextlib.suppress(OSError):
             os.close(int(name))

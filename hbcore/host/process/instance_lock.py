@@ -13,42 +13,42 @@ import signal
 import time
 from pathlib import Path
 
-NAME = "hbcored.lock"
-WAIT_S = 5.0  # where pulse has just died, its daemon needs a moment to take its place
-_STEP_S = 0.1
-UNKNOWN = -1
+LOCK_FILE = "hbcored.lock"
+ACQUIRE_TIMEOUT_S = 5.0  # where pulse has just died, its daemon needs a moment to take its place
+_RETRY_INTERVAL_S = 0.1
+UNKNOWN_PID = -1
 
 
-def take(folder: Path) -> int:
+def acquire(directory: Path) -> int:
     """0: it is ours, for as long as this process and its daemon live. Else the number of the process that is pulse, or
     UNKNOWN.
 
     Raises OSError. Blocks for WAIT_S where the one that is named is dead and the lock is held all the same.
     """
-    end = time.monotonic() + WAIT_S
+    deadline = time.monotonic() + ACQUIRE_TIMEOUT_S
     while True:
-        fd = os.open(folder / NAME, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600)
+        fd = os.open(directory / LOCK_FILE, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600)
         try:
             fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
-            holder = _named(fd)
+            pid = _read_pid(fd)
             os.close(fd)
-            if _lives(holder) or time.monotonic() > end:
-                return holder or UNKNOWN
-            time.sleep(_STEP_S)
+            if _is_hbcored_running(pid) or time.monotonic() > deadline:
+                return pid or UNKNOWN_PID
+            time.sleep(_RETRY_INTERVAL_S)
             continue
         os.set_inheritable(fd, True)  # and stays open: the only child that gets it is the daemon
         with contextlib.suppress(OSError):  # a full disk keeps no service down
-            _name(fd)
+            _write_pid(fd)
         return 0
 
 
-def holder(folder: Path) -> int:
+def find_holder(directory: Path) -> int:
     """The number of the process that is pulse, 0 where none is. Where nobody holds the lock the file is left over, and
     the number in it may be anybody's. Raises PermissionError.
     """
     try:
-        fd = os.open(folder / NAME, os.O_RDONLY | os.O_NOFOLLOW | os.O_CLOEXEC)
+        fd = os.open(directory / LOCK_FILE, os.O_RDONLY | os.O_NOFOLLOW | os.O_CLOEXEC)
     except PermissionError:
         raise
     except OSError:
@@ -57,39 +57,39 @@ def holder(folder: Path) -> int:
         fcntl.flock(fd, fcntl.LOCK_SH | fcntl.LOCK_NB)
         return 0
     except BlockingIOError:
-        named = _named(fd)
-        return named if _lives(named) else 0
+        pid = _read_pid(fd)
+        return pid if _is_hbcored_running(pid) else 0
     finally:
         os.close(fd)
 
 
-def signal_holder(folder: Path, number: signal.Signals) -> int:
+def signal_holder(directory: Path, signum: signal.Signals) -> int:
     """The number of the process that got it, 0 where none is pulse. Raises PermissionError."""
-    pid = holder(folder)
+    pid = find_holder(directory)
     if pid:
         with contextlib.suppress(ProcessLookupError):
-            os.kill(pid, number)
+            os.kill(pid, signum)
     return pid
 
 
-def succeed(folder: Path) -> None:
+def update_pid(directory: Path) -> None:
     """The lock came with us, from the daemon that we were. A full disk is no reason not to go on."""
     with contextlib.suppress(OSError):
-        fd = os.open(folder / NAME, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600)
-        _name(fd)
+        fd = os.open(directory / LOCK_FILE, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600)
+        _write_pid(fd)
         os.close(fd)
 
 
-def _name(fd: int) -> None:
+def _write_pid(fd: int) -> None:
     os.pwrite(fd, f"{os.getpid():<10}\n".encode(), 0)  # always as long, so that it is never half there
 
 
-def _named(fd: int) -> int:
+def _read_pid(fd: int) -> int:
     text = os.pread(fd, 20, 0).split(b"\n")[0].strip()
     return int(text) if text.isdigit() else 0
 
 
-def _lives(pid: int) -> bool:
+def _is_hbcored_running(pid: int) -> bool:
     if not pid:
         return False
     try:

@@ -18,9 +18,9 @@ from typing import Literal
 
 from msgspec import Struct
 
-GONE_S = 1.0  # a killed process that does not end by then hangs in the kernel, and nobody waits for it
-LIMIT = 4 << 20  # bytes; more are not read
-PATIENCE_S = 2.0
+KILL_TIMEOUT_S = 1.0  # a killed process that does not end by then hangs in the kernel, and nobody waits for it
+MAX_OUTPUT_BYTES = 4 << 20  # bytes; more are not read
+TIMEOUT_S = 2.0
 
 
 class ProcessResult(Struct, frozen=True):
@@ -111,8 +111,8 @@ async def run_process(
                 with contextlib.suppress(ProcessLookupError):  # not transport.kill(): see `end`
                     (os.kill if kill == "process" else os.killpg)(transport.get_pid(), signal.SIGKILL)
             with contextlib.closing(transport):
-                await _wait_for_event(output.exited, GONE_S)
-                await _wait_for_event(output.closed, GONE_S)
+                await _wait_for_event(output.exited, KILL_TIMEOUT_S)
+                await _wait_for_event(output.closed, KILL_TIMEOUT_S)
     if output.overflowed:
         returncode = -signal.SIGKILL
     return ProcessResult(returncode, bytes(output.stdout), bytes(output.stderr))
@@ -124,18 +124,18 @@ async def _wait_for_event(event: asyncio.Event, timeout_s: float | None) -> None
             await event.wait()
 
 
-async def asked(*argv: str) -> bytes | None:
+async def capture_output(*argv: str) -> bytes | None:
     """Its output; None where there is no such program, it failed, or it took too long."""
     try:
-        result = await run_process(argv, PATIENCE_S, max_stdout=LIMIT)
+        result = await run_process(argv, TIMEOUT_S, max_stdout=MAX_OUTPUT_BYTES)
     except OSError:
         return None
     return result.stdout if result.returncode == 0 else None
 
 
-async def told(
-    argv: Sequence[str], said: bytes, seconds: float, environment: Mapping[str, str] | None = None, *,
-    goes_on: bool = False,
+async def call_helper(
+    argv: Sequence[str], request: bytes, timeout_s: float, env: Mapping[str, str] | None = None, *,
+    keep_running: bool = False,
 ) -> bytes:  # fmt: skip
     """Start a helper process, write `said` to its stdin and return its first line of output.
 
@@ -148,21 +148,21 @@ async def told(
         TimeoutError: No line arrived within `seconds`.
     """
     process = subprocess.Popen(  # noqa: ASYNC220 - asyncio starts its subprocesses in the same way
-        argv, env=environment, start_new_session=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE
+        argv, env=env, start_new_session=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE
     )
     first_line: Future[bytes] = Future()
     first_line.set_running_or_notify_cancel()  # from now on, cancellation cannot make set_result() fail
-    threading.Thread(target=_run_helper, args=(process, said, first_line), daemon=True).start()
+    threading.Thread(target=_run_helper, args=(process, request, first_line), daemon=True).start()
     try:
-        async with asyncio.timeout(seconds):
-            answer = await asyncio.wrap_future(first_line)
+        async with asyncio.timeout(timeout_s):
+            reply = await asyncio.wrap_future(first_line)
     except (TimeoutError, asyncio.CancelledError):
-        if not goes_on:
+        if not keep_running:
             process.kill()
         raise
-    if not answer.endswith(b"\n"):
+    if not reply.endswith(b"\n"):
         raise OSError(f"{argv[-1]}: no answer")
-    return answer.rstrip()
+    return reply.rstrip()
 
 
 def _run_helper(process: subprocess.Popen[bytes], request: bytes, first_line: Future[bytes]) -> None:
@@ -170,12 +170,12 @@ def _run_helper(process: subprocess.Popen[bytes], request: bytes, first_line: Fu
     with process:
         with contextlib.suppress(BrokenPipeError), process.stdin:
             process.stdin.write(request)
-        first_line.set_result(process.stdout.readline(LIMIT))
-        while process.stdout.readline(LIMIT):  # a closed or full pipe would disturb the helper
+        first_line.set_result(process.stdout.readline(MAX_OUTPUT_BYTES))
+        while process.stdout.readline(MAX_OUTPUT_BYTES):  # a closed or full pipe would disturb the helper
             pass
 
 
-def end(process: asyncio.subprocess.Process) -> None:
+def kill_process(process: asyncio.subprocess.Process) -> None:
     """SIGKILL, where it has not ended yet. `process.kill` asks for the exit status first, and takes it away from
     whoever waits: asyncio then reports 255 and an unknown child.
     """

@@ -10,10 +10,10 @@ import os
 import signal
 from collections.abc import Mapping
 
-NOT_RUN = 127  # as a shell says it: exit status of what could not be run
+EXIT_EXEC_FAILED = 127  # as a shell says it: exit status of what could not be run
 
 
-def spawn(argv: list[str], environment: Mapping[str, str]) -> int:
+def spawn(argv: list[str], env: Mapping[str, str]) -> int:
     """The new process's id. A program that cannot be run ends with NOT_RUN. Raises OSError where there is no room for
     another process.
     """
@@ -23,6 +23,6 @@ def spawn(argv: list[str], environment: Mapping[str, str]) -> int:
     try:
         signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # which Python ignores, and a program would inherit that
         signal.pthread_sigmask(signal.SIG_SETMASK, [])
-        os.execve(argv[0], argv, environment)
+        os.execve(argv[0], argv, env)
     finally:
-        os._exit(NOT_RUN)
+        os._exit(EXIT_EXEC_FAILED)

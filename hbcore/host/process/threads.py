@@ -9,19 +9,19 @@ from concurrent.futures import ThreadPoolExecutor
 from threading import Barrier
 
 
-def started(count: int, name: str) -> ThreadPoolExecutor:
+def start_pool(count: int, name: str) -> ThreadPoolExecutor:
     """A pool whose threads all run already. Raises RuntimeError where there is no room for them."""
-    pool, all_there = ThreadPoolExecutor(count, name), Barrier(count + 1)
+    pool, barrier = ThreadPoolExecutor(count, name), Barrier(count + 1)
     for _ in range(count):
-        pool.submit(all_there.wait)
-    all_there.wait()
+        pool.submit(barrier.wait)
+    barrier.wait()
     return pool
 
 
-def done(thread: ThreadPoolExecutor, limit_s: float) -> bool:
+def wait_until_idle(pool: ThreadPoolExecutor, timeout_s: float) -> bool:
     """Whether a pool of one thread has done all that it was given within `limit_s`; a disk may hold it for ever."""
     try:
-        thread.submit(int).result(limit_s)
+        pool.submit(int).result(timeout_s)
     except TimeoutError:
         return False
     return True

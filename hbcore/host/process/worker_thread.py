@@ -17,21 +17,21 @@ from hbcore.host.process import realtime
 Job = Callable[[], None]
 
 
-class Beside:
+class WorkerThread:
     def __init__(self) -> None:
         self._jobs: SimpleQueue[tuple[str, Job]] = SimpleQueue()
-        self._waiting: set[str] = set()
+        self._pending: set[str] = set()
         self._thread: threading.Thread | None = None
 
-    def do(self, what: str, job: Job) -> None:
+    def submit(self, key: str, job: Job) -> None:
         """Soon; not at all where `what` still waits for its turn. `job` raises nothing."""
-        if self._thread is None and not self._begun():
+        if self._thread is None and not self._try_start():
             job()
-        elif what not in self._waiting:
-            self._waiting.add(what)
-            self._jobs.put((what, job))
+        elif key not in self._pending:
+            self._pending.add(key)
+            self._jobs.put((key, job))
 
-    def _begun(self) -> bool:
+    def _try_start(self) -> bool:
         """False where the system has no thread for us now: then the loop may have to wait, as it needs what is done."""
         thread = threading.Thread(target=self._run, name="beside", daemon=True)
         try:
@@ -42,8 +42,8 @@ class Beside:
         return True
 
     def _run(self) -> None:
-        realtime.schedule()  # as an ordinary one on a busy machine it would keep the interpreter from the loop
+        realtime.enable_scheduling()  # as an ordinary one on a busy machine it would keep the interpreter from the loop
         while True:
-            what, job = self._jobs.get()
-            self._waiting.discard(what)
+            key, job = self._jobs.get()
+            self._pending.discard(key)
             job()

@@ -24,25 +24,25 @@ import msgspec
 from msgspec import Struct
 
 MAX_BYTES = 4 * 1024 * 1024  # the largest of ours is a few kilobytes; a bigger one is not ours
-ASIDE = ".damaged-"
-REFUSING = (errno.EROFS, errno.ENOSPC, errno.EDQUOT, errno.EIO)  # a disk that is full, read-only or breaking
-MAX_ASIDE = 5  # of each file, the newest
+DAMAGED_SUFFIX = ".damaged-"
+UNWRITABLE_ERRNOS = (errno.EROFS, errno.ENOSPC, errno.EDQUOT, errno.EIO)  # a disk that is full, read-only or breaking
+MAX_DAMAGED_FILES = 5  # of each file, the newest
 # what msgspec raises for bytes it cannot make sense of; the last two for bad UTF-8 and for brackets without end
-SENSELESS = (msgspec.MsgspecError, UnicodeDecodeError, RecursionError)
-BLOCK = 4096
+DECODE_ERRORS = (msgspec.MsgspecError, UnicodeDecodeError, RecursionError)
+BLOCK_BYTES = 4096
 
 T = TypeVar("T")
 
-_writing = threading.Lock()  # writes may come from worker threads; they reach the disk in the order they came
+_write_lock = threading.Lock()  # writes may come from worker threads; they reach the disk in the order they came
 
 
-class Envelope(msgspec.Struct, frozen=True):
+class FileEnvelope(msgspec.Struct, frozen=True):
     format: int
     checksum: str
     payload: msgspec.Raw
 
 
-class FileTrouble(Exception):
+class StateFileError(Exception):
     """`code` is for `words`, `args_` fill its sentence."""
 
     code = "state-unreadable"
@@ -50,33 +50,33 @@ class FileTrouble(Exception):
     def __init__(self, path: Path, **args: str) -> None:
         super().__init__(f"{self.code}: {path}")
         self.path = path
-        self.args_ = {"path": str(path), **args}
+        self.details = {"path": str(path), **args}
 
 
-class NewerFormat(FileTrouble):
+class NewerFormatError(StateFileError):
     """Written by a newer version of ours; reading it as if it were older would lose what that version knew."""
 
     code = "state-newer-format"
 
 
-class Damaged(FileTrouble):
+class DamagedFileError(StateFileError):
     """Not an envelope, a checksum that does not fit, or a payload of another shape."""
 
     code = "state-damaged"
 
 
-class Unreadable(FileTrouble):
+class UnreadableFileError(StateFileError):
     """The file is there and the kernel does not give it to us."""
 
     code = "state-unreadable"
 
 
-class Kept(Struct, frozen=True):
+class QuarantinedFile(Struct, frozen=True, rename={"moved_to": "kept", "reason": "trouble"}):
     """A damaged file that was set aside: where it was, where it is now, and what is wrong with it."""
 
     path: str
-    kept: str
-    trouble: str
+    moved_to: str
+    reason: str
 
     @property
     def code(self) -> str:
@@ -85,7 +85,7 @@ class Kept(Struct, frozen=True):
 
     @property
     def args(self) -> tuple[tuple[str, str], ...]:
-        return ("path", self.path), ("kept", self.kept), ("trouble", self.trouble)
+        return ("path", self.path), ("kept", self.moved_to), ("trouble", self.reason)
 
 
 def write(path: Path, format: int, payload: object, *, reserve: bool = False) -> None:
@@ -95,10 +95,10 @@ def write(path: Path, format: int, payload: object, *, reserve: bool = False) ->
     With `reserve`, space is kept for the next write, so that it succeeds on a full disk (see `_put_reserved`).
     """
     raw = msgspec.json.encode(payload)
-    data = msgspec.json.encode(Envelope(format, _checksum(raw), msgspec.Raw(raw)))
+    data = msgspec.json.encode(FileEnvelope(format, _compute_checksum(raw), msgspec.Raw(raw)))
     if len(data) > MAX_BYTES:
         raise ValueError(f"{path.name}: {len(data)} bytes")
-    (_put_reserved if reserve else put)(path, data)
+    (_write_reserved if reserve else write_bytes)(path, data)
 
 
 def read(path: Path, format: int, type: type[T]) -> T | None:
@@ -106,94 +106,94 @@ def read(path: Path, format: int, type: type[T]) -> T | None:
 
     Raises NewerFormat, Damaged (also for a format below `format`), Unreadable.
     """
-    data = _get(path)
+    data = _read_bytes(path)
     if data is None:
         return None
     try:
-        envelope = msgspec.json.decode(data, type=Envelope)
-    except SENSELESS as error:
-        raise Damaged(path, why=_printable(error)) from None
+        envelope = msgspec.json.decode(data, type=FileEnvelope)
+    except DECODE_ERRORS as error:
+        raise DamagedFileError(path, why=_format_error(error)) from None
     if envelope.format > format:  # said before the checksum: a newer one may well have another envelope
-        raise NewerFormat(path, found=str(envelope.format), known=str(format))
+        raise NewerFormatError(path, found=str(envelope.format), known=str(format))
     if envelope.format < format:
-        raise Damaged(path, why=f"unknown format {envelope.format}")
+        raise DamagedFileError(path, why=f"unknown format {envelope.format}")
     raw = bytes(envelope.payload)
-    if envelope.checksum != _checksum(raw):
-        raise Damaged(path, why="checksum")
+    if envelope.checksum != _compute_checksum(raw):
+        raise DamagedFileError(path, why="checksum")
     try:
         return msgspec.json.decode(raw, type=type)
-    except SENSELESS as error:
-        raise Damaged(path, why=_printable(error)) from None
+    except DECODE_ERRORS as error:
+        raise DamagedFileError(path, why=_format_error(error)) from None
 
 
-def recover(path: Path, format: int, type: type[T], unix_s: int) -> tuple[T | None, Kept | None]:
+def read_or_quarantine(path: Path, format: int, type: type[T], unix_s: int) -> tuple[T | None, QuarantinedFile | None]:
     """As `read`, but a damaged file is set aside and counts as none; on a disk that takes nothing now it stays where it
     is. Raises NewerFormat, Unreadable, OSError.
     """
     try:
         return read(path, format, type), None
-    except Damaged as trouble:
+    except DamagedFileError as damage:
         try:
-            aside = _set_aside(path, unix_s)
+            moved_to = _quarantine(path, unix_s)
         except OSError as error:
-            if error.errno not in REFUSING:
+            if error.errno not in UNWRITABLE_ERRNOS:
                 raise
-            aside = path
-        return None, Kept(str(path), str(aside), trouble.args_["why"])
+            moved_to = path
+        return None, QuarantinedFile(str(path), str(moved_to), damage.details["why"])
 
 
-def _set_aside(path: Path, unix_s: int) -> Path:
+def _quarantine(path: Path, unix_s: int) -> Path:
     """Rename it to `<name>.damaged-<time>`, or the next second that is free, and keep the newest few of those."""
-    aside = path
-    while os.path.lexists(aside):
-        aside = path.with_name(path.name + ASIDE + time.strftime("%Y%m%dT%H%M%SZ", time.gmtime(unix_s)))
+    target = path
+    while os.path.lexists(target):
+        target = path.with_name(path.name + DAMAGED_SUFFIX + time.strftime("%Y%m%dT%H%M%SZ", time.gmtime(unix_s)))
         unix_s += 1
-    os.rename(path, aside)
-    others = sorted(other for other in path.parent.glob(f"{path.name}{ASIDE}*") if other != aside)
-    for old in others[: 1 - MAX_ASIDE]:
+    os.rename(path, target)
+    others = sorted(other for other in path.parent.glob(f"{path.name}{DAMAGED_SUFFIX}*") if other != target)
+    for old in others[: 1 - MAX_DAMAGED_FILES]:
         with contextlib.suppress(OSError):
             old.unlink()
-    _sync(path.parent)
-    return aside
+    _sync_directory(path.parent)
+    return target
 
 
-def _printable(error: Exception) -> str:
+def _format_error(error: Exception) -> str:
     return "".join(c if c.isprintable() else "?" for c in str(error)[:160])
 
 
-def _checksum(raw: bytes) -> str:
+def _compute_checksum(raw: bytes) -> str:
     return hashlib.sha256(raw).hexdigest()
 
 
-def _get(path: Path) -> bytes | None:
+def _read_bytes(path: Path) -> bytes | None:
     try:
         with path.open("rb") as file:
             data = file.read(MAX_BYTES + 1)
     except FileNotFoundError:
         return None
     except OSError as error:
-        raise Unreadable(path, why=os.strerror(error.errno or 0)) from None
+        raise UnreadableFileError(path, why=os.strerror(error.errno or 0)) from None
     if len(data) > MAX_BYTES:
-        raise Damaged(path, why=f"more than {MAX_BYTES} bytes")
+        raise DamagedFileError(path, why=f"more than {MAX_BYTES} bytes")
     return data
 
 
-def put(path: Path, data: bytes, mode: int = 0o600) -> None:
+def write_bytes(path: Path, data: bytes, mode: int = 0o600) -> None:
     """These bytes at `path`, whole or not at all, never readable by more than `mode`; returns when the disk has them.
 
     Raises OSError; the old file then stands.
     """
-    fresh = _spare(path)
-    with _writing:
-        fd = os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600)
+    spare = _get_spare_path(path)
+    with _write_lock:
+        fd = os.open(spare, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600)
         try:
             os.fchmod(fd, mode)
             _write_all(fd, data)
             os.fsync(fd)
         finally:
             os.close(fd)
-        os.rename(fresh, path)
-        _sync(path.parent)
+        os.rename(spare, path)
+        _sync_directory(path.parent)
 
 
 def replace_unsynced(path: Path, data: bytes, mode: int = 0o600) -> None:
@@ -218,32 +218,32 @@ def replace_unsynced(path: Path, data: bytes, mode: int = 0o600) -> None:
         raise
 
 
-def probe(path: Path) -> None:
+def probe_write(path: Path) -> None:
     """Test whether `write(path, ..., reserve=True)` would succeed, by overwriting and syncing the reserved space.
 
     The file at `path` is not changed. Raises OSError.
     """
-    with _locked(path.parent):
-        size = path.stat().st_size if path.exists() else BLOCK
-        _overwrite(_spare(path), b" " * size, size)
+    with _lock_directory(path.parent):
+        size = path.stat().st_size if path.exists() else BLOCK_BYTES
+        _overwrite(_get_spare_path(path), b" " * size, size)
 
 
-def _put_reserved(path: Path, data: bytes) -> None:
+def _write_reserved(path: Path, data: bytes) -> None:
     """Like `put` for JSON, but without allocating a block or an inode once the file exists.
 
     The data overwrites a spare file, which is then renamed to `path`. A hard link keeps the previous version, which
     becomes the next spare. Both are padded with spaces to leave room for growth. Copy-on-write file systems allocate
     blocks even for an overwrite, so a write still needs free space there.
     """
-    spare, previous = _spare(path), path.with_name(f".{path.name}.old")
-    size = min(-(-(2 * len(data) + 1024) // BLOCK) * BLOCK, MAX_BYTES)
-    with _locked(path.parent) as folder:
+    spare, previous = _get_spare_path(path), path.with_name(f".{path.name}.old")
+    size = min(-(-(2 * len(data) + 1024) // BLOCK_BYTES) * BLOCK_BYTES, MAX_BYTES)
+    with _lock_directory(path.parent) as dir_fd:
         previous.unlink(missing_ok=True)  # left by a crash
         _overwrite(spare, data, size)
         with contextlib.suppress(OSError):  # there is no previous version, or no support for hard links
             os.link(path, previous, follow_symlinks=False)
         os.rename(spare, path)
-        os.fsync(folder)
+        os.fsync(dir_fd)
         with contextlib.suppress(OSError):  # the data is safe; `probe` reports a missing reserve
             if previous.is_file() and not previous.is_symlink():
                 os.rename(previous, spare)
@@ -269,18 +269,18 @@ def _overwrite(path: Path, data: bytes, padded_size: int, *, sync: bool = True) 
 
 
 @contextlib.contextmanager
-def _locked(parent: Path) -> Iterator[int]:
+def _lock_directory(directory: Path) -> Iterator[int]:
     """Open and lock a directory, so that a late write of a previous daemon cannot hit a spare that has become live."""
-    folder = os.open(parent, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    dir_fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         with contextlib.suppress(OSError):  # NFS cannot lock a directory
-            fcntl.flock(folder, fcntl.LOCK_EX)
-        yield folder
+            fcntl.flock(dir_fd, fcntl.LOCK_EX)
+        yield dir_fd
     finally:
-        os.close(folder)
+        os.close(dir_fd)
 
 
-def _spare(path: Path) -> Path:
+def _get_spare_path(path: Path) -> Path:
     """Return where new content is written first. The name is fixed, so the next write reuses what a crash leaves."""
     return path.with_name(f".{path.name}.new")
 
@@ -291,9 +291,9 @@ def _write_all(fd: int, data: bytes) -> None:
         view = view[os.write(fd, view) :]
 
 
-def _sync(parent: Path) -> None:
-    folder = os.open(parent, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+def _sync_directory(directory: Path) -> None:
+    dir_fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
-        os.fsync(folder)
+        os.fsync(dir_fd)
     finally:
-        os.close(folder)
+        os.close(dir_fd)

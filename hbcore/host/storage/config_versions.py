@@ -23,23 +23,23 @@ import msgspec
 from hbcore.host.storage import atomic_file
 
 LDIRECTORD_CF = "ldirectord.cf"
-SHARED = ("haresources", "hbcore.yaml", LDIRECTORD_CF)  # equal on all nodes
-NAMES = ("ha.cf", *SHARED)
-MOST = 50  # versions that are kept
-MAX_FILE = 64 * 1024
-MAX_BALANCER = 256 * 1024  # ldirectord.cf
+SHARED_FILES = ("haresources", "hbcore.yaml", LDIRECTORD_CF)  # equal on all nodes
+VERSIONED_FILES = ("ha.cf", *SHARED_FILES)
+MAX_VERSIONS = 50  # versions that are kept
+MAX_FILE_BYTES = 64 * 1024
+MAX_LDIRECTORD_CF_BYTES = 256 * 1024  # ldirectord.cf
 FORMAT = 1
-_FOLDER = ".versions"
-_NEXT = "next"
+_VERSIONS_DIR = ".versions"
+_PENDING_FILE = "next"
 
-Texts = Mapping[str, bytes | None]  # by name; None: there is no such file
+FileContents = Mapping[str, bytes | None]  # by name; None: there is no such file
 
 
-class ChangedMeanwhile(Exception):
+class ConcurrentChangeError(Exception):
     """A file is not as it was when the change was made; its name."""
 
 
-class Version(msgspec.Struct, frozen=True, kw_only=True):
+class StoredVersion(msgspec.Struct, frozen=True, kw_only=True, rename={"command": "what"}):
     """`id`: the same on all nodes, as `number` is not. `at`: unix seconds. `by`: a user of the machine where it was
     made. `what`: the command line; "" for what was edited by hand. `nodes`: what changed with it in the list of nodes
     in each node's own ha.cf, as hbcore.api.schema.NodeChange.
@@ -49,212 +49,224 @@ class Version(msgspec.Struct, frozen=True, kw_only=True):
     id: str
     at: float
     by: str = ""
-    what: str = ""
+    command: str = ""
     reason: str = ""
     files: dict[str, bytes | None]
     nodes: dict[str, Any] | None = None
 
 
-class Step(msgspec.Struct, frozen=True):
+class VersionRef(msgspec.Struct, frozen=True):
     """One of a node's versions, to be compared with another node's. `id` "": edited by hand since the last one."""
 
     id: str
     digest: str
 
 
-class Relation(StrEnum):
+class VersionRelation(StrEnum):
     SAME = "same"
     BEHIND = "behind"
     AHEAD = "ahead"
-    APART = "apart"  # both were changed, or one by hand: nobody but a person can say which counts
+    DIVERGED = "apart"  # both were changed, or one by hand: nobody but a person can say which counts
 
 
-def new_id() -> str:
+def generate_version_id() -> str:
     return os.urandom(8).hex()
 
 
-def digest(files: Texts) -> str:
+def compute_shared_digest(files: FileContents) -> str:
     """Hash the configuration files that must be equal on all nodes. A missing file counts as empty."""
-    found = hashlib.sha256()
-    for name in SHARED:
+    hasher = hashlib.sha256()
+    for name in SHARED_FILES:
         data = files.get(name) or b""
-        found.update(b"%d:" % len(data) + data)
-    return found.hexdigest()[:16]
+        hasher.update(b"%d:" % len(data) + data)
+    return hasher.hexdigest()[:16]
 
 
-def relation(mine: Sequence[Step], theirs: Sequence[Step]) -> Relation:
+def compare_histories(local: Sequence[VersionRef], remote: Sequence[VersionRef]) -> VersionRelation:
     """What my files are to those of another node. Each: the steps of `Versions.steps`."""
-    if mine[0].digest == theirs[0].digest:
-        return Relation.SAME
-    behind, ahead = _within(mine, theirs), _within(theirs, mine)
+    if local[0].digest == remote[0].digest:
+        return VersionRelation.SAME
+    behind, ahead = _is_ancestor(local, remote), _is_ancestor(remote, local)
     if behind is ahead:
-        return Relation.APART
-    return Relation.BEHIND if behind else Relation.AHEAD
+        return VersionRelation.DIVERGED
+    return VersionRelation.BEHIND if behind else VersionRelation.AHEAD
 
 
-def missed(mine: Sequence[Step], theirs: Sequence[Step]) -> int:
+def count_missing(local: Sequence[VersionRef], remote: Sequence[VersionRef]) -> int:
     """How many of their newest versions I have not taken; 0 where mine are in no way the older ones."""
-    newest = mine[0]
+    newest = local[0]
     if newest.id:
-        return next((at for at, step in enumerate(theirs) if step.id == newest.id), 0)
-    found = [at for at, step in enumerate(theirs) if step.digest == newest.digest] if len(mine) == 1 else []
-    return found[-1] if found else 0
+        return next((index for index, ref in enumerate(remote) if ref.id == newest.id), 0)
+    matches = [index for index, ref in enumerate(remote) if ref.digest == newest.digest] if len(local) == 1 else []
+    return matches[-1] if matches else 0
 
 
-def _within(old: Sequence[Step], new: Sequence[Step]) -> bool:
+def _is_ancestor(old: Sequence[VersionRef], new: Sequence[VersionRef]) -> bool:
     """Whether `new` was made from the newest of `old`, and not by hand. A node without any version is told by what its
     files are.
     """
     if not new[0].id or (not old[0].id and len(old) > 1):
         return False
-    return any(step.id == old[0].id if old[0].id else step.digest == old[0].digest for step in new[1:])
+    return any(ref.id == old[0].id if old[0].id else ref.digest == old[0].digest for ref in new[1:])
 
 
-class Versions:
+class VersionStore:
     """Of the files in `config`."""
 
-    def __init__(self, config: Path) -> None:
-        self._config = config
-        self._folder = config / _FOLDER
+    def __init__(self, config_dir: Path) -> None:
+        self._config_dir = config_dir
+        self._versions_dir = config_dir / _VERSIONS_DIR
 
-    def present(self) -> dict[str, bytes | None]:
+    def read_files(self) -> dict[str, bytes | None]:
         """The files as they are. Raises OSError, also for one of more than MAX_FILE bytes."""
-        return {name: _content(self._config / name) for name in NAMES}
+        return {name: _read_file(self._config_dir / name) for name in VERSIONED_FILES}
 
-    def all(self) -> list[Version]:
+    def list_versions(self) -> list[StoredVersion]:
         """The newest first; what cannot be read is left out."""
-        found = []
-        for number in sorted(self._numbers(), reverse=True):
-            with contextlib.suppress(atomic_file.FileTrouble):
-                if version := atomic_file.read(self._path(number), FORMAT, Version):
-                    found.append(version)
-        return found
+        versions = []
+        for number in sorted(self._list_numbers(), reverse=True):
+            with contextlib.suppress(atomic_file.StateFileError):
+                if version := atomic_file.read(self._get_path(number), FORMAT, StoredVersion):
+                    versions.append(version)
+        return versions
 
-    def steps(self) -> list[Step]:
+    def list_refs(self) -> list[VersionRef]:
         """The newest first. Raises OSError."""
-        known = self.all()
-        steps = [Step(version.id, digest(version.files)) for version in known]
-        now = digest(self.present())
-        return steps if steps and steps[0].digest == now else [Step("", now), *steps]
+        versions = self.list_versions()
+        refs = [VersionRef(version.id, compute_shared_digest(version.files)) for version in versions]
+        current_digest = compute_shared_digest(self.read_files())
+        return refs if refs and refs[0].digest == current_digest else [VersionRef("", current_digest), *refs]
 
     def commit(
-        self, before: Texts, after: Texts, *, at: float, by: str, what: str, reason: str = "", id: str = "",
+        self, before: FileContents, after: FileContents, *, at: float, by: str, command: str, reason: str = "", id: str = "",
         nodes: dict[str, Any] | None = None,
-    ) -> Version:  # fmt: skip
+    ) -> StoredVersion:  # fmt: skip
         """Replaces the files by `after`, and remembers them. Raises ChangedMeanwhile where they are not `before` any
         more, OSError where the disk refuses: then they are as they were.
         """
-        with self._alone():
-            now = self._settled(at)
-            for name in NAMES:
-                if now.files[name] != before.get(name):
-                    raise ChangedMeanwhile(name)
-            made = {"at": at, "by": by, "what": what, "reason": reason, "nodes": nodes}
-            return self._replace(now, id or new_id(), {name: after.get(name) for name in NAMES}, made)
+        with self._lock():
+            current = self._record_current(at)
+            for name in VERSIONED_FILES:
+                if current.files[name] != before.get(name):
+                    raise ConcurrentChangeError(name)
+            metadata = {"at": at, "by": by, "what": command, "reason": reason, "nodes": nodes}
+            return self._write_version(
+                current, id or generate_version_id(), {name: after.get(name) for name in VERSIONED_FILES}, metadata
+            )
 
-    def take(self, version: Version, onto: str, own: Texts | None = None) -> Version:
+    def apply_remote(
+        self, version: StoredVersion, base_digest: str, local_files: FileContents | None = None
+    ) -> StoredVersion:
         """Another node's version, here, too. `onto`: `digest` of the files it was made from. `own`: what changes with
         it in files that are this node's own. Raises as `commit`.
         """
-        with self._alone():
-            now = self._settled(version.at)
-            if now.id == version.id:
-                return now
-            if digest(now.files) != onto:
-                raise ChangedMeanwhile(SHARED[0])
-            made = {name: getattr(version, name) for name in ("at", "by", "what", "reason", "nodes")}
-            shared = {name: version.files.get(name) for name in SHARED}
-            return self._replace(now, version.id, {**now.files, **shared, **(own or {})}, made)
+        with self._lock():
+            current = self._record_current(version.at)
+            if current.id == version.id:
+                return current
+            if compute_shared_digest(current.files) != base_digest:
+                raise ConcurrentChangeError(SHARED_FILES[0])
+            metadata = {name: getattr(version, name) for name in ("at", "by", "what", "reason", "nodes")}
+            shared = {name: version.files.get(name) for name in SHARED_FILES}
+            return self._write_version(
+                current, version.id, {**current.files, **shared, **(local_files or {})}, metadata
+            )
 
-    def _settled(self, at: float) -> Version:
+    def _record_current(self, at: float) -> StoredVersion:
         """The files as they are, as a version: that of the last change, or a new one where they were edited since."""
-        self._finish()
-        now = self.present()
-        newest = next(iter(self.all()), None)
-        if newest is not None and newest.files == now:
+        self._apply_pending()
+        files = self.read_files()
+        newest = next(iter(self.list_versions()), None)
+        if newest is not None and newest.files == files:
             return newest
-        number = max(self._numbers(), default=0) + 1
-        found = Version(number=number, id=digest(now), at=at, files=now)  # two nodes that find the same agree on it
-        atomic_file.write(self._path(number), FORMAT, found)
-        return found
-
-    def _replace(self, now: Version, id: str, after: dict[str, bytes | None], made: dict[str, Any]) -> Version:
-        version = Version(number=now.number + 1, id=id, files=after, **made)
-        atomic_file.write(self._folder / _NEXT, FORMAT, version)
-        try:
-            self._finish()
-        except OSError:
-            self._take_back(now)
-            raise
-        for old in sorted(self._numbers())[:-MOST]:
-            self._path(old).unlink()
+        number = max(self._list_numbers(), default=0) + 1
+        version = StoredVersion(
+            number=number, id=compute_shared_digest(files), at=at, files=files
+        )  # two nodes that find the same agree on it
+        atomic_file.write(self._get_path(number), FORMAT, version)
         return version
 
-    def _take_back(self, former: Version) -> None:
+    def _write_version(
+        self, current: StoredVersion, id: str, after: dict[str, bytes | None], metadata: dict[str, Any]
+    ) -> StoredVersion:
+        version = StoredVersion(number=current.number + 1, id=id, files=after, **metadata)
+        atomic_file.write(self._versions_dir / _PENDING_FILE, FORMAT, version)
+        try:
+            self._apply_pending()
+        except OSError:
+            self._roll_back(current)
+            raise
+        for old in sorted(self._list_numbers())[:-MAX_VERSIONS]:
+            self._get_path(old).unlink()
+        return version
+
+    def _roll_back(self, previous: StoredVersion) -> None:
         """Where even that fails, the next look ends the change."""
-        present = self.present()
-        for name, data in former.files.items():
-            if present[name] != data:
-                _put(self._config / name, data)
-        (self._folder / _NEXT).unlink()
+        files = self.read_files()
+        for name, data in previous.files.items():
+            if files[name] != data:
+                _write_file(self._config_dir / name, data)
+        (self._versions_dir / _PENDING_FILE).unlink()
 
-    def finish(self) -> None:
+    def complete_pending(self) -> None:
         """Ends a change that was interrupted; else does nothing, and writes nothing."""
-        if (self._folder / _NEXT).exists():
-            with self._alone():
-                self._finish()
+        if (self._versions_dir / _PENDING_FILE).exists():
+            with self._lock():
+                self._apply_pending()
 
-    def _finish(self) -> None:
-        waiting = self._folder / _NEXT
-        version = atomic_file.read(waiting, FORMAT, Version)
+    def _apply_pending(self) -> None:
+        pending_path = self._versions_dir / _PENDING_FILE
+        version = atomic_file.read(pending_path, FORMAT, StoredVersion)
         if version is None:
             return
-        former = atomic_file.read(self._path(version.number - 1), FORMAT, Version)
-        now = self.present()
+        previous = atomic_file.read(self._get_path(version.number - 1), FORMAT, StoredVersion)
+        files = self.read_files()
         for name, data in version.files.items():
-            if former is not None and now[name] == former.files[name] != data:  # else done, or edited by hand since
-                _put(self._config / name, data)
-        os.rename(waiting, self._path(version.number))
+            if (
+                previous is not None and files[name] == previous.files[name] != data
+            ):  # else done, or edited by hand since
+                _write_file(self._config_dir / name, data)
+        os.rename(pending_path, self._get_path(version.number))
 
     @contextlib.contextmanager
-    def _alone(self) -> Iterator[None]:
-        self._folder.mkdir(mode=0o700, exist_ok=True)
-        folder = os.open(self._folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    def _lock(self) -> Iterator[None]:
+        self._versions_dir.mkdir(mode=0o700, exist_ok=True)
+        dir_fd = os.open(self._versions_dir, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:
-            fcntl.flock(folder, fcntl.LOCK_EX)
+            fcntl.flock(dir_fd, fcntl.LOCK_EX)
             yield
         finally:
-            os.close(folder)
+            os.close(dir_fd)
 
-    def _numbers(self) -> list[int]:
-        with contextlib.suppress(FileNotFoundError), os.scandir(self._folder) as entries:
+    def _list_numbers(self) -> list[int]:
+        with contextlib.suppress(FileNotFoundError), os.scandir(self._versions_dir) as entries:
             return [int(entry.name) for entry in entries if entry.name.isdigit()]
         return []
 
-    def _path(self, number: int) -> Path:
-        return self._folder / str(number)
+    def _get_path(self, number: int) -> Path:
+        return self._versions_dir / str(number)
 
 
-def _content(path: Path) -> bytes | None:
-    largest = MAX_BALANCER if path.name == LDIRECTORD_CF else MAX_FILE
+def _read_file(path: Path) -> bytes | None:
+    max_bytes = MAX_LDIRECTORD_CF_BYTES if path.name == LDIRECTORD_CF else MAX_FILE_BYTES
     try:
         with path.open("rb") as file:
-            data = file.read(largest + 1)
+            data = file.read(max_bytes + 1)
     except FileNotFoundError:
         return None
-    if len(data) > largest:
+    if len(data) > max_bytes:
         raise OSError(errno.EFBIG, os.strerror(errno.EFBIG), str(path))
     return data
 
 
-def _put(path: Path, data: bytes | None) -> None:
+def _write_file(path: Path, data: bytes | None) -> None:
     """Also behind a link, which stays one."""
-    real = path.resolve()
+    target = path.resolve()
     if data is None:
-        real.unlink(missing_ok=True)
+        target.unlink(missing_ok=True)
         return
-    old = real.stat() if real.exists() else None
-    atomic_file.put(real, data, stat.S_IMODE(old.st_mode) if old else 0o644)
-    if old is not None:
+    old_stat = target.stat() if target.exists() else None
+    atomic_file.write_bytes(target, data, stat.S_IMODE(old_stat.st_mode) if old_stat else 0o644)
+    if old_stat is not None:
         with contextlib.suppress(PermissionError):
-            os.chown(real, old.st_uid, old.st_gid)
+            os.chown(target, old_stat.st_uid, old_stat.st_gid)

@@ -16,62 +16,62 @@ from pathlib import Path
 import msgspec
 
 from hbcore.host.storage import atomic_file
-from hbcore.host.storage.atomic_file import Kept
+from hbcore.host.storage.atomic_file import QuarantinedFile
 from hbcore.model.effects import StoredState
 
-STATE, STATE_FORMAT = "state.json", 1
-INCARNATION, INCARNATION_FORMAT = "incarnation.json", 1
-DISK_S = 2.0  # a disk that stands still delays a start by no more
-LOST = "HBCORE_LOST"  # from hbcored, which reads the files first, to the daemons it starts
+STATE_FILE, STATE_FORMAT = "state.json", 1
+INCARNATION_FILE, INCARNATION_FORMAT = "incarnation.json", 1
+WRITE_TIMEOUT_S = 2.0  # a disk that stands still delays a start by no more
+QUARANTINED_ENV = "HBCORE_LOST"  # from hbcored, which reads the files first, to the daemons it starts
 
 
-def load(folder: Path, unix_s: int) -> tuple[StoredState, Kept | None]:
+def load(directory: Path, unix_s: int) -> tuple[StoredState, QuarantinedFile | None]:
     """What the engine stored last. Raises FileTrouble where the file is newer or unreadable, OSError."""
-    stored, kept = atomic_file.recover(folder / STATE, STATE_FORMAT, StoredState, unix_s)
-    return stored or StoredState(), kept
+    stored, quarantined = atomic_file.read_or_quarantine(directory / STATE_FILE, STATE_FORMAT, StoredState, unix_s)
+    return stored or StoredState(), quarantined
 
 
-def save(folder: Path, stored: StoredState) -> None:
+def save(directory: Path, stored: StoredState) -> None:
     """Blocks until the disk has it. Raises OSError."""
-    atomic_file.write(folder / STATE, STATE_FORMAT, stored, reserve=True)
+    atomic_file.write(directory / STATE_FILE, STATE_FORMAT, stored, reserve=True)
 
 
-def probe(folder: Path) -> None:
+def probe_write(directory: Path) -> None:
     """Test with a real write whether `save` would succeed. Blocks. Raises OSError."""
-    atomic_file.probe(folder / STATE)
+    atomic_file.probe_write(directory / STATE_FILE)
 
 
-def next_incarnation(folder: Path, unix_s: int) -> tuple[int, Kept | None]:
+def advance_incarnation(directory: Path, unix_s: int) -> tuple[int, QuarantinedFile | None]:
     """max(stored + 1, unix time), durable before the first beat (safety.md 3), unless the disk refuses or stands still:
     then the daemon says so, and writes it as soon as that is possible (`keep`).
     """
-    stored, kept = atomic_file.recover(folder / INCARNATION, INCARNATION_FORMAT, int, unix_s)
+    stored, quarantined = atomic_file.read_or_quarantine(directory / INCARNATION_FILE, INCARNATION_FORMAT, int, unix_s)
     incarnation = max((stored or 0) + 1, unix_s)
 
     def write() -> None:
         with contextlib.suppress(OSError):
-            keep(folder, incarnation)
+            save_incarnation(directory, incarnation)
 
     writer = threading.Thread(target=write, name="incarnation", daemon=True)
     writer.start()
-    writer.join(DISK_S)
-    return incarnation, kept
+    writer.join(WRITE_TIMEOUT_S)
+    return incarnation, quarantined
 
 
-def keep(folder: Path, incarnation: int) -> None:
+def save_incarnation(directory: Path, incarnation: int) -> None:
     """Blocks until the disk has it. Raises OSError."""
-    folder.mkdir(mode=0o750, parents=True, exist_ok=True)
-    path = folder / INCARNATION
-    with contextlib.suppress(atomic_file.FileTrouble):
+    directory.mkdir(mode=0o750, parents=True, exist_ok=True)
+    path = directory / INCARNATION_FILE
+    with contextlib.suppress(atomic_file.StateFileError):
         if atomic_file.read(path, INCARNATION_FORMAT, int) == incarnation:
             return
     atomic_file.write(path, INCARNATION_FORMAT, incarnation, reserve=True)
 
 
-def tell(lost: list[Kept], environment: MutableMapping[str, str] = os.environ) -> None:
+def export_quarantined(files: list[QuarantinedFile], env: MutableMapping[str, str] = os.environ) -> None:
     """Leave word of what was set aside to the daemons of this life."""
-    environment[LOST] = msgspec.json.encode(lost).decode()
+    env[QUARANTINED_ENV] = msgspec.json.encode(files).decode()
 
 
-def told(environment: MutableMapping[str, str] = os.environ) -> list[Kept]:
-    return msgspec.json.decode(environment.get(LOST, "[]"), type=list[Kept])
+def get_quarantined(env: MutableMapping[str, str] = os.environ) -> list[QuarantinedFile]:
+    return msgspec.json.decode(env.get(QUARANTINED_ENV, "[]"), type=list[QuarantinedFile])

@@ -14,12 +14,12 @@ from typing import NamedTuple
 
 SG_IO, FROM_DEVICE = 0x2285, -3
 READ_KEYS = struct.pack(">BBxxxxxHx", 0x5E, 0, 4096)
-HEAD, KEY = 8, 8  # bytes of the answer
+HEADER_BYTES, KEY_BYTES = 8, 8  # bytes of the answer
 TIMEOUT_MS = 5000
-TRIES = 3  # after a change the disk answers the next command with a unit attention
+MAX_ATTEMPTS = 3  # after a change the disk answers the next command with a unit attention
 
 
-class _Command(ctypes.Structure):
+class _SgIoHeader(ctypes.Structure):
     """sg_io_hdr_t."""
 
     _fields_ = (
@@ -33,40 +33,40 @@ class _Command(ctypes.Structure):
     )  # fmt: skip
 
 
-class Registered(NamedTuple):
+class RegisteredKeys(NamedTuple):
     """`generation` grows with each change of the keys; a disk that lost its power begins at 0 again."""
 
     generation: int
     keys: frozenset[int]
 
 
-def read(device: str) -> Registered:
+def read_keys(device: str) -> RegisteredKeys:
     """Of this block device. Blocks up to 15 s. Raises OSError, also where it cannot have keys."""
     fd = os.open(device, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
     try:
-        for _ in range(TRIES):
-            answer = _ask(fd, device)
-            if answer is not None:
-                generation, length = struct.unpack_from(">II", answer)
-                count = min(length, len(answer) - HEAD) // KEY
-                return Registered(generation, frozenset(struct.unpack_from(f">{count}Q", answer, HEAD)))
+        for _ in range(MAX_ATTEMPTS):
+            response = _send_read_keys(fd, device)
+            if response is not None:
+                generation, length = struct.unpack_from(">II", response)
+                count = min(length, len(response) - HEADER_BYTES) // KEY_BYTES
+                return RegisteredKeys(generation, frozenset(struct.unpack_from(f">{count}Q", response, HEADER_BYTES)))
     finally:
         os.close(fd)
     raise OSError(errno.EIO, "it does not say who may write to it", device)
 
 
-def _ask(fd: int, device: str) -> bytes | None:
+def _send_read_keys(fd: int, device: str) -> bytes | None:
     """None where the disk refused."""
     data = ctypes.create_string_buffer(4096)
     command, sense = ctypes.create_string_buffer(READ_KEYS, len(READ_KEYS)), ctypes.create_string_buffer(32)
-    asked = _Command(
+    header = _SgIoHeader(
         interface=ord("S"), direction=FROM_DEVICE, command_length=len(READ_KEYS), sense_length=len(sense),
         length=len(data), data=ctypes.addressof(data), command=ctypes.addressof(command),
         sense=ctypes.addressof(sense), timeout_ms=TIMEOUT_MS,
     )  # fmt: skip
     try:
-        fcntl.ioctl(fd, SG_IO, asked)
+        fcntl.ioctl(fd, SG_IO, header)
     except OSError as error:
         raise OSError(error.errno, error.strerror, device) from None
-    good = not (asked.status or asked.host_status or asked.driver_status)
-    return data.raw[: len(data) - asked.missing] if good else None
+    succeeded = not (header.status or header.host_status or header.driver_status)
+    return data.raw[: len(data) - header.missing] if succeeded else None

@@ -96,19 +96,19 @@ def capture(path: Path, address: str, offset_s: float) -> list[Sighting]:
 
     Raises ValueError for a file of another kind; a truncated last packet is left out.
     """
-    how = protocol.of(address)
+    how = protocol.get_codec(address)
     source = IPV6 + inet_pton(AF_INET6, address) if ":" in address else IPV4 + inet_pton(AF_INET, address)
     asked: dict[bytes, int] = {}  # MAC of who asks -> number of its last question
     found = []
     for t, frame in _packets(path.read_bytes()[:MAX_PCAP]):
         to, mac, kind = frame[:6], frame[6:12], frame[12:14]
-        spoken = how.read(frame)
+        spoken = how.parse_frame(frame)
         if spoken is None:
             if kind + (frame[22:38] if kind == IPV6 else frame[26:30]) == source:
                 found.append(Sighting(t + offset_s, mac.hex(":")))
-        elif spoken.sender == address:
+        elif spoken.sender_ip == address:
             found.append(Sighting(t + offset_s, mac.hex(":"), asked.get(to, 0) if spoken.op == REPLY else 0))
-        elif spoken.op == REQUEST and spoken.target == address:
+        elif spoken.op == REQUEST and spoken.target_ip == address:
             asked[mac] = max(asked.values(), default=0) + 1
     return found
 

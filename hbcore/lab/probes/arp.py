@@ -24,14 +24,14 @@ EVERY_S = 0.02
 
 def main(address: str) -> None:
     hurry()
-    how = protocol.of(address)
+    how = protocol.get_codec(address)
     wire = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(how.ETHERTYPE))
     wire.bind(("eth0", how.ETHERTYPE))
     wire.setblocking(False)
     mine = wire.getsockname()[4]
     with socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_DGRAM) as s:
         s.connect((address, 9))  # sends nothing, tells my own address
-        question = how.ask(mine, s.getsockname()[0], address)
+        question = how.build_request(mine, s.getsockname()[0], address)
     turn = 0
     next_question = time.monotonic()
     next_slice = next_question + SLICE_S
@@ -51,10 +51,10 @@ def main(address: str) -> None:
         with suppress(BlockingIOError):
             while True:
                 frame, origin = wire.recvfrom(128)
-                spoken = how.read(frame) if origin[2] != socket.PACKET_OUTGOING else None
-                if spoken is not None and spoken.sender == address:
+                spoken = how.parse_frame(frame) if origin[2] != socket.PACKET_OUTGOING else None
+                if spoken is not None and spoken.sender_ip == address:
                     asked = spoken.op == REPLY and frame[:6] == mine
-                    seen.append((time.monotonic(), spoken.source.hex(":"), turn if asked else 0))
+                    seen.append((time.monotonic(), spoken.sender_mac.hex(":"), turn if asked else 0))
 
 
 if __name__ == "__main__":

@@ -32,7 +32,7 @@ def test_all_come_up_and_stay(lines: int, tmp_path: Path) -> None:
 @pytest.mark.slow
 def test_fifty_groups_start_on_a_starved_daemon(tmp_path: Path) -> None:
     """With a small share of one core, the daemon cannot start 500 addresses before one start deadline."""
-    if realtime.refused():
+    if realtime.probe_scheduling():
         pytest.skip("needs real-time scheduling")
     config = strong(tmp_path, TUTORIAL)
     groups = [" ".join(f"10.0.{group}.{host}/16/eth0" for host in range(1, 11)) for group in range(50)]

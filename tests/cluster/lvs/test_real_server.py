@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.host.net.real_server import SCRIPT
+from hbcore.host.net.real_server import SCRIPT_PATH
 from hbcore.lab.machines.node import ECHO_PORT
 from tests.support.cluster.harness import VIP, Cluster
 from tests.support.cluster.queries import HOST, alarms, both_hear, codes, judged, newest, start_again, told, until
@@ -88,7 +88,9 @@ def who(c: Cluster, ip: str, at: str = "") -> str:
 
 def state(c: Cluster, node: str = "node1") -> str:
     """All that the command may change. (The kernel lists addresses of IPv6 the newest first.)"""
-    return sh(c, node, f"ip -o addr show lo | sort; cat {CONF}/arp_ignore {CONF}/arp_announce; ls {SCRIPT} 2>&1 || :")
+    return sh(
+        c, node, f"ip -o addr show lo | sort; cat {CONF}/arp_ignore {CONF}/arp_announce; ls {SCRIPT_PATH} 2>&1 || :"
+    )
 
 
 # -- the command, on machines without hbcored --------------------------------------------------------------------------
@@ -105,13 +107,13 @@ def test_it_serves_in_silence_now_and_after_a_boot_and_goes_without_a_trace(bare
     c, ip = bare
     before = state(c)
     said = real_server(c, "node1", ip)
-    assert SCRIPT in said and f"{ip}/{bits(ip)}" in said
+    assert SCRIPT_PATH in said and f"{ip}/{bits(ip)}" in said
     after = state(c)
     assert after != before
     assert [who(c, ip), who(c, ip, MAC)] == [",unclaimed", "node1,unclaimed"]
     assert "Nothing changes" in real_server(c, "node1", ip) and state(c) == after
     sh(c, "node1", f"ip addr del {ip}/{bits(ip)} dev lo; echo 0 >{CONF}/arp_ignore; echo 0 >{CONF}/arp_announce")
-    sh(c, "node1", f"sh {SCRIPT}")
+    sh(c, "node1", f"sh {SCRIPT_PATH}")
     assert state(c) == after, "what a boot does"
     real_server(c, "node1", ip, "--undo")
     assert state(c) == before
@@ -151,7 +153,7 @@ def test_it_asks_on_a_terminal_and_refuses_what_is_no_balancers(lab: Cluster) ->
     before = state(lab)
     line = f"{sys.executable} -m hbcore.cli.hbctl lvs real-server {VIP}"
     asked = lab.run("node1", "script", "-qec", line, "/dev/null", stdin="n\n")
-    assert asked.code == 1 and "Nothing was done" in asked.out and SCRIPT in asked.out, asked
+    assert asked.code == 1 and "Nothing was done" in asked.out and SCRIPT_PATH in asked.out, asked
     own = lab.hbctl("node1", "lvs", "real-server", "192.168.100.1")
     assert own.code == 1 and "own address on eth0" in own.err
     assert lab.hbctl("node1", "lvs", "real-server", f"{VIP}/24").code == 2

@@ -13,8 +13,8 @@ from hbcore.agents.exit_status import Kind
 from hbcore.agents.lookup import Agent, Missing, Places, find
 from hbcore.agents.runner import Runner
 from hbcore.host import clock
-from hbcore.host.net.vip import Addresses
-from hbcore.host.netlink.client import Netlink
+from hbcore.host.net.vip import VipManager
+from hbcore.host.netlink.client import NetlinkClient
 from hbcore.messages import format_message
 from hbcore.model.config import SECOND, Resource
 from hbcore.model.events import OperationOutcome
@@ -30,7 +30,7 @@ exit $OCF_RESKEY_exit
 class Site:
     """A folder with a provider of our own, and the runner over it; `debian()` has Debian's agents."""
 
-    def __init__(self, folder: Path, netlink: Netlink) -> None:
+    def __init__(self, folder: Path, netlink: NetlinkClient) -> None:
         self.folder, self.netlink = folder, netlink
         self.root = folder / "ocf"
         self.agent("tells", TELLS)
@@ -50,13 +50,13 @@ class Site:
     def runner(self, root: Path | None = None) -> Runner:
         return Runner(
             node="node1", places=self.places(root), output_dir=self.folder / "output",
-            addresses=Addresses(self.netlink, []), now_ns=clock.now_ns, say=format_message,
+            addresses=VipManager(self.netlink, []), now_ns=clock.now_ns, say=format_message,
         )  # fmt: skip
 
 
 @pytest_asyncio.fixture
 async def site(tmp_path: Path) -> AsyncIterator[Site]:
-    netlink = Netlink()
+    netlink = NetlinkClient()
     yield Site(tmp_path, netlink)
     netlink.close()
 

@@ -12,7 +12,7 @@ import pytest_asyncio
 
 from hbcore.agents.output import ROOM, Output, Outputs, path_for, raw_of
 from hbcore.host import clock
-from hbcore.host.netlink.client import Netlink
+from hbcore.host.netlink.client import NetlinkClient
 from hbcore.model.config import SECOND, Address, Resource
 from hbcore.model.effects import RunOperation
 from hbcore.model.events import OperationFinished, OperationOutcome
@@ -24,7 +24,7 @@ LIMIT = 60 * SECOND
 
 @pytest_asyncio.fixture
 async def place(tmp_path: Path) -> AsyncIterator[Place]:
-    netlink = Netlink()
+    netlink = NetlinkClient()
     yield Place(tmp_path, netlink)
     netlink.close()
 

@@ -17,7 +17,7 @@ import pytest_asyncio
 from msgspec.structs import replace
 
 from hbcore.agents.systemd import Systemd
-from hbcore.host.netlink.client import Netlink
+from hbcore.host.netlink.client import NetlinkClient
 from hbcore.model.config import SECOND
 from hbcore.model.events import OperationOutcome
 from tests.support.agents.fake_systemd import UNIT, StandIn, address, there, units
@@ -70,8 +70,8 @@ def thaw(disk: Path) -> None:
 
 
 @pytest_asyncio.fixture
-async def netlink() -> AsyncIterator[Netlink]:
-    one = Netlink()
+async def netlink() -> AsyncIterator[NetlinkClient]:
+    one = NetlinkClient()
     yield one
     one.close()
 
@@ -86,7 +86,7 @@ def states(pids: list[int]) -> set[str]:
 
 @pytest.mark.parametrize("how", WRITES)
 async def test_what_hangs_in_the_kernel_is_unknown_until_it_ends(
-    how: str, tmp_path: Path, disk: Path, netlink: Netlink
+    how: str, tmp_path: Path, disk: Path, netlink: NetlinkClient
 ) -> None:
     (tmp_path / "etc").mkdir()
     place = Place(tmp_path / "etc", netlink)

@@ -64,12 +64,12 @@ async def test_what_the_disk_refuses_is_written_as_soon_as_it_takes_it(tmp_path:
     watching.cancel()
     disk.close()
     assert node_state.load(place / "hbcore", 0) == (newest, None)
-    assert node_state.next_incarnation(place / "hbcore", 0) == (8, None)
+    assert node_state.advance_incarnation(place / "hbcore", 0) == (8, None)
 
 
 def test_a_disk_that_takes_nothing_is_no_reason_not_to_start() -> None:
     """/proc refuses new folders, whoever asks."""
-    assert node_state.next_incarnation(Path("/proc/hbcore"), 1000) == (1000, None)
+    assert node_state.advance_incarnation(Path("/proc/hbcore"), 1000) == (1000, None)
     assert node_state.load(Path("/proc/hbcore"), 1000) == (StoredState(), None)
 
 

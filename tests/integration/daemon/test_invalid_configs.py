@@ -53,7 +53,7 @@ def hbcored(place: Path, config: Path) -> Refusal:
         check=False,
     )
     left = [path.name for folder in (state, runtime) if folder.exists() for path in folder.iterdir()]
-    left = [name for name in left if name != instance_lock.NAME]
+    left = [name for name in left if name != instance_lock.LOCK_FILE]
     return Refusal(done.returncode, done.stdout, left)
 
 

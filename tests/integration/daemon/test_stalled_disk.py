@@ -32,7 +32,7 @@ def test_a_log_that_takes_nothing_does_not_hold_up_its_writer(tmp_path: Path) ->
     assert len(journal.events) == 3
     with log.open("rb") as reader:
         assert sum(b": leaving: " in reader.readline() for _ in range(3)) == 3
-    assert async_writer.drained(60)
+    assert async_writer.flush_all(60)
 
 
 def stuffed() -> int:

@@ -87,7 +87,7 @@ def test_one_that_starts_slowly_calls_nobody_lost() -> None:
     ours, theirs = protocol.pair()
     with tempfile.TemporaryDirectory() as folder, ours, theirs:
         asyncio.run(lives_and_leaves(theirs, protocol.Pipe(ours), folder))
-        assert async_writer.drained()
+        assert async_writer.flush_all()
         said = Path(folder, "log").read_text()
         assert "daemon-started" in said and "is lost" not in said, said
 

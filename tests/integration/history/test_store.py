@@ -43,13 +43,13 @@ class Daemon:
     def look(self, status: ClusterStatus) -> None:
         self.generation += 1
         self.chronicle.look(self.generation, lambda: status)
-        assert self.chronicle._outlet.drained(60)
+        assert self.chronicle._outlet.flush(60)
 
     def parts(self) -> list[Path]:
         return sorted((self.state / quota.HISTORY).iterdir())
 
     def past(self, at: float) -> HistorySegment:
-        assert self.chronicle._outlet.drained(60)
+        assert self.chronicle._outlet.flush(60)
         return msgspec.json.decode(read(self.state / quota.HISTORY, "node1", at), type=HistorySegment)
 
 
@@ -139,7 +139,7 @@ def test_a_file_that_was_cut_off_is_read_up_to_there(tmp_path: Path) -> None:
     daemon.look(status_of(lone))
     daemon.chronicle.hear(event(1))
     daemon.chronicle.hear(event(2))
-    assert daemon.chronicle._outlet.drained(60)
+    assert daemon.chronicle._outlet.flush(60)
     (part,) = daemon.parts()
     for torn in (part.read_bytes()[:-20], part.read_bytes()[:-20] + bytes(4096)):
         part.write_bytes(torn)

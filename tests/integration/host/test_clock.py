@@ -46,18 +46,18 @@ def _stamped() -> bool:
         time.sleep(0.1)  # read late: the stamp still says when it came
         _, ancillary, _, _ = sock.recvmsg(16, 64)
     seconds, nanoseconds = struct.unpack("@ll", ancillary[0][2])
-    at = clock.received_ns(seconds * SECOND + nanoseconds)
+    at = clock.to_boottime_ns(seconds * SECOND + nanoseconds)
     return before - 5 * MS <= at <= after + 5 * MS
 
 
 def test_a_stamp_from_the_future_is_now_and_the_floor_holds() -> None:
     before = clock.now_ns()
-    assert before <= clock.received_ns(clock.unix_ns() + 3600 * SECOND) <= clock.now_ns()
+    assert before <= clock.to_boottime_ns(clock.unix_ns() + 3600 * SECOND) <= clock.now_ns()
     floor = clock.now_ns()
     assert (
-        clock.received_ns(clock.unix_ns() - 3600 * SECOND, floor) == floor
+        clock.to_boottime_ns(clock.unix_ns() - 3600 * SECOND, floor) == floor
     )  # the wall clock was set forward meanwhile
-    assert clock.received_ns(clock.unix_ns(), floor + SECOND) <= clock.now_ns()
+    assert clock.to_boottime_ns(clock.unix_ns(), floor + SECOND) <= clock.now_ns()
 
 
 def inside(body: str, *, limit: int | None = None, userns: bool = False) -> str:
@@ -129,4 +129,4 @@ def test_the_name_of_every_code_has_a_sentence() -> None:
 
     for code in ("realtime-refused", "memlock-limit", "memlock-refused", "oom-refused"):
         assert code in CATALOG
-    assert realtime.protect(0) in ("", "oom-refused")
+    assert realtime.set_oom_score_adj(0) in ("", "oom-refused")

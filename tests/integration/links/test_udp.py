@@ -325,7 +325,7 @@ def test_a_beat_is_never_older_than_the_last_time_its_queue_was_empty() -> None:
 
         def to_boottime_ns(self, realtime_ns: int, floor_ns: int = 0) -> int:
             self.floors.append(floor_ns)
-            return clock.received_ns(realtime_ns - 3600 * SECOND, floor_ns)
+            return clock.to_boottime_ns(realtime_ns - 3600 * SECOND, floor_ns)
 
     node1 = opened(a, *BOTH, clock=Stepped())
     empty = clock.now_ns()

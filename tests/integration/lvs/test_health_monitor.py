@@ -13,7 +13,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from hbcore.host.netlink.ipvs import Service
+from hbcore.host.netlink.ipvs import IpvsServiceKey
 from hbcore.lvs.checks.base import Check, Failure, answer, found
 from hbcore.lvs.checks.runner import Asker, Unasked
 from hbcore.lvs.config_watcher import Source
@@ -121,7 +121,7 @@ def test_whatever_a_server_says_can_be_told() -> None:
 
 
 def test_our_services_are_known_after_a_kill(tmp_path: Path) -> None:
-    web, dns = Service("10.0.0.1", 80, 6), Service("10.0.0.1", 53, 17)
+    web, dns = IpvsServiceKey("10.0.0.1", 80, 6), IpvsServiceKey("10.0.0.1", 53, 17)
     Ours(tmp_path / "a.ours").put({web, dns})
     assert Ours(tmp_path / "a.ours").services == {web, dns}
     (tmp_path / "a.ours").write_text("{")

@@ -31,15 +31,15 @@ def test_an_address_that_is_lifted_leaves_the_rest_of_its_group_open() -> None:
     pulse, daemon = gates(), Guard()
     assert renewed(pulse, fresh=True) is RenewalResult.DONE
     pulse.lifted([OTHER4])
-    daemon.lift([OTHER4])
+    daemon.remove_gates([OTHER4])
     assert pulse.stands(), "it is not missed"
     assert renewed(pulse, fresh=False) is RenewalResult.DONE
-    assert daemon.remaining(V4) and OTHER4 not in ruleset()
+    assert daemon.read_remaining_ns(V4) and OTHER4 not in ruleset()
     pulse.lifted([V4])
-    daemon.lift([V4])
+    daemon.remove_gates([V4])
     assert renewed(pulse, fresh=False) is RenewalResult.FAILED and "hbcore" not in ruleset(), "none is put back"
     assert renewed(pulse, fresh=True) is RenewalResult.DONE, "but by a new right"
-    assert daemon.remaining(V4) and daemon.remaining(OTHER4)
+    assert daemon.read_remaining_ns(V4) and daemon.read_remaining_ns(OTHER4)
 
 
 @in_namespace
@@ -47,19 +47,19 @@ def test_an_address_that_is_lifted_in_the_middle_of_a_renewal_makes_the_rest_no_
     """The kernel refuses the group as it was; the loop reads then what the daemon lifted, and renews the rest."""
     pulse, daemon = gates(), Guard()
     assert renewed(pulse, fresh=True) is RenewalResult.DONE
-    ticket = pulse._guard.ticket
+    ticket = pulse._guard.begin_renewal
 
     def and_lifted(leases: Collection[LeasedAddresses], timeout_ns: int) -> RenewalResult:
-        daemon.lift([OTHER4])
+        daemon.remove_gates([OTHER4])
         return ticket(leases, timeout_ns)
 
-    pulse._guard.ticket = and_lifted  # type: ignore[method-assign]
+    pulse._guard.begin_renewal = and_lifted  # type: ignore[method-assign]
     renew = LeaseRenewal("web", clock.now_ns() + 60_000 * MS, open_gate=False)
     assert pulse.renew([renew], W) == {renew: RenewalResult.EXPIRED} and not pulse.is_other(renew)
     pulse.lifted([OTHER4])
     assert pulse.is_other(renew)
-    pulse._guard.ticket = ticket  # type: ignore[method-assign]
-    assert renewed(pulse, fresh=False) is RenewalResult.DONE and daemon.remaining(V4)
+    pulse._guard.begin_renewal = ticket  # type: ignore[method-assign]
+    assert renewed(pulse, fresh=False) is RenewalResult.DONE and daemon.read_remaining_ns(V4)
 
 
 @in_namespace
@@ -75,12 +75,12 @@ def test_groups_are_renewed_together_and_each_has_its_own_answer() -> None:
     again = [LeaseRenewal(group, until_ns, open_gate=False) for group in ("web", "db", "away")]
     assert list(pulse.renew(again, W).values()) == [RenewalResult.DONE, RenewalResult.EXPIRED, RenewalResult.FAILED]
     assert generation(daemon) - before == 3, "a ticket for both and one swap; one more ticket for what was refused"
-    assert daemon.remaining(V4) and daemon.remaining(OTHER4) is None
+    assert daemon.read_remaining_ns(V4) and daemon.read_remaining_ns(OTHER4) is None
 
 
 def generation(guard: Guard) -> int:
     """Commits up to now."""
-    return guard._now()
+    return guard._read_generation()
 
 
 @in_namespace
@@ -98,18 +98,18 @@ def test_the_daemon_gates_by_the_definition_in_use_and_says_where_it_cannot() ->
     uses = [replace(WEB, guard=Wanted.OFF)]
     told: list[str] = []
     daemon = Gatekeeper(Timing(), lambda: tuple(uses), told.extend)
-    assert daemon.shut([V4]) == "" and "hbcore" not in ruleset(), "no guard was asked for"
+    assert daemon.install_gates([V4]) == "" and "hbcore" not in ruleset(), "no guard was asked for"
     uses[0] = WEB
-    assert daemon.shut([V4]) == "" and "hbcore" not in ruleset(), "pulse has none, so nobody would open it"
+    assert daemon.install_gates([V4]) == "" and "hbcore" not in ruleset(), "pulse has none, so nobody would open it"
     daemon.told("")
     with owned_by_another():
-        assert daemon.shut([V4]) != ""
+        assert daemon.install_gates([V4]) != ""
     daemon.told("EBUSY")
-    assert daemon.shut([V4]) == "" and daemon.silenced(V4), "what once stood has to stand again"
+    assert daemon.install_gates([V4]) == "" and daemon.silenced(V4), "what once stood has to stand again"
     assert daemon.valid_s("web") and daemon.valid_s("other") is None
     uses[0] = replace(WEB, guard=Wanted.OFF)
     assert not daemon.silenced(V4)
-    daemon.lift([V4])
+    daemon.remove_gates([V4])
     assert "hbcore" not in ruleset() and told == [V4], "also what another definition put there"
 
 
@@ -131,11 +131,11 @@ def test_an_address_whose_start_came_too_late_is_opened_when_it_is_tried_again()
     leases.set_leases(
         clock.now_ns(), (HeldLease("web", 0, "", alone=True, light=True, gated=True, opened_ns=clock.now_ns()),)
     )
-    daemon.shut([V4, OTHER4])
+    daemon.install_gates([V4, OTHER4])
     renew()
     assert not daemon.silenced(V4) and not daemon.silenced(OTHER4)
-    daemon.lift([OTHER4])
-    daemon.shut([OTHER4])
+    daemon.remove_gates([OTHER4])
+    daemon.install_gates([OTHER4])
     assert daemon.silenced(OTHER4), "it is never open by itself"
     renew()
     assert not daemon.silenced(V4) and not daemon.silenced(OTHER4)

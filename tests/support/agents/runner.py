@@ -7,8 +7,8 @@ from pathlib import Path
 from hbcore.agents.lookup import Places
 from hbcore.agents.runner import Runner
 from hbcore.host import clock
-from hbcore.host.net.vip import Addresses
-from hbcore.host.netlink.client import Netlink
+from hbcore.host.net.vip import VipManager
+from hbcore.host.netlink.client import NetlinkClient
 from hbcore.messages import format_message
 from hbcore.model.config import Resource
 
@@ -16,12 +16,12 @@ from hbcore.model.config import Resource
 class Place:
     """A configuration folder with resource.d and init.d beside it, and the runner over them."""
 
-    def __init__(self, folder: Path, netlink: Netlink) -> None:
+    def __init__(self, folder: Path, netlink: NetlinkClient) -> None:
         self.folder = folder
         self.resource_d, self.init_d, self.output = (folder / name for name in ("resource.d", "init.d", "output"))
         for made in (self.resource_d, self.init_d, self.output):
             made.mkdir()
-        self._addresses = Addresses(netlink, ["192.0.2.1"])
+        self._addresses = VipManager(netlink, ["192.0.2.1"])
         self.runner = self.again()
 
     def again(self) -> Runner:

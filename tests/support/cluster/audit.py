@@ -81,8 +81,8 @@ class Auditor:
     @staticmethod
     def _state(folder: Path) -> None:
         assert {path.name for path in folder.iterdir()} <= KNOWN, list(folder.iterdir())
-        assert atomic_file.read(folder / node_state.STATE, node_state.STATE_FORMAT, StoredState) is not None
-        assert atomic_file.read(folder / node_state.INCARNATION, node_state.INCARNATION_FORMAT, int) is not None
+        assert atomic_file.read(folder / node_state.STATE_FILE, node_state.STATE_FORMAT, StoredState) is not None
+        assert atomic_file.read(folder / node_state.INCARNATION_FILE, node_state.INCARNATION_FORMAT, int) is not None
         for part in (folder / quota.HISTORY).iterdir():
             first, whole, _ = part.read_bytes().partition(b"\n")
             assert not whole or msgspec.json.decode(first, type=HistoryRecord).whole is not None, part

@@ -144,7 +144,7 @@ class Wire(threading.Thread):
                 if time.monotonic() >= due:
                     due = time.monotonic() + ASK_S
                     self._question += 1
-                    self._send(arp_frames.ask(OBSERVER_MAC, OBSERVER, self._address), self._ports)
+                    self._send(arp_frames.build_request(OBSERVER_MAC, OBSERVER, self._address), self._ports)
 
     def stop(self) -> None:
         self._over.set()
@@ -167,13 +167,16 @@ class Wire(threading.Thread):
                 port.send(frame)
 
     def _hear(self, frame: bytes, port: socket.socket) -> None:
-        spoken = arp_frames.read(frame)
-        if spoken is not None and spoken.op == arp_frames.REQUEST and spoken.target == PING:
+        spoken = arp_frames.parse_frame(frame)
+        if spoken is not None and spoken.op == arp_frames.REQUEST and spoken.target_ip == PING:
             if self.gateway_up:
-                self._send(arp_frames.build(arp_frames.REPLY, PING_MAC, PING, spoken.sender, spoken.source), [port])
-        elif spoken is not None and spoken.sender == self._address:
+                self._send(
+                    arp_frames.build_frame(arp_frames.REPLY, PING_MAC, PING, spoken.sender_ip, spoken.sender_mac),
+                    [port],
+                )
+        elif spoken is not None and spoken.sender_ip == self._address:
             asked = self._question if frame[:6] == OBSERVER_MAC else 0
-            self.sightings.append(Sighting(time.monotonic(), spoken.source.hex(":"), asked))
+            self.sightings.append(Sighting(time.monotonic(), spoken.sender_mac.hex(":"), asked))
         elif frame[12:14] == IPV4 and (frame[23], frame[30:35]) == (socket.IPPROTO_ICMP, ECHO_PING):
             self._answer_ping(frame, port)
 

@@ -59,7 +59,7 @@ class Node(Struct, frozen=True):
 
     def pulse(self) -> int:
         """The number of the process that is pulse now; 0: none."""
-        return instance_lock.holder(self.place / "run")
+        return instance_lock.find_holder(self.place / "run")
 
     def daemon(self) -> int:
         """The number of pulse's daemon."""

@@ -69,16 +69,16 @@ def as_integer(address: str) -> str:
 
 
 def ticket(guard: Guard, ips: Sequence[str], ns: int) -> RenewalResult:
-    return guard.ticket([tuple(ips)], ns)
+    return guard.begin_renewal([tuple(ips)], ns)
 
 
 def swap(guard: Guard, ips: Sequence[str], ns: int, *, fresh: bool) -> RenewalResult:
     """Of these addresses as one lease."""
-    return guard.swap({tuple(ips): GateUpdate(ns, fresh)})[tuple(ips)]
+    return guard.commit_renewal({tuple(ips): GateUpdate(ns, fresh)})[tuple(ips)]
 
 
 def shut(guard: Guard, ips: Sequence[str]) -> RenewalResult:
-    return guard.shut([tuple(ips)])
+    return guard.close_gates([tuple(ips)])
 
 
 @contextlib.contextmanager
@@ -156,10 +156,14 @@ class World:
             sock = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(arp_frames.ETHERTYPE))
         with sock:
             sock.bind(("eth0", arp_frames.ETHERTYPE))
-            sock.send(arp_frames.build(arp_frames.REQUEST, self.client_mac, CLIENT4, address))
+            sock.send(arp_frames.build_frame(arp_frames.REQUEST, self.client_mac, CLIENT4, address))
             for frame in _heard(sock):
-                arp = arp_frames.read(frame)
-                if arp is not None and (arp.op, arp.sender, arp.source) == (arp_frames.REPLY, address, self.node_mac):
+                arp = arp_frames.parse_frame(frame)
+                if arp is not None and (arp.op, arp.sender_ip, arp.sender_mac) == (
+                    arp_frames.REPLY,
+                    address,
+                    self.node_mac,
+                ):
                     return True
         return False
 
@@ -396,8 +400,8 @@ LONG = 60_000 * MS  # where a busy machine may not spoil it
 def guarded(world: World, *gates: Gate) -> Guard:
     with world.node:
         guard = Guard()
-    assert guard.trouble == ""
-    assert guard.install(gates or [Gate(V4), Gate(V6)]) == ""
+    assert guard.error == ""
+    assert guard.install_gates(gates or [Gate(V4), Gate(V6)]) == ""
     return guard
 
 

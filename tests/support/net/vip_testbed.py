@@ -28,11 +28,11 @@ from hbcore.agents.runner import Runner
 from hbcore.host import clock
 from hbcore.host.neighbor import arp_frames
 from hbcore.host.neighbor.probe import ProbeResult
-from hbcore.host.neighbor.service import ArpBook
-from hbcore.host.net.vip import Addresses, Finding
+from hbcore.host.neighbor.service import NeighborService
+from hbcore.host.net.vip import VipManager, VipResult
 from hbcore.host.netlink import rtnetlink
-from hbcore.host.netlink.client import Netlink
-from hbcore.host.process.run import end
+from hbcore.host.netlink.client import NetlinkClient
+from hbcore.host.process.run import kill_process
 from hbcore.messages import format_message
 from hbcore.model.config import MS, Address
 from hbcore.model.events import AddressObserved
@@ -108,7 +108,7 @@ class Peer:
         try:
             yield running
         finally:
-            end(running)
+            kill_process(running)
             await running.wait()
 
     def close(self) -> None:
@@ -125,10 +125,10 @@ class Host:
 
     def __init__(self, vips: Sequence[str] = (VIP, OTHER), plays: str = __file__) -> None:
         self.peer = Peer(plays)
-        self.netlink = Netlink()
-        self.addresses = Addresses(self.netlink, vips)
+        self.netlink = NetlinkClient()
+        self.addresses = VipManager(self.netlink, vips)
         self.seen: list[AddressObserved] = []
-        self.arp = ArpBook(self.addresses.present, self.seen.extend, MARK)
+        self.arp = NeighborService(self.addresses.filter_present, self.seen.extend, MARK)
         self.addresses.announcers = (self.arp,)
 
     async def close(self) -> None:
@@ -158,7 +158,7 @@ class Host:
             (found,) = await {"down": self.addresses.down, "look": self.addresses.look}[operation]([address])
         return found[0].value, found[1]
 
-    async def up(self, address: Address, not_after_ns: int = 0, valid_s: int | None = None) -> Finding:
+    async def up(self, address: Address, not_after_ns: int = 0, valid_s: int | None = None) -> VipResult:
         (found,) = await self.addresses.up([(address, not_after_ns, valid_s)])
         return found
 
@@ -185,11 +185,11 @@ async def quick(most_ms: float, play: Callable[[], Awaitable[ProbeResult]]) -> N
     spans: list[float] = []
     while len(spans) < 10 and min(spans, default=most_ms + 1) > most_ms:
         found = await play()
-        spans.append((found.ended_ns - found.begun_ns) / MS)
+        spans.append((found.ended_ns - found.started_ns) / MS)
     assert min(spans) <= most_ms, spans
 
 
-def removed_at_once(where: rtnetlink.Where, *how: str) -> None:
+def removed_at_once(where: rtnetlink.InterfaceAddress, *how: str) -> None:
     """As pulse does it: the shortest of five times is judged, for a busy machine makes any of them longer."""
     spans = []
     with rtnetlink.open_socket() as sock:
@@ -251,7 +251,7 @@ async def believed_at_once(here: Host, address: str) -> None:
     """The first announcement is enough, for no other follows."""
     here.peer.ip("neigh", "replace", address, "lladdr", GHOST, "dev", "p0", "nud", "reachable")
     assert await here.outcome(Address(address)) == ("ok", "address-up")
-    here.arp.hush([address])
+    here.arp.stop_announcing([address])
     (own,) = json.loads(ip("-j", "link", "show", "eth0"))
     await async_until(lambda: lladdr(here, address) == own["address"])
 
@@ -306,7 +306,7 @@ async def keep_asking(target: str, source: str, mark: str) -> None:
     async def has(ips: Mapping[str, str]) -> set[str]:
         return set()
 
-    book = ArpBook(has, lambda seen: None, mark.encode())
+    book = NeighborService(has, lambda seen: None, mark.encode())
     print("ready", flush=True)
     while True:
         await book.probe("p0", [target], source)
@@ -324,15 +324,15 @@ def wire(ethertype: int) -> socket.socket:
     return sock
 
 
-def listen(sock: socket.socket, read: Callable[[bytes], arp_frames.Spoken | None]) -> None:
+def listen(sock: socket.socket, read: Callable[[bytes], arp_frames.NeighborPacket | None]) -> None:
     """Prints what others say, with its time (unix seconds), until stdin ends and all was read."""
     while sock in select.select([sock, sys.stdin], [], [])[0]:
         frame, extra, _, sender = sock.recvmsg(128, 64)
         spoken = read(frame)
         if spoken is not None and sender[2] != socket.PACKET_OUTGOING:
             seconds, nanoseconds = struct.unpack("=qq", extra[0][2][:16])
-            line = {"at": seconds + nanoseconds / 1e9, "op": spoken.op, "sender": spoken.sender}
-            line |= {"target": spoken.target, "to": frame[:6].hex(":"), "flags": frame[58:59].hex()}
+            line = {"at": seconds + nanoseconds / 1e9, "op": spoken.op, "sender": spoken.sender_ip}
+            line |= {"target": spoken.target_ip, "to": frame[:6].hex(":"), "flags": frame[58:59].hex()}
             print(json.dumps(line), flush=True)
 
 
@@ -342,29 +342,29 @@ def on_the_peer(role: str, *words: str) -> None:
         asyncio.run(keep_asking(*words))
     sock = wire(arp_frames.ETHERTYPE)
     if role == "listen":
-        listen(sock, arp_frames.read)
+        listen(sock, arp_frames.parse_frame)
         return
     if role == "say":
         mac = bytes.fromhex(words[1].replace(":", ""))
         for _ in range(int(words[2])):
-            sock.send(arp_frames.build(arp_frames.REQUEST, mac, words[0], words[0]))
+            sock.send(arp_frames.build_frame(arp_frames.REQUEST, mac, words[0], words[0]))
         print("sent", flush=True)
     elif role == "flood":
         for n in range(int(words[1])):
-            sock.send(arp_frames.build(arp_frames.REQUEST, b"\x02\0" + n.to_bytes(4, "big"), words[0], words[0]))
+            sock.send(arp_frames.build_frame(arp_frames.REQUEST, b"\x02\0" + n.to_bytes(4, "big"), words[0], words[0]))
         print("sent", flush=True)
     elif role == "suppress":
         mac = bytes.fromhex(words[1].replace(":", ""))
         while True:
             frame, _ = sock.recvfrom(128)
-            arp = arp_frames.read(frame)
+            arp = arp_frames.parse_frame(frame)
             if (
                 arp is not None
                 and arp.op == arp_frames.REQUEST
-                and arp.target == words[0]
+                and arp.target_ip == words[0]
                 and frame[:6] == arp_frames.BROADCAST
             ):
-                sock.send(arp_frames.build(arp_frames.REPLY, mac, words[0], arp.sender, to=arp.source))
+                sock.send(arp_frames.build_frame(arp_frames.REPLY, mac, words[0], arp.sender_ip, to_mac=arp.sender_mac))
     time.sleep(30)
 
 

@@ -26,8 +26,8 @@ PRIORITY, PAUSE_S = 5, 0.0005  # below pulse's: who looks must not be in the way
 
 def main(ip: str, command: list[str]) -> None:
     guard = Guard()
-    assert guard.install([Gate(ip)]) == "", guard.trouble  # it stands already: this only says what to look for
-    assert guard.stands()
+    assert guard.install_gates([Gate(ip)]) == "", guard.error  # it stands already: this only says what to look for
+    assert guard.verify()
     with subprocess.Popen(command) as hurting:
         with suppress(OSError):
             os.sched_setscheduler(0, os.SCHED_RR, os.sched_param(PRIORITY))
@@ -35,7 +35,7 @@ def main(ip: str, command: list[str]) -> None:
         end = over = looks[0][0] + PATIENCE_S
         while looks[-1][0] < end and (looks[-1][0] < over + AFTER_S or not looks[-1][1]):
             time.sleep(PAUSE_S)
-            looks.append((time.monotonic(), guard.stands()))
+            looks.append((time.monotonic(), guard.verify()))
             if over == end and hurting.poll() is not None:
                 over = looks[-1][0]
     blind = [(a, b) for (a, _), (b, _) in itertools.pairwise(looks) if b - a > SHORTEST_S]

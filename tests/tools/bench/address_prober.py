@@ -57,7 +57,7 @@ def wire(kind: int) -> socket.socket:
 def heard(opened: socket.socket) -> Iterator[bytes]:
     with suppress(BlockingIOError):
         while True:
-            frame, origin = opened.recvfrom(arp_frames.SNAP)
+            frame, origin = opened.recvfrom(arp_frames.SNAPLEN_BYTES)
             if origin[2] != socket.PACKET_OUTGOING:
                 yield frame
 
@@ -95,10 +95,15 @@ def main(mac: str, own: str, *addresses: str) -> None:
                 if missing.pop(ip, None):
                     answered[ip] = time.monotonic()
         for frame in heard(arp):
-            spoken = arp_frames.read(frame)
-            if spoken and spoken.source == target and spoken.sender == spoken.target and spoken.sender in unsaid:
-                unsaid.remove(spoken.sender)
-                announced[spoken.sender] = time.monotonic()
+            spoken = arp_frames.parse_frame(frame)
+            if (
+                spoken
+                and spoken.sender_mac == target
+                and spoken.sender_ip == spoken.target_ip
+                and spoken.sender_ip in unsaid
+            ):
+                unsaid.remove(spoken.sender_ip)
+                announced[spoken.sender_ip] = time.monotonic()
 
 
 if __name__ == "__main__":

@@ -67,16 +67,16 @@ def silent() -> bool:
 
 
 def claim(guard: Guard, ns: int) -> RenewalResult:
-    guard.ticket([BOTH], _PATIENT_NS)
-    return guard.swap({BOTH: GateUpdate(ns, open_gate=True)})[BOTH]
+    guard.begin_renewal([BOTH], _PATIENT_NS)
+    return guard.commit_renewal({BOTH: GateUpdate(ns, open_gate=True)})[BOTH]
 
 
 def renew(guard: Guard, pause_ns: int, ns: int) -> tuple[RenewalResult, int]:
     """The answer, and what really passed between the ticket and the swap."""
     begun = time.monotonic_ns()
-    guard.ticket([BOTH], W_NS)
+    guard.begin_renewal([BOTH], W_NS)
     time.sleep(pause_ns / 1e9)
-    answer = guard.swap({BOTH: GateUpdate(ns, open_gate=False)})[BOTH]
+    answer = guard.commit_renewal({BOTH: GateUpdate(ns, open_gate=False)})[BOTH]
     return answer, time.monotonic_ns() - begun
 
 
@@ -90,9 +90,9 @@ def outlives_its_first_term(guard: Guard) -> bool:
         claim(guard, lease_ns)
         while True:
             begun_ns = time.monotonic_ns()
-            guard.ticket([BOTH], _PATIENT_NS)
+            guard.begin_renewal([BOTH], _PATIENT_NS)
             if (
-                guard.swap({BOTH: GateUpdate(lease_ns, open_gate=False)})[BOTH] is not RenewalResult.DONE
+                guard.commit_renewal({BOTH: GateUpdate(lease_ns, open_gate=False)})[BOTH] is not RenewalResult.DONE
                 or not both_answer()
             ):
                 break
@@ -108,16 +108,16 @@ def outlives_its_first_term(guard: Guard) -> bool:
 def one_lease(guard: Guard, number: int) -> None:
     say(silent(), f"lease {number}: silent before it")
     say(claim(guard, _PATIENT_NS) is RenewalResult.DONE and both_answer(), f"lease {number}: opened")
-    say(outlives_its_first_term(guard), f"lease {number}: renewals keep it open {guard.trouble}")
+    say(outlives_its_first_term(guard), f"lease {number}: renewals keep it open {guard.error}")
     claim(guard, LEASE_NS)
     answer, took_ns = renew(guard, 55 * MS, _PATIENT_NS)
-    left = guard.remaining(V4) or 0
+    left = guard.read_remaining_ns(V4) or 0
     say(answer is RenewalResult.EXPIRED and left <= LEASE_NS, f"lease {number}: pause of {took_ns // MS} ms: {answer}")
     time.sleep(LEASE_NS / 1e9)
-    say(silent() and guard.remaining(V4) is None, f"lease {number}: silent after its end")
-    guard.ticket([BOTH], _PATIENT_NS)
+    say(silent() and guard.read_remaining_ns(V4) is None, f"lease {number}: silent after its end")
+    guard.begin_renewal([BOTH], _PATIENT_NS)
     say(
-        guard.swap({BOTH: GateUpdate(LEASE_NS, open_gate=False)})[BOTH] is RenewalResult.EXPIRED,
+        guard.commit_renewal({BOTH: GateUpdate(LEASE_NS, open_gate=False)})[BOTH] is RenewalResult.EXPIRED,
         f"lease {number}: a late renewal does not open it",
     )
 
@@ -128,8 +128,8 @@ def granularity(guard: Guard) -> str:
     for asked_ms in (1, 2, 3, 5, 9, 10, 50):
         longest = 0
         for _ in range(8):
-            guard.ticket([BOTH], _PATIENT_NS)
-            guard.swap({BOTH: GateUpdate(asked_ms * MS, open_gate=True)})[BOTH]
+            guard.begin_renewal([BOTH], _PATIENT_NS)
+            guard.commit_renewal({BOTH: GateUpdate(asked_ms * MS, open_gate=True)})[BOTH]
             begun_ns = asked_ns = last_ns = time.monotonic_ns()
             while answers(V4):
                 last_ns, asked_ns = asked_ns, time.monotonic_ns()
@@ -141,8 +141,8 @@ def granularity(guard: Guard) -> str:
 def main() -> int:
     print("kernel", os.uname().release, flush=True)
     guard = Guard()
-    say(guard.trouble == "", f"the kernel has what it takes {guard.trouble}")
-    say(guard.install([Gate(V4), Gate(V6)]) == "" and guard.stands(), f"installed and stands {guard.trouble}")
+    say(guard.error == "", f"the kernel has what it takes {guard.error}")
+    say(guard.install_gates([Gate(V4), Gate(V6)]) == "" and guard.verify(), f"installed and stands {guard.error}")
     put_on()
     for number in range(1, LEASES + 1):
         one_lease(guard, number)
@@ -153,7 +153,7 @@ def main() -> int:
     time.sleep(0.15)
     say(silent(), "a claim of what is open gives it the new time, not the old one")
     print("ms asked -> longest open:", granularity(guard), flush=True)
-    say(guard.lift(BOTH) == "" and both_answer(), f"lifted {guard.trouble}")
+    say(guard.remove_gates(BOTH) == "" and both_answer(), f"lifted {guard.error}")
     print("kernel", os.uname().release, "FAILED" if _bad else "PASSED", flush=True)
     return 1 if _bad else 0
 

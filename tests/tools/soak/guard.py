@@ -72,7 +72,7 @@ def back(guard: Guard) -> float:
     subprocess.run(["nft", "flush ruleset"], check=True)
 
     def mend() -> bool:
-        return guard.changed() and not guard.stands() and guard.install([]) == ""
+        return guard.poll_changes() and not guard.verify() and guard.install_gates([]) == ""
 
     return timed(mend, True)
 
@@ -81,10 +81,10 @@ def costs(guard: Guard) -> Iterator[Row]:
     yield "renewal (ticket and swap), one IPv4 address", renewals(guard, V4)
     yield "renewal, one IPv6 address", renewals(guard, V6)
     yield "renewal, a group of eight IPv4 addresses", renewals(guard, EIGHT)
-    assert realtime.schedule() == ""
+    assert realtime.enable_scheduling() == ""
     yield "the same with SCHED_RR, one IPv4 address", renewals(guard, V4)
-    yield "`changed`", [timed(guard.changed, False) for _ in range(RENEWALS)]
-    yield "`stands`", [timed(guard.stands, True) for _ in range(200)]
+    yield "`changed`", [timed(guard.poll_changes, False) for _ in range(RENEWALS)]
+    yield "`stands`", [timed(guard.verify, True) for _ in range(200)]
     yield "`shut`", [closed(guard) for _ in range(200)]
     yield "a refused renewal (swap)", [refused(guard) for _ in range(50)]
     yield "after `nft flush ruleset`: noticed and back, shut", [back(guard) for _ in range(20)]
@@ -96,21 +96,21 @@ def many(guard: Guard) -> Iterator[str]:
         each = addresses // groups
         ips = [f"10.{16 + n // 250}.{n % 250}.7" for n in range(addresses)]
         leases = [tuple(ips[at : at + each]) for at in range(0, addresses, each)]
-        assert guard.install(map(Gate, ips)) == ""
+        assert guard.install_gates(map(Gate, ips)) == ""
         spans: dict[bool, list[float]] = {True: [], False: []}
         for turn in range(TURNS):
             begun = time.process_time_ns()
-            assert guard.ticket(leases, 1_000 * MS) is RenewalResult.DONE
-            said = guard.swap(dict.fromkeys(leases, GateUpdate(60_000 * MS, open_gate=turn == 0)))
+            assert guard.begin_renewal(leases, 1_000 * MS) is RenewalResult.DONE
+            said = guard.commit_renewal(dict.fromkeys(leases, GateUpdate(60_000 * MS, open_gate=turn == 0)))
             spans[turn == 0].append((time.process_time_ns() - begun) / MS)
             assert set(said.values()) == {RenewalResult.DONE}
             time.sleep(0.01)
         looks = []
         for _ in range(TURNS):
             begun = time.process_time_ns()
-            assert guard.stands()
+            assert guard.verify()
             looks.append((time.process_time_ns() - begun) / MS)
-        assert guard.lift(ips) == ""
+        assert guard.remove_gates(ips) == ""
         renewal, look = statistics.median(spans[False]), statistics.median(looks)
         yield f"| {groups} | {addresses} | {renewal:.2f} | {renewal:.1f} % | {look:.2f} |"
 
@@ -165,7 +165,7 @@ def main() -> int:
     if "--inside" not in sys.argv:
         return subprocess.call(["unshare", "--net", sys.executable, "-m", "tests.tools.soak.guard", "--inside"])
     guard = Guard()
-    assert guard.install([Gate(ip) for ip in (*V4, *V6, *EIGHT)]) == "", guard.trouble
+    assert guard.install_gates([Gate(ip) for ip in (*V4, *V6, *EIGHT)]) == "", guard.error
     lines = list(many(guard))
     rows = [*costs(guard), *loads(guard)]
     system = os.uname()

@@ -31,7 +31,7 @@ def test_a_host_with_ever_new_hardware_addresses_fills_neither_log_nor_memory(
     last = journal.events[-1]
     assert (last.code, last.severity, last.about) == ("said-again", "error", "web")
     assert f"said {50_000 - MOST_REPEATS} times more" in last.text and "00:00:00:00:c3:4f" in last.text
-    assert async_writer.drained(60) and (tmp_path / "ha-log").stat().st_size < 4096
+    assert async_writer.flush_all(60) and (tmp_path / "ha-log").stat().st_size < 4096
 
 
 def test_an_operator_is_heard_longer_and_each_thing_has_its_own_count() -> None:

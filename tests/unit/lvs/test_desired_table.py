@@ -6,14 +6,22 @@ from collections.abc import Collection, Mapping
 
 from hbcore.config.lvs.ldirectord import parse
 from hbcore.config.lvs.model import LvsEndpoint, VirtualServiceConfig
-from hbcore.host.netlink.ipvs import PERSISTENT, Entry, Manner, Server, Service, Table, Way
+from hbcore.host.netlink.ipvs import (
+    PERSISTENT,
+    IpvsEntry,
+    IpvsServerKey,
+    IpvsServerOptions,
+    IpvsServiceKey,
+    IpvsServiceOptions,
+    IpvsTable,
+)
 from hbcore.lvs import desired_table
 from hbcore.lvs.desired_table import changes, check_of, located, manner_of, servers_of, service_of
 
 HEAD = "fallback=127.0.0.1:80\nvirtual=10.0.0.100:80\n"
 WEB = HEAD + "\treal=10.0.0.1:80 gate 3\n\treal=10.0.0.2:80 gate\n"
-ONE, TWO, FALLBACK = Server("10.0.0.1", 80), Server("10.0.0.2", 80), Server("127.0.0.1", 80)
-THEIRS = Service("10.0.0.200", 80, 6)
+ONE, TWO, FALLBACK = IpvsServerKey("10.0.0.1", 80), IpvsServerKey("10.0.0.2", 80), IpvsServerKey("127.0.0.1", 80)
+THEIRS = IpvsServiceKey("10.0.0.200", 80, 6)
 
 
 def virtual(text: str, addresses: Mapping[str, Collection[str]] | None = None) -> VirtualServiceConfig:
@@ -27,7 +35,7 @@ def virtual(text: str, addresses: Mapping[str, Collection[str]] | None = None) -
     return whole
 
 
-def servers(one: VirtualServiceConfig, *up: int, maintained: Collection[LvsEndpoint] = ()) -> dict[Server, int]:
+def servers(one: VirtualServiceConfig, *up: int, maintained: Collection[LvsEndpoint] = ()) -> dict[IpvsServerKey, int]:
     """Weights, where the servers at these places are healthy."""
     healthy = {check_of(one, one.real_servers[place]) for place in up}
     return {server: way.weight for server, way in servers_of(one, healthy, maintained).items()}
@@ -62,13 +70,13 @@ def test_a_server_in_maintenance_keeps_the_connections_that_it_has() -> None:
 def test_a_firewall_mark_has_the_fallback_of_the_whole_file() -> None:
     """ldirectord 4.12 asked ipvsadm for nonsense there."""
     marked = virtual("fallback=127.0.0.1\nvirtual=7\n\treal=10.0.0.1 gate\n\tcheckport=80\n\tservice=http\n")
-    assert service_of(marked) == Service(mark=7)
-    assert servers(marked) == {Server("127.0.0.1", 0): 1}
+    assert service_of(marked) == IpvsServiceKey(fwmark=7)
+    assert servers(marked) == {IpvsServerKey("127.0.0.1", 0): 1}
 
 
 def test_only_where_packets_are_rewritten_can_the_port_be_another_one() -> None:
     web = virtual(HEAD + "\treal=10.0.0.1:8080 masq\n\treal=10.0.0.2:8080 gate\n")
-    assert set(servers(web, 0, 1)) == {Server("10.0.0.1", 8080), TWO}
+    assert set(servers(web, 0, 1)) == {IpvsServerKey("10.0.0.1", 8080), TWO}
     assert [check_of(web, real).port for real in web.real_servers] == [8080, 8080]
 
 
@@ -97,26 +105,34 @@ def test_services_that_ask_a_server_the_same_share_the_answer() -> None:
 
 def test_one_change_touches_one_entry_and_nothing_that_is_not_ours() -> None:
     web = service_of(virtual(WEB))
-    manner = Manner("wrr")
-    before: Table = {web: Entry(manner, {ONE: Way(), TWO: Way()}), THEIRS: Entry(manner, {ONE: Way()})}
+    manner = IpvsServiceOptions("wrr")
+    before: IpvsTable = {
+        web: IpvsEntry(manner, {ONE: IpvsServerOptions(), TWO: IpvsServerOptions()}),
+        THEIRS: IpvsEntry(manner, {ONE: IpvsServerOptions()}),
+    }
 
-    def made(wanted: Table) -> list[tuple[str, Server | None]]:
+    def made(wanted: IpvsTable) -> list[tuple[str, IpvsServerKey | None]]:
         return [(change.verb, change.server) for change in changes(before, wanted, {web})]
 
     assert made({web: before[web]}) == []
-    assert made({web: Entry(manner, {ONE: Way(weight=0), TWO: Way()})}) == [("set", ONE)]
-    assert made({web: Entry(manner, {FALLBACK: Way(), TWO: Way()})}) == [("add", FALLBACK), ("del", ONE)]
-    assert made({web: Entry(Manner("rr"), before[web].servers)}) == [("set", None)]
+    assert made({web: IpvsEntry(manner, {ONE: IpvsServerOptions(weight=0), TWO: IpvsServerOptions()})}) == [
+        ("set", ONE)
+    ]
+    assert made({web: IpvsEntry(manner, {FALLBACK: IpvsServerOptions(), TWO: IpvsServerOptions()})}) == [
+        ("add", FALLBACK),
+        ("del", ONE),
+    ]
+    assert made({web: IpvsEntry(IpvsServiceOptions("rr"), before[web].servers)}) == [("set", None)]
     assert made({}) == [("del", None)]
 
 
 def test_persistence_counts_so_many_bits_of_a_clients_address() -> None:
-    assert manner_of(virtual(WEB + "\tpersistent=600\n\tnetmask=255.255.255.0\n"), six=False) == Manner(
+    assert manner_of(virtual(WEB + "\tpersistent=600\n\tnetmask=255.255.255.0\n"), six=False) == IpvsServiceOptions(
         "wrr", PERSISTENT, 600, 24
     )
 
 
 def test_people_read_a_service_as_they_wrote_it() -> None:
-    assert desired_table.called(Service("10.0.0.1", 80, 6)) == "10.0.0.1:80"
-    assert desired_table.called(Service("2001:db8::1", 80, 6, six=True)) == "[2001:db8::1]:80"
-    assert desired_table.called(Service(mark=7)) == "mark 7"
+    assert desired_table.called(IpvsServiceKey("10.0.0.1", 80, 6)) == "10.0.0.1:80"
+    assert desired_table.called(IpvsServiceKey("2001:db8::1", 80, 6, ipv6=True)) == "[2001:db8::1]:80"
+    assert desired_table.called(IpvsServiceKey(fwmark=7)) == "mark 7"

@@ -69,8 +69,8 @@ def test_profile_fast_is_refused_without_real_time(tmp_path: Path) -> None:
 
 def test_profile_fast_is_accepted_where_real_time_is_granted(tmp_path: Path) -> None:
     examined = examine(write(tmp_path / "ha.d", FAST), "node1")
-    assert [p.code for p in examined.problems].count("fast-needs-realtime") == bool(realtime.refused())
-    assert (examined.config is None) is bool(realtime.refused())
+    assert [p.code for p in examined.problems].count("fast-needs-realtime") == bool(realtime.probe_scheduling())
+    assert (examined.config is None) is bool(realtime.probe_scheduling())
 
 
 @pytest.mark.parametrize("profile", ["standard", "vm", "wan"])

@@ -12,8 +12,15 @@ import pytest
 from hbcore.admin.check.preflight import examine, render
 from hbcore.agents.lookup import ALIASES, Missing, find_script
 from hbcore.config.load import load_config
-from hbcore.host.net.procfs_net import arp_ignore, device_of, own_addresses, own_devices, own_subnets, speaks_ipv6
-from hbcore.host.net.vip_placement import some
+from hbcore.host.net.procfs_net import (
+    find_subnet_interface,
+    is_ipv6_enabled,
+    list_connected_subnets,
+    list_interfaces,
+    list_local_addresses,
+    read_arp_ignore,
+)
+from hbcore.host.net.vip_placement import format_names
 from hbcore.model import serial_timing
 from hbcore.model.config import Severity
 from hbcore.model.timing import STANDARD
@@ -121,7 +128,7 @@ def test_devices_are_looked_at_only_where_this_is_a_node(tmp_path: Path) -> None
     assert told(directory) == []  # no node is named and uname -n is none
     assert "node-elsewhere" in [p.code for p in examine(directory).problems]
     assert told(directory, "node1", here=False) == []
-    present = some(sorted(name for _, name in socket.if_nameindex()))
+    present = format_names(sorted(name for _, name in socket.if_nameindex()))
     assert told(directory, "node1") == [
         f"ha.cf:5: warning: this machine has no device nodev0 now (it has {present}): hbcored starts without it, waits "
         "for it, and uses it as soon as it appears",
@@ -146,7 +153,7 @@ def test_a_device_that_looks_like_a_typing_error_is_told_so(tmp_path: Path) -> N
 
 def test_loopback_is_a_device_and_a_ping_to_oneself_is_refused(tmp_path: Path) -> None:
     text = BASE["ha.cf"].replace("mcast eth0", "mcast lo")
-    own = next((ip for ip in sorted(own_addresses()) if not ip.startswith("127.")), None)
+    own = next((ip for ip in sorted(list_local_addresses()) if not ip.startswith("127.")), None)
     directory = write(tmp_path / "ha.d", files(text, "node1 192.168.100.100/24/lo httpd\n"))
     assert told(directory, "node1") == []
     if own is not None:
@@ -245,22 +252,28 @@ def test_this_machine_reads_as_the_kernel_has_it(tmp_path: Path) -> None:
         conf = tmp_path / "sys/net/ipv4/conf" / name
         conf.mkdir(parents=True)
         (conf / "arp_ignore").write_text(value + "\n")
-    assert own_devices(tmp_path) == ["eth0", "lo"]
-    assert own_addresses(tmp_path) == {"192.168.1.2", "2001:db8::2", "2001:db8::99", "fe80::5054:ffff:fe00:1", "::1"}
-    subnets = own_subnets(tmp_path)
+    assert list_interfaces(tmp_path) == ["eth0", "lo"]
+    assert list_local_addresses(tmp_path) == {
+        "192.168.1.2",
+        "2001:db8::2",
+        "2001:db8::99",
+        "fe80::5054:ffff:fe00:1",
+        "::1",
+    }
+    subnets = list_connected_subnets(tmp_path)
     assert subnets == [
         (IPv6Network("2001:db8::/64"), "eth0"),
         (IPv6Network("2001:db8::/48"), "eth1"),
         (IPv4Network("192.168.1.0/24"), "eth0"),
         (IPv4Network("192.168.0.0/16"), "eth1"),
     ]
-    assert device_of("192.168.1.100", subnets) == "eth0"
-    assert device_of("192.168.5.1", subnets) == "eth1"
-    assert device_of("10.0.0.1", subnets) is None
-    assert [device_of(f"2001:db8:0:{n}::5", subnets) for n in (0, 1)] == ["eth0", "eth1"]
-    assert device_of("fe80::5", subnets) is None
-    assert [speaks_ipv6(name, tmp_path) for name in ("eth0", "eth1", "eth7")] == [True, False, False]
-    assert [arp_ignore(name, tmp_path) for name in ("eth0", "lo", "eth7")] == [8, 1, 1]
+    assert find_subnet_interface("192.168.1.100", subnets) == "eth0"
+    assert find_subnet_interface("192.168.5.1", subnets) == "eth1"
+    assert find_subnet_interface("10.0.0.1", subnets) is None
+    assert [find_subnet_interface(f"2001:db8:0:{n}::5", subnets) for n in (0, 1)] == ["eth0", "eth1"]
+    assert find_subnet_interface("fe80::5", subnets) is None
+    assert [is_ipv6_enabled(name, tmp_path) for name in ("eth0", "eth1", "eth7")] == [True, False, False]
+    assert [read_arp_ignore(name, tmp_path) for name in ("eth0", "lo", "eth7")] == [8, 1, 1]
     text = BASE["ha.cf"].replace("mcast eth0", "mcast lo")
     directory = write(tmp_path / "ha.d", files(text, "node1 192.168.100.100/24/lo httpd\n"))
     lines = render(examine(directory, "node1", proc=tmp_path).problems)
@@ -286,10 +299,10 @@ def test_an_ipv6_address_on_this_machine(tmp_path: Path) -> None:
 
 
 def test_the_real_kernel_agrees() -> None:
-    assert "127.0.0.1" in own_addresses()
+    assert "127.0.0.1" in list_local_addresses()
     devices = {name for _, name in socket.if_nameindex()}
-    assert set(own_devices()) == devices
-    assert {device for _, device in own_subnets()} <= devices
+    assert set(list_interfaces()) == devices
+    assert {device for _, device in list_connected_subnets()} <= devices
 
 
 def test_who_wrote_no_times_gets_those_that_the_serial_line_carries(tmp_path: Path) -> None:

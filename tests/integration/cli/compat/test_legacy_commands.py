@@ -101,10 +101,10 @@ def test_the_neighbours_hear_pairs_of_request_and_reply() -> None:
     heard: list[tuple[int, bytes, str, str]] = []
     ear.settimeout(2)
     while len(heard) < 6:
-        spoken = arp_frames.read(ear.recv(200))
-        if spoken is not None and spoken.sender in ("10.0.0.100", "10.0.0.101"):
-            heard.append((spoken.op, spoken.source, spoken.sender, spoken.target))
-            assert spoken.frame_source == hers
+        spoken = arp_frames.parse_frame(ear.recv(200))
+        if spoken is not None and spoken.sender_ip in ("10.0.0.100", "10.0.0.101"):
+            heard.append((spoken.op, spoken.sender_mac, spoken.sender_ip, spoken.target_ip))
+            assert spoken.frame_mac == hers
     mine, given = "10.0.0.100", "10.0.0.101"
     theirs = bytes.fromhex("020000000009")
     both = [(arp_frames.REQUEST, hers, mine, mine), (arp_frames.REPLY, hers, mine, mine)]

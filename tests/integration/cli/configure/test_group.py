@@ -14,7 +14,7 @@ import pytest
 
 from hbcore.admin.check.preflight import examine, failed
 from hbcore.config.load import load_config
-from hbcore.host.storage.config_versions import NAMES, Versions
+from hbcore.host.storage.config_versions import VERSIONED_FILES, VersionStore
 from tests.support.config.invalid_configs import BASE, SCRIPT, write
 from tests.support.forking import run_module
 from tests.support.paths import ROOT
@@ -40,7 +40,7 @@ def done(place: Path, *words: str) -> str:
 
 
 def texts(place: Path) -> dict[str, str]:
-    return {name: (place / name).read_text() for name in NAMES if (place / name).exists()}
+    return {name: (place / name).read_text() for name in VERSIONED_FILES if (place / name).exists()}
 
 
 @pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/mysql")
@@ -166,7 +166,7 @@ versions.commit(before, after, at=0, by="me", what="change")
 
 def test_a_change_that_is_killed_at_any_step_is_finished_or_never_was(place: Path) -> None:
     (place / "ldirectord.cf").write_text("old")
-    before = Versions(place).present()
+    before = VersionStore(place).read_files()
     after = {**before, "haresources": b"new", "hbcore.yaml": b"new", "ha.cf": None, "ldirectord.cf": None}
     seen = []
     for steps in range(100):
@@ -174,9 +174,9 @@ def test_a_change_that_is_killed_at_any_step_is_finished_or_never_was(place: Pat
             assert data is not None
             (place / name).write_bytes(data)
         code = subprocess.run([sys.executable, "-c", KILLED, str(place), str(steps)], cwd=ROOT, check=False).returncode
-        versions = Versions(place)
-        versions.finish()
-        seen.append(versions.present())
+        versions = VersionStore(place)
+        versions.complete_pending()
+        seen.append(versions.read_files())
         assert seen[-1] in (before, after)
         if code == 0:
             break
@@ -190,9 +190,14 @@ def test_a_file_edited_by_hand_in_the_middle_of_a_change_stays(place: Path) -> N
         if (place / ".versions/next").exists():
             break
     (place / "haresources").write_text("mine")
-    versions = Versions(place)
-    versions.finish()
-    assert versions.present() == {"ha.cf": None, "haresources": b"mine", "hbcore.yaml": b"new", "ldirectord.cf": None}
+    versions = VersionStore(place)
+    versions.complete_pending()
+    assert versions.read_files() == {
+        "ha.cf": None,
+        "haresources": b"mine",
+        "hbcore.yaml": b"new",
+        "ldirectord.cf": None,
+    }
     assert not (place / ".versions/next").exists()
 
 

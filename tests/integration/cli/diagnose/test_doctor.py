@@ -37,7 +37,7 @@ from hbcore.api.sanitize import MalformedMessageError, decode
 from hbcore.cli.diagnose.doctor import _text
 from hbcore.config.load import load_config
 from hbcore.host import procfs
-from hbcore.host.firewall.inspect_nftables import Packet
+from hbcore.host.firewall.inspect_nftables import SimulatedPacket
 from hbcore.messages import CATALOG, format_message
 from hbcore.model.config import SECOND, Severity
 from tests.support.config.invalid_configs import BASE, write
@@ -67,7 +67,7 @@ def found(root: Path, tmp_path: Path) -> set[tuple[str, bool, bool]]:
     folder = tmp_path / "ha.d"
     config = load_config(folder if folder.exists() else write(folder, {**BASE, "haresources": RESOURCES})).config
     assert config is not None
-    running = {name for _, name in procfs.programs(root)}
+    running = {name for _, name in procfs.list_processes(root)}
     return {(s.unit, s.enabled, s.runs) for s in collect.services(config, root, running)}
 
 
@@ -110,7 +110,7 @@ def test_without_systemd_the_links_of_init_and_the_programs_tell(root: Path, tmp
 def test_other_managers(root: Path) -> None:
     enable(root, "keepalived.service")
     begin(root, 10, "corosync")
-    running = {name for _, name in procfs.programs(root)}
+    running = {name for _, name in procfs.list_processes(root)}
     assert set(collect.managers(root, running)) == {Manager("keepalived", False), Manager("corosync", True)}
 
 
@@ -135,8 +135,8 @@ def test_a_port_that_another_program_has(family: int, address: str) -> None:
         sock.bind((address, 0))
         port = sock.getsockname()[1]
         own = Path("/proc/self/comm").read_text().strip()
-        assert list(procfs.taken(Path("/"), {port})) == [(port, own)]
-    assert list(procfs.taken(Path("/"), {port})) == []
+        assert list(procfs.find_udp_port_owners(Path("/"), {port})) == [(port, own)]
+    assert list(procfs.find_udp_port_owners(Path("/"), {port})) == []
 
 
 def test_names_and_users(tmp_path: Path) -> None:
@@ -160,10 +160,10 @@ def test_beats_that_the_firewall_surely_drops() -> None:
     listed = subprocess.run(argv, input=text, capture_output=True, text=True, timeout=60, check=True).stdout
     rules = json.loads(listed)["nftables"]
     beats = [
-        Packet("in", "eth0", 694, False, target="225.0.0.1"),
-        Packet("in", "eth0", 694, False, source="10.0.0.2"),  # an answer to ours
-        Packet("in", "eth1", 695, True, target="ff05::694"),
-        Packet("in", "eth1", 694, True, target="ff05::694"),
+        SimulatedPacket("in", "eth0", 694, False, destination="225.0.0.1"),
+        SimulatedPacket("in", "eth0", 694, False, source="10.0.0.2"),  # an answer to ours
+        SimulatedPacket("in", "eth1", 695, True, destination="ff05::694"),
+        SimulatedPacket("in", "eth1", 694, True, destination="ff05::694"),
     ]
     drops = "inet filter input"
     assert list(collect.shut(rules, beats)) == [Shut("eth0", 694, drops), Shut("eth1", 694, drops)]

@@ -19,7 +19,7 @@ import pytest
 
 from hbcore.cli.install import firewall
 from hbcore.host import clock
-from hbcore.host.firewall.inspect_nftables import Packet
+from hbcore.host.firewall.inspect_nftables import SimulatedPacket
 from hbcore.links.ping import Pinger
 from hbcore.model.config import ClusterConfig, LinkConfig, Media
 from tests.support.forking import run_module
@@ -62,21 +62,21 @@ ALERT = bytes.fromhex("0000050200000100")  # hop-by-hop: router alert for MLD, w
 DISCOVERY = "{ nd-neighbor-solicit, nd-neighbor-advert }"
 
 
-def wanted(*links: LinkConfig, own: Sequence[str] = ()) -> list[Packet]:
+def wanted(*links: LinkConfig, own: Sequence[str] = ()) -> list[SimulatedPacket]:
     return firewall.openings(ClusterConfig("test", ("node1", "node2"), links, (), ()), set(own))
 
 
 # -- the text ----------------------------------------------------------------------------------------------------------
 
 EVERY = [
-    Packet("in", "eth0", 694, False, target=GROUP),
-    Packet("in", "eth0", 1694, False, source="10.0.0.2"),
-    Packet("in", "eth0", 694, False, target="10.0.0.255"),
-    Packet("in", "eth1", 694, False),  # broadcast, of a device without an address
-    Packet("in", "eth0", 694, True, target=GROUP6),
-    Packet("in", "eth1", 694, True, source="fd00::2"),
-    Packet("in", "eth0", 694, False, kind="tcp"),
-    Packet("in", "eth1", 694, True, source="fd00::2", kind="tcp"),
+    SimulatedPacket("in", "eth0", 694, False, destination=GROUP),
+    SimulatedPacket("in", "eth0", 1694, False, source="10.0.0.2"),
+    SimulatedPacket("in", "eth0", 694, False, destination="10.0.0.255"),
+    SimulatedPacket("in", "eth1", 694, False),  # broadcast, of a device without an address
+    SimulatedPacket("in", "eth0", 694, True, destination=GROUP6),
+    SimulatedPacket("in", "eth1", 694, True, source="fd00::2"),
+    SimulatedPacket("in", "eth0", 694, False, protocol="tcp"),
+    SimulatedPacket("in", "eth1", 694, True, source="fd00::2", protocol="tcp"),
 ]
 
 
@@ -192,7 +192,7 @@ def forgotten(*nets: Net) -> None:
             subprocess.run(["ip", "-6", "neigh", "flush", "dev", "eth0"], check=True)
 
 
-def media() -> Iterator[tuple[Net, Net, Node, Node, list[Packet]]]:
+def media() -> Iterator[tuple[Net, Net, Node, Node, list[SimulatedPacket]]]:
     """Of each medium two machines, their links, and what node2 wants to be opened."""
     for name, (one, two) in PAIRS.items():
         a, b = fresh()

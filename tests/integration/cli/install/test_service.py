@@ -98,11 +98,11 @@ def test_a_log_that_was_moved_away_is_begun_anew(tmp_path: Path) -> None:
     log, old = tmp_path / "ha-log", tmp_path / "ha-log.1"
     journal = Journal("node1", str(log), lambda event: None)
     journal.write(LogEvent("leaving"))
-    assert async_writer.drained(60)
+    assert async_writer.flush_all(60)
     log.rename(old)
     journal.write(LogEvent("leaving"))
     journal.write(LogEvent("leaving"))
-    assert async_writer.drained(60)
+    assert async_writer.flush_all(60)
     assert [len(path.read_text().splitlines()) for path in (old, log)] == [1, 2]
     assert log.stat().st_mode & 0o777 == 0o640
 

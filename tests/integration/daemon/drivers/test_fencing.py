@@ -25,7 +25,7 @@ esac
 
 @pytest.fixture
 def bin(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    monkeypatch.setattr(fencing, "FOLDERS", f"{tmp_path}:/usr/bin:/bin")
+    monkeypatch.setattr(fencing, "SEARCH_PATH", f"{tmp_path}:/usr/bin:/bin")
     return tmp_path
 
 

@@ -93,7 +93,7 @@ async def nothing_is_sent_before_the_gate_is_open() -> None:
     web = GroupDef("web", ("a", "b"), (Resource(FOUR, "address", "IPaddr2", (), Address(FOUR)),), Weight.LIGHT)
     gates = Gatekeeper(Timing(), lambda: (web,), lambda ips: None)
     gates.told("")
-    assert gates.shut([FOUR]) == "" and gates.silenced(FOUR)
+    assert gates.install_gates([FOUR]) == "" and gates.silenced(FOUR)
     host, guard = Host(gates.silenced), Guard()
     host.old.heard(((FOUR, (flow,)),))
     host.old.announce("lo", [FOUR])
@@ -138,7 +138,7 @@ async def an_address_that_is_gone_sends_nothing() -> None:
             ip("addr", "del", f"{FOUR}/32", "dev", "lo")
         host.old.announce("lo", [FOUR])
         if how == "hushed":
-            host.old.hush([FOUR])
+            host.old.stop_announcing([FOUR])
         assert not await ended(theirs, 0.2), how
         assert not host.told
 
@@ -172,7 +172,7 @@ async def what_is_held_is_told_and_once_more_when_it_goes() -> None:
         assert host.sent == [((FOUR, (server.flow(first),)),)]
         second, kept2 = server.pair(FOUR, CLIENT)
         host.held = set()
-        host.old.hush([FOUR])
+        host.old.stop_announcing([FOUR])
         await async_until(lambda: host.sent[1:])
     assert host.sent[1:] == [((FOUR, (server.flow(first), server.flow(second))),)]
     assert kept and kept2

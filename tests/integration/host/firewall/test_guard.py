@@ -12,8 +12,8 @@ from collections.abc import Callable, Sequence
 
 from hbcore.engine.pulse.leases import GateUpdate, RenewalResult
 from hbcore.host.firewall.guard import MS, Gate, Guard
-from hbcore.host.netlink.nftables import Message
-from hbcore.host.netlink.nftables_socket import Refused
+from hbcore.host.netlink.nftables import NftMessage
+from hbcore.host.netlink.nftables_socket import NftRejection
 from tests.support.net.guard_testbed import (
     CLIENT4,
     LONG,
@@ -77,7 +77,7 @@ def test_one_open_address_opens_no_other() -> None:
     world.configure(V4, OTHER4, V6)
     opened(guard, V4)
     exactly(every(V4), lambda: world.asked(V4, OTHER4, V6))
-    assert guard.remaining(OTHER4) is guard.remaining(V6) is None
+    assert guard.read_remaining_ns(OTHER4) is guard.read_remaining_ns(V6) is None
 
 
 @in_namespace
@@ -116,7 +116,7 @@ def test_the_kernel_makes_no_noise_of_its_own_about_a_shut_address() -> None:
     put_on()
     assert ear.signs() == set()
     world.unconfigure(V4, V6)
-    assert guard.lift([V4, V6]) == ""
+    assert guard.remove_gates([V4, V6]) == ""
     put_on()
     exactly({(V4, "arp"), (V6, "solicitation")}, ear.signs)
 
@@ -139,7 +139,7 @@ def test_it_closes_by_itself_at_the_time_given() -> None:
             print(f"{address}: {given_ms} ms given, closed {(silent - before) / MS:.1f} ms after")
             assert last < after + given_ms * MS
             assert silent > before + (given_ms - 11) * MS  # up to one jiffy early: 10 ms where HZ is 100
-            assert guard.remaining(address) is None
+            assert guard.read_remaining_ns(address) is None
 
 
 @in_namespace
@@ -156,7 +156,7 @@ def test_renewals_prolong_and_lose_no_packet() -> None:
             time.sleep(0.002)
     for echoes in (four, six):
         assert echoes.answered == set(range(len(echoes.sent)))
-    until(lambda: guard.remaining(V4) is guard.remaining(V6) is None)
+    until(lambda: guard.read_remaining_ns(V4) is guard.read_remaining_ns(V6) is None)
     assert world.asked() == set()
 
 
@@ -179,11 +179,11 @@ def test_a_pause_between_ticket_and_swap_renews_within_w_and_is_refused_beyond()
         tries = (paused_ms(pause) for _ in range(50))
         assert next(answer for took, answer in tries if took < 40) is RenewalResult.DONE
         for address in BOTH:
-            assert (left := guard.remaining(address)) is not None and left <= 5_000 * MS
+            assert (left := guard.read_remaining_ns(address)) is not None and left <= 5_000 * MS
     for pause in (W, 55 * MS, 100 * MS):
         assert paused_ms(pause)[1] is RenewalResult.EXPIRED
         for address in BOTH:  # refused wholly
-            assert (left := guard.remaining(address)) is not None and left > 50_000 * MS
+            assert (left := guard.read_remaining_ns(address)) is not None and left > 50_000 * MS
     opened(guard, *BOTH, ns=L)
     assert ticket(guard, BOTH, W) is RenewalResult.DONE
     sleep_ticks(W)
@@ -207,8 +207,8 @@ def test_no_call_reopens_what_lapsed_without_a_new_claim() -> None:
         assert ticket(guard, [V4], short) is RenewalResult.EXPIRED
     assert shut(guard, [V4]) is RenewalResult.DONE  # takes the ticket of a claim under way, too
     assert swap(guard, [V4], L, fresh=True) is RenewalResult.EXPIRED
-    assert guard.install([Gate(V4), Gate(V6)]) == ""
-    assert guard.remaining(V4) is guard.remaining(V6) is None
+    assert guard.install_gates([Gate(V4), Gate(V6)]) == ""
+    assert guard.read_remaining_ns(V4) is guard.read_remaining_ns(V6) is None
     assert world.asked() == set()
 
 
@@ -220,32 +220,32 @@ def test_one_lapsed_address_of_a_group_refuses_the_whole_renewal() -> None:
     opened(guard, V6, ns=30 * MS)
     sleep_ticks(40 * MS)
     assert renewed(guard, V4, V6, ns=1_000 * MS) is RenewalResult.EXPIRED
-    assert (left := guard.remaining(V4)) is not None and left > 50_000 * MS
+    assert (left := guard.read_remaining_ns(V4)) is not None and left > 50_000 * MS
 
 
 @in_namespace
 def test_one_lapsed_lease_costs_no_other() -> None:
     """It is left out before the kernel is asked: a refused transaction would keep the others waiting for 16 ms."""
     guard = Guard()
-    assert guard.install([Gate(V4), Gate(OTHER4), Gate(V6)]) == ""
+    assert guard.install_gates([Gate(V4), Gate(OTHER4), Gate(V6)]) == ""
     good, lapsed = (V4, OTHER4), (V6,)
     opened(guard, *good)
     opened(guard, *lapsed, ns=20 * MS)
     sleep_ticks(20 * MS)
     refusals = refused_by(guard)
     for _ in range(2):  # again, as `leases.renewal` does: the ticket of the one that lapsed is still there
-        assert guard.ticket([good, lapsed], LONG) is RenewalResult.DONE
-        answers = guard.swap(dict.fromkeys((good, lapsed), GateUpdate(5_000 * MS, open_gate=False)))
+        assert guard.begin_renewal([good, lapsed], LONG) is RenewalResult.DONE
+        answers = guard.commit_renewal(dict.fromkeys((good, lapsed), GateUpdate(5_000 * MS, open_gate=False)))
         assert answers == {good: RenewalResult.DONE, lapsed: RenewalResult.EXPIRED}
-    assert all((left := guard.remaining(ip)) and left <= 5_000 * MS for ip in good)
-    assert guard.remaining(V6) is None and refusals == [0] * 4
+    assert all((left := guard.read_remaining_ns(ip)) and left <= 5_000 * MS for ip in good)
+    assert guard.read_remaining_ns(V6) is None and refusals == [0] * 4
 
 
 def refused_by(guard: Guard, before: Callable[[], object] = lambda: None) -> list[int]:
     """How much the kernel refuses in each transaction from now on. `before`: somebody acts just before the first."""
     commit, refusals = guard._commit, list[int]()
 
-    def counted(messages: Sequence[Message], generation: int = 0, rehearse: bool = False) -> list[Refused]:
+    def counted(messages: Sequence[NftMessage], generation: int = 0, rehearse: bool = False) -> list[NftRejection]:
         if not refusals:
             before()
         refused = commit(messages, generation, rehearse)
@@ -260,12 +260,12 @@ def refused_by(guard: Guard, before: Callable[[], object] = lambda: None) -> lis
 def test_a_lease_that_ends_between_the_look_and_the_commit_costs_no_other() -> None:
     """Then the kernel refuses all; the next look finds out which it was, and the others are renewed at once."""
     guard = Guard()
-    assert guard.install([Gate(V4), Gate(V6)]) == ""
+    assert guard.install_gates([Gate(V4), Gate(V6)]) == ""
     opened(guard, V4)
     opened(guard, V6)
-    assert guard.ticket([(V4,), (V6,)], LONG) is RenewalResult.DONE
+    assert guard.begin_renewal([(V4,), (V6,)], LONG) is RenewalResult.DONE
     refusals = refused_by(guard, lambda: nft(f"delete element inet hbcore_guard open6 {{ {as_integer(V6)} }}"))
-    answers = guard.swap({(V4,): GateUpdate(L, open_gate=False), (V6,): GateUpdate(L, open_gate=False)})
+    answers = guard.commit_renewal({(V4,): GateUpdate(L, open_gate=False), (V6,): GateUpdate(L, open_gate=False)})
     assert answers == {(V4,): RenewalResult.DONE, (V6,): RenewalResult.EXPIRED}
     assert refusals == [1, 0]
 
@@ -274,14 +274,14 @@ def test_a_lease_that_ends_between_the_look_and_the_commit_costs_no_other() -> N
 def test_an_address_of_two_leases_hinders_neither() -> None:
     """It goes from one group to another, whose definitions changed one after the other."""
     guard = Guard()
-    assert guard.install([Gate(V4), Gate(OTHER4), Gate(V6)]) == ""
+    assert guard.install_gates([Gate(V4), Gate(OTHER4), Gate(V6)]) == ""
     one, other = (V4, OTHER4), (V4, V6)
     refusals = refused_by(guard)
     for fresh in (True, False):
-        assert guard.ticket([one, other], LONG) is RenewalResult.DONE
-        answers = guard.swap(dict.fromkeys((one, other), GateUpdate(60_000 * MS, fresh)))
+        assert guard.begin_renewal([one, other], LONG) is RenewalResult.DONE
+        answers = guard.commit_renewal(dict.fromkeys((one, other), GateUpdate(60_000 * MS, fresh)))
         assert answers == {one: RenewalResult.DONE, other: RenewalResult.DONE}
-    assert refusals == [0] * 4 and all(map(guard.remaining, (V4, OTHER4, V6)))
+    assert refusals == [0] * 4 and all(map(guard.read_remaining_ns, (V4, OTHER4, V6)))
 
 
 @in_namespace
@@ -294,35 +294,35 @@ def test_thousands_of_addresses_are_one_lease_and_each_can_go_for_itself() -> No
     world.configure(V4, OTHER4, V6)
     assert world.asked(V4, OTHER4, V6) == set()
     opened(guard, *ips)
-    assert renewed(guard, *ips) is RenewalResult.DONE and guard.stands()
+    assert renewed(guard, *ips) is RenewalResult.DONE and guard.verify()
     exactly(every(V4, OTHER4, V6), lambda: world.asked(V4, OTHER4, V6))
     world.unconfigure(OTHER4)
-    assert guard.lift([OTHER4]) == "" and guard.stands()
+    assert guard.remove_gates([OTHER4]) == "" and guard.verify()
     rest = tuple(ip for ip in ips if ip != OTHER4)
     assert renewed(guard, *ips) is RenewalResult.EXPIRED and renewed(guard, *rest) is RenewalResult.DONE
-    assert guard.remaining(many[0])
+    assert guard.read_remaining_ns(many[0])
     exactly(every(*BOTH), world.asked)
-    assert guard.lift(rest) == "" and "hbcore" not in ruleset()
+    assert guard.remove_gates(rest) == "" and "hbcore" not in ruleset()
 
 
 @in_namespace
 def test_a_claim_of_what_is_open_gives_it_the_new_time() -> None:
     """A bare add keeps the old time on kernels before 6.12, and says that all is well."""
     guard = Guard()
-    assert guard.install([Gate(V4), Gate(V6)]) == ""
+    assert guard.install_gates([Gate(V4), Gate(V6)]) == ""
     opened(guard, *BOTH, ns=5_000 * MS)
     opened(guard, *BOTH)
     for address in BOTH:
-        assert (left := guard.remaining(address)) is not None and 5_000 * MS < left <= LONG
+        assert (left := guard.read_remaining_ns(address)) is not None and 5_000 * MS < left <= LONG
     opened(guard, *BOTH, ns=5_000 * MS)
     for address in BOTH:
-        assert (left := guard.remaining(address)) is not None and left <= 5_000 * MS
+        assert (left := guard.read_remaining_ns(address)) is not None and left <= 5_000 * MS
 
 
 @in_namespace
 def test_an_old_ticket_is_replaced() -> None:
     guard = Guard()
-    assert guard.install([Gate(V4)]) == ""
+    assert guard.install_gates([Gate(V4)]) == ""
     assert ticket(guard, [V4], 60_000 * MS) is RenewalResult.DONE
     assert ticket(guard, [V4], W) is RenewalResult.DONE
     sleep_ticks(W)
@@ -332,21 +332,21 @@ def test_an_old_ticket_is_replaced() -> None:
 @in_namespace
 def test_no_address_and_one_named_twice() -> None:
     guard = Guard()
-    assert guard.install([]) == "" and ruleset() == ""
-    assert guard.install([Gate(V6), Gate(V6)]) == ""
+    assert guard.install_gates([]) == "" and ruleset() == ""
+    assert guard.install_gates([Gate(V6), Gate(V6)]) == ""
     for ips in ([], [V6, V6], [V6, "fd09:0::0:100"], [V6]):
         assert ticket(guard, ips, LONG) is RenewalResult.DONE
         assert ticket(guard, ips, LONG) is RenewalResult.DONE
         assert swap(guard, ips, LONG, fresh=True) is RenewalResult.DONE
         assert renewed(guard, *ips) is RenewalResult.DONE
         assert shut(guard, ips) is RenewalResult.DONE
-    assert guard.lift([]) == guard.lift([V6, V6]) == "" and ruleset() == ""
+    assert guard.remove_gates([]) == guard.remove_gates([V6, V6]) == "" and ruleset() == ""
 
 
 @in_namespace
 def test_neighbours_only_gates_arp_and_ndp_and_lets_packets_pass() -> None:
     world = World()
-    guard = guarded(world, Gate(V4, neighbours_only=True), Gate(V6, neighbours_only=True))
+    guard = guarded(world, Gate(V4, neighbor_only=True), Gate(V6, neighbor_only=True))
     world.configure()
     neighbours = {(address, "neighbour") for address in BOTH}
     exactly(every(*BOTH) - neighbours, world.asked)
@@ -356,15 +356,15 @@ def test_neighbours_only_gates_arp_and_ndp_and_lets_packets_pass() -> None:
     exactly({(address, "ip") for address in BOTH}, ear.signs)
     opened(guard, *BOTH)
     exactly(every(*BOTH), world.asked)
-    assert guard.install([Gate(V4), Gate(V6)]) == ""  # now wholly
-    assert guard.install([Gate(V4, True), Gate(V6, True)]) == ""  # and back; what is open stays so
-    assert guard.remaining(V4) is not None and guard.remaining(V6) is not None
+    assert guard.install_gates([Gate(V4), Gate(V6)]) == ""  # now wholly
+    assert guard.install_gates([Gate(V4, True), Gate(V6, True)]) == ""  # and back; what is open stays so
+    assert guard.read_remaining_ns(V4) is not None and guard.read_remaining_ns(V6) is not None
     assert shut(guard, BOTH) is RenewalResult.DONE
     exactly(every(*BOTH) - neighbours, world.asked)
     with world.node:
         nft(f"add element inet hbcore_guard gated4 {{ {V4} }}")
-    assert not guard.stands()
-    assert guard.install([Gate(V4), Gate(V6)]) == "" and guard.stands()
+    assert not guard.verify()
+    assert guard.install_gates([Gate(V4), Gate(V6)]) == "" and guard.verify()
     assert world.asked() == set()
 
 
@@ -378,28 +378,28 @@ def test_each_direction_alone_is_enough_for_silence() -> None:
         with world.node:
             nft(f"flush chain {chain}")
         assert world.asked() == set(), chain
-        assert guard.install([]) == ""
+        assert guard.install_gates([]) == ""
 
 
 @in_namespace
 def test_commits_of_its_own_are_no_news() -> None:
     guard, other = Guard(), Guard()
-    assert not guard.changed()
-    assert guard.install([Gate(V4)]) == ""
+    assert not guard.poll_changes()
+    assert guard.install_gates([Gate(V4)]) == ""
     opened(guard, V4)
     assert renewed(guard, V4) is RenewalResult.DONE
-    assert guard.lift([OTHER4]) == "" and guard.stands()
-    assert not guard.changed() and other.changed() and not other.changed()
+    assert guard.remove_gates([OTHER4]) == "" and guard.verify()
+    assert not guard.poll_changes() and other.poll_changes() and not other.poll_changes()
     assert renewed(other, V4) is RenewalResult.DONE
     assert renewed(guard, V4) is RenewalResult.DONE  # one of each: the number alone would not tell
-    assert not guard.alone, "the ticket said so, too"
-    assert guard.changed() and not guard.changed() and other.changed() and not other.changed()
-    assert renewed(guard, V4) is RenewalResult.DONE and guard.alone and not guard.changed()
-    assert other.changed()
+    assert not guard.ruleset_unchanged, "the ticket said so, too"
+    assert guard.poll_changes() and not guard.poll_changes() and other.poll_changes() and not other.poll_changes()
+    assert renewed(guard, V4) is RenewalResult.DONE and guard.ruleset_unchanged and not guard.poll_changes()
+    assert other.poll_changes()
     assert swap(guard, [V4], L, fresh=False) is RenewalResult.EXPIRED  # refused: no commit, no news
     with Net():
         nft("add table ip somebody")  # in another network namespace
-    assert not guard.changed() and not other.changed()
+    assert not guard.poll_changes() and not other.poll_changes()
 
 
 @in_namespace
@@ -452,21 +452,21 @@ def test_what_others_do_is_noticed_and_lost_is_told_from_lapsed() -> None:
     ]  # fmt: skip
     guard = Guard()
     for harm, stands, answer in harms:
-        assert guard.install([Gate(V4), Gate(V6)]) == "", harm
+        assert guard.install_gates([Gate(V4), Gate(V6)]) == "", harm
         opened(guard, *BOTH)
-        guard.changed()
-        assert guard.stands() and not guard.changed(), harm
+        guard.poll_changes()
+        assert guard.verify() and not guard.poll_changes(), harm
         nft(harm)
-        assert guard.changed() and not guard.changed(), harm
-        assert guard.stands() is stands, harm
+        assert guard.poll_changes() and not guard.poll_changes(), harm
+        assert guard.verify() is stands, harm
         first = ticket(guard, BOTH, LONG)
         assert (swap(guard, BOTH, L, fresh=False) if first is done else first) is answer, harm
-        assert guard.trouble == "", harm
+        assert guard.error == "", harm
         assert (shut(guard, BOTH) is done) == (answer is not lost), harm
-    assert guard.install([Gate(V4), Gate(V6)]) == ""
+    assert guard.install_gates([Gate(V4), Gate(V6)]) == ""
     nft("delete table inet hbcore_guard")
     assert shut(guard, [V4]) is lost
-    assert guard.remaining(V4) is None
+    assert guard.read_remaining_ns(V4) is None
 
 
 @in_namespace
@@ -478,8 +478,8 @@ def test_after_a_flush_it_is_back_shut_and_opens_by_ticket_again() -> None:
     with world.node:
         nft("flush ruleset")
     exactly(every(*BOTH), world.asked)  # hole H6: unguarded until somebody notices
-    assert guard.changed() and not guard.stands()
-    assert guard.install([]) == ""  # what was installed here is known
+    assert guard.poll_changes() and not guard.verify()
+    assert guard.install_gates([]) == ""  # what was installed here is known
     assert world.asked() == set()
     opened(guard, *BOTH)
     exactly(every(*BOTH), world.asked)
@@ -488,17 +488,17 @@ def test_after_a_flush_it_is_back_shut_and_opens_by_ticket_again() -> None:
 @in_namespace
 def test_installing_again_leaves_open_what_is_open() -> None:
     guard = Guard()
-    assert guard.install([Gate(V4)]) == ""
+    assert guard.install_gates([Gate(V4)]) == ""
     opened(guard, V4)
-    begun, before = tick_ns(), guard.remaining(V4)
+    begun, before = tick_ns(), guard.read_remaining_ns(V4)
     assert before is not None
-    assert guard.install([Gate(V4), Gate(V6)]) == ""
-    after = guard.remaining(V4)
+    assert guard.install_gates([Gate(V4), Gate(V6)]) == ""
+    after = guard.read_remaining_ns(V4)
     assert after is not None and 0 <= before - after <= time.monotonic_ns() - begun + JIFFY
     nft("flush chain inet hbcore_guard prerouting")
-    assert guard.install([]) == ""
-    assert guard.remaining(V4) is not None and guard.remaining(V6) is None
-    assert guard.stands()
+    assert guard.install_gates([]) == ""
+    assert guard.read_remaining_ns(V4) is not None and guard.read_remaining_ns(V6) is None
+    assert guard.verify()
 
 
 @in_namespace
@@ -506,8 +506,8 @@ def test_what_is_not_ours_under_our_names_is_replaced() -> None:
     nft("add table inet hbcore_guard; add set inet hbcore_guard open4 { type inet_service; };"
         "add chain inet hbcore_guard prerouting { type filter hook input priority 0; policy drop; }")  # fmt: skip
     guard = Guard()
-    assert guard.install([Gate(V4)]) == ""
-    assert guard.stands()
+    assert guard.install_gates([Gate(V4)]) == ""
+    assert guard.verify()
 
 
 @in_namespace
@@ -518,19 +518,19 @@ def test_lift_leaves_nothing_of_ours_and_never_touches_what_is_others() -> None:
     before = ruleset()
     guard, other = Guard(), Guard()
     assert ruleset() == before  # rehearsed, not done
-    assert guard.install([Gate(V4), Gate(OTHER4)]) == other.install([Gate(V6)]) == ""
+    assert guard.install_gates([Gate(V4), Gate(OTHER4)]) == other.install_gates([Gate(V6)]) == ""
     assert before in ruleset()
     opened(guard, V4, V6)
-    assert guard.lift([V4]) == ""
-    assert guard.remaining(V4) is None and guard.remaining(V6) is not None
-    assert guard.stands() and other.stands()
-    assert guard.lift([OTHER4]) == ""
-    assert other.stands() and "hbcore_guard" in ruleset().replace("table ip6 hbcore_guard", "")
-    assert guard.lift([OTHER4, V4]) == ""  # again
-    assert other.lift([V6]) == ""
+    assert guard.remove_gates([V4]) == ""
+    assert guard.read_remaining_ns(V4) is None and guard.read_remaining_ns(V6) is not None
+    assert guard.verify() and other.verify()
+    assert guard.remove_gates([OTHER4]) == ""
+    assert other.verify() and "hbcore_guard" in ruleset().replace("table ip6 hbcore_guard", "")
+    assert guard.remove_gates([OTHER4, V4]) == ""  # again
+    assert other.remove_gates([V6]) == ""
     assert ruleset() == before
-    assert other.lift([V6]) == ""
-    assert guard.stands() and other.stands()  # nothing was to stand
+    assert other.remove_gates([V6]) == ""
+    assert guard.verify() and other.verify()  # nothing was to stand
 
 
 @in_namespace
@@ -565,7 +565,7 @@ def test_a_large_load_of_others_cannot_make_the_gate_outlive_the_lease() -> None
                     break
                 bound = lease_end + W
         assert loader.returncode == 0
-        assert guard.stands()
+        assert guard.verify()
     last = echoes.sent[max(echoes.answered, default=0)]
     print(f"{dict(answers)}, slowest renewal {worst / MS:.0f} ms")
     assert last <= bound
@@ -590,23 +590,23 @@ def test_another_process_goes_on_with_what_a_killed_one_left() -> None:
     guard = Guard()
     done = subprocess.run([sys.executable, "-c", _OTHER, *BOTH], check=False)
     assert done.returncode == -9
-    assert guard.changed()
+    assert guard.poll_changes()
     before = ruleset()
-    assert guard.install([Gate(V4), Gate(V6)]) == ""
+    assert guard.install_gates([Gate(V4), Gate(V6)]) == ""
     assert [line for line in ruleset().splitlines() if "expires" not in line] == [
         line for line in before.splitlines() if "expires" not in line
     ]
     assert renewed(guard, *BOTH, ns=5_000 * MS) is RenewalResult.DONE
-    assert (left := guard.remaining(V6)) is not None and left <= 5_000 * MS
+    assert (left := guard.read_remaining_ns(V6)) is not None and left <= 5_000 * MS
 
 
 @in_namespace
 def test_where_there_is_no_right_there_is_no_guard_and_it_says_so() -> None:
     drop_capabilities()
     guard = Guard()
-    assert guard.trouble == "EPERM"
-    assert guard.install([Gate(V4)]) == "EPERM"
+    assert guard.error == "EPERM"
+    assert guard.install_gates([Gate(V4)]) == "EPERM"
     assert ticket(guard, [V4], W) is swap(guard, [V4], L, fresh=True) is shut(guard, [V4]) is RenewalResult.FAILED
-    assert not guard.stands() and guard.remaining(V4) is None
-    assert guard.changed()  # nobody can tell
-    assert guard.lift([V4]) == "EPERM" == guard.trouble
+    assert not guard.verify() and guard.read_remaining_ns(V4) is None
+    assert guard.poll_changes()  # nobody can tell
+    assert guard.remove_gates([V4]) == "EPERM" == guard.error

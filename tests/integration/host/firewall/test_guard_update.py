@@ -10,8 +10,8 @@ from ipaddress import IPv6Address
 
 from hbcore.engine.pulse.leases import GateUpdate, RenewalResult
 from hbcore.host.firewall.guard import MS, Gate, Guard, LeasedAddresses
-from hbcore.host.netlink.nftables import Message
-from hbcore.host.netlink.nftables_socket import Refused
+from hbcore.host.netlink.nftables import NftMessage
+from hbcore.host.netlink.nftables_socket import NftRejection
 from tests.support.net.guard_testbed import OTHER4, V4, V6, Echoes, World, every, exactly, nft, sleep_ticks, tick_ns
 from tests.support.net.netns import in_namespace
 from tests.support.wait import until
@@ -24,14 +24,14 @@ JIFFY = 10 * MS  # the longest that a kernel has; a time ends up to one early, a
 
 
 def turn(guard: Guard, *leases: LeasedAddresses, ns: int = LONG, fresh: bool = False) -> list[RenewalResult]:
-    assert guard.ticket(leases, PATIENT) is RenewalResult.DONE
-    return list(guard.swap(dict.fromkeys(leases, GateUpdate(ns, fresh))).values())
+    assert guard.begin_renewal(leases, PATIENT) is RenewalResult.DONE
+    return list(guard.commit_renewal(dict.fromkeys(leases, GateUpdate(ns, fresh))).values())
 
 
 def guarded(*leases: LeasedAddresses) -> Guard:
     """All open, and sharing."""
     guard = Guard()
-    assert guard.install(Gate(ip) for lease in leases for ip in lease) == ""
+    assert guard.install_gates(Gate(ip) for lease in leases for ip in lease) == ""
     for fresh in (True, False):
         assert set(turn(guard, *leases, fresh=fresh)) == {RenewalResult.DONE}
     assert sharing() == {ip for lease in leases for ip in lease}
@@ -94,7 +94,7 @@ class Model:
         count = 0
         for ip, one in self.open.items():
             before = tick_ns()
-            left = guard.remaining(ip)
+            left = guard.read_remaining_ns(ip)
             after = time.monotonic_ns()
             if left is None:
                 assert one.earliest <= after, f"{ip} is shut {(one.earliest - after) / MS:.1f} ms early"
@@ -113,7 +113,7 @@ def test_each_lease_is_open_until_its_own_time_whatever_the_others_do() -> None:
     groups: list[LeasedAddresses] = [(f"10.6.{n}.1", f"fd06::{n}", f"10.6.{n}.2") for n in range(6)]
     ips = [ip for group in groups for ip in group]
     model, hands, seen = Model(ips), (Guard(), Guard()), Counter[str]()
-    assert all(hand.install(map(Gate, ips)) == "" for hand in hands)
+    assert all(hand.install_gates(map(Gate, ips)) == "" for hand in hands)
     for step in range(400):
         hand = hands[dice.random() < 0.2]
         match dice.choices(("all", "some", "shut", "lift", "foreign", "wait"), (20, 8, 2, 1, 1, 4))[0]:
@@ -125,7 +125,7 @@ def test_each_lease_is_open_until_its_own_time_whatever_the_others_do() -> None:
                 renew = not dice.random() < 0.15
                 ticket_ns = dice.choice((30, 50, 400, 5000)) * MS
                 before = tick_ns()
-                assert hand.ticket(leases, ticket_ns) is RenewalResult.DONE
+                assert hand.begin_renewal(leases, ticket_ns) is RenewalResult.DONE
                 after = time.monotonic_ns()
                 for lease in leases:
                     model.tickets[lease[0]].given(before, after, ticket_ns)
@@ -135,7 +135,7 @@ def test_each_lease_is_open_until_its_own_time_whatever_the_others_do() -> None:
                     ms = common if dice.random() < 0.8 else other
                     swaps[lease] = GateUpdate(ms * MS, open_gate=not renew and dice.random() < 0.5)
                 before = tick_ns()
-                answers = hand.swap(swaps)
+                answers = hand.commit_renewal(swaps)
                 after = time.monotonic_ns()
                 coming = [lease for lease, answer in answers.items() if answer is RenewalResult.DONE]
                 model.missed(coming, ticket_ns, before, after)
@@ -144,13 +144,13 @@ def test_each_lease_is_open_until_its_own_time_whatever_the_others_do() -> None:
                     seen[answer] += 1
             case "shut":
                 some = dice.sample(groups, 2)
-                assert hand.shut(some) is RenewalResult.DONE
+                assert hand.close_gates(some) is RenewalResult.DONE
                 for ip in (ip for group in some for ip in group):
                     model.open[ip].over()
                     model.tickets[ip].over()
             case "lift":
                 ip = dice.choice(ips)
-                assert hand.lift([ip]) == "" and hand.install([Gate(ip)]) == ""
+                assert hand.remove_gates([ip]) == "" and hand.install_gates([Gate(ip)]) == ""
                 model.open[ip].over()
                 model.tickets[ip].over()
             case "foreign":
@@ -171,7 +171,7 @@ def disturbed(guard: Guard, act: Callable[[], object], times: int = 1) -> None:
     """Somebody acts between the look and the commit, so many times."""
     commit, left = guard._commit, iter(range(times))
 
-    def late(messages: Sequence[Message], generation: int = 0, rehearse: bool = False) -> list[Refused]:
+    def late(messages: Sequence[NftMessage], generation: int = 0, rehearse: bool = False) -> list[NftRejection]:
         if next(left, None) is not None:
             act()
         return commit(messages, generation, rehearse)
@@ -186,13 +186,15 @@ def foreign() -> None:
 @in_namespace
 def test_what_another_process_shut_or_lifted_is_not_renewed_with_the_rest() -> None:
     pulse, daemon = guarded(MORE, (V4,), (OTHER4,)), Guard()
-    assert daemon.shut([(V4,)]) is RenewalResult.DONE and daemon.remaining(V4) is None
+    assert daemon.close_gates([(V4,)]) is RenewalResult.DONE and daemon.read_remaining_ns(V4) is None
     assert turn(pulse, MORE, (V4,), (OTHER4,)) == [RenewalResult.DONE, RenewalResult.EXPIRED, RenewalResult.DONE]
-    assert pulse.ticket([MORE, (OTHER4,)], LONG) is RenewalResult.DONE
-    disturbed(pulse, lambda: daemon.lift([OTHER4]))
-    answers = pulse.swap(dict.fromkeys([MORE, (OTHER4,)], GateUpdate(LONG, open_gate=False)))
+    assert pulse.begin_renewal([MORE, (OTHER4,)], LONG) is RenewalResult.DONE
+    disturbed(pulse, lambda: daemon.remove_gates([OTHER4]))
+    answers = pulse.commit_renewal(dict.fromkeys([MORE, (OTHER4,)], GateUpdate(LONG, open_gate=False)))
     assert answers == {MORE: RenewalResult.DONE, (OTHER4,): RenewalResult.EXPIRED}
-    assert daemon.remaining(OTHER4) is daemon.remaining(V4) is None and daemon.remaining(MORE[0])
+    assert daemon.read_remaining_ns(OTHER4) is daemon.read_remaining_ns(V4) is None and daemon.read_remaining_ns(
+        MORE[0]
+    )
 
 
 @in_namespace
@@ -200,12 +202,12 @@ def test_others_may_commit_without_pause() -> None:
     """Then no look is true for long: each address goes for itself, which needs none that is."""
     guard, other = guarded(MORE, (V4,)), Guard()
     for expected in (set[str](), {*MORE, V4}):
-        assert guard.ticket([MORE, (V4,)], LONG) is RenewalResult.DONE
+        assert guard.begin_renewal([MORE, (V4,)], LONG) is RenewalResult.DONE
         if not expected:
             disturbed(guard, foreign, 5)
-        answers = guard.swap(dict.fromkeys([MORE, (V4,)], GateUpdate(5_000 * MS, open_gate=False)))
+        answers = guard.commit_renewal(dict.fromkeys([MORE, (V4,)], GateUpdate(5_000 * MS, open_gate=False)))
         assert set(answers.values()) == {RenewalResult.DONE} and sharing() == expected
-        assert all((left := other.remaining(ip)) and left <= 5_000 * MS for ip in (*MORE, V4))
+        assert all((left := other.read_remaining_ns(ip)) and left <= 5_000 * MS for ip in (*MORE, V4))
 
 
 @in_namespace
@@ -215,12 +217,12 @@ def test_what_all_shared_may_end_between_the_look_and_the_commit() -> None:
         guard = guarded(MORE, (V4,))
         foreign()  # so that it looks
         assert turn(guard, MORE, (V4,), ns=SHORT) == [RenewalResult.DONE] * 2
-        assert guard.ticket(coming, PATIENT) is RenewalResult.DONE
+        assert guard.begin_renewal(coming, PATIENT) is RenewalResult.DONE
         disturbed(guard, lambda: sleep_ticks(SHORT))
-        assert set(guard.swap(dict.fromkeys(coming, GateUpdate(LONG, open_gate=False))).values()) == {
+        assert set(guard.commit_renewal(dict.fromkeys(coming, GateUpdate(LONG, open_gate=False))).values()) == {
             RenewalResult.EXPIRED
         }
-        assert guard.remaining(V4) is guard.remaining(MORE[0]) is None
+        assert guard.read_remaining_ns(V4) is guard.read_remaining_ns(MORE[0]) is None
 
 
 @in_namespace
@@ -229,8 +231,8 @@ def test_another_process_goes_on_with_what_was_shared() -> None:
     guarded(MORE, (V4,)).close()
     successor = Guard()
     assert turn(successor, (V4,), ns=5_000 * MS) == [RenewalResult.DONE] and sharing() == set(MORE)
-    assert (left := successor.remaining(V4)) and left <= 5_000 * MS
-    assert (left := successor.remaining(MORE[0])) and left > 50_000 * MS
+    assert (left := successor.read_remaining_ns(V4)) and left <= 5_000 * MS
+    assert (left := successor.read_remaining_ns(MORE[0])) and left > 50_000 * MS
     assert turn(successor, MORE, (V4,), ns=5_000 * MS) == [RenewalResult.DONE] * 2 and sharing() == {*MORE, V4}
 
 
@@ -241,7 +243,7 @@ def test_packets_pass_while_it_is_shared_and_not_after() -> None:
     with world.node:
         guard = Guard()
     one, other = (V4, V6), (OTHER4, *MORE)
-    assert guard.install(map(Gate, one + other)) == ""
+    assert guard.install_gates(map(Gate, one + other)) == ""
     world.configure(V4, V6, OTHER4)
     assert turn(guard, one, other, fresh=True) == [RenewalResult.DONE] * 2
     for address in one:

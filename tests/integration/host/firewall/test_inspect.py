@@ -15,7 +15,7 @@ from typing import Literal
 
 import pytest
 
-from hbcore.host.firewall.inspect_nftables import Packet, Ruled, dropped, ruleset
+from hbcore.host.firewall.inspect_nftables import DropVerdict, SimulatedPacket, find_dropping_chain, read_ruleset
 from tests.support.links.udp import arrived, mcast, opened, silent, ucast
 from tests.support.net.netns import in_namespace, ip, two_nodes
 
@@ -34,27 +34,29 @@ def asked(
     six: bool = False,
     source: str = "",
     target: str = "",
-) -> Ruled | None:
-    rules = asyncio.run(ruleset())
+) -> DropVerdict | None:
+    rules = asyncio.run(read_ruleset())
     assert rules is not None
-    return dropped(rules, Packet(way, device, port, six, source, target))
+    return find_dropping_chain(rules, SimulatedPacket(way, device, port, six, source, target))
 
 
-def judged(rules: str, policy: str = "accept", family: str = "inet", more: str = "") -> Ruled | None:
+def judged(rules: str, policy: str = "accept", family: str = "inet", more: str = "") -> DropVerdict | None:
     body = f"chain input {{ {INPUT.format(policy=policy)}\n{rules}\n}}"
     load(f"table {family} filter {{\n{more}\n{body}\n}}\n")
     return asked()
 
 
-SURE, PERHAPS = Ruled("inet filter input", True), Ruled("inet filter input", False)
+SURE, PERHAPS = DropVerdict("inet filter input", True), DropVerdict("inet filter input", False)
 
 
 @in_namespace
 def test_what_drops_a_connection() -> None:
-    def connection(rules: str) -> Ruled | None:
+    def connection(rules: str) -> DropVerdict | None:
         judged(rules, "drop")
-        found = asyncio.run(ruleset())
-        return dropped(found or (), Packet("in", "eth0", 694, False, source="10.0.0.2", kind="tcp"))
+        found = asyncio.run(read_ruleset())
+        return find_dropping_chain(
+            found or (), SimulatedPacket("in", "eth0", 694, False, source="10.0.0.2", protocol="tcp")
+        )
 
     assert connection("udp dport 694 accept") == SURE
     assert connection("tcp dport 694 accept") is None
@@ -71,7 +73,7 @@ def test_what_surely_drops_a_heartbeat() -> None:
     assert judged('iifname "eth*" meta l4proto udp drop') == SURE
     assert judged("tcp dport 694 accept\nudp dport != 53 drop") == SURE
     assert judged("udp dport 694 jump other", more="chain other { drop; }") == SURE
-    assert judged("udp dport 694 drop", family="ip") == Ruled("ip filter input", True)
+    assert judged("udp dport 694 drop", family="ip") == DropVerdict("ip filter input", True)
 
 
 @in_namespace
@@ -100,7 +102,7 @@ def test_what_is_not_understood_is_said_to_be_perhaps() -> None:
 def test_chains_of_the_other_way_and_family() -> None:
     load("table ip6 f {\nchain out { type filter hook output priority 0; policy drop; }\n}\n")
     assert asked() is None and asked("out") is None
-    assert asked("out", six=True) == Ruled("ip6 f out", True)
+    assert asked("out", six=True) == DropVerdict("ip6 f out", True)
 
 
 @in_namespace
@@ -171,7 +173,7 @@ def test_what_is_known_of_a_beat_makes_it_sure() -> None:
 @in_namespace
 def test_a_chain_before_input_may_drop_too() -> None:
     load("table inet early { chain first { type filter hook prerouting priority -300; udp dport 694 drop; }; }")
-    assert asked() == Ruled("inet early first", True) and asked("out") is None
+    assert asked() == DropVerdict("inet early first", True) and asked("out") is None
 
 
 # -- the old iptables --------------------------------------------------------------------------------------------------
@@ -195,17 +197,20 @@ def old(*lines: str, family: str = "ip") -> None:
 @as_root
 def test_rules_of_the_old_iptables_are_read() -> None:
     load("")
-    in_filter = Ruled("iptables-legacy -t filter INPUT", True)
-    beats = Packet("in", "eth0", 694, False, target="225.0.0.1"), Packet("in", "eth1", 695, False, source="10.0.0.2")
+    in_filter = DropVerdict("iptables-legacy -t filter INPUT", True)
+    beats = (
+        SimulatedPacket("in", "eth0", 694, False, destination="225.0.0.1"),
+        SimulatedPacket("in", "eth1", 695, False, source="10.0.0.2"),
+    )
     for lines, multicast, unicast in OLD_RULES:
         old(*lines)
-        rules = asyncio.run(ruleset())
+        rules = asyncio.run(read_ruleset())
         assert rules is not None
-        found = [dropped(rules, beat) for beat in beats]
+        found = [find_dropping_chain(rules, beat) for beat in beats]
         assert [ruled == in_filter for ruled in found] == [multicast, unicast], (lines, found)
     old("DROP", family="ip6")
     old("ACCEPT")
-    assert asked() is None and asked(six=True) == Ruled("ip6tables-legacy -t filter INPUT", True)
+    assert asked() is None and asked(six=True) == DropVerdict("ip6tables-legacy -t filter INPUT", True)
 
 
 OLD_RULES = [
@@ -239,7 +244,7 @@ OLD_RULES = [
 @as_root
 def test_asking_makes_the_kernel_load_nothing() -> None:
     load("")
-    asyncio.run(ruleset())
+    asyncio.run(read_ruleset())
     assert Path("/proc/thread-self/net/ip_tables_names").read_text() == ""
 
 
@@ -252,7 +257,7 @@ def test_old_rules_that_cannot_be_listed_are_not_denied() -> None:
         assert nft is not None
         Path(place, "nft").symlink_to(nft)
         os.environ["PATH"] = place
-        assert asyncio.run(ruleset()) is None
+        assert asyncio.run(read_ruleset()) is None
 
 
 # -- the truth ---------------------------------------------------------------------------------------------------------

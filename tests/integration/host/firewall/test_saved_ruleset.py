@@ -85,7 +85,7 @@ def test_reloaded_ruleset_filters_the_same_packets() -> None:
 def test_reloaded_ruleset_still_blocks_neighbor_discovery_alone() -> None:
     """For a load balancer's address only the Neighbor Discovery rules apply, so no other rule can hide a fault."""
     world = World()
-    guard = guarded(world, Gate(V6, neighbours_only=True))
+    guard = guarded(world, Gate(V6, neighbor_only=True))
     world.configure(V6)
     reload_after_reboot_and_with_flush(world)
     exactly(every(V6) - {(V6, "neighbour")}, lambda: world.asked(V6))
@@ -101,12 +101,12 @@ def test_restored_lease_expires_and_the_address_can_be_acquired_again() -> None:
         load(FLUSH + ruleset())
     world.configure()
     after_reboot = guarded(world)
-    until(lambda: after_reboot.remaining(V4) is None and after_reboot.remaining(V6) is None)
+    until(lambda: after_reboot.read_remaining_ns(V4) is None and after_reboot.read_remaining_ns(V6) is None)
     assert world.asked() == set()
     assert renewed(after_reboot, V4, V6) is RenewalResult.EXPIRED
     opened(after_reboot, V4, V6)
     exactly(every(V4, V6), world.asked)
-    assert after_reboot.lift([V4, V6]) == ""
+    assert after_reboot.remove_gates([V4, V6]) == ""
     with world.node:
         assert ruleset() == ""
 
@@ -114,14 +114,19 @@ def test_restored_lease_expires_and_the_address_can_be_acquired_again() -> None:
 @in_namespace
 def test_renewals_do_not_prolong_a_restored_shared_lease() -> None:
     guard = Guard()
-    assert guard.install(map(Gate, (V4, V6, *MANY))) == ""
+    assert guard.install_gates(map(Gate, (V4, V6, *MANY))) == ""
     opened(guard, V4, V6, *MANY)
     assert renewed(guard, V4, V6, *MANY, ns=1000 * MS) is RenewalResult.DONE
     saved = ruleset()
     assert shut(guard, (V4, V6)) is RenewalResult.DONE
     load(FLUSH + saved)
     opened(guard, *MANY)
-    until(lambda: renewed(guard, *MANY) is RenewalResult.DONE and guard.remaining(V4) is guard.remaining(V6) is None)
+    until(
+        lambda: (
+            renewed(guard, *MANY) is RenewalResult.DONE
+            and guard.read_remaining_ns(V4) is guard.read_remaining_ns(V6) is None
+        )
+    )
 
 
 @in_namespace
@@ -132,16 +137,16 @@ def test_heartbeat_process_revokes_a_restored_lease() -> None:
     for text in (FLUSH + saved, saved):
         pulse.shut(["web"])
         load(text)
-        assert kernel.remaining(V4) is not None
+        assert kernel.read_remaining_ns(V4) is not None
         assert not pulse.stands()
         assert pulse.rebuild() == "" and pulse.stands()
-        assert kernel.remaining(V4) is None
+        assert kernel.read_remaining_ns(V4) is None
 
 
 @in_namespace
 def test_restored_gate_does_not_block_an_unguarded_group() -> None:
     daemon = Gatekeeper(Timing(), lambda: (replace(guard_renewal.WEB, guard=GuardMode.OFF),), lambda ips: None)
-    assert Guard().install([Gate(V4)]) == ""
+    assert Guard().install_gates([Gate(V4)]) == ""
     load(FLUSH + ruleset())
-    assert daemon.shut([V4]) == ""
+    assert daemon.install_gates([V4]) == ""
     assert ruleset() == ""

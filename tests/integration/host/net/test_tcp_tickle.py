@@ -46,15 +46,15 @@ def connections_are_found_by_address() -> None:
         [SIX, "10.9.9.9", OTHER],
         [],
     ):
-        found = tcp_tickle.established(ips)
+        found = tcp_tickle.list_established(ips)
         assert {ip: set(flows) for ip, flows in found.items()} == {ip: due.get(ip, set()) for ip in ips}, ips
     many = [f"10.2.{n >> 8}.{n & 255}" for n in range(500)]
-    assert set(tcp_tickle.established([*many, OTHER])[OTHER]) == due[OTHER], "as many addresses as anybody has"
+    assert set(tcp_tickle.list_established([*many, OTHER])[OTHER]) == due[OTHER], "as many addresses as anybody has"
     # the server said all and waits; the client said all and waits
     four[0][1].shutdown(socket.SHUT_WR)
     four[1][0].shutdown(socket.SHUT_WR)
     rest = {server.flow(theirs) for theirs, _ in four[1:]}  # who knows the end is out
-    until(lambda: set(tcp_tickle.established([FOUR])[FOUR]) == rest)
+    until(lambda: set(tcp_tickle.list_established([FOUR])[FOUR]) == rest)
     assert kept
 
 
@@ -67,9 +67,9 @@ def as_many_as_the_bound_are_read_of_each_family() -> None:
             theirs = socket.create_connection(four.getsockname(), 30, (CLIENT, 0))
             for sock in (theirs, four.accept()[0], *(both.pair(SIX, CLIENT6) if number < 5 else ())):
                 stack.enter_context(sock)
-        assert [len(tcp_tickle.established([FOUR, SIX])[ip]) for ip in (FOUR, SIX)] == [400, 5]
-        tcp_tickle.MOST = 100
-        found = tcp_tickle.established([FOUR, SIX])
+        assert [len(tcp_tickle.list_established([FOUR, SIX])[ip]) for ip in (FOUR, SIX)] == [400, 5]
+        tcp_tickle.MAX_SOCKETS = 100
+        found = tcp_tickle.list_established([FOUR, SIX])
         assert 100 <= len(found[FOUR]) < 400, "to the end of what was read already"
         assert len(found[SIX]) == 5
 
@@ -90,7 +90,7 @@ def a_client_that_waits_is_reset_when_its_server_is_no_more() -> None:
             raise AssertionError("it heard of it")
         except TimeoutError:
             pass
-        assert tcp_tickle.tickle(address, [flow, server.flow(living)]) == 2
+        assert tcp_tickle.send_tickles(address, [flow, server.flow(living)]) == 2
         theirs.settimeout(30)
         try:
             theirs.recv(1)
@@ -104,15 +104,16 @@ def a_client_that_waits_is_reset_when_its_server_is_no_more() -> None:
 def nothing_leaves_from_an_address_that_is_not_here() -> None:
     put(CLIENT)
     try:
-        tcp_tickle.tickle(FOUR, [Flow(1, socket.inet_pton(socket.AF_INET, CLIENT), 2)])
+        tcp_tickle.send_tickles(FOUR, [Flow(1, socket.inet_pton(socket.AF_INET, CLIENT), 2)])
         raise AssertionError("it left")
     except OSError as error:
         assert error.errno == 99, error  # EADDRNOTAVAIL
     put(FOUR)
     assert (
-        tcp_tickle.tickle(FOUR, [Flow(1, socket.inet_pton(socket.AF_INET, ip), 2) for ip in ("10.9.9.9", CLIENT)]) == 1
+        tcp_tickle.send_tickles(FOUR, [Flow(1, socket.inet_pton(socket.AF_INET, ip), 2) for ip in ("10.9.9.9", CLIENT)])
+        == 1
     )
-    assert tcp_tickle.tickle(FOUR, [Flow(1, socket.inet_pton(socket.AF_INET, "255.255.255.255"), 2)]) == 0
+    assert tcp_tickle.send_tickles(FOUR, [Flow(1, socket.inet_pton(socket.AF_INET, "255.255.255.255"), 2)]) == 0
 
 
 FIREWALL = """table ip firewall {
@@ -158,7 +159,7 @@ def firewalls_that_drop_what_is_invalid_let_it_through() -> None:
         ours.setsockopt(socket.IPPROTO_TCP, TCP_REPAIR, 1)
         ours.close()
         subprocess.run(["nft", rules], check=True, timeout=10)  # only now, so that it has not seen the connection
-        assert tcp_tickle.tickle(FOUR, [Flow(port, socket.inet_pton(socket.AF_INET, CLIENT), client_port)]) == 1
+        assert tcp_tickle.send_tickles(FOUR, [Flow(port, socket.inet_pton(socket.AF_INET, CLIENT), client_port)]) == 1
         assert client.stdout.read().strip() == "ConnectionResetError"
     holder.kill()
     holder.wait()
@@ -166,12 +167,12 @@ def firewalls_that_drop_what_is_invalid_let_it_through() -> None:
 
 def what_is_accepted_or_ends_shows_in_the_counts() -> None:
     put(FOUR, CLIENT)
-    server, before = Server(), tcp_tickle.counts()
+    server, before = Server(), tcp_tickle.read_tcp_counters()
     theirs, ours = server.pair(FOUR, CLIENT)
-    after = tcp_tickle.counts()
-    assert after != before == (0, 0) and tcp_tickle.counts() == after
+    after = tcp_tickle.read_tcp_counters()
+    assert after != before == (0, 0) and tcp_tickle.read_tcp_counters() == after
     ours.close()
-    assert tcp_tickle.counts() != after and theirs
+    assert tcp_tickle.read_tcp_counters() != after and theirs
 
 
 CASES = [
@@ -204,12 +205,12 @@ def test_tcp(name: str) -> None:
 def test_a_packet_by_hand() -> None:
     """RFC 9293 3.1; the checksum over all with the pseudo header is zero (RFC 1071)."""
     vip, flow = bytes([192, 168, 100, 100]), Flow(443, bytes([10, 0, 0, 1]), 40001)
-    packet = tcp_tickle.ack(vip, flow, 1, 2)
+    packet = tcp_tickle.build_ack(vip, flow, 1, 2)
     assert packet[:16] == bytes.fromhex("01bb9c41 00000001 00000002 50100400") and packet[18:] == bytes(2)
     six = bytes([253] + [7] * 15), Flow(443, bytes(range(16)), 40001)
     for address, one in ((vip, flow), six):
         for number in (0, 1, 2**31, 2**32 - 1):
-            packet = tcp_tickle.ack(address, one, number, number)
+            packet = tcp_tickle.build_ack(address, one, number, number)
             words = address + one.client + bytes([0, 6]) + len(packet).to_bytes(2, "big") + packet
             total = sum(words[at] << 8 | words[at + 1] for at in range(0, len(words), 2))
             while total >> 16:
@@ -220,7 +221,7 @@ def test_a_packet_by_hand() -> None:
 def test_one_of_the_packets_is_behind_any_window() -> None:
     flow = Flow(443, bytes([10, 0, 0, 1]), 40001)
     for here, there in ((0, 0), (2**31, 5), (2**32 - 1, 2**30)):
-        numbers = [struct.unpack_from(">II", packet, 4) for packet in tcp_tickle.acks(bytes(4), flow)]
+        numbers = [struct.unpack_from(">II", packet, 4) for packet in tcp_tickle.build_acks(bytes(4), flow)]
         behind = [(here - seq) % 2**32 <= 2**31 and (there - ack) % 2**32 <= 2**31 for seq, ack in numbers]
         assert len(set(numbers)) == 4 and any(behind)
 

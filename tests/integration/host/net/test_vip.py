@@ -25,11 +25,18 @@ from hbcore.engine.pulse.leases import RenewalResult
 from hbcore.host import clock, sysctl
 from hbcore.host.firewall.guard import Guard
 from hbcore.host.neighbor.probe import ProbeResult
-from hbcore.host.neighbor.service import ArpBook
-from hbcore.host.net.vip import Addresses, gateway
-from hbcore.host.net.vip_placement import HostAddress, Refused, Resolved
+from hbcore.host.neighbor.service import NeighborService
+from hbcore.host.net.vip import VipManager, find_default_gateway
+from hbcore.host.net.vip_placement import HostAddress, PlacementFailure, VipPlacement
 from hbcore.host.netlink import rtnetlink
-from hbcore.host.netlink.client import AddressEvent, LinkEvent, Netlink, Overrun, Put, Report
+from hbcore.host.netlink.client import (
+    AddAddressRequest,
+    AddressEvent,
+    InterfaceEvent,
+    NetlinkClient,
+    NetlinkEvent,
+    NetlinkOverrun,
+)
 from hbcore.messages import format_message
 from hbcore.model.config import MS, SECOND, Address, GroupDef, Resource, Timing, Weight
 from hbcore.model.effects import RunOperation
@@ -168,7 +175,7 @@ async def removing_one_with_proc_read_only() -> None:
         for key in ("all", "eth0"):
             put(key, "promote_secondaries", 0)
         read_only("/proc/sys")
-        assert not sysctl.keep_others("eth0")
+        assert not sysctl.ensure_promote_secondaries("eth0")
         await here.outcome(Address(VIP, 24, "eth0"))
         await here.outcome(Address(OTHER, 24, "eth0"))
         assert await here.outcome(Address(VIP, 24, "eth0"), "down") == ("ok", "address-down")
@@ -200,22 +207,22 @@ async def facts_of_the_host() -> None:
         here.base()
         ip("route", "add", "default", "via", "192.168.100.254", "dev", "eth0", "metric", "200")
         ip("route", "add", "default", "via", "192.168.100.253", "dev", "eth0", "metric", "100")
-        (service,) = (await here.addresses.look_around()).services([Address(VIP), Address(OTHER)])
+        (service,) = (await here.addresses.read_interfaces()).list_service_interfaces([Address(VIP), Address(OTHER)])
         (link,) = json.loads(ip("-j", "link", "show", "eth0"))
         assert (service.mac.hex(":"), service.ip) == (link["address"], BASE)
-        assert service.mac in (await here.addresses.look_around()).macs
-        assert gateway("eth0") == "192.168.100.253"
-        assert gateway("lo") == ""
-        assert await here.addresses.neighbours("eth0") == []
+        assert service.mac in (await here.addresses.read_interfaces()).macs
+        assert find_default_gateway("eth0") == "192.168.100.253"
+        assert find_default_gateway("lo") == ""
+        assert await here.addresses.list_neighbors("eth0") == []
         ask_for("192.168.100.77")  # nobody: the kernel keeps it as failed
         ip("neigh", "replace", PEER, "lladdr", here.peer.mac.hex(":"), "dev", "eth0", "nud", "stale")
-        assert [(n.ip, n.mac) for n in await here.addresses.neighbours("eth0")] == [(PEER, here.peer.mac)]
-        assert await here.addresses.neighbours("eth9") == []
-        assert sysctl.get("eth0", "arp_ignore") != 8
+        assert [(n.ip, n.mac) for n in await here.addresses.list_neighbors("eth0")] == [(PEER, here.peer.mac)]
+        assert await here.addresses.list_neighbors("eth9") == []
+        assert sysctl.get_effective("eth0", "arp_ignore") != 8
         put("all", "arp_ignore", 8)
-        assert sysctl.get("eth0", "arp_ignore") == 8
-        assert isinstance((await here.addresses.look_around()).resolve(Address(VIP)), Resolved)
-        assert isinstance((await here.addresses.look_around()).resolve(Address("203.0.113.1")), Refused)
+        assert sysctl.get_effective("eth0", "arp_ignore") == 8
+        assert isinstance((await here.addresses.read_interfaces()).resolve(Address(VIP)), VipPlacement)
+        assert isinstance((await here.addresses.read_interfaces()).resolve(Address("203.0.113.1")), PlacementFailure)
 
 
 @case
@@ -246,11 +253,13 @@ async def emergency_removal_by_pulse() -> None:
         ip("addr", "add", f"{VIP}/24", "dev", "eth0", "label", "eth0:0")
         ip("addr", "add", f"{OTHER}/24", "dev", "eth0", "label", "eth0:1")
         sock = rtnetlink.open_socket()
-        assert rtnetlink.delete_addresses(sock, [rtnetlink.Where(link["ifindex"], VIP, 24)]) == [0]
+        assert rtnetlink.delete_addresses(sock, [rtnetlink.InterfaceAddress(link["ifindex"], VIP, 24)]) == [0]
         assert here.have() == {f"{OTHER}/24": "eth0:1"}
-        removed_at_once(rtnetlink.Where(link["ifindex"], VIP, 24))
-        assert rtnetlink.delete_addresses(sock, [rtnetlink.Where(link["ifindex"], VIP, 24)]) == [0]  # gone is gone
-        assert rtnetlink.delete_addresses(sock, [rtnetlink.Where(9999, VIP, 24)]) == [0]
+        removed_at_once(rtnetlink.InterfaceAddress(link["ifindex"], VIP, 24))
+        assert rtnetlink.delete_addresses(sock, [rtnetlink.InterfaceAddress(link["ifindex"], VIP, 24)]) == [
+            0
+        ]  # gone is gone
+        assert rtnetlink.delete_addresses(sock, [rtnetlink.InterfaceAddress(9999, VIP, 24)]) == [0]
         assert here.have() == {f"{OTHER}/24": "eth0:1"}
         sock.close()
 
@@ -294,13 +303,15 @@ async def a_broken_socket_is_replaced() -> None:
             return done
 
         await ask("status")
-        asked = here.netlink._dumps._sock
+        asked = here.netlink._dumper._sock
         assert asked is not None
         asked.close()
         broken = await ask("start")
         assert (broken.outcome, "could not be asked" in broken.detail) == (OperationOutcome.UNKNOWN, True), broken
         assert (await ask("start")).outcome is OperationOutcome.OK
-        looking = [asyncio.create_task(here.addresses.present({VIP: ""})) for _ in range(20)]  # at once, some given up
+        looking = [
+            asyncio.create_task(here.addresses.filter_present({VIP: ""})) for _ in range(20)
+        ]  # at once, some given up
         await asyncio.sleep(0)
         for task in looking[::2]:
             task.cancel()
@@ -313,10 +324,10 @@ async def reports_of_the_kernel() -> None:
     async with host() as here:
         here.base()
         put("eth0", "disable_ipv6", 1, family=6)  # or one comes once its DAD is over
-        heard: list[Report] = []
+        heard: list[NetlinkEvent] = []
 
         async def listen() -> None:
-            async for reports in here.addresses.reports():
+            async for reports in here.addresses.watch_events():
                 heard.extend(reports)
 
         listening = asyncio.create_task(listen())
@@ -325,37 +336,37 @@ async def reports_of_the_kernel() -> None:
             await async_until(lambda: len(heard) >= count)
 
         await wait_for(1)
-        assert isinstance(heard[0], Overrun)
+        assert isinstance(heard[0], NetlinkOverrun)
         await here.outcome(Address(VIP))
         await wait_for(2)
         assert isinstance(heard[1], AddressEvent)
-        assert (heard[1].added, heard[1].ip, heard[1].label, heard[1].ours) == (True, VIP, "eth0:0", True)
+        assert (heard[1].added, heard[1].ip, heard[1].label, heard[1].self_initiated) == (True, VIP, "eth0:0", True)
         with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE) as pulse:
             pulse.bind((os.getppid(), 0))
-            where = rtnetlink.Where(socket.if_nametoindex("eth0"), VIP, 24)
+            where = rtnetlink.InterfaceAddress(socket.if_nametoindex("eth0"), VIP, 24)
             assert rtnetlink.refresh_addresses(pulse, [where], 5) == [0], "which is no news"
         ip("addr", "del", f"{VIP}/24", "dev", "eth0")
         for _ in range(10):  # turns of the loop, none of which waits: the kernel told it before `ip` had ended
             await asyncio.sleep(0)
         assert len(heard) == 3
         assert isinstance(heard[2], AddressEvent)
-        assert (heard[2].added, heard[2].ip, heard[2].ours) == (False, VIP, False)
+        assert (heard[2].added, heard[2].ip, heard[2].self_initiated) == (False, VIP, False)
         here.peer.ip("link", "set", "p0", "down")  # carrier
         await wait_for(4)
-        assert isinstance(heard[3], LinkEvent)
+        assert isinstance(heard[3], InterfaceEvent)
         assert (heard[3].device, heard[3].up) == ("eth0", False)
         here.peer.ip("link", "set", "p0", "up")
         await wait_for(5)
-        assert isinstance(heard[4], LinkEvent)
+        assert isinstance(heard[4], InterfaceEvent)
         assert heard[4].up
         ip("link", "set", "eth0", "address", "02:00:00:00:00:77")  # a bridge lost the port that it had its address of
         await wait_for(6)
-        assert isinstance(heard[5], LinkEvent)
-        assert heard[5].up and heard[5].other_mac
+        assert isinstance(heard[5], InterfaceEvent)
+        assert heard[5].up and heard[5].mac_changed
         ip("link", "set", "eth0", "mtu", "1400")  # neither carrier nor name: nothing to say
         ip("link", "del", "eth0")
         await wait_for(7)
-        last = next(r for r in heard[6:] if isinstance(r, LinkEvent))
+        last = next(r for r in heard[6:] if isinstance(r, InterfaceEvent))
         assert not last.up
         listening.cancel()
         with suppress(asyncio.CancelledError):
@@ -368,17 +379,17 @@ async def lost_reports_are_reported() -> None:
     async with host() as here:
         ip("link", "add", "eth5", "type", "bridge")
         ip("link", "set", "eth5", "up")
-        heard: list[Report] = []
+        heard: list[NetlinkEvent] = []
 
         async def listen() -> None:
-            async for reports in here.addresses.reports():
+            async for reports in here.addresses.watch_events():
                 heard.extend(reports)
 
         listening = asyncio.create_task(listen())
         await async_until(lambda: bool(heard))
         lines = "".join(f"addr add 10.9.{n // 250}.{n % 250 + 1}/32 dev eth5\n" for n in range(6000))
         ip_batch(lines)  # blocks the loop, on purpose
-        await async_until(lambda: sum(isinstance(r, Overrun) for r in heard) == 2)
+        await async_until(lambda: sum(isinstance(r, NetlinkOverrun) for r in heard) == 2)
         ip("addr", "add", "10.10.10.10/32", "dev", "eth5")
         await async_until(lambda: any(isinstance(r, AddressEvent) and r.ip == "10.10.10.10" for r in heard))
         listening.cancel()
@@ -397,18 +408,18 @@ async def probe_of_a_living_peer() -> None:
         mac = here.peer.mac
 
         async def probe(source: str) -> ProbeResult:
-            found = await here.arp.probe("eth0", [VIP, PEER, OTHER], source, confirm=[mac])
-            assert found.trouble == ""
-            assert found.answers[OTHER] == []
+            found = await here.arp.probe("eth0", [VIP, PEER, OTHER], source, confirm_macs=[mac])
+            assert found.error == ""
+            assert found.replies[OTHER] == []
             for target in (VIP, PEER):
-                (answer,) = found.answers[target]
+                (answer,) = found.replies[target]
                 assert (answer.mac, answer.confirmed) == (mac, True)
-                assert found.begun_ns <= answer.at_ns < found.ended_ns - 5 * MS, "when it came, not when it was read"
+                assert found.started_ns <= answer.at_ns < found.ended_ns - 5 * MS, "when it came, not when it was read"
             return found
 
         for source in (BASE, ""):
             await quick(160, partial(probe, source))
-        (foreign,) = (await here.arp.probe("eth0", [VIP], BASE)).answers[VIP]
+        (foreign,) = (await here.arp.probe("eth0", [VIP], BASE)).replies[VIP]
         assert (foreign.mac, foreign.confirmed) == (mac, False)
 
 
@@ -419,8 +430,8 @@ async def probe_finds_silence_in_95_ms() -> None:
 
         async def probe() -> ProbeResult:
             found = await here.arp.probe("eth0", [VIP, OTHER], BASE)
-            assert found.answers == {VIP: [], OTHER: []}
-            assert found.trouble == ""
+            assert found.replies == {VIP: [], OTHER: []}
+            assert found.error == ""
             return found
 
         await quick(115, probe)
@@ -434,7 +445,7 @@ async def a_switch_that_answers_for_a_dead_machine_is_not_confirmed() -> None:
         ghost = bytes.fromhex(GHOST.replace(":", ""))
         for source in (BASE, ""):
             async with here.peer.program("suppress", VIP, GHOST):
-                (answer,) = (await here.arp.probe("eth0", [VIP], source, confirm=[ghost])).answers[VIP]
+                (answer,) = (await here.arp.probe("eth0", [VIP], source, confirm_macs=[ghost])).replies[VIP]
             assert (answer.mac, answer.confirmed) == (ghost, False)
 
 
@@ -445,9 +456,9 @@ async def our_own_cards_are_nobody() -> None:
         here.base()
         here.peer.second_wire()
         ip("addr", "add", f"{VIP}/32", "dev", "eth1")
-        assert len((await here.arp.probe("eth0", [VIP], "")).answers[VIP]) == 1  # it does answer itself
-        here.arp.own = (await here.addresses.look_around()).macs
-        assert (await here.arp.probe("eth0", [VIP], "")).answers[VIP] == []
+        assert len((await here.arp.probe("eth0", [VIP], "")).replies[VIP]) == 1  # it does answer itself
+        here.arp.local_macs = (await here.addresses.read_interfaces()).macs
+        assert (await here.arp.probe("eth0", [VIP], "")).replies[VIP] == []
 
 
 @case
@@ -455,14 +466,14 @@ async def a_probe_that_cannot_leave_says_so() -> None:
     async with host() as here:
         here.base()
         ip("link", "set", "eth0", "down")
-        assert (await here.arp.probe("eth0", [VIP], BASE)).trouble == "ENETDOWN"
+        assert (await here.arp.probe("eth0", [VIP], BASE)).error == "ENETDOWN"
         ip("link", "set", "eth0", "up")
         cards = ((ip, "eth0"), (here.peer.ip, "p0"))
         await async_until(lambda: all("state UP" in at("link", "show", card) for at, card in cards))
         here.peer.ip("addr", "add", f"{VIP}/24", "dev", "p0")
         found = await here.arp.probe("eth0", [VIP], BASE)
-        assert (found.trouble, len(found.answers[VIP])) == ("", 1)  # the same socket hears again
-        assert (await here.arp.probe("eth9", [VIP], BASE)).trouble == "ENODEV"
+        assert (found.error, len(found.replies[VIP])) == ("", 1)  # the same socket hears again
+        assert (await here.arp.probe("eth9", [VIP], BASE)).error == "ENODEV"
 
 
 @case
@@ -479,7 +490,7 @@ async def listening_survives_a_new_card_of_the_same_name() -> None:
         assert here.arp.watch({"eth0": [VIP], "eth9": [OTHER]}) == {"eth9": "ENODEV"}
         async with here.peer.program("say", VIP, GHOST, "1"):
             await async_until(lambda: len(here.seen) == 1)
-        (answer,) = (await here.arp.probe("eth0", [VIP], BASE)).answers[VIP]
+        (answer,) = (await here.arp.probe("eth0", [VIP], BASE)).replies[VIP]
         assert answer.mac == here.peer.mac
 
 
@@ -492,7 +503,7 @@ async def who_hides_behind_arp_ignore() -> None:
         answered = {}
         for value in (0, 1, 2, 3, 8):
             here.peer.sysctl("all/arp_ignore", value)
-            found = (await here.arp.probe("eth0", [VIP], BASE, confirm=[here.peer.mac])).answers[VIP]
+            found = (await here.arp.probe("eth0", [VIP], BASE, confirm_macs=[here.peer.mac])).replies[VIP]
             answered[value] = [a.confirmed for a in found]
         assert answered == {0: [True], 1: [True], 2: [True], 3: [True], 8: []}
 
@@ -543,9 +554,9 @@ async def a_late_answer_is_not_the_next_ones() -> None:
         (link,) = json.loads(ip("-j", "link", "show", "eth0"))
         with Late(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE) as sock:
             with suppress(TimeoutError):
-                rtnetlink.delete_addresses(sock, [rtnetlink.Where(link["ifindex"], VIP, 24)])
+                rtnetlink.delete_addresses(sock, [rtnetlink.InterfaceAddress(link["ifindex"], VIP, 24)])
             assert sock.given_up
-            assert rtnetlink.refresh_addresses(sock, [rtnetlink.Where(link["ifindex"], BASE, 24)], 60) == [0]
+            assert rtnetlink.refresh_addresses(sock, [rtnetlink.InterfaceAddress(link["ifindex"], BASE, 24)], 60) == [0]
 
 
 @case
@@ -558,14 +569,14 @@ async def no_announcement_while_the_guard_shuts_it() -> None:
         web = GroupDef("web", ("a", "b"), (Resource(VIP, "address", "IPaddr2", (), Address(VIP)),), Weight.LIGHT)
         gates = Gatekeeper(Timing(), lambda: (web,), lambda ips: None)
         gates.told("")
-        here.arp = ArpBook(here.addresses.present, here.seen.extend, MARK, silenced=gates.silenced)
+        here.arp = NeighborService(here.addresses.filter_present, here.seen.extend, MARK, is_silenced=gates.silenced)
         here.addresses.announcers = (here.arp,)
 
         def opened(ns: int) -> None:
             assert ticket(guard, [VIP], 30 * SECOND) is RenewalResult.DONE
             assert swap(guard, [VIP], ns, fresh=True) is RenewalResult.DONE
 
-        gates.shut([VIP])
+        gates.install_gates([VIP])
         opened(30 * SECOND)
         async with captured(here) as heard:
             await here.outcome(Address(VIP))
@@ -584,9 +595,9 @@ async def no_announcement_while_the_guard_shuts_it() -> None:
 
 @case
 async def who_was_stopped_after_putting_it_on_asks_before_the_first_announcement_too() -> None:
-    class Stopped(Netlink):
-        def change(self, changes: Sequence[Put | HostAddress]) -> list[int]:
-            codes = super().change(changes)
+    class Stopped(NetlinkClient):
+        def apply_changes(self, changes: Sequence[AddAddressRequest | HostAddress]) -> list[int]:
+            codes = super().apply_changes(changes)
             time.sleep(max(0, not_after_ns - clock.now_ns()) / 1e9 + 0.01)
             return codes
 
@@ -600,9 +611,9 @@ async def who_was_stopped_after_putting_it_on_asks_before_the_first_announcement
         async with host() as here:
             here.base()
             asked.clear()
-            arp = ArpBook(here.addresses.present, here.seen.extend, MARK, silenced=silenced)
-            netlink = Stopped() if late else Netlink()
-            addresses = Addresses(netlink, [VIP], [arp])
+            arp = NeighborService(here.addresses.filter_present, here.seen.extend, MARK, is_silenced=silenced)
+            netlink = Stopped() if late else NetlinkClient()
+            addresses = VipManager(netlink, [VIP], [arp])
             async with captured(here) as heard:
                 not_after_ns = clock.now_ns() + (SECOND if late else 30 * SECOND)
                 ((outcome, *_),) = await addresses.up([(Address(VIP), not_after_ns, None)])
@@ -619,13 +630,13 @@ async def nothing_is_put_on_whose_gate_the_kernel_refuses() -> None:
         web = GroupDef("web", ("a", "b"), (Resource(VIP, "address", "IPaddr2", (), Address(VIP)),), Weight.LIGHT)
         gates = Gatekeeper(Timing(), lambda: (web,), lambda ips: None)
         gates.told("")
-        addresses = Addresses(here.netlink, [VIP], gates=gates)
+        addresses = VipManager(here.netlink, [VIP], gates=gates)
         both = [(Address(VIP), 0, None), (Address(OTHER), 0, None)]
         with owned_by_another():
             for (outcome, code, args), ip in zip(await addresses.up(both), (VIP, OTHER), strict=True):
                 assert (outcome, code, args["ip"]) == (OperationOutcome.FAILED, "address-ungated", ip)
                 assert format_message(code, **args)
-            assert not await addresses.present({VIP: "", OTHER: ""})
+            assert not await addresses.filter_present({VIP: "", OTHER: ""})
         assert {found[0] for found in await addresses.up(both)} == {OperationOutcome.OK} and gates.silenced(VIP)
         gates.close()
 
@@ -643,13 +654,13 @@ async def what_another_files_daemon_left_goes_before_its_gate() -> None:
         uses = [web]
         gates = Gatekeeper(Timing(), lambda: tuple(uses), lambda ips: None)
         gates.told("")
-        addresses = Addresses(here.netlink, [VIP, OTHER], gates=gates)
+        addresses = VipManager(here.netlink, [VIP, OTHER], gates=gates)
         assert {found[0] for found in await addresses.up([(vip, 0, 90), (other, 0, 90)])} == {OperationOutcome.OK}
         uses[0] = replace(web, resources=web.resources[:1])
-        await addresses.lift_stale([vip, other])
+        await addresses.remove_stale_gates([vip, other])
         assert here.have().keys() == {f"{BASE}/24", f"{VIP}/24"} and gates.silenced(VIP)
         ip("addr", "add", f"{OTHER}/24", "dev", "eth0")
-        await addresses.lift_stale([vip, other])
+        await addresses.remove_stale_gates([vip, other])
         assert f"{OTHER}/24" in here.have()
         gates.close()
 
@@ -658,7 +669,7 @@ async def what_another_files_daemon_left_goes_before_its_gate() -> None:
 async def sightings() -> None:
     async with host() as here:
         here.base()
-        here.arp.own = (await here.addresses.look_around()).macs
+        here.arp.local_macs = (await here.addresses.read_interfaces()).macs
         here.arp.watch({"eth0": [VIP, OTHER]})
         await told_at_most_every_100_ms(here, VIP)
         here.peer.ip("neigh", "flush", "dev", "p0")
@@ -694,9 +705,9 @@ async def a_flood_of_sightings_is_bounded() -> None:
         async with here.peer.program("flood", VIP, "3000") as flooding:
             assert flooding.stdout is not None
             await flooding.stdout.readline()  # all were sent
-            await async_until(lambda: here.arp.unsaid > 0 and len(here.seen) >= 64)
+            await async_until(lambda: here.arp.suppressed > 0 and len(here.seen) >= 64)
         assert len(here.seen) <= 65 * (1 + (clock.now_ns() - begun_ns) // (100 * MS))
-        mine = (await here.arp.probe("eth0", [PEER], BASE)).answers[PEER]
+        mine = (await here.arp.probe("eth0", [PEER], BASE)).replies[PEER]
         assert len(mine) == 1  # and a probe still works
 
 

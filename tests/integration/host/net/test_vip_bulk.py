@@ -11,8 +11,8 @@ import pytest
 
 from hbcore.host import clock
 from hbcore.host.neighbor import announcer
-from hbcore.host.net.vip import Finding, Wanted
-from hbcore.host.netlink.client import AddressEvent, Report
+from hbcore.host.net.vip import VipRequest, VipResult
+from hbcore.host.netlink.client import AddressEvent, NetlinkEvent
 from hbcore.model.config import SECOND, Address, Resource
 from hbcore.model.effects import RunOperation
 from hbcore.model.events import OperationOutcome
@@ -29,11 +29,11 @@ def case(function: Case) -> Case:
     return function
 
 
-def wanted(ips: list[str] = MANY) -> list[Wanted]:
+def wanted(ips: list[str] = MANY) -> list[VipRequest]:
     return [(Address(one, 16, "eth0"), 0, None) for one in ips]
 
 
-def outcomes(found: list[Finding]) -> Counter[tuple[str, str]]:
+def outcomes(found: list[VipResult]) -> Counter[tuple[str, str]]:
     return Counter((outcome.value, code) for outcome, code, _ in found)
 
 
@@ -82,7 +82,7 @@ async def their_ends_and_those_of_others() -> None:
     async with vip_testbed.host(MANY) as here:
         asked = [(address, 0, 90 if n % 2 else None) for n, (address, *_) in enumerate(wanted(MANY[:10]))]
         assert {found[0] for found in await here.addresses.up(asked)} == {OperationOutcome.OK}
-        ends = {a.ip: a.ends for a in await here.netlink.addresses() if a.ip in MANY}
+        ends = {a.ip: a.expires for a in await here.netlink.list_addresses() if a.ip in MANY}
         assert ends == {one: bool(n % 2) for n, one in enumerate(MANY[:10])}
 
 
@@ -105,10 +105,10 @@ async def who_has_them_is_asked_and_every_answer_is_read() -> None:
         ip_batch("".join(f"addr add {one}/16 dev p0\n" for one in half), here.peer.inside)
         mac = here.peer.mac
         here.arp.watch({"eth0": MANY})
-        found = await here.arp.probe("eth0", MANY, BASE, confirm=[mac])
-        print(f"probe of {len(MANY)}: {(found.ended_ns - found.begun_ns) / 1e6:.0f} ms")
-        assert found.trouble == "" and found.answers.keys() == set(MANY)
-        answered = {one: [(a.mac, a.confirmed) for a in answers] for one, answers in found.answers.items() if answers}
+        found = await here.arp.probe("eth0", MANY, BASE, confirm_macs=[mac])
+        print(f"probe of {len(MANY)}: {(found.ended_ns - found.started_ns) / 1e6:.0f} ms")
+        assert found.error == "" and found.replies.keys() == set(MANY)
+        answered = {one: [(a.mac, a.confirmed) for a in answers] for one, answers in found.replies.items() if answers}
         assert answered == {one: [(mac, True)] for one in half}
 
 
@@ -116,10 +116,10 @@ async def who_has_them_is_asked_and_every_answer_is_read() -> None:
 async def what_the_kernel_tells_of_many_comes_together() -> None:
     async with vip_testbed.host(MANY) as here:
         put("eth0", "disable_ipv6", 1, family=6)  # or its own address is told of once its DAD is over
-        heard: list[list[Report]] = []
+        heard: list[list[NetlinkEvent]] = []
 
         async def listen() -> None:
-            async for reports in here.addresses.reports():
+            async for reports in here.addresses.watch_events():
                 heard.append(reports)
 
         listening = asyncio.create_task(listen())
@@ -129,7 +129,7 @@ async def what_the_kernel_tells_of_many_comes_together() -> None:
         heard.clear()
         ip_batch("".join(f"addr del {one}/16 dev eth0\n" for one in reversed(MANY)))  # holds up the loop, on purpose
         await async_until(lambda: bool(heard))
-        assert {r.ip for r in heard[0] if isinstance(r, AddressEvent) and not r.ours} == set(MANY)
+        assert {r.ip for r in heard[0] if isinstance(r, AddressEvent) and not r.self_initiated} == set(MANY)
         listening.cancel()
         with suppress(asyncio.CancelledError):
             await listening
@@ -155,12 +155,12 @@ async def operations_that_meet_wait_for_each_other() -> None:
 
 
 def test_no_more_leave_in_one_go_than_a_switch_bears() -> None:
-    pace = announcer.Pace()
+    pace = announcer.FrameRateLimiter()
     begun = clock.now_ns()
     left = 0
     while left < 1000:
-        left += pace.room()
-    assert clock.now_ns() - begun >= 8 * announcer.GAP_S * SECOND
+        left += pace.try_acquire()
+    assert clock.now_ns() - begun >= 8 * announcer.BURST_INTERVAL_S * SECOND
 
 
 @pytest.mark.system

@@ -28,9 +28,9 @@ from hbcore.host.firewall.guard import Gate
 from hbcore.host.firewall.guard import Guard as KernelGuard
 from hbcore.host.neighbor import ndp
 from hbcore.host.neighbor.probe import ProbeResult
-from hbcore.host.net.vip import Addresses
+from hbcore.host.net.vip import VipManager
 from hbcore.host.netlink import rtnetlink
-from hbcore.host.netlink.client import AddressEvent, Report
+from hbcore.host.netlink.client import AddressEvent, NetlinkEvent
 from hbcore.model.config import (
     SECOND,
     Address,
@@ -93,7 +93,7 @@ async def host(*, base: bool = True) -> AsyncIterator[Host]:
         here.peer.ip("addr", "add", f"{PEER}/64", "dev", "p0", "nodad")
         if base:
             ip("addr", "add", f"{BASE}/64", "dev", "eth0", "nodad")
-        here.arp.own = (await here.addresses.look_around()).macs
+        here.arp.local_macs = (await here.addresses.read_interfaces()).macs
         yield here
 
 
@@ -132,7 +132,9 @@ def source_for(address: str) -> str:
 
 
 async def link_local(here: Host) -> str:
-    return next(a.ip for a in (await here.addresses.look_around()).own("eth0") if a.ip.startswith("fe80:"))
+    return next(
+        a.ip for a in (await here.addresses.read_interfaces()).get_base_addresses("eth0") if a.ip.startswith("fe80:")
+    )
 
 
 # --- addresses -----------------------------------------------------------------------------------------------------
@@ -212,9 +214,9 @@ async def a_link_local_one_is_of_its_card_alone() -> None:
         vip = Address(LOCAL, 64, "eth0")
         assert await here.outcome(vip, "look") == ("stopped", "address-absent")
         assert await here.outcome(vip) == ("ok", "address-up")
-        assert await here.addresses.present({LOCAL: "eth0"})
+        assert await here.addresses.filter_present({LOCAL: "eth0"})
         assert await here.outcome(vip, "down") == ("ok", "address-down")
-        assert not await here.addresses.present({LOCAL: "eth0"})
+        assert not await here.addresses.filter_present({LOCAL: "eth0"})
         assert LOCAL in ip("-6", "addr", "show", "dev", "eth1")
 
 
@@ -227,7 +229,7 @@ async def one_the_kernel_refused_is_not_there_and_is_mended() -> None:
         ip("addr", "add", f"{VIP}/64", "dev", "eth0")
         await async_until(lambda: "dadfailed" in have().get(f"{VIP}/64", set()))
         assert await here.outcome(Address(VIP), "look") == ("stopped", "address-absent")
-        assert not await here.addresses.present({VIP: ""})
+        assert not await here.addresses.filter_present({VIP: ""})
         assert await here.outcome(Address(VIP)) == ("ok", "address-up")
         assert "dadfailed" not in have()[f"{VIP}/64"]
         assert await here.outcome(Address(VIP), "look") == ("running", "address-present")
@@ -240,13 +242,13 @@ async def emergency_removal_by_pulse() -> None:
         for address in (VIP, OTHER):
             await here.outcome(Address(address))
         sock = rtnetlink.open_socket()
-        assert rtnetlink.delete_addresses(sock, [rtnetlink.Where(index(), VIP, 64)]) == [0]
+        assert rtnetlink.delete_addresses(sock, [rtnetlink.InterfaceAddress(index(), VIP, 64)]) == [0]
         assert set(have()) == {f"{OTHER}/64", f"{BASE}/64"}
-        vip_testbed.removed_at_once(rtnetlink.Where(index(), VIP, 64), "nodad")
-        assert rtnetlink.delete_addresses(sock, [rtnetlink.Where(index(), VIP, 64)]) == [0]  # gone is gone
-        assert rtnetlink.delete_addresses(sock, [rtnetlink.Where(9999, VIP, 64)]) == [0]
+        vip_testbed.removed_at_once(rtnetlink.InterfaceAddress(index(), VIP, 64), "nodad")
+        assert rtnetlink.delete_addresses(sock, [rtnetlink.InterfaceAddress(index(), VIP, 64)]) == [0]  # gone is gone
+        assert rtnetlink.delete_addresses(sock, [rtnetlink.InterfaceAddress(9999, VIP, 64)]) == [0]
         put6("eth0", "disable_ipv6", 1)
-        assert rtnetlink.delete_addresses(sock, [rtnetlink.Where(index(), VIP, 64)]) == [0]
+        assert rtnetlink.delete_addresses(sock, [rtnetlink.InterfaceAddress(index(), VIP, 64)]) == [0]
         sock.close()
 
 
@@ -254,14 +256,14 @@ async def emergency_removal_by_pulse() -> None:
 async def reports_of_the_kernel() -> None:
     """Who asked the kernel does not say for IPv6; what we took off ourselves is known all the same."""
     async with host() as here:
-        heard: list[Report] = []
+        heard: list[NetlinkEvent] = []
 
         async def listen() -> None:
-            async for reports in here.addresses.reports():
+            async for reports in here.addresses.watch_events():
                 heard.extend(reports)
 
         def gone() -> list[tuple[str, bool]]:
-            return [(r.ip, r.ours) for r in heard if isinstance(r, AddressEvent) and not r.added]
+            return [(r.ip, r.self_initiated) for r in heard if isinstance(r, AddressEvent) and not r.added]
 
         listening = asyncio.create_task(listen())
         await async_until(lambda: bool(heard))
@@ -301,7 +303,7 @@ async def an_address_ends_unless_it_is_refreshed() -> None:
         vips = {Address(vip_testbed.VIP): 24, Address(VIP): 64, Address(FAR, 64, "eth0"): 64}
 
         def refreshed(valid_s: int = 2) -> set[int]:
-            places = [rtnetlink.Where(index(), vip.ip, prefix) for vip, prefix in vips.items()]
+            places = [rtnetlink.InterfaceAddress(index(), vip.ip, prefix) for vip, prefix in vips.items()]
             return set(rtnetlink.refresh_addresses(sock, places, valid_s))
 
         begun = time.monotonic()
@@ -324,10 +326,12 @@ async def an_address_ends_unless_it_is_refreshed() -> None:
         assert [lives(vip.ip) for vip in vips] == [None] * 3
 
         ip("addr", "add", f"{VIP}/64", "dev", "eth0", "nodad")  # as others add it: with a share in the route
-        assert rtnetlink.refresh_addresses(sock, [rtnetlink.Where(index(), VIP, 64)], 2) == [0]
+        assert rtnetlink.refresh_addresses(sock, [rtnetlink.InterfaceAddress(index(), VIP, 64)], 2) == [0]
         assert lives(VIP) == 2**32 - 1 and "expires" not in ip("-6", "route", "show", "fd00:100::/64")
-        assert rtnetlink.refresh_addresses(sock, [rtnetlink.Where(9999, VIP, 64)], 2) == [errno.EADDRNOTAVAIL]
-        assert rtnetlink.refresh_addresses(sock, [rtnetlink.Where(9999, vip_testbed.VIP, 24)], 2) == [
+        assert rtnetlink.refresh_addresses(sock, [rtnetlink.InterfaceAddress(9999, VIP, 64)], 2) == [
+            errno.EADDRNOTAVAIL
+        ]
+        assert rtnetlink.refresh_addresses(sock, [rtnetlink.InterfaceAddress(9999, vip_testbed.VIP, 24)], 2) == [
             errno.EADDRNOTAVAIL
         ]
         sock.close()
@@ -352,7 +356,7 @@ async def a_refresh_is_quick() -> None:
             spans = []
             for _ in range(200):
                 begun = time.perf_counter()
-                assert rtnetlink.refresh_addresses(sock, [rtnetlink.Where(index(), vip, prefix)], 5) == [0]
+                assert rtnetlink.refresh_addresses(sock, [rtnetlink.InterfaceAddress(index(), vip, prefix)], 5) == [0]
                 spans.append((time.perf_counter() - begun) * 1000)
             print(f"refresh of {vip}: median {sorted(spans)[100]:.3f} ms, worst {max(spans):.3f} ms")
             assert sorted(spans)[100] < 2
@@ -369,7 +373,7 @@ async def an_end_takes_no_other_address_along() -> None:
         here.base()
         await ended(vip_testbed.VIP)
         assert lives(vip_testbed.BASE) is not None
-        assert sysctl.get("eth0", "promote_secondaries") == 1
+        assert sysctl.get_effective("eth0", "promote_secondaries") == 1
 
 
 @case
@@ -418,17 +422,17 @@ async def gates_that_a_dead_daemon_left() -> None:
         uses = [web]
         gates = Gatekeeper(Timing(), lambda: tuple(uses), lambda ips: None)
         gates.told("")
-        addresses = Addresses(here.netlink, [LOCAL], gates=gates)
+        addresses = VipManager(here.netlink, [LOCAL], gates=gates)
         assert (await addresses.up([(vip, 0, None)]))[0][0] is OperationOutcome.OK and gates.silenced(LOCAL)
-        await addresses.lift_stale([vip])
+        await addresses.remove_stale_gates([vip])
         assert LOCAL in ruleset(), "it is there, so it stays gated"
         uses[0] = replace(web, guard=GuardMode.OFF)
-        await addresses.lift_stale([vip])
+        await addresses.remove_stale_gates([vip])
         assert LOCAL not in ruleset(), "nobody would open it"
         uses[0] = web
-        assert gates.shut([LOCAL]) == "" and LOCAL in ruleset()
+        assert gates.install_gates([LOCAL]) == "" and LOCAL in ruleset()
         ip("addr", "del", f"{LOCAL}/64", "dev", "eth0")
-        await addresses.lift_stale([vip])
+        await addresses.remove_stale_gates([vip])
         assert LOCAL not in ruleset()
         gates.close()
 
@@ -445,7 +449,7 @@ def config(*addresses: Address, pings: tuple[str, ...] = ()) -> ClusterConfig:
 
 async def gather(here: Host, address: Address, pings: tuple[str, ...] = ()) -> host_facts.Look:
     written = config(address, pings=pings)
-    return host_facts.gather(written, written.groups, await here.addresses.look_around(), Path("/nowhere"))
+    return host_facts.gather(written, written.groups, await here.addresses.read_interfaces(), Path("/nowhere"))
 
 
 @case
@@ -455,7 +459,7 @@ async def facts_name_the_interface_of_each_address() -> None:
         ip("link", "set", "back0", "up")
         ip("addr", "add", "10.7.0.1/24", "dev", "back0")
         written = config(Address(VIP), Address("10.7.0.100"))
-        look = host_facts.gather(written, written.groups, await here.addresses.look_around(), Path("/nowhere"))
+        look = host_facts.gather(written, written.groups, await here.addresses.read_interfaces(), Path("/nowhere"))
         (group,) = look.facts.groups
         assert (group.device_of(VIP), group.device_of("10.7.0.100")) == ("eth0", "back0")
 
@@ -466,7 +470,9 @@ async def facts_of_the_host() -> None:
         own = await link_local(here)
         (link,) = json.loads(ip("-j", "link", "show", "eth0"))
         mac = bytes.fromhex(link["address"].replace(":", ""))
-        assert (await here.addresses.look_around()).services([Address(VIP)], ["eth0"]) == (InterfaceInfo(mac, BASE),)
+        assert (await here.addresses.read_interfaces()).list_service_interfaces([Address(VIP)], ["eth0"]) == (
+            InterfaceInfo(mac, BASE),
+        )
 
         look = await gather(here, Address(VIP))
         (group,) = look.facts.groups
@@ -475,9 +481,9 @@ async def facts_of_the_host() -> None:
         assert [(p.ip, p.prefix, p.ifindex) for p in look.places] == [(VIP, 64, index())]
 
         here.base()  # the same card has IPv4, too: then the peer's machine and the network are asked for by that
-        assert (await here.addresses.look_around()).services([Address(VIP), Address(vip_testbed.VIP)], ["eth0"]) == (
-            InterfaceInfo(mac, vip_testbed.BASE),
-        )
+        assert (await here.addresses.read_interfaces()).list_service_interfaces(
+            [Address(VIP), Address(vip_testbed.VIP)], ["eth0"]
+        ) == (InterfaceInfo(mac, vip_testbed.BASE),)
         pings = ("10.9.9.9", "192.168.100.254")
         for wanted, source in ((Address(VIP), BASE), (Address(FAR, 64, "eth0"), own)):
             look = await gather(here, wanted, pings=pings)
@@ -511,9 +517,9 @@ async def connectivity_check_does_not_depend_on_the_vip_prefix() -> None:
 async def stale_gate_of_an_unconfigured_address_is_lifted_at_startup() -> None:
     async with host() as here:
         restored = KernelGuard()
-        assert restored.install([Gate(FAR), Gate("203.0.113.9")]) == ""
+        assert restored.install_gates([Gate(FAR), Gate("203.0.113.9")]) == ""
         gates = Gatekeeper(Timing(), tuple, lambda ips: None)
-        await Addresses(here.netlink, [], gates=gates).lift_stale([])
+        await VipManager(here.netlink, [], gates=gates).remove_stale_gates([])
         assert "hbcore" not in ruleset()
         gates.close()
         restored.close()
@@ -524,8 +530,8 @@ async def neighbours_of_both_families() -> None:
     async with host() as here:
         for address in (PEER, vip_testbed.PEER):
             ip("neigh", "replace", address, "lladdr", here.peer.mac.hex(":"), "dev", "eth0", "nud", "stale")
-        assert [n.ip for n in await here.addresses.neighbours("eth0")] == [vip_testbed.PEER, PEER]
-        assert [n.ip for n in await here.addresses.neighbours("eth0", 1)] == [vip_testbed.PEER]
+        assert [n.ip for n in await here.addresses.list_neighbors("eth0")] == [vip_testbed.PEER, PEER]
+        assert [n.ip for n in await here.addresses.list_neighbors("eth0", 1)] == [vip_testbed.PEER]
 
 
 # --- Neighbour Discovery --------------------------------------------------------------------------------------------
@@ -539,17 +545,17 @@ async def probe_of_a_living_peer() -> None:
         mac, own = here.peer.mac, await link_local(here)
 
         async def probe(source: str, others: tuple[str, ...]) -> ProbeResult:
-            found = await here.arp.probe("eth0", [VIP, PEER, OTHER], source, confirm=[mac], others=others)
-            assert (found.trouble, found.answers[OTHER]) == ("", [])
+            found = await here.arp.probe("eth0", [VIP, PEER, OTHER], source, confirm_macs=[mac], other_sources=others)
+            assert (found.error, found.replies[OTHER]) == ("", [])
             for target in (VIP, PEER):
-                (answer,) = found.answers[target]
+                (answer,) = found.replies[target]
                 assert (answer.mac, answer.confirmed) == (mac, True), (source, others)
-                assert found.begun_ns <= answer.at_ns <= found.ended_ns
+                assert found.started_ns <= answer.at_ns <= found.ended_ns
             return found
 
         for source, others in ((BASE, (BASE, own)), (own, (own,)), (BASE, ()), ("", ())):
             await quick(190, partial(probe, source, others))
-        (foreign,) = (await here.arp.probe("eth0", [VIP], BASE)).answers[VIP]
+        (foreign,) = (await here.arp.probe("eth0", [VIP], BASE)).replies[VIP]
         assert (foreign.mac, foreign.confirmed) == (mac, False)
 
 
@@ -557,20 +563,22 @@ async def probe_of_a_living_peer() -> None:
 async def probe_finds_silence_in_95_ms_and_asks_in_both_protocols_at_once() -> None:
     async with host() as here:
         here.base()
-        own = tuple(a.ip for a in (await here.addresses.look_around()).own("eth0"))
+        own = tuple(a.ip for a in (await here.addresses.read_interfaces()).get_base_addresses("eth0"))
 
         async def probe() -> ProbeResult:
-            found = await here.arp.probe("eth0", [VIP, vip_testbed.VIP], vip_testbed.BASE, others=own)
-            assert found.answers == {VIP: [], vip_testbed.VIP: []}
-            assert found.trouble == ""
+            found = await here.arp.probe("eth0", [VIP, vip_testbed.VIP], vip_testbed.BASE, other_sources=own)
+            assert found.replies == {VIP: [], vip_testbed.VIP: []}
+            assert found.error == ""
             return found
 
         await quick(115, probe)
         here.peer.ip("addr", "add", f"{VIP}/64", "dev", "p0", "nodad")
         here.peer.ip("addr", "add", f"{vip_testbed.VIP}/24", "dev", "p0")
         for source in (vip_testbed.BASE, BASE):  # whichever family the group's first address has
-            found = await here.arp.probe("eth0", [VIP, vip_testbed.VIP], source, confirm=[here.peer.mac], others=own)
-            assert {ip: [a.confirmed for a in answers] for ip, answers in found.answers.items()} == {
+            found = await here.arp.probe(
+                "eth0", [VIP, vip_testbed.VIP], source, confirm_macs=[here.peer.mac], other_sources=own
+            )
+            assert {ip: [a.confirmed for a in answers] for ip, answers in found.replies.items()} == {
                 VIP: [True],
                 vip_testbed.VIP: [True],
             }
@@ -583,29 +591,29 @@ async def a_switch_that_answers_for_a_dead_machine_is_not_confirmed() -> None:
         ghost, own = bytes.fromhex(GHOST.replace(":", "")), await link_local(here)
         for source, others in ((BASE, (BASE, own)), (BASE, ()), ("", ())):
             async with here.peer.program("suppress", VIP, GHOST):
-                found = await here.arp.probe("eth0", [VIP], source, confirm=[ghost], others=others)
-            (answer,) = found.answers[VIP]
+                found = await here.arp.probe("eth0", [VIP], source, confirm_macs=[ghost], other_sources=others)
+            (answer,) = found.replies[VIP]
             assert (answer.mac, answer.confirmed) == (ghost, False), (source, others)
 
 
 @case
 async def our_own_cards_are_nobody() -> None:
     async with host() as here:
-        here.arp.own = frozenset()
+        here.arp.local_macs = frozenset()
         here.peer.second_wire()
         put6("eth1", "accept_dad", 0)
         ip("addr", "add", f"{VIP}/128", "dev", "eth1", "nodad")
-        assert len((await here.arp.probe("eth0", [VIP], BASE)).answers[VIP]) == 1  # it does answer itself
-        here.arp.own = (await here.addresses.look_around()).macs
-        assert (await here.arp.probe("eth0", [VIP], BASE)).answers[VIP] == []
+        assert len((await here.arp.probe("eth0", [VIP], BASE)).replies[VIP]) == 1  # it does answer itself
+        here.arp.local_macs = (await here.addresses.read_interfaces()).macs
+        assert (await here.arp.probe("eth0", [VIP], BASE)).replies[VIP] == []
 
 
 @case
 async def a_probe_that_cannot_leave_says_so() -> None:
     async with host() as here:
         ip("link", "set", "eth0", "down")
-        assert (await here.arp.probe("eth0", [VIP], BASE)).trouble == "ENETDOWN"
-        assert (await here.arp.probe("eth9", [VIP], BASE)).trouble == "ENODEV"
+        assert (await here.arp.probe("eth0", [VIP], BASE)).error == "ENETDOWN"
+        assert (await here.arp.probe("eth9", [VIP], BASE)).error == "ENODEV"
 
 
 @case
@@ -675,19 +683,21 @@ def on_the_peer(role: str, *words: str) -> None:
         asyncio.run(vip_testbed.keep_asking(*words))
     sock = vip_testbed.wire(ndp.ETHERTYPE)
     if role == "listen":
-        vip_testbed.listen(sock, ndp.read)
+        vip_testbed.listen(sock, ndp.parse_frame)
         return
     mac = bytes.fromhex(words[1].replace(":", ""))
     if role == "say":
         for _ in range(int(words[2])):
-            sock.send(ndp.tell(mac, words[0])[0])
+            sock.send(ndp.build_announcements(mac, words[0])[0])
         print("sent", flush=True)
     elif role == "suppress":
         while True:
             frame, _ = sock.recvfrom(128)
-            spoken = ndp.read(frame)
-            if spoken is not None and (spoken.op, spoken.target) == (1, words[0]) and frame[:2] == b"\x33\x33":
-                sock.send(ndp.answer(mac, words[0], spoken.sender if spoken.sender != "::" else "ff02::1"))
+            spoken = ndp.parse_frame(frame)
+            if spoken is not None and (spoken.op, spoken.target_ip) == (1, words[0]) and frame[:2] == b"\x33\x33":
+                sock.send(
+                    ndp.build_advertisement(mac, words[0], spoken.sender_ip if spoken.sender_ip != "::" else "ff02::1")
+                )
     time.sleep(30)
 
 

@@ -47,8 +47,8 @@ def test_hundreds_of_addresses_are_refreshed_and_taken_off_in_one_go() -> None:
     ip("link set eth0 up")
     ip("address add 10.9.0.1/16 dev eth0")
     index = socket.if_nametoindex("eth0")
-    wanted = [rtnetlink.Where(index, f"10.9.{n // 250 + 1}.{n % 250 + 1}", 16) for n in range(500)]
-    wanted += [rtnetlink.Where(index, f"fd09::{n:x}", 64) for n in range(1, 101)]
+    wanted = [rtnetlink.InterfaceAddress(index, f"10.9.{n // 250 + 1}.{n % 250 + 1}", 16) for n in range(500)]
+    wanted += [rtnetlink.InterfaceAddress(index, f"fd09::{n:x}", 64) for n in range(1, 101)]
     there = [one for n, one in enumerate(wanted) if n % 3]
     lines = (f"address add {one.ip}/{one.prefix} dev eth0 valid_lft 60 preferred_lft 60\n" for one in there)
     subprocess.run(["ip", "-batch", "-"], check=True, input="".join(lines), text=True)
@@ -73,7 +73,7 @@ def test_hundreds_of_addresses_are_refreshed_and_taken_off_in_one_go() -> None:
 @in_namespace
 def test_where_there_is_little_room_for_answers_it_takes_more_goes_and_waits_for_none() -> None:
     """None of them is there, so each is answered; an answer without room would be waited for until the timeout."""
-    wanted = [rtnetlink.Where(9999, f"10.9.{n // 250}.{n % 250}", 24) for n in range(1_000)]
+    wanted = [rtnetlink.InterfaceAddress(9999, f"10.9.{n // 250}.{n % 250}", 24) for n in range(1_000)]
     with closing(rtnetlink.open_socket(timeout_s=0)) as sock:
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 13)
         assert rtnetlink.refresh_addresses(sock, wanted, 5) == [errno.EADDRNOTAVAIL] * len(wanted)

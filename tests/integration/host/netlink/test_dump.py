@@ -7,15 +7,15 @@ from typing import Any
 
 from pyroute2 import IPRoute
 
-from hbcore.host.net.vip_placement import HostAddress, Link
-from hbcore.host.netlink.dump import Dumps
+from hbcore.host.net.vip_placement import HostAddress, HostInterface
+from hbcore.host.netlink.dump import NetlinkDumper
 from tests.support.net.netns import in_namespace, ip
 
 
-async def _ours() -> tuple[list[Link], list[HostAddress]]:
-    dumps = Dumps()
+async def _ours() -> tuple[list[HostInterface], list[HostAddress]]:
+    dumps = NetlinkDumper()
     try:
-        return await dumps.links(), await dumps.addresses()
+        return await dumps.list_interfaces(), await dumps.list_addresses()
     finally:
         dumps.close()
 
@@ -43,13 +43,13 @@ def test_links_and_addresses_are_those_that_pyroute2_finds() -> None:
             )
             for one in kernel.get_links()
         }
-        assert {(one.index, one.name, one.mac, one.port_of) for one in links} == theirs
+        assert {(one.index, one.name, one.mac, one.master_index) for one in links} == theirs
         found = {
             (one["index"], _told(one, "IFA_LOCAL") or _told(one, "IFA_ADDRESS"), one["prefixlen"])
             for one in kernel.get_addr()
         }
         assert {(one.ifindex, one.ip, one.prefix) for one in addresses} == found
-    assert {one.ip: (one.label, one.ends) for one in addresses if one.prefix == 24} == {
+    assert {one.ip: (one.label, one.expires) for one in addresses if one.prefix == 24} == {
         "10.1.2.3": ("br0:7", False),
         "10.1.2.4": ("br0", True),
     }

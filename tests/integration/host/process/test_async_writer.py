@@ -15,7 +15,7 @@ import pytest
 from hbcore.host.process import async_writer
 
 LINE = b"x" * 1023 + b"\n"
-MOST = async_writer.ROOM // len(LINE)
+MOST = async_writer.MAX_QUEUED_BYTES // len(LINE)
 
 
 def test_what_finds_no_room_is_counted_and_told_in_its_place() -> None:
@@ -25,27 +25,27 @@ def test_what_finds_no_room_is_counted_and_told_in_its_place() -> None:
 
     def write(line: bytes) -> None:
         begins.wait()
-        async_writer.write(writer, line)
+        async_writer.write_all(writer, line)
 
-    out = async_writer.Outlet(write, lambda count: b"%d lost\n" % count)
+    out = async_writer.AsyncWriter(write, lambda count: b"%d lost\n" % count)
     for _ in range(MOST + 7):
         out.put(LINE)
-    assert not out.drained(0)
+    assert not out.flush(0)
     begins.set()
     with open(reader, "rb") as pipe:
         read = [pipe.readline() for _ in range(MOST + 1)]
         assert read == [LINE] * MOST + [b"7 lost\n"]
-        assert out.drained(60)
+        assert out.flush(60)
         out.put(b"again\n")
         assert pipe.readline() == b"again\n"
-    assert out.drained(60)
+    assert out.flush(60)
     os.close(writer)
 
 
 def test_a_descriptor_that_somebody_made_non_blocking_gets_all() -> None:
     reader, writer = os.pipe()
     os.set_blocking(writer, False)
-    sent = threading.Thread(target=async_writer.write, args=(writer, LINE * 500))
+    sent = threading.Thread(target=async_writer.write_all, args=(writer, LINE * 500))
     sent.start()
     with open(reader, "rb") as pipe:
         assert pipe.read(len(LINE) * 500) == LINE * 500

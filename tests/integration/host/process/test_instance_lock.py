@@ -36,11 +36,11 @@ def holder(folder: Path, how: str) -> subprocess.Popen[bytes]:
 
 def test_a_second_one_is_told_who_is_first(tmp_path: Path) -> None:
     first = holder(tmp_path, "alone")
-    assert instance_lock.take(tmp_path) == first.pid
+    assert instance_lock.acquire(tmp_path) == first.pid
     with first:
         first.kill()
-    assert instance_lock.take(tmp_path) == 0
-    assert (tmp_path / instance_lock.NAME).read_text().strip() == f"{os.getpid()}"
+    assert instance_lock.acquire(tmp_path) == 0
+    assert (tmp_path / instance_lock.LOCK_FILE).read_text().strip() == f"{os.getpid()}"
 
 
 def test_it_is_held_until_the_daemon_is_gone_too(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -48,35 +48,35 @@ def test_it_is_held_until_the_daemon_is_gone_too(tmp_path: Path, monkeypatch: py
     with first:
         first.kill()
     with monkeypatch.context() as patch:
-        patch.setattr(instance_lock, "WAIT_S", 0.5)
+        patch.setattr(instance_lock, "ACQUIRE_TIMEOUT_S", 0.5)
         begun = time.monotonic()
-        assert instance_lock.take(tmp_path) == first.pid and time.monotonic() - begun >= 0.5
+        assert instance_lock.acquire(tmp_path) == first.pid and time.monotonic() - begun >= 0.5
     os.killpg(first.pid, 9)
-    assert instance_lock.take(tmp_path) == 0
+    assert instance_lock.acquire(tmp_path) == 0
 
 
 def test_one_that_takes_the_place_is_waited_for(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(instance_lock, "WAIT_S", 60)
+    monkeypatch.setattr(instance_lock, "ACQUIRE_TIMEOUT_S", 60)
     first = holder(tmp_path, "spawn")
     with first:
         first.kill()
-    write = f"sleep 0.3; echo $$ >{tmp_path}/{instance_lock.NAME}; exec -a hbcored sleep 60"
+    write = f"sleep 0.3; echo $$ >{tmp_path}/{instance_lock.LOCK_FILE}; exec -a hbcored sleep 60"
     with subprocess.Popen(["bash", "-c", write], start_new_session=True) as successor:
-        assert instance_lock.take(tmp_path) == successor.pid
+        assert instance_lock.acquire(tmp_path) == successor.pid
         os.killpg(first.pid, 9)
         successor.kill()
 
 
 def test_the_number_in_a_file_that_is_left_over_is_nobodys(tmp_path: Path) -> None:
     first = holder(tmp_path, "alone")
-    assert instance_lock.holder(tmp_path) == first.pid
+    assert instance_lock.find_holder(tmp_path) == first.pid
     with subprocess.Popen(["bash", "-c", "exec -a 'less hbcored.log' sleep 60"]) as other:
         while b"hbcored" not in Path(f"/proc/{other.pid}/cmdline").read_bytes().split(b"\0")[0]:
             time.sleep(0.01)
         with first:
             first.kill()
-        (tmp_path / instance_lock.NAME).write_text(f"{other.pid}\n")  # it was given the number of the dead one
-        assert instance_lock.holder(tmp_path) == 0
+        (tmp_path / instance_lock.LOCK_FILE).write_text(f"{other.pid}\n")  # it was given the number of the dead one
+        assert instance_lock.find_holder(tmp_path) == 0
         other.kill()
 
 
@@ -85,5 +85,5 @@ def test_a_service_that_outlives_us_does_not_hold_it(tmp_path: Path) -> None:
     service = next(int(p) for p in Path(f"/proc/{first.pid}/task/{first.pid}/children").read_text().split())
     with first:
         first.kill()
-    assert instance_lock.take(tmp_path) == 0
+    assert instance_lock.acquire(tmp_path) == 0
     os.kill(service, 9)

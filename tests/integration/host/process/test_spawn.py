@@ -8,7 +8,7 @@ import shutil
 import signal
 from pathlib import Path
 
-from hbcore.host.process.spawn import NOT_RUN, spawn
+from hbcore.host.process.spawn import EXIT_EXEC_FAILED, spawn
 
 
 def _hold(program: Path) -> tuple[int, int]:
@@ -66,4 +66,4 @@ def test_a_program_begins_with_ordinary_signals_and_the_descriptors_that_were_le
 
 
 def test_a_program_that_is_not_there_is_an_exit_status() -> None:
-    assert os.waitstatus_to_exitcode(os.waitpid(spawn(["/none"], {}), 0)[1]) == NOT_RUN
+    assert os.waitstatus_to_exitcode(os.waitpid(spawn(["/none"], {}), 0)[1]) == EXIT_EXEC_FAILED

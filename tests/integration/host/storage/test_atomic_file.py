@@ -54,10 +54,10 @@ def test_a_newer_format_is_refused_by_name_and_left_alone(tmp_path: Path) -> Non
     path = tmp_path / "engine.json"
     atomic_file.write(path, 3, {"from": "the future"})
     before = path.read_bytes()
-    with pytest.raises(atomic_file.NewerFormat) as caught:
+    with pytest.raises(atomic_file.NewerFormatError) as caught:
         atomic_file.read(path, 2, State)
     assert caught.value.code == "state-newer-format"
-    assert caught.value.args_ == {"path": str(path), "found": "3", "known": "2"}
+    assert caught.value.details == {"path": str(path), "found": "3", "known": "2"}
     assert path.read_bytes() == before
 
 
@@ -69,7 +69,7 @@ def test_any_flipped_bit_of_the_payload_is_noticed(tmp_path: Path, where: int) -
     start = data.index(b"payload") + 10
     data[start + where * (len(data) - start - 2) // 8] ^= 1
     path.write_bytes(bytes(data))
-    with pytest.raises(atomic_file.Damaged):
+    with pytest.raises(atomic_file.DamagedFileError):
         atomic_file.read(path, 1, State)
 
 
@@ -79,14 +79,14 @@ def test_any_flipped_bit_of_the_payload_is_noticed(tmp_path: Path, where: int) -
 def test_what_is_no_envelope_is_damaged_not_absent(tmp_path: Path, text: str) -> None:
     path = tmp_path / "engine.json"
     path.write_text(text)
-    with pytest.raises(atomic_file.Damaged):
+    with pytest.raises(atomic_file.DamagedFileError):
         atomic_file.read(path, 1, State)
 
 
 def test_a_payload_of_another_shape_is_damaged(tmp_path: Path) -> None:
     path = tmp_path / "engine.json"
     atomic_file.write(path, 1, {"epoch": "seven"})
-    with pytest.raises(atomic_file.Damaged):
+    with pytest.raises(atomic_file.DamagedFileError):
         atomic_file.read(path, 1, State)
 
 
@@ -95,12 +95,12 @@ def test_too_large_is_refused_both_ways(tmp_path: Path) -> None:
     with pytest.raises(ValueError, match="bytes"):
         atomic_file.write(path, 1, "x" * atomic_file.MAX_BYTES)
     path.write_bytes(b" " * (atomic_file.MAX_BYTES + 1))
-    with pytest.raises(atomic_file.Damaged):
+    with pytest.raises(atomic_file.DamagedFileError):
         atomic_file.read(path, 1, State)
 
 
 def test_a_folder_in_its_place_is_unreadable_not_absent(tmp_path: Path) -> None:
-    with pytest.raises(atomic_file.Unreadable) as caught:
+    with pytest.raises(atomic_file.UnreadableFileError) as caught:
         atomic_file.read(tmp_path, 1, State)
     assert caught.value.code == "state-unreadable"
 
@@ -108,7 +108,7 @@ def test_a_folder_in_its_place_is_unreadable_not_absent(tmp_path: Path) -> None:
 def test_unknown_older_format_is_rejected(tmp_path: Path) -> None:
     path = tmp_path / "engine.json"
     atomic_file.write(path, 0, State(7))
-    with pytest.raises(atomic_file.Damaged):
+    with pytest.raises(atomic_file.DamagedFileError):
         atomic_file.read(path, 1, State)
 
 
@@ -169,6 +169,6 @@ def test_reserved_writes_allocate_nothing(tmp_path: Path) -> None:
     before = {(file.stat().st_ino, file.stat().st_size) for file in tmp_path.iterdir()}
     for state in (State(1, ["x" * 500]), State(2), State(3, ["y"])):
         atomic_file.write(path, 1, state, reserve=True)
-        atomic_file.probe(path)
+        atomic_file.probe_write(path)
         assert atomic_file.read(path, 1, State) == state
         assert {(file.stat().st_ino, file.stat().st_size) for file in tmp_path.iterdir()} == before

@@ -12,10 +12,16 @@ from pathlib import Path
 import pytest
 
 from hbcore.host.storage import config_versions
-from hbcore.host.storage.config_versions import ChangedMeanwhile, Relation, Step, Version, Versions
+from hbcore.host.storage.config_versions import (
+    ConcurrentChangeError,
+    StoredVersion,
+    VersionRef,
+    VersionRelation,
+    VersionStore,
+)
 
-A, B, C = Step("a", "1"), Step("b", "2"), Step("c", "3")
-HAND = Step("", "9")
+A, B, C = VersionRef("a", "1"), VersionRef("b", "2"), VersionRef("c", "3")
+HAND = VersionRef("", "9")
 
 
 @pytest.mark.parametrize(
@@ -29,64 +35,66 @@ HAND = Step("", "9")
         ([HAND, A], [B, A], "apart"),  # edited here by hand
         ([A], [HAND, A], "apart"),  # and there: only a person knows whether that was meant for all
         ([HAND, A], [HAND, B, A], "same"),
-        ([Step("", "1")], [B, A], "behind"),  # a new node with the files of the first version
-        ([Step("", "1")], [B], "apart"),
-        ([Step("x", "1")], [Step("y", "1"), B], "same"),
-        ([A, B], [B, A, Step("b", "2")], "apart"),  # each has the other's: nobody can tell
+        ([VersionRef("", "1")], [B, A], "behind"),  # a new node with the files of the first version
+        ([VersionRef("", "1")], [B], "apart"),
+        ([VersionRef("x", "1")], [VersionRef("y", "1"), B], "same"),
+        ([A, B], [B, A, VersionRef("b", "2")], "apart"),  # each has the other's: nobody can tell
     ],
 )
-def test_who_is_behind(mine: list[Step], theirs: list[Step], relation: str) -> None:
-    assert config_versions.relation(mine, theirs) == relation
-    turned = {"behind": Relation.AHEAD, "ahead": Relation.BEHIND}
-    assert config_versions.relation(theirs, mine) == turned.get(relation, relation)
+def test_who_is_behind(mine: list[VersionRef], theirs: list[VersionRef], relation: str) -> None:
+    assert config_versions.compare_histories(mine, theirs) == relation
+    turned = {"behind": VersionRelation.AHEAD, "ahead": VersionRelation.BEHIND}
+    assert config_versions.compare_histories(theirs, mine) == turned.get(relation, relation)
 
 
-def node(place: Path, haresources: bytes = b"node1 10.0.0.1\n") -> Versions:
+def node(place: Path, haresources: bytes = b"node1 10.0.0.1\n") -> VersionStore:
     place.mkdir()
     (place / "ha.cf").write_bytes(place.name.encode())  # each node's own affair
     (place / "haresources").write_bytes(haresources)
-    return Versions(place)
+    return VersionStore(place)
 
 
-def change(node: Versions, text: bytes, id: str = "") -> Version:
-    before = node.present()
-    return node.commit(before, {**before, "haresources": text, "hbcore.yaml": b"x"}, at=1.0, by="me", what="w", id=id)
+def change(node: VersionStore, text: bytes, id: str = "") -> StoredVersion:
+    before = node.read_files()
+    return node.commit(
+        before, {**before, "haresources": text, "hbcore.yaml": b"x"}, at=1.0, by="me", command="w", id=id
+    )
 
 
-def catch_up(here: Versions, there: Versions) -> None:
+def catch_up(here: VersionStore, there: VersionStore) -> None:
     """As hbcore.admin.change.worker does."""
-    mine, theirs = here.steps(), there.steps()
-    if config_versions.relation(mine, theirs) is Relation.BEHIND:
-        here.take(there.all()[0], mine[0].digest)
+    mine, theirs = here.list_refs(), there.list_refs()
+    if config_versions.compare_histories(mine, theirs) is VersionRelation.BEHIND:
+        here.apply_remote(there.list_versions()[0], mine[0].digest)
 
 
 def test_a_change_is_taken_once_and_only_onto_what_it_was_made_from(tmp_path: Path) -> None:
     one, two = node(tmp_path / "one"), node(tmp_path / "two")
     made = change(one, b"node1 10.0.0.2\n")
-    onto = two.steps()[0].digest
-    assert two.take(made, onto).id == two.take(made, onto).id == made.id
-    assert two.present() == {**one.present(), "ha.cf": b"two"}
+    onto = two.list_refs()[0].digest
+    assert two.apply_remote(made, onto).id == two.apply_remote(made, onto).id == made.id
+    assert two.read_files() == {**one.read_files(), "ha.cf": b"two"}
     second = change(two, b"node1 10.0.0.3\n")
-    with pytest.raises(ChangedMeanwhile):
-        one.take(second, onto)
+    with pytest.raises(ConcurrentChangeError):
+        one.apply_remote(second, onto)
     catch_up(one, two)
-    assert one.steps()[0] == two.steps()[0] and one.present()["haresources"] == b"node1 10.0.0.3\n"
+    assert one.list_refs()[0] == two.list_refs()[0] and one.read_files()["haresources"] == b"node1 10.0.0.3\n"
 
 
 def test_a_disk_that_refuses_leaves_all_as_it_was(tmp_path: Path) -> None:
     one = node(tmp_path / "one")
     (tmp_path / "one/hbcore.yaml").symlink_to(tmp_path / "not mounted" / "hbcore.yaml")
-    before = one.present()
+    before = one.read_files()
     with pytest.raises(FileNotFoundError):
         change(one, b"node1 10.0.0.2\n")
-    one.finish()
-    assert one.present() == before and [version.what for version in one.all()] == [""]
+    one.complete_pending()
+    assert one.read_files() == before and [version.command for version in one.list_versions()] == [""]
 
 
 def test_a_file_that_is_too_long_is_never_cut(tmp_path: Path) -> None:
-    one = node(tmp_path / "one", b"#" * (config_versions.MAX_FILE + 1))
+    one = node(tmp_path / "one", b"#" * (config_versions.MAX_FILE_BYTES + 1))
     with pytest.raises(OSError, match="too large"):
-        one.present()
+        one.read_files()
 
 
 def _dies(deed: object, at: int) -> bool:
@@ -118,17 +126,17 @@ def test_a_crash_at_any_moment_leaves_the_old_files_or_the_new_on_both_nodes(tmp
         place.mkdir()
         one, two = node(place / "one", old), node(place / "two", old)
 
-        def everywhere(one: Versions = one, two: Versions = two) -> None:
-            onto = two.steps()[0].digest
-            two.take(change(one, new), onto)
+        def everywhere(one: VersionStore = one, two: VersionStore = two) -> None:
+            onto = two.list_refs()[0].digest
+            two.apply_remote(change(one, new), onto)
 
         died = _dies(everywhere, at)
         for each in (one, two):
-            each.finish()
+            each.complete_pending()
         catch_up(two, one)
         catch_up(one, two)
-        left = one.present()
-        assert left == {**two.present(), "ha.cf": b"one"}, at
+        left = one.read_files()
+        assert left == {**two.read_files(), "ha.cf": b"one"}, at
         assert (left["haresources"], left["hbcore.yaml"]) in ((old, None), (new, b"x")), at
         seen.add(left["haresources"])
         if not died:

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.host.storage.free_space import without_room
+from hbcore.host.storage.free_space import parse_full_filesystems
 
 DF = """Mounted on                 1K-blocks     Avail  Inodes   IFree
 /                          264212084  70652252 16777216 15875006
@@ -45,8 +45,8 @@ print(place in asyncio.run(full()))
 
 
 def test_what_nobody_can_write_to_or_counts_no_inodes_is_not_full() -> None:
-    assert without_room(DF, MOUNTS) == FULL
-    assert without_room("", MOUNTS) == without_room(DF, "") == []
+    assert parse_full_filesystems(DF, MOUNTS) == FULL
+    assert parse_full_filesystems("", MOUNTS) == parse_full_filesystems(DF, "") == []
 
 
 @pytest.mark.needs("unshare", "mount", "df")

@@ -12,12 +12,12 @@ import pytest
 from hbcore.admin import name_matching
 from hbcore.admin.change.changeset import Draft
 from hbcore.api.errors import ControlError
-from hbcore.host.storage.config_versions import Versions
+from hbcore.host.storage.config_versions import VersionStore
 
 
 def draft(place: Path, before: str, after: str) -> Draft:
     texts = [{"ha.cf": b"", "haresources": text.encode(), "hbcore.yaml": None} for text in (before, after)]
-    return Draft(Versions(place), texts[0], texts[1], None, {})
+    return Draft(VersionStore(place), texts[0], texts[1], None, {})
 
 
 @pytest.mark.parametrize(

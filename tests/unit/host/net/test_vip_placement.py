@@ -8,16 +8,23 @@ import struct
 import pytest
 
 from hbcore.host.neighbor import arp_frames
-from hbcore.host.net.interface_table import Tables
-from hbcore.host.net.vip_placement import HostAddress, Labels, Link, Refused, Resolved, dependents
+from hbcore.host.net.interface_table import InterfaceTable
+from hbcore.host.net.vip_placement import (
+    HostAddress,
+    HostInterface,
+    LabelAllocator,
+    PlacementFailure,
+    VipPlacement,
+    find_dependents,
+)
 from hbcore.model.config import Address
 from tests.support.net.bpf import run_filter
 
 MAC = bytes.fromhex("020000000001")
-LO = Link(1, "lo", b"", True, True, True)
-ETH0 = Link(2, "eth0", MAC, True, True, False)
-ETH1 = Link(3, "eth1", MAC, True, True, False)
-DOWN = Link(4, "eth2", MAC, False, False, False)
+LO = HostInterface(1, "lo", b"", True, True, True)
+ETH0 = HostInterface(2, "eth0", MAC, True, True, False)
+ETH1 = HostInterface(3, "eth1", MAC, True, True, False)
+DOWN = HostInterface(4, "eth2", MAC, False, False, False)
 LINKS = [LO, ETH0, ETH1, DOWN]
 VIP = "192.168.100.100"
 VIPS = {VIP, "192.168.100.101"}
@@ -29,22 +36,22 @@ HAVE = [
 ]
 
 
-def placed(wanted: Address, have: list[HostAddress] = HAVE, links: list[Link] = LINKS) -> Resolved:
-    found = Tables(links, have, VIPS).resolve(wanted)
-    assert isinstance(found, Resolved), found
+def placed(wanted: Address, have: list[HostAddress] = HAVE, links: list[HostInterface] = LINKS) -> VipPlacement:
+    found = InterfaceTable(links, have, VIPS).resolve(wanted)
+    assert isinstance(found, VipPlacement), found
     return found
 
 
 def refused(wanted: Address, have: list[HostAddress] = HAVE) -> tuple[str, dict[str, str]]:
-    found = Tables(LINKS, have, VIPS).resolve(wanted)
-    assert isinstance(found, Refused), found
+    found = InterfaceTable(LINKS, have, VIPS).resolve(wanted)
+    assert isinstance(found, PlacementFailure), found
     return found.code, dict(found.args)
 
 
 def test_as_the_tutorial_writes_it() -> None:
     place = placed(Address(VIP, 24, "eth0", "192.168.100.255"))
-    assert place == Resolved(2, "eth0", VIP, 24, "192.168.100.255", "eth0:0", "192.168.100.1")
-    assert place.shown == "192.168.100.100/24 eth0:0"
+    assert place == VipPlacement(2, "eth0", VIP, 24, "192.168.100.255", "eth0:0", "192.168.100.1")
+    assert place.description == "192.168.100.100/24 eth0:0"
 
 
 def test_a_bare_address_finds_device_netmask_and_broadcast() -> None:
@@ -91,11 +98,11 @@ def test_refusals_name_what_there_is() -> None:
 
 
 def label(device: str, ip: str, alias: str, have: list[HostAddress]) -> str:
-    labels = Labels(device)
+    labels = LabelAllocator(device)
     for one in have:
-        labels.take(one)
-    given = labels.give(ip, alias)
-    assert labels.give(ip, alias) == given and (not given or labels.give("192.0.2.1", "") != given)
+        labels.register(one)
+    given = labels.allocate(ip, alias)
+    assert labels.allocate(ip, alias) == given and (not given or labels.allocate("192.0.2.1", "") != given)
     return given
 
 
@@ -116,8 +123,8 @@ def test_point_to_point_prefixes_have_no_broadcast() -> None:
 
 
 def test_an_address_on_loopback_is_not_there() -> None:
-    assert Tables(LINKS, [HostAddress(1, VIP, 32, "lo", False)], VIPS).instances(VIP) == []
-    assert len(Tables(LINKS, [HostAddress(2, VIP, 24, "eth0:0", True)], VIPS).instances(VIP)) == 1
+    assert InterfaceTable(LINKS, [HostAddress(1, VIP, 32, "lo", False)], VIPS).find_addresses(VIP) == []
+    assert len(InterfaceTable(LINKS, [HostAddress(2, VIP, 24, "eth0:0", True)], VIPS).find_addresses(VIP)) == 1
 
 
 def test_what_the_kernel_takes_along() -> None:
@@ -128,38 +135,38 @@ def test_what_the_kernel_takes_along() -> None:
         HostAddress(3, "192.168.100.103", 24, "eth1:0", True),  # another card
         HostAddress(2, "192.168.101.104", 24, "eth0:3", True),  # another subnet
     ]
-    assert dependents([first], [first, *others]) == others[:1]
-    assert dependents([others[0]], [first, *others]) == []
+    assert find_dependents([first], [first, *others]) == others[:1]
+    assert find_dependents([others[0]], [first, *others]) == []
 
 
 def test_gratuitous_frame_by_hand() -> None:
     expected = bytes.fromhex(
         "ffffffffffff 020000000001 0806 0001 0800 06 04 0001 020000000001 c0a86464 000000000000 c0a86464"
     )
-    assert arp_frames.build(arp_frames.REQUEST, MAC, VIP, VIP) == expected.ljust(60, b"\0")
-    reply = arp_frames.build(arp_frames.REPLY, MAC, VIP, VIP)
+    assert arp_frames.build_frame(arp_frames.REQUEST, MAC, VIP, VIP) == expected.ljust(60, b"\0")
+    reply = arp_frames.build_frame(arp_frames.REPLY, MAC, VIP, VIP)
     assert (reply[20:22], reply[32:38]) == (b"\0\2", b"\xff" * 6)
 
 
 def test_frames_read_back_and_nothing_else_is_read() -> None:
-    frame = arp_frames.build(arp_frames.REQUEST, MAC, "10.0.0.1", VIP)
-    assert arp_frames.read(frame) == arp_frames.Spoken(arp_frames.REQUEST, MAC, "10.0.0.1", VIP, MAC)
-    assert arp_frames.read(frame[:42]) is not None
-    assert arp_frames.read(frame[:41]) is None
-    assert arp_frames.read(b"") is None
+    frame = arp_frames.build_frame(arp_frames.REQUEST, MAC, "10.0.0.1", VIP)
+    assert arp_frames.parse_frame(frame) == arp_frames.NeighborPacket(arp_frames.REQUEST, MAC, "10.0.0.1", VIP, MAC)
+    assert arp_frames.parse_frame(frame[:42]) is not None
+    assert arp_frames.parse_frame(frame[:41]) is None
+    assert arp_frames.parse_frame(b"") is None
     for at, value in ((12, 0x86), (14, 9), (16, 9), (18, 8), (19, 16), (21, 8)):
         broken = bytearray(frame)
         broken[at] = value
-        assert arp_frames.read(bytes(broken)) is None, at
+        assert arp_frames.parse_frame(bytes(broken)) is None, at
 
 
 @pytest.mark.parametrize("count", [0, 1, 2, 50, 100, 101, 500])
 def test_the_filter_passes_what_is_asked_for(count: int) -> None:
     ips = [socket.inet_ntoa(struct.pack("!I", 0x0A000000 + n)) for n in range(count)]
-    program = arp_frames.only_about(ips)
+    program = arp_frames.build_filter(ips)
     assert len(program) // 8 <= 255
     for ip in ips:
-        assert run_filter(program, arp_frames.build(1, MAC, ip, "192.0.2.1"))
-        assert run_filter(program, arp_frames.build(1, MAC, "192.0.2.1", ip))
-    other = run_filter(program, arp_frames.build(1, MAC, "192.0.2.1", "192.0.2.2"))
+        assert run_filter(program, arp_frames.build_frame(1, MAC, ip, "192.0.2.1"))
+        assert run_filter(program, arp_frames.build_frame(1, MAC, "192.0.2.1", ip))
+    other = run_filter(program, arp_frames.build_frame(1, MAC, "192.0.2.1", "192.0.2.2"))
     assert bool(other) is False

@@ -7,11 +7,11 @@ from queue import SimpleQueue
 
 import pytest
 
-from hbcore.host.process.worker_thread import Beside
+from hbcore.host.process.worker_thread import WorkerThread
 
 
 def test_nobody_waits_and_of_one_thing_no_more_than_one_does() -> None:
-    beside, held, done = Beside(), threading.Event(), SimpleQueue[str]()
+    beside, held, done = WorkerThread(), threading.Event(), SimpleQueue[str]()
     begun = threading.Event()
 
     def stuck() -> None:
@@ -19,11 +19,11 @@ def test_nobody_waits_and_of_one_thing_no_more_than_one_does() -> None:
         held.wait()
         done.put("first")
 
-    beside.do("look", stuck)
+    beside.submit("look", stuck)
     assert begun.wait(10)
     for name in ("second", "third"):
-        beside.do("look", lambda name=name: done.put(name))  # type: ignore[misc]
-    beside.do("refresh", lambda: done.put("other"))
+        beside.submit("look", lambda name=name: done.put(name))  # type: ignore[misc]
+    beside.submit("refresh", lambda: done.put("other"))
     assert done.empty()
     held.set()
     assert [done.get(timeout=10) for _ in range(3)] == ["first", "second", "other"]
@@ -36,5 +36,5 @@ def test_without_a_thread_it_is_done_all_the_same(monkeypatch: pytest.MonkeyPatc
     done: list[int] = []
     with monkeypatch.context() as patch:
         patch.setattr(threading.Thread, "start", refused)
-        Beside().do("look", lambda: done.append(1))
+        WorkerThread().submit("look", lambda: done.append(1))
     assert done == [1]

@@ -40,7 +40,7 @@ def whole() -> bytes:
     """The bytes of a valid state file."""
     with TemporaryDirectory() as folder:
         node_state.save(Path(folder), STORED)
-        return (Path(folder) / node_state.STATE).read_bytes().rstrip()
+        return (Path(folder) / node_state.STATE_FILE).read_bytes().rstrip()
 
 
 VALID = whole()
@@ -77,12 +77,12 @@ def test_a_damaged_file_is_kept_aside_and_the_node_knows_nothing(tmp_path: Path,
     (tmp_path / "state.json").write_bytes(DAMAGED[name])
     stored, kept = node_state.load(tmp_path, NOW)
     assert stored == StoredState()
-    assert kept is not None and kept.code == "state-damaged" and kept.trouble.isprintable()
-    assert (kept.path, kept.kept) == (str(tmp_path / "state.json"), f"{tmp_path}/state.json.damaged-{UTC}")
-    assert Path(kept.kept).read_bytes() == DAMAGED[name]
+    assert kept is not None and kept.code == "state-damaged" and kept.reason.isprintable()
+    assert (kept.path, kept.moved_to) == (str(tmp_path / "state.json"), f"{tmp_path}/state.json.damaged-{UTC}")
+    assert Path(kept.moved_to).read_bytes() == DAMAGED[name]
     assert [path.name for path in tmp_path.iterdir()] == [f"state.json.damaged-{UTC}"]
     sentence = format_message(kept.code, **dict(kept.args))
-    assert kept.path in sentence and kept.kept in sentence and "{" not in sentence.replace(kept.trouble, "")
+    assert kept.path in sentence and kept.moved_to in sentence and "{" not in sentence.replace(kept.reason, "")
     for lost in ("which groups it may run", "settings last agreed", "failbacks"):
         assert lost in sentence
     assert node_state.load(tmp_path, NOW) == (StoredState(), None)  # it goes on as one that never had any
@@ -91,7 +91,7 @@ def test_a_damaged_file_is_kept_aside_and_the_node_knows_nothing(tmp_path: Path,
 @pytest.mark.parametrize("payload", [b"7}", b'{"groups":' + DEEP + b"]" * len(DEEP) + b"}}", b'"\xff"}'])
 def test_a_payload_whose_checksum_fits_is_looked_at_too(tmp_path: Path, payload: bytes) -> None:
     raw = payload[:-1]
-    head = b'{"format":1,"checksum":"' + atomic_file._checksum(raw).encode() + b'","payload":'
+    head = b'{"format":1,"checksum":"' + atomic_file._compute_checksum(raw).encode() + b'","payload":'
     (tmp_path / "state.json").write_bytes(head + payload)
     assert node_state.load(tmp_path, NOW)[1] is not None
 
@@ -100,31 +100,31 @@ def test_the_kept_ones_are_never_overwritten_and_five_stay(tmp_path: Path) -> No
     for number in range(8):
         (tmp_path / "state.json").write_text(str(number))
         _, kept = node_state.load(tmp_path, NOW + number // 2)  # two in a second
-        assert kept is not None and Path(kept.kept).read_text() == str(number)
+        assert kept is not None and Path(kept.moved_to).read_text() == str(number)
     names = sorted(path.name for path in tmp_path.iterdir())
     assert [(tmp_path / name).read_text() for name in names] == ["3", "4", "5", "6", "7"]
     (tmp_path / "state.json").write_text("8")  # the clock was reset meanwhile: what is newest is kept all the same
     _, kept = node_state.load(tmp_path, 0)
-    assert kept is not None and kept.kept.endswith("state.json.damaged-19700101T000000Z")
-    assert Path(kept.kept).read_text() == "8" and len(list(tmp_path.iterdir())) == 5
+    assert kept is not None and kept.moved_to.endswith("state.json.damaged-19700101T000000Z")
+    assert Path(kept.moved_to).read_text() == "8" and len(list(tmp_path.iterdir())) == 5
     (tmp_path / "incarnation.json").write_text("")
-    node_state.next_incarnation(tmp_path, NOW)
+    node_state.advance_incarnation(tmp_path, NOW)
     assert len([path for path in tmp_path.iterdir() if path.name.startswith("state.json")]) == 5
 
 
 def test_a_newer_format_and_what_cannot_be_read_are_refused_and_left_as_they_are(tmp_path: Path) -> None:
     newer = VALID.replace(b'"format":1', b'"format":2')
     (tmp_path / "state.json").write_bytes(newer)
-    with pytest.raises(atomic_file.NewerFormat):
+    with pytest.raises(atomic_file.NewerFormatError):
         node_state.load(tmp_path, NOW)
     assert (tmp_path / "state.json").read_bytes() == newer
     (tmp_path / "state.json").unlink()
     (tmp_path / "state.json").mkdir()
-    with pytest.raises(atomic_file.Unreadable):
+    with pytest.raises(atomic_file.UnreadableFileError):
         node_state.load(tmp_path, NOW)
     (tmp_path / "incarnation.json").symlink_to("incarnation.json")
-    with pytest.raises(atomic_file.Unreadable):
-        node_state.next_incarnation(tmp_path, NOW)
+    with pytest.raises(atomic_file.UnreadableFileError):
+        node_state.advance_incarnation(tmp_path, NOW)
     assert sorted(os.listdir(tmp_path)) == ["incarnation.json", "state.json"]
 
 
@@ -133,33 +133,33 @@ def test_where_it_cannot_be_kept_aside_nothing_is_lost_in_silence(tmp_path: Path
     path = tmp_path / ("x" * 245)
     path.write_bytes(b"damaged")
     with pytest.raises(OSError, match="too long"):
-        atomic_file.recover(path, 1, StoredState, NOW)
+        atomic_file.read_or_quarantine(path, 1, StoredState, NOW)
     assert path.read_bytes() == b"damaged"
 
 
 def test_the_incarnation_counts_up_and_from_the_clock_where_it_is_lost(tmp_path: Path) -> None:
-    assert node_state.next_incarnation(tmp_path, NOW) == (NOW, None)
-    assert node_state.next_incarnation(tmp_path, NOW) == (NOW + 1, None)
-    assert node_state.next_incarnation(tmp_path, NOW - 1000) == (NOW + 2, None)  # the clock was set back
+    assert node_state.advance_incarnation(tmp_path, NOW) == (NOW, None)
+    assert node_state.advance_incarnation(tmp_path, NOW) == (NOW + 1, None)
+    assert node_state.advance_incarnation(tmp_path, NOW - 1000) == (NOW + 2, None)  # the clock was set back
     (tmp_path / "incarnation.json").write_bytes(b"\x00" * 90)
-    again, kept = node_state.next_incarnation(tmp_path, NOW + 60)
+    again, kept = node_state.advance_incarnation(tmp_path, NOW + 60)
     assert again == NOW + 60
     assert kept is not None and kept.code == "incarnation-damaged" and kept.code in CATALOG
-    assert kept.kept == f"{tmp_path}/incarnation.json.damaged-20261126T131515Z"
-    assert node_state.next_incarnation(tmp_path, NOW + 60) == (NOW + 61, None)
+    assert kept.moved_to == f"{tmp_path}/incarnation.json.damaged-20261126T131515Z"
+    assert node_state.advance_incarnation(tmp_path, NOW + 60) == (NOW + 61, None)
 
 
 def test_what_was_lost_is_told_through_the_environment() -> None:
     environment: dict[str, str] = {}
-    assert node_state.told(environment) == []
+    assert node_state.get_quarantined(environment) == []
     lost = [
-        atomic_file.Kept("/a/state.json", "/a/state.json.damaged-x", "checksum"),
-        atomic_file.Kept("/b c", '"', "\n"),
+        atomic_file.QuarantinedFile("/a/state.json", "/a/state.json.damaged-x", "checksum"),
+        atomic_file.QuarantinedFile("/b c", '"', "\n"),
     ]
-    node_state.tell(lost, environment)
-    assert node_state.told(environment) == lost
-    node_state.tell([], environment)
-    assert node_state.told(environment) == []
+    node_state.export_quarantined(lost, environment)
+    assert node_state.get_quarantined(environment) == lost
+    node_state.export_quarantined([], environment)
+    assert node_state.get_quarantined(environment) == []
 
 
 # -- any damage -----------------------------------------------------------------------------------------------------
@@ -203,15 +203,15 @@ def test_no_damage_crashes_it_or_is_read_as_something_else(seed: int) -> None:
         (folder / "state.json").write_bytes(data)
         try:
             stored, kept = node_state.load(folder, NOW)
-        except atomic_file.NewerFormat:  # the number of the format was hit
+        except atomic_file.NewerFormatError:  # the number of the format was hit
             assert (folder / "state.json").read_bytes() == data
-            assert msgspec.json.decode(data, type=atomic_file.Envelope).format > node_state.STATE_FORMAT
+            assert msgspec.json.decode(data, type=atomic_file.FileEnvelope).format > node_state.STATE_FORMAT
             return
         if kept is None:
             assert stored == STORED  # nothing that counts was hit, such as a blank or a repeated key
         else:
             assert stored == StoredState()
-            assert Path(kept.kept).read_bytes() == data
+            assert Path(kept.moved_to).read_bytes() == data
 
 
 @pytest.mark.slow
@@ -224,7 +224,7 @@ def test_the_corpus_holds_every_outcome(tmp_path: Path) -> None:
         (folder / "state.json").write_bytes(damaged(seed))
         try:
             seen.add("damaged" if node_state.load(folder, NOW)[1] else "harmless")
-        except atomic_file.NewerFormat:
+        except atomic_file.NewerFormatError:
             seen.add("newer")
         shutil.rmtree(folder)
     assert seen == {"damaged", "newer", "harmless"}

@@ -113,12 +113,12 @@ def test_a_capture_of_ipv6_is_read(tmp_path: Path) -> None:
     vip, client = "fd00::9", "fd00::1"
     packet6 = mac(C) + mac(A) + b"\x86\xdd" + bytes(8) + inet_pton(AF_INET6, vip) + bytes(40)
     frames = [
-        (1.0, ndp.ask(mac(C), client, vip)),
-        (1.1, ndp.answer(mac(A), vip, client, mac(C))),
+        (1.0, ndp.build_request(mac(C), client, vip)),
+        (1.1, ndp.build_advertisement(mac(A), vip, client, mac(C))),
         (1.2, packet6),
-        (1.3, ndp.tell(mac(B), "fd00::8")[0]),  # of another address
-        (1.4, ndp.tell(mac(B), vip)[0]),
-        (1.5, ndp.answer(mac(B), vip, client, mac(C))),
+        (1.3, ndp.build_announcements(mac(B), "fd00::8")[0]),  # of another address
+        (1.4, ndp.build_announcements(mac(B), vip)[0]),
+        (1.5, ndp.build_advertisement(mac(B), vip, client, mac(C))),
     ]
     path = tmp_path / "x.pcap"
     path.write_bytes(pcap(frames))
