@@ -12,7 +12,7 @@ from typing import Any
 
 from hbcore.admin.doctor.collect import at_boot, output
 from hbcore.agents.lookup import INIT_DIR, UNIT_DIRS
-from hbcore.agents.search_path import MAX_LISTING, listing
+from hbcore.agents.search_path import MAX_DIR_ENTRIES, iter_executables
 from hbcore.api.schema import DiskInfo, NodeInventory, ServiceInfo
 from hbcore.host.procfs import ROOT, list_directory
 
@@ -29,15 +29,15 @@ def here(node: str, folder: Path, root: Path = ROOT) -> NodeInventory:
 
 def services(folder: Path, root: Path = ROOT) -> Iterator[ServiceInfo]:
     """As haresources has them: scripts of resource.d, then systemd's units, or init scripts where it does not run."""
-    for name in filter(_writable, listing(folder / "resource.d")):
+    for name in filter(_writable, iter_executables(folder / "resource.d")):
         yield ServiceInfo(word=name)
     booted = (root / "run/systemd/system").is_dir()  # sd_booted(3)
     if booted:
         found = {path.name for place in UNIT_DIRS for path in list_directory(root / str(place).lstrip("/"))}
         names = [name for name in found if name.endswith(".service") and "@" not in name]
     else:
-        names = list(listing(root / str(INIT_DIR).lstrip("/")))
-    for name in sorted(filter(_writable, names))[:MAX_LISTING]:
+        names = list(iter_executables(root / str(INIT_DIR).lstrip("/")))
+    for name in sorted(filter(_writable, names))[:MAX_DIR_ENTRIES]:
         word = f"systemd:{name.removesuffix('.service')}" if booted else name
         yield ServiceInfo(word=word, at_boot=at_boot(name, root, booted))
 

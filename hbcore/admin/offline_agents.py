@@ -11,9 +11,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from hbcore.agents.catalog import Catalogue
-from hbcore.agents.lookup import Places
-from hbcore.agents.script import environment
+from hbcore.agents.catalog import AgentCatalog
+from hbcore.agents.lookup import AgentPaths
+from hbcore.agents.script import build_environment
 from hbcore.api.schema import AgentDetails
 from hbcore.cli.parser import default_config
 from hbcore.config.parsers.haresources import UNIT_SUFFIXES
@@ -22,16 +22,16 @@ from hbcore.daemon.api.agent_info import described
 
 async def names(kind: str | None) -> list[str]:
     with _catalogue() as catalogue:
-        return await catalogue.names(kind or "")
+        return await catalogue.list_agents(kind or "")
 
 
 async def show(word: str) -> AgentDetails:
     with _catalogue() as catalogue:
-        return described(word, await catalogue.show(word))
+        return described(word, await catalogue.describe(word))
 
 
 @contextmanager
-def _catalogue() -> Iterator[Catalogue]:
+def _catalogue() -> Iterator[AgentCatalog]:
     node, config = os.uname().nodename.lower(), Path(default_config())
     with tempfile.TemporaryDirectory() as scratch:
-        yield Catalogue(Places(config), UNIT_SUFFIXES, environment(node, config, {}), Path(scratch))
+        yield AgentCatalog(AgentPaths(config), UNIT_SUFFIXES, build_environment(node, config, {}), Path(scratch))

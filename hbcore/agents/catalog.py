@@ -17,139 +17,151 @@ from pathlib import Path
 from msgspec import Struct, field
 
 from hbcore.agents import metadata, ocf, output
-from hbcore.agents.exit_status import Kind
-from hbcore.agents.lookup import Agent, Missing, Places, find
-from hbcore.agents.metadata import Description
-from hbcore.agents.script import Run
-from hbcore.agents.search_path import MAX_LISTING, listing
+from hbcore.agents.exit_status import AgentClass
+from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent, find_agent
+from hbcore.agents.metadata import AgentMetadata
+from hbcore.agents.script import ScriptRun
+from hbcore.agents.search_path import MAX_DIR_ENTRIES, iter_executables
 from hbcore.model.config import SECOND, Resource
 from hbcore.model.events import OperationOutcome
 
-NOTHING = Description()
-CLASSES = ("script", "lsb", "ocf", "systemd")
-ASK_S = 10  # for an agent's meta-data
-HEAD = 64 << 10  # bytes of a script or unit that are read
-_NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.@\\+-]*(:[A-Za-z0-9_][A-Za-z0-9_.@\\+-]*)*")  # stays in its folder
+EMPTY_METADATA = AgentMetadata()
+AGENT_CLASSES = ("script", "lsb", "ocf", "systemd")
+METADATA_TIMEOUT_S = 10  # for an agent's meta-data
+MAX_HEADER_BYTES = 64 << 10  # bytes of a script or unit that are read
+_AGENT_NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.@\\+-]*(:[A-Za-z0-9_][A-Za-z0-9_.@\\+-]*)*")  # stays in its folder
 
 
-class Entry(Struct, frozen=True):
+class AgentCatalogEntry(Struct, frozen=True):
     """What `Catalogue.show` found. `code`, `args`: what is in the way, "" where nothing is. `cls`: heartbeat | lsb |
     ocf | systemd.
     """
 
     path: str = ""
-    cls: str = ""
-    description: Description = NOTHING
+    agent_class: str = ""
+    metadata: AgentMetadata = EMPTY_METADATA
     code: str = ""
     args: Mapping[str, str] = field(default_factory=dict)
 
 
-class Catalogue:
+class AgentCatalog:
     """`units`: endings of units that can be resources. `environment`: a script's (script.environment). `scratch`: see
     ocf.environment.
     """
 
-    def __init__(self, places: Places, units: Sequence[str], environment: Mapping[str, str], scratch: Path) -> None:
-        self._places = places
-        self._units = tuple(units)
+    def __init__(
+        self, paths: AgentPaths, unit_suffixes: Sequence[str], environment: Mapping[str, str], scratch_dir: Path
+    ) -> None:
+        self._paths = paths
+        self._unit_suffixes = tuple(unit_suffixes)
         self._environment = environment
-        self._scratch = scratch
-        self._turn = asyncio.Lock()
+        self._scratch_dir = scratch_dir
+        self._lock = asyncio.Lock()
 
-    async def names(self, cls: str = "") -> list[str]:
+    async def list_agents(self, agent_class: str = "") -> list[str]:
         """As they are written in haresources, sorted by class; `cls` "" = of all of CLASSES."""
-        async with self._turn:
-            return await asyncio.to_thread(self._names, cls)
+        async with self._lock:
+            return await asyncio.to_thread(self._list_agents, agent_class)
 
-    async def show(self, word: str) -> Entry:
+    async def describe(self, spec: str) -> AgentCatalogEntry:
         """`word`: ocf:PROVIDER:TYPE, systemd:UNIT, lsb:SCRIPT, or a script's name as heartbeat looks it up."""
-        resource = self._resource(word)
+        resource = self._parse_resource(spec)
         if resource is None:
-            return Entry(code="agent-word", args={"word": word})
-        async with self._turn:
-            agent = await asyncio.to_thread(find, resource, self._places)
-            if isinstance(agent, Missing):
-                return _missing(word, agent, resource.agent)
-            if agent.kind is Kind.OCF:
-                return await self._asked(agent)
-            return Entry(str(agent.path), agent.kind, await asyncio.to_thread(_read, agent.path))
+            return AgentCatalogEntry(code="agent-word", args={"word": spec})
+        async with self._lock:
+            agent = await asyncio.to_thread(find_agent, resource, self._paths)
+            if isinstance(agent, MissingAgent):
+                return _describe_missing(spec, agent, resource.agent)
+            if agent.kind is AgentClass.OCF:
+                return await self._query_metadata(agent)
+            return AgentCatalogEntry(str(agent.path), agent.kind, await asyncio.to_thread(_read_header, agent.path))
 
     # -- the list ------------------------------------------------------------------------------------------------------
 
-    def _names(self, cls: str) -> list[str]:
-        of: dict[str, Callable[[], Iterator[str]]] = {
-            "script": self._scripts, "lsb": self._lsb, "ocf": self._ocf, "systemd": self._systemd,
+    def _list_agents(self, agent_class: str) -> list[str]:
+        listers: dict[str, Callable[[], Iterator[str]]] = {
+            "script": self._iter_scripts, "lsb": self._iter_lsb_scripts, "ocf": self._iter_ocf_agents, "systemd": self._iter_units,
         }  # fmt: skip
-        chosen = [one for one in CLASSES if cls in ("", one)]
-        return [name for one in chosen for name in sorted(set(itertools.islice(of[one](), MAX_LISTING)))]
+        selected = [class_name for class_name in AGENT_CLASSES if agent_class in ("", class_name)]
+        return [
+            name
+            for class_name in selected
+            for name in sorted(set(itertools.islice(listers[class_name](), MAX_DIR_ENTRIES)))
+        ]
 
-    def _scripts(self) -> Iterator[str]:
+    def _iter_scripts(self) -> Iterator[str]:
         """Those of resource.d, and the OCF agents that heartbeat's own scripts stood for."""
-        yield from listing(self._places.config_dir / "resource.d")
-        for kind in ocf.WRAPPERS:
-            if not ocf.find(f"{ocf.PROVIDER}:{kind}", self._places.ocf_root)[1]:
+        yield from iter_executables(self._paths.config_dir / "resource.d")
+        for kind in ocf.WRAPPER_PARAMETERS:
+            if not ocf.find(f"{ocf.DEFAULT_PROVIDER}:{kind}", self._paths.ocf_root)[1]:
                 yield kind
 
-    def _lsb(self) -> Iterator[str]:
-        if self._places.init_dir is not None:
-            yield from (f"lsb:{name}" for name in listing(self._places.init_dir))
+    def _iter_lsb_scripts(self) -> Iterator[str]:
+        if self._paths.init_dir is not None:
+            yield from (f"lsb:{name}" for name in iter_executables(self._paths.init_dir))
 
-    def _ocf(self) -> Iterator[str]:
-        yield from (f"ocf:{name}" for name in ocf.names(self._places.ocf_root))
+    def _iter_ocf_agents(self) -> Iterator[str]:
+        yield from (f"ocf:{name}" for name in ocf.iter_agents(self._paths.ocf_root))
 
-    def _systemd(self) -> Iterator[str]:
-        for folder in self._places.unit_dirs:
-            with contextlib.suppress(OSError), os.scandir(folder) as entries:
-                for entry in itertools.islice(entries, MAX_LISTING):
-                    if entry.name.endswith(self._units):
+    def _iter_units(self) -> Iterator[str]:
+        for directory in self._paths.unit_dirs:
+            with contextlib.suppress(OSError), os.scandir(directory) as entries:
+                for entry in itertools.islice(entries, MAX_DIR_ENTRIES):
+                    if entry.name.endswith(self._unit_suffixes):
                         yield f"systemd:{entry.name.removesuffix('.service')}"
 
     # -- one of them ---------------------------------------------------------------------------------------------------
 
-    def _resource(self, word: str) -> Resource | None:
-        cls, colon, name = word.partition(":")
-        if not colon or cls not in CLASSES:
-            cls, name = "script", word
-        if _NAME.fullmatch(name) is None:
+    def _parse_resource(self, spec: str) -> Resource | None:
+        agent_class, colon, name = spec.partition(":")
+        if not colon or agent_class not in AGENT_CLASSES:
+            agent_class, name = "script", spec
+        if _AGENT_NAME.fullmatch(name) is None:
             return None
-        if cls == "ocf":
+        if agent_class == "ocf":
             provider, colon, kind = name.rpartition(":")
-            name = f"{provider or ocf.PROVIDER}:{kind}"
-            return Resource(kind, cls, name)
-        if cls == "systemd" and not name.endswith(self._units):
+            name = f"{provider or ocf.DEFAULT_PROVIDER}:{kind}"
+            return Resource(kind, agent_class, name)
+        if agent_class == "systemd" and not name.endswith(self._unit_suffixes):
             name += ".service"
-        return Resource(name, cls, name)
+        return Resource(name, agent_class, name)
 
-    async def _asked(self, agent: Agent) -> Entry:
-        timeout_ns = ASK_S * SECOND
-        told = ocf.environment(agent.name, "-", (), timeout_ns, self._scratch, self._places.ocf_root)
-        run = Run(agent.path, agent.kind, (), "meta-data", {**self._environment, **told})
-        result = await run.result(timeout_ns)
+    async def _query_metadata(self, agent: ResolvedAgent) -> AgentCatalogEntry:
+        timeout_ns = METADATA_TIMEOUT_S * SECOND
+        ocf_env = ocf.build_environment(agent.name, "-", (), timeout_ns, self._scratch_dir, self._paths.ocf_root)
+        run = ScriptRun(agent.path, agent.kind, (), "meta-data", {**self._environment, **ocf_env})
+        result = await run.execute(timeout_ns)
         path = str(agent.path)
-        found = (
-            await asyncio.to_thread(metadata.of_xml, result.printed) if result.outcome is OperationOutcome.OK else None
+        parsed = (
+            await asyncio.to_thread(metadata.parse_ocf_xml, result.stdout)
+            if result.outcome is OperationOutcome.OK
+            else None
         )
-        if found is None:
-            code = "-" if result.code is None else str(result.code)
-            said = output.last_words(result.output) or "-"
-            return Entry(path, agent.kind, code="agent-silent", args={
-                "path": path, "exit": code, "why": result.why or "-", "said": said,
+        if parsed is None:
+            exit_code = "-" if result.exit_code is None else str(result.exit_code)
+            summary = output.summarize_output(result.output) or "-"
+            return AgentCatalogEntry(path, agent.kind, code="agent-silent", args={
+                "path": path, "exit": exit_code, "why": result.reason or "-", "said": summary,
             })  # fmt: skip
-        return Entry(path, agent.kind, found)
+        return AgentCatalogEntry(path, agent.kind, parsed)
 
 
-def _missing(word: str, missing: Missing, cls: str) -> Entry:
+def _describe_missing(spec: str, missing: MissingAgent, agent_class: str) -> AgentCatalogEntry:
     if not missing.code.endswith("-missing"):
-        return Entry(missing.path, code="agent-unusable", args={"path": missing.path})
-    near, cls = (missing.near, cls) if missing.near else (missing.unit, "systemd")
-    if near and cls != "script":
-        near = f"{cls}:{near.removesuffix('.service')}"
-    return Entry(code="agent-not-here-near" if near else "agent-not-here", args={"word": word, "near": near})
+        return AgentCatalogEntry(missing.path, code="agent-unusable", args={"path": missing.path})
+    suggestion, agent_class = (
+        (missing.suggestion, agent_class) if missing.suggestion else (missing.suggested_unit, "systemd")
+    )
+    if suggestion and agent_class != "script":
+        suggestion = f"{agent_class}:{suggestion.removesuffix('.service')}"
+    return AgentCatalogEntry(
+        code="agent-not-here-near" if suggestion else "agent-not-here", args={"word": spec, "near": suggestion}
+    )
 
 
-def _read(path: Path) -> Description:
+def _read_header(path: Path) -> AgentMetadata:
     try:
         with path.open("rb") as file:
-            return metadata.of_text(file.read(HEAD).decode("utf-8", "replace"))
+            return metadata.parse_header(file.read(MAX_HEADER_BYTES).decode("utf-8", "replace"))
     except OSError:
-        return Description()
+        return AgentMetadata()

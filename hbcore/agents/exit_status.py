@@ -13,7 +13,7 @@ from enum import StrEnum
 from hbcore.model.events import OperationOutcome
 
 
-class Kind(StrEnum):
+class AgentClass(StrEnum):
     HEARTBEAT = "heartbeat"  # resource.d
     LSB = "lsb"  # init.d
     OCF = "ocf"
@@ -39,45 +39,47 @@ _OCF_MONITOR = {
     7: OperationOutcome.STOPPED,
 }
 # org.freedesktop.systemd1.Unit, ActiveState. One that is "activating" again and again does not run.
-_UNIT = {
+_UNIT_STATES = {
     "active": OperationOutcome.RUNNING, "reloading": OperationOutcome.RUNNING, "refreshing": OperationOutcome.RUNNING,
     "inactive": OperationOutcome.STOPPED, "failed": OperationOutcome.STOPPED,
 }  # fmt: skip
 
 # What heartbeat reads as "running" where it stands as a word of its own, and what makes a person doubt that.
-_CLEAR = re.compile(r"\b(OK|[Rr]unning)\b")
-_VAGUE = re.compile(r"OK|\b(?i:ok|running|started|active)\b")
-_DENIES = re.compile(
+_CLEARLY_RUNNING = re.compile(r"\b(OK|[Rr]unning)\b")
+_MAYBE_RUNNING = re.compile(r"OK|\b(?i:ok|running|started|active)\b")
+_NOT_RUNNING = re.compile(
     r"\b(not\s+(ok|running|started|active)|isn'?t\s+running|no\s+longer\s+running|stopped|inactive|dead|down|failed)\b",
     re.I,
 )
-_HEARTBEATS_NO = re.compile(r"[Nn][Oo][Tt] [Rr]unning")
+_LEGACY_NOT_RUNNING = re.compile(r"[Nn][Oo][Tt] [Rr]unning")
 _SHELL_FAILED = (126, 127)  # the shell could not run it
 
 
-def of_exit(code: int) -> OperationOutcome:
+def classify_exit(code: int) -> OperationOutcome:
     """start, stop: 0 is success, any other exit is not."""
     return OperationOutcome.OK if code == 0 else OperationOutcome.FAILED
 
 
-def of_status(kind: Kind, code: int, said: str) -> OperationOutcome:
+def classify_status(kind: AgentClass, code: int, stdout: str) -> OperationOutcome:
     """`code` is the exit code, negative for a signal; `said` what it printed on stdout."""
     if code < 0 or code in _SHELL_FAILED:
         return OperationOutcome.UNKNOWN
-    if kind is Kind.OCF:
+    if kind is AgentClass.OCF:
         return _OCF_MONITOR.get(code, OperationOutcome.FAILED)
-    if kind is Kind.LSB:
-        told = code != 0 or _VAGUE.search(said)  # many scripts know no status, and exit with 0 whatever they are asked
-        return _LSB_STATUS.get(code, OperationOutcome.UNKNOWN) if told else OperationOutcome.RUNNING_UNVERIFIED
-    return _of_words(code, said)
+    if kind is AgentClass.LSB:
+        conclusive = code != 0 or _MAYBE_RUNNING.search(
+            stdout
+        )  # many scripts know no status, and exit with 0 whatever they are asked
+        return _LSB_STATUS.get(code, OperationOutcome.UNKNOWN) if conclusive else OperationOutcome.RUNNING_UNVERIFIED
+    return _classify_status_text(code, stdout)
 
 
-def of_unit(active: str) -> OperationOutcome:
+def classify_unit_state(active_state: str) -> OperationOutcome:
     """`active`: ActiveState; what is between two states is not known yet."""
-    return _UNIT.get(active, OperationOutcome.UNKNOWN)
+    return _UNIT_STATES.get(active_state, OperationOutcome.UNKNOWN)
 
 
-def _of_words(code: int, said: str) -> OperationOutcome:
+def _classify_status_text(code: int, stdout: str) -> OperationOutcome:
     """The exit code decides nothing alone; where the words are vague or contradict each other it settles them.
 
     | printed                                          | heartbeat | here                                    |
@@ -90,12 +92,12 @@ def _of_words(code: int, said: str) -> OperationOutcome:
     | "not running", "stopped", "usage", nothing       | stopped   | stopped: by the contract of the class a |
     |                                                  |           | running one says so                     |
     """
-    rest = _DENIES.sub(" ", said)
-    denies = rest != said
-    if _CLEAR.search(rest) and not denies:
+    rest = _NOT_RUNNING.sub(" ", stdout)
+    negated = rest != stdout
+    if _CLEARLY_RUNNING.search(rest) and not negated:
         return OperationOutcome.RUNNING
-    if _VAGUE.search(rest):
+    if _MAYBE_RUNNING.search(rest):
         return {0: OperationOutcome.RUNNING, 3: OperationOutcome.STOPPED}.get(code, OperationOutcome.UNKNOWN)
-    if denies and _CLEAR.search(_HEARTBEATS_NO.sub(" ", said)):
+    if negated and _CLEARLY_RUNNING.search(_LEGACY_NOT_RUNNING.sub(" ", stdout)):
         return OperationOutcome.STOPPED if code == 3 else OperationOutcome.UNKNOWN
     return OperationOutcome.STOPPED

@@ -16,21 +16,27 @@ from pathlib import Path
 from msgspec import Struct
 
 from hbcore.agents import ocf
-from hbcore.agents.exit_status import Kind
-from hbcore.agents.search_path import fault_of, interpreter_fault, listing
+from hbcore.agents.exit_status import AgentClass
+from hbcore.agents.search_path import check_executable, check_interpreter, iter_executables
 from hbcore.model.config import Resource
 
 INIT_DIR = Path("/etc/init.d")
 LDIRECTORD, IPVSADM = "ldirectord", "ipvsadm"
-SWAP, NO_FILE = "LVSSyncDaemonSwap", Path("/dev/null")  # heartbeat's script for what our load balancer does by itself
-SAVED = ("/etc/sysconfig/ipvsadm", "/etc/ipvsadm.rules")  # where the packages of Red Hat and Debian keep its table
+LVS_SYNC_DAEMON_SWAP, NO_DIRECTOR_FILE = (
+    "LVSSyncDaemonSwap",
+    Path("/dev/null"),
+)  # heartbeat's script for what our load balancer does by itself
+IPVSADM_RULE_FILES = (
+    "/etc/sysconfig/ipvsadm",
+    "/etc/ipvsadm.rules",
+)  # where the packages of Red Hat and Debian keep its table
 UNIT_DIRS = tuple(  # systemd.unit(5), "Unit File Load Path"
     Path(path)
     for path in ("/etc/systemd/system", "/run/systemd/system", "/lib/systemd/system", "/usr/lib/systemd/system",
                  "/usr/local/lib/systemd/system", "/run/systemd/generator.late")
 )  # fmt: skip
 # One service, many names: Red Hat's, Debian's, upstream's.
-ALIASES: tuple[tuple[str, ...], ...] = (
+SERVICE_ALIASES: tuple[tuple[str, ...], ...] = (
     ("httpd", "apache2", "apache"),
     ("mysql", "mysqld", "mariadb"),
     ("named", "bind9", "bind"),
@@ -55,7 +61,7 @@ ALIASES: tuple[tuple[str, ...], ...] = (
 )
 
 
-class Missing(Struct, frozen=True):
+class MissingAgent(Struct, frozen=True):
     """Why there is nothing to run. `code`: script-missing | agent-missing | unit-missing, or what is wrong with the
     file at `path`: script-not-executable | script-is-directory | script-broken-link | script-not-regular |
     script-line-ends | script-no-interpreter. `near`: what is here and may be meant, or the program that the script's
@@ -65,151 +71,160 @@ class Missing(Struct, frozen=True):
     code: str
     kind: str
     path: str = ""
-    near: str = ""
-    unit: str = ""
+    suggestion: str = ""
+    suggested_unit: str = ""
 
 
-class Agent(Struct, frozen=True):
+class ResolvedAgent(Struct, frozen=True):
     """What runs a resource. `path`: of the program (the unit's file is systemd's). `name`: "PROVIDER:TYPE" of an OCF
     agent, whose `args` are "NAME=VALUE"; or of the unit.
     """
 
-    kind: Kind
+    kind: AgentClass
     path: Path
     args: tuple[str, ...] = ()
     name: str = ""
 
 
-class Places(Struct, frozen=True):
+class AgentPaths(Struct, frozen=True):
     """Where agents are looked for. `config_dir`: has resource.d. `init_dir`: None for none."""
 
     config_dir: Path
     init_dir: Path | None = INIT_DIR
     unit_dirs: tuple[Path, ...] = UNIT_DIRS
-    ocf_root: Path = ocf.ROOT
+    ocf_root: Path = ocf.DEFAULT_ROOT
 
 
-def find(resource: Resource, places: Places) -> Agent | Missing:
+def find_agent(resource: Resource, paths: AgentPaths) -> ResolvedAgent | MissingAgent:
     """What runs this resource (which is no address) here."""
-    found = FINDERS[resource.agent](resource, places)
-    if isinstance(found, Agent) and found.kind not in (Kind.SYSTEMD, Kind.DIRECTOR):
-        fault, program = interpreter_fault(found.path)
-        if fault:
-            return Missing(fault, resource.kind, str(found.path), program)
-    return found
+    agent = FINDERS[resource.agent](resource, paths)
+    if isinstance(agent, ResolvedAgent) and agent.kind not in (AgentClass.SYSTEMD, AgentClass.DIRECTOR):
+        code, interpreter = check_interpreter(agent.path)
+        if code:
+            return MissingAgent(code, resource.kind, str(agent.path), interpreter)
+    return agent
 
 
-def _script(resource: Resource, places: Places) -> Agent | Missing:
+def _find_script_agent(resource: Resource, paths: AgentPaths) -> ResolvedAgent | MissingAgent:
     if resource.kind == LDIRECTORD:
-        return _director(resource, places)
-    if resource.kind == SWAP:
-        return Agent(Kind.DIRECTOR, NO_FILE)
-    path = find_script(resource.kind, places.config_dir, places.init_dir, places.unit_dirs)
+        return _find_ldirectord_file(resource, paths)
+    if resource.kind == LVS_SYNC_DAEMON_SWAP:
+        return ResolvedAgent(AgentClass.DIRECTOR, NO_DIRECTOR_FILE)
+    path = find_script(resource.kind, paths.config_dir, paths.init_dir, paths.unit_dirs)
     if resource.kind == IPVSADM and (resource.args or not isinstance(path, Path)):
-        return _saved(resource, places)
+        return _find_ipvsadm_file(resource, paths)
     if isinstance(path, Path):
-        kind = Kind.LSB if path.parent == places.init_dir else Kind.HEARTBEAT
-        return Agent(kind, path, resource.args)
-    meant = ocf.of_wrapper(resource.kind, resource.args)
-    if path.code == "script-missing" and meant is not None:
-        file, fault = ocf.find(meant[0], places.ocf_root)
-        if not fault:
-            return Agent(Kind.OCF, file, meant[1], meant[0])
+        kind = AgentClass.LSB if path.parent == paths.init_dir else AgentClass.HEARTBEAT
+        return ResolvedAgent(kind, path, resource.args)
+    wrapped = ocf.resolve_wrapper(resource.kind, resource.args)
+    if path.code == "script-missing" and wrapped is not None:
+        file, code = ocf.find(wrapped[0], paths.ocf_root)
+        if not code:
+            return ResolvedAgent(AgentClass.OCF, file, wrapped[1], wrapped[0])
     return path
 
 
-def _director(resource: Resource, places: Places) -> Agent | Missing:
+def _find_ldirectord_file(resource: Resource, paths: AgentPaths) -> ResolvedAgent | MissingAgent:
     """ldirectord(8): in the configuration directory, in its folder conf, or as it is written."""
     name = resource.args[0] if resource.args else f"{LDIRECTORD}.cf"
-    return _first_file(LDIRECTORD, [places.config_dir / name, places.config_dir / "conf" / name])
+    return _find_first_file(LDIRECTORD, [paths.config_dir / name, paths.config_dir / "conf" / name])
 
 
-def _saved(resource: Resource, places: Places) -> Agent | Missing:
+def _find_ipvsadm_file(resource: Resource, paths: AgentPaths) -> ResolvedAgent | MissingAgent:
     """What `ipvsadm-save` wrote, where no script of that name loads it."""
-    return _first_file(IPVSADM, [places.config_dir / name for name in resource.args[:1] or SAVED])
+    return _find_first_file(IPVSADM, [paths.config_dir / name for name in resource.args[:1] or IPVSADM_RULE_FILES])
 
 
-def _first_file(kind: str, tried: Sequence[Path]) -> Agent | Missing:
-    file = next((path for path in tried if path.is_file()), None)
-    return Agent(Kind.DIRECTOR, file) if file else Missing("director-file-missing", kind, str(tried[0]))
+def _find_first_file(kind: str, candidates: Sequence[Path]) -> ResolvedAgent | MissingAgent:
+    file = next((path for path in candidates if path.is_file()), None)
+    return (
+        ResolvedAgent(AgentClass.DIRECTOR, file)
+        if file
+        else MissingAgent("director-file-missing", kind, str(candidates[0]))
+    )
 
 
-def _lsb(resource: Resource, places: Places) -> Agent | Missing:
-    if places.init_dir is None:
-        return Missing("script-missing", resource.kind)
-    path = places.init_dir / resource.kind
-    fault = fault_of(path)
-    if fault is None:
-        return Agent(Kind.LSB, path, resource.args)
-    near = _near(resource.kind, [places.init_dir])
-    return Missing(fault or "script-missing", resource.kind, str(path) if fault else "", near)
+def _find_lsb_agent(resource: Resource, paths: AgentPaths) -> ResolvedAgent | MissingAgent:
+    if paths.init_dir is None:
+        return MissingAgent("script-missing", resource.kind)
+    path = paths.init_dir / resource.kind
+    code = check_executable(path)
+    if code is None:
+        return ResolvedAgent(AgentClass.LSB, path, resource.args)
+    suggestion = _suggest_script(resource.kind, [paths.init_dir])
+    return MissingAgent(code or "script-missing", resource.kind, str(path) if code else "", suggestion)
 
 
-def _ocf(resource: Resource, places: Places) -> Agent | Missing:
-    path, fault = ocf.find(resource.kind, places.ocf_root)
-    if not fault:
-        return Agent(Kind.OCF, path, resource.args, resource.kind)
-    near = ocf.near(resource.kind, places.ocf_root) if fault == "agent-missing" else ""
-    return Missing(fault, resource.kind, str(path), near)
+def _find_ocf_agent(resource: Resource, paths: AgentPaths) -> ResolvedAgent | MissingAgent:
+    path, code = ocf.find(resource.kind, paths.ocf_root)
+    if not code:
+        return ResolvedAgent(AgentClass.OCF, path, resource.args, resource.kind)
+    suggestion = ocf.suggest_agent(resource.kind, paths.ocf_root) if code == "agent-missing" else ""
+    return MissingAgent(code, resource.kind, str(path), suggestion)
 
 
-def _systemd(resource: Resource, places: Places) -> Agent | Missing:
+def _find_systemd_unit(resource: Resource, paths: AgentPaths) -> ResolvedAgent | MissingAgent:
     unit = resource.kind
     template = "@".join((unit.partition("@")[0], "." + unit.rpartition(".")[2]))
     for name in dict.fromkeys((unit, template) if "@" in unit else (unit,)):
-        for folder in places.unit_dirs:
-            if (folder / name).exists():
-                return Agent(Kind.SYSTEMD, folder / name, (), unit)
-    near = _unit(unit.rpartition(".")[0].partition("@")[0], places.unit_dirs)
-    return Missing("unit-missing", unit, near=near)
+        for directory in paths.unit_dirs:
+            if (directory / name).exists():
+                return ResolvedAgent(AgentClass.SYSTEMD, directory / name, (), unit)
+    suggestion = _suggest_unit(unit.rpartition(".")[0].partition("@")[0], paths.unit_dirs)
+    return MissingAgent("unit-missing", unit, suggestion=suggestion)
 
 
-FINDERS: dict[str, Callable[[Resource, Places], Agent | Missing]] = {
-    "script": _script,
-    "lsb": _lsb,
-    "ocf": _ocf,
-    "systemd": _systemd,
+FINDERS: dict[str, Callable[[Resource, AgentPaths], ResolvedAgent | MissingAgent]] = {
+    "script": _find_script_agent,
+    "lsb": _find_lsb_agent,
+    "ocf": _find_ocf_agent,
+    "systemd": _find_systemd_unit,
 }
 
 
 def find_script(
     kind: str, config_dir: Path, init_dir: Path | None = INIT_DIR, unit_dirs: tuple[Path, ...] = UNIT_DIRS
-) -> Path | Missing:
+) -> Path | MissingAgent:
     """The first usable script of that name, as heartbeat would run it; else what stands in its place."""
     if not kind or "/" in kind or kind in (".", ".."):
-        return Missing("script-missing", kind)
-    places = [place for place in (config_dir / "resource.d", init_dir) if place is not None]
-    wrong: Missing | None = None
-    for place in places:
-        path = place / kind
-        code = fault_of(path)
+        return MissingAgent("script-missing", kind)
+    directories = [directory for directory in (config_dir / "resource.d", init_dir) if directory is not None]
+    unusable: MissingAgent | None = None
+    for directory in directories:
+        path = directory / kind
+        code = check_executable(path)
         if code is None:
             return path
-        if code and wrong is None:
-            wrong = Missing(code, kind, str(path))
-    if wrong is not None:
-        return wrong
-    return Missing("script-missing", kind, near=_near(kind, places), unit=_unit(kind, unit_dirs))
+        if code and unusable is None:
+            unusable = MissingAgent(code, kind, str(path))
+    if unusable is not None:
+        return unusable
+    return MissingAgent(
+        "script-missing",
+        kind,
+        suggestion=_suggest_script(kind, directories),
+        suggested_unit=_suggest_unit(kind, unit_dirs),
+    )
 
 
-def names_of(kind: str) -> tuple[str, ...]:
+def list_service_names(kind: str) -> tuple[str, ...]:
     """The usual names of that service, the given one first."""
-    family = next((names for names in ALIASES if kind.lower() in names), ())
-    return (kind, *(name for name in family if name != kind))
+    aliases = next((names for names in SERVICE_ALIASES if kind.lower() in names), ())
+    return (kind, *(name for name in aliases if name != kind))
 
 
-def _near(kind: str, places: list[Path]) -> str:
-    present = [name for place in places for name in listing(place)]
-    for name in names_of(kind)[1:]:
-        if name in present:
+def _suggest_script(kind: str, directories: list[Path]) -> str:
+    installed = [name for directory in directories for name in iter_executables(directory)]
+    for name in list_service_names(kind)[1:]:
+        if name in installed:
             return name
-    folded = {name.lower(): name for name in present}
-    close = difflib.get_close_matches(kind[:64].lower(), folded, 1, 0.6)
-    return folded[close[0]] if close else ""
+    by_lowercase = {name.lower(): name for name in installed}
+    matches = difflib.get_close_matches(kind[:64].lower(), by_lowercase, 1, 0.6)
+    return by_lowercase[matches[0]] if matches else ""
 
 
-def _unit(kind: str, unit_dirs: tuple[Path, ...]) -> str:
-    for name in names_of(kind):
+def _suggest_unit(kind: str, unit_dirs: tuple[Path, ...]) -> str:
+    for name in list_service_names(kind):
         if any((directory / f"{name}.service").exists() for directory in unit_dirs):
             return f"{name}.service"
     return ""

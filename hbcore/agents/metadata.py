@@ -14,42 +14,42 @@ from xml.etree import ElementTree
 
 from msgspec import Struct
 
-HEAD = 256 << 10  # bytes of an agent's source that are read
+MAX_SOURCE_BYTES = 256 << 10  # bytes of an agent's source that are read
 _PARAMETER = re.compile(r"<parameter\s([^<>]*)>")
 _ACTION = re.compile(r"<action\s([^<>]*)>")
-_LIMIT = re.compile(r"""\b(name|timeout|role)\s*=\s*["']([^"'$]*)["']""")
-_NAMED = re.compile(r"""\b(name|required)\s*=\s*["']([^"'$]*)["']""")
-_LINE = re.compile(r"^[#;]?[ \t]*(Short-Description|Description)[ \t]*[:=][ \t]*(\S.*)$", re.I | re.M)
+_ACTION_ATTRIBUTE = re.compile(r"""\b(name|timeout|role)\s*=\s*["']([^"'$]*)["']""")
+_PARAMETER_ATTRIBUTE = re.compile(r"""\b(name|required)\s*=\s*["']([^"'$]*)["']""")
+_DESCRIPTION_LINE = re.compile(r"^[#;]?[ \t]*(Short-Description|Description)[ \t]*[:=][ \t]*(\S.*)$", re.I | re.M)
 
-_TIMEOUT = re.compile(r"^Timeout(Start|Stop|)Sec[ \t]*=[ \t]*(\S.*?)[ \t]*$", re.M)
-_PART = re.compile(r"(\d{1,6}) *(ms|min|m|hr|h|sec|s|)")
-_UNITS = {"": 1, "s": 1, "sec": 1, "m": 60, "min": 60, "h": 3600, "hr": 3600, "ms": 0}
-WITHOUT_END = 3600  # seconds for "as long as it takes"
+_UNIT_TIMEOUT = re.compile(r"^Timeout(Start|Stop|)Sec[ \t]*=[ \t]*(\S.*?)[ \t]*$", re.M)
+_TIME_SPAN_PART = re.compile(r"(\d{1,6}) *(ms|min|m|hr|h|sec|s|)")
+_TIME_UNITS_S = {"": 1, "s": 1, "sec": 1, "m": 60, "min": 60, "h": 3600, "hr": 3600, "ms": 0}
+INFINITE_TIMEOUT_S = 3600  # seconds for "as long as it takes"
 
 
-class Parameter(Struct, frozen=True):
+class OcfParameter(Struct, frozen=True):
     """`default`: None where there is none. `kind`: string | integer | boolean | ..., as the agent wrote it.
     `deprecated`: there is a better one.
     """
 
     name: str
     required: bool
-    kind: str
+    content_type: str
     default: str | None
-    short: str
-    about: str
+    summary: str
+    description: str
     deprecated: bool = False
 
 
-class Description(Struct, frozen=True):
+class AgentMetadata(Struct, frozen=True):
     """`about`: lines. `parameters`: the required ones first, else as the agent has them."""
 
-    short: str = ""
-    about: tuple[str, ...] = ()
-    parameters: tuple[Parameter, ...] = ()
+    summary: str = ""
+    description_lines: tuple[str, ...] = ()
+    parameters: tuple[OcfParameter, ...] = ()
 
 
-def of_xml(text: str) -> Description | None:
+def parse_ocf_xml(text: str) -> AgentMetadata | None:
     """None where it is no OCF meta-data."""
     if "<!ENTITY" in text:
         return None
@@ -60,86 +60,92 @@ def of_xml(text: str) -> Description | None:
         return None
     if root.tag != "resource-agent":
         return None
-    parameters = [_parameter(one) for one in root.iterfind("parameters/parameter")]
+    parameters = [_parse_parameter(element) for element in root.iterfind("parameters/parameter")]
     parameters.sort(key=lambda parameter: not parameter.required)
-    about = (root.findtext("longdesc") or "").strip().splitlines()
-    return Description(_line(root.findtext("shortdesc")), tuple(line.rstrip() for line in about), tuple(parameters))
+    description_lines = (root.findtext("longdesc") or "").strip().splitlines()
+    return AgentMetadata(
+        _collapse_whitespace(root.findtext("shortdesc")),
+        tuple(line.rstrip() for line in description_lines),
+        tuple(parameters),
+    )
 
 
-def declared(path: Path) -> dict[str, bool]:
+def read_declared_parameters(path: Path) -> dict[str, bool]:
     """An OCF agent's parameters and whether each is required, as its source says, which is not run. Empty where it does
     not: three of Debian's 141 agents make up their meta-data while they run.
     """
-    found = {}
-    for attributes in _PARAMETER.findall(_source(path)):
-        said = dict(_NAMED.findall(attributes))
-        if not said.get("name"):
+    parameters = {}
+    for attributes in _PARAMETER.findall(_read_source(path)):
+        values = dict(_PARAMETER_ATTRIBUTE.findall(attributes))
+        if not values.get("name"):
             return {}  # made up while it runs, too
-        found[said["name"]] = _is_yes(said.get("required", ""))
-    return found
+        parameters[values["name"]] = _is_true(values.get("required", ""))
+    return parameters
 
 
-def advised(path: Path) -> dict[str, int]:
+def read_advised_timeouts(path: Path) -> dict[str, int]:
     """Seconds that an OCF agent's source advises to give each of its actions."""
-    found: dict[str, int] = {}
-    for attributes in _ACTION.findall(_source(path)):
-        said = dict(_LIMIT.findall(attributes))
-        if "role" not in said and (limit := re.fullmatch(r"(\d{1,6})s?", said.get("timeout", ""))):
-            found.setdefault(said.get("name", ""), int(limit[1]))
-    return found
+    timeouts: dict[str, int] = {}
+    for attributes in _ACTION.findall(_read_source(path)):
+        values = dict(_ACTION_ATTRIBUTE.findall(attributes))
+        if "role" not in values and (match := re.fullmatch(r"(\d{1,6})s?", values.get("timeout", ""))):
+            timeouts.setdefault(values.get("name", ""), int(match[1]))
+    return timeouts
 
 
-def granted(unit: Path, folders: Sequence[Path]) -> dict[str, int]:
+def read_unit_timeouts(unit: Path, unit_dirs: Sequence[Path]) -> dict[str, int]:
     """Seconds that systemd gives a unit to start and to stop, where its file or a drop-in says so. `folders`: where
     units are, the strongest first.
     """
-    changes = {file.name: file for folder in reversed(folders) for file in (folder / f"{unit.name}.d").glob("*.conf")}
-    found: dict[str, int] = {}
-    for file in (unit, *(changes[name] for name in sorted(changes))):
-        for of, said in _TIMEOUT.findall(_source(file)):
-            if (seconds := _span(said)) is not None:
-                found |= dict.fromkeys(("start", "stop") if not of else (of.lower(),), seconds)
-    return found
+    drop_ins = {
+        file.name: file for directory in reversed(unit_dirs) for file in (directory / f"{unit.name}.d").glob("*.conf")
+    }
+    timeouts: dict[str, int] = {}
+    for file in (unit, *(drop_ins[name] for name in sorted(drop_ins))):
+        for operation, value in _UNIT_TIMEOUT.findall(_read_source(file)):
+            if (seconds := _parse_time_span(value)) is not None:
+                timeouts |= dict.fromkeys(("start", "stop") if not operation else (operation.lower(),), seconds)
+    return timeouts
 
 
-def _span(said: str) -> int | None:
+def _parse_time_span(text: str) -> int | None:
     """As systemd.time(7) writes it; None for what is no time, or less than a second."""
-    if said in ("0", "infinity"):
-        return WITHOUT_END
-    parts = _PART.findall(said)
-    if not parts or "".join(number + unit for number, unit in parts) != said.replace(" ", ""):
+    if text in ("0", "infinity"):
+        return INFINITE_TIMEOUT_S
+    parts = _TIME_SPAN_PART.findall(text)
+    if not parts or "".join(number + unit for number, unit in parts) != text.replace(" ", ""):
         return None
-    return sum(int(number) * _UNITS[unit] for number, unit in parts) or None
+    return sum(int(number) * _TIME_UNITS_S[unit] for number, unit in parts) or None
 
 
-def _source(path: Path) -> str:
+def _read_source(path: Path) -> str:
     try:
         with path.open("rb") as file:
-            return file.read(HEAD).decode("utf-8", "replace")
+            return file.read(MAX_SOURCE_BYTES).decode("utf-8", "replace")
     except OSError:
         return ""
 
 
-def _is_yes(word: str) -> bool:
+def _is_true(word: str) -> bool:
     return word.lower() in ("1", "true", "yes")
 
 
-def _parameter(one: ElementTree.Element) -> Parameter:
-    content = one.find("content")
+def _parse_parameter(element: ElementTree.Element) -> OcfParameter:
+    content = element.find("content")
     if content is None:
         content = ElementTree.Element("content")
-    required = _is_yes(one.get("required", ""))
-    return Parameter(
-        one.get("name", "?"), required, content.get("type", "string"), content.get("default"),
-        _line(one.findtext("shortdesc")), _line(one.findtext("longdesc")), _is_yes(one.get("deprecated", "")),
+    required = _is_true(element.get("required", ""))
+    return OcfParameter(
+        element.get("name", "?"), required, content.get("type", "string"), content.get("default"),
+        _collapse_whitespace(element.findtext("shortdesc")), _collapse_whitespace(element.findtext("longdesc")), _is_true(element.get("deprecated", "")),
     )  # fmt: skip
 
 
-def of_text(text: str) -> Description:
+def parse_header(text: str) -> AgentMetadata:
     """The description in the comments of a script, or in a unit's file."""
-    found = {name.lower(): said for name, said in reversed(_LINE.findall(text))}
-    return Description(_line(found.get("short-description") or found.get("description")))
+    fields = {name.lower(): value for name, value in reversed(_DESCRIPTION_LINE.findall(text))}
+    return AgentMetadata(_collapse_whitespace(fields.get("short-description") or fields.get("description")))
 
 
-def _line(text: str | None) -> str:
+def _collapse_whitespace(text: str | None) -> str:
     return " ".join((text or "").split())

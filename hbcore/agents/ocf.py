@@ -12,10 +12,10 @@ import os
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
-from hbcore.agents.search_path import fault_of, listing
+from hbcore.agents.search_path import check_executable, iter_executables
 
-ROOT = Path("/usr/lib/ocf")
-PROVIDER = "heartbeat"  # whose agents heartbeat's wrappers called
+DEFAULT_ROOT = Path("/usr/lib/ocf")
+DEFAULT_PROVIDER = "heartbeat"  # whose agents heartbeat's wrappers called
 ACTIONS = {
     "start": "start",
     "stop": "stop",
@@ -24,7 +24,7 @@ ACTIONS = {
     "validate-all": "validate-all",
 }
 # heartbeat 3.0.6's resource.d: its scripts without one of their own, and the parameters their arguments were, in order.
-WRAPPERS: dict[str, tuple[str, ...]] = {
+WRAPPER_PARAMETERS: dict[str, tuple[str, ...]] = {
     "AudibleAlarm": ("nodelist",),
     "Delay": ("startdelay",),
     "Filesystem": ("device", "directory", "fstype", "options"),
@@ -47,8 +47,8 @@ WRAPPERS: dict[str, tuple[str, ...]] = {
 
 # Parameters that an agent of resource-agents 4.12 calls required and does without: it has a value for them, and mount
 # finds out the file system.
-STARTS_WITHOUT = {
-    (f"{PROVIDER}:{kind}", name)
+EFFECTIVELY_OPTIONAL_PARAMETERS = {
+    (f"{DEFAULT_PROVIDER}:{kind}", name)
     for kind, name in (
         ("AoEtarget", "nic"), ("Filesystem", "fstype"), ("WinPopup", "hostfile"), ("Xen", "xmfile"),
         ("aliyun-vpc-move-ip", "interface"), ("aws-vpc-move-ip", "interface"), ("gcp-vpc-move-ip", "vpc_network"),
@@ -56,52 +56,52 @@ STARTS_WITHOUT = {
 }  # fmt: skip
 
 
-def of_wrapper(kind: str, args: Sequence[str]) -> tuple[str, tuple[str, ...]] | None:
+def resolve_wrapper(kind: str, args: Sequence[str]) -> tuple[str, tuple[str, ...]] | None:
     """The agent ("heartbeat:TYPE") and its parameters ("NAME=VALUE") that a line of haresources meant, or None."""
-    names = WRAPPERS.get(kind)
+    names = WRAPPER_PARAMETERS.get(kind)
     if names is None or len(args) > len(names):
         return None
-    return f"{PROVIDER}:{kind}", tuple(f"{name}={value}" for name, value in zip(names, args, strict=False))
+    return f"{DEFAULT_PROVIDER}:{kind}", tuple(f"{name}={value}" for name, value in zip(names, args, strict=False))
 
 
-def find(agent: str, root: Path = ROOT) -> tuple[Path, str]:
+def find(agent: str, root: Path = DEFAULT_ROOT) -> tuple[Path, str]:
     """Where "PROVIDER:TYPE" is, and the code of what is wrong there: "" | agent-missing | script-... as `fault_of`."""
     provider, _, name = agent.partition(":")
     path = root / "resource.d" / provider / name
-    fault = fault_of(path)
-    return path, "agent-missing" if fault == "" else fault or ""
+    code = check_executable(path)
+    return path, "agent-missing" if code == "" else code or ""
 
 
-def near(agent: str, root: Path = ROOT) -> str:
+def suggest_agent(agent: str, root: Path = DEFAULT_ROOT) -> str:
     """An agent that is here and may be meant, or ""."""
-    folded = {name.lower(): name for name in names(root)}
+    by_lowercase = {name.lower(): name for name in iter_agents(root)}
     provider, _, name = agent.lower().partition(":")
-    close = difflib.get_close_matches(f"{provider}:{name}"[:128], folded, 1, 0.6)
-    return folded[close[0]] if close else ""
+    matches = difflib.get_close_matches(f"{provider}:{name}"[:128], by_lowercase, 1, 0.6)
+    return by_lowercase[matches[0]] if matches else ""
 
 
-def names(root: Path = ROOT) -> Iterator[str]:
+def iter_agents(root: Path = DEFAULT_ROOT) -> Iterator[str]:
     """All agents here, as "PROVIDER:TYPE", sorted."""
-    for provider in sorted(_providers(root)):
-        for name in sorted(listing(root / "resource.d" / provider)):
+    for provider in sorted(_list_providers(root)):
+        for name in sorted(iter_executables(root / "resource.d" / provider)):
             yield f"{provider}:{name}"
 
 
-def _providers(root: Path) -> list[str]:
+def _list_providers(root: Path) -> list[str]:
     try:
         return [entry.name for entry in os.scandir(root / "resource.d") if entry.is_dir()]
     except OSError:
         return []
 
 
-def environment(
-    agent: str, instance: str, params: Sequence[str], timeout_ns: int, scratch: Path, root: Path = ROOT
+def build_environment(
+    agent: str, instance: str, params: Sequence[str], timeout_ns: int, scratch_dir: Path, root: Path = DEFAULT_ROOT
 ) -> Mapping[str, str]:
     """What the agent is told. `params`: "NAME=VALUE". `scratch`: existing folder where agents keep notes until the next
     boot (HA_RSCTMP).
     """
     provider, _, name = agent.partition(":")
-    given = (param.partition("=") for param in params)
+    pairs = (param.partition("=") for param in params)
     return {
         "OCF_ROOT": str(root),
         "OCF_RA_VERSION_MAJOR": "1",
@@ -111,6 +111,6 @@ def environment(
         "OCF_RESOURCE_TYPE": name,
         "OCF_RESKEY_CRM_meta_timeout": str(timeout_ns // 1_000_000),
         "OCF_RESKEY_CRM_meta_interval": "0",  # agents then say "stopped" where what they need is not there yet
-        "HA_RSCTMP": str(scratch),
-        **{f"OCF_RESKEY_{key}": value for key, _, value in given},
+        "HA_RSCTMP": str(scratch_dir),
+        **{f"OCF_RESKEY_{key}": value for key, _, value in pairs},
     }

@@ -19,64 +19,64 @@ from msgspec import Struct
 from hbcore.model.events import OperationOutcome
 from hbcore.redact import redact_secrets
 
-TAIL = 64 << 10  # bytes kept of what was printed
-ROOM = 1 << 20  # bytes a file may reach while a script runs; above that it is cut
-_NAME = 200
-_SHORT = 4096  # characters that last words are looked for in
+TAIL_BYTES = 64 << 10  # bytes kept of what was printed
+MAX_FILE_BYTES = 1 << 20  # bytes a file may reach while a script runs; above that it is cut
+_MAX_NAME_CHARS = 200
+_SUMMARY_SCAN_CHARS = 4096  # characters that last words are looked for in
 
-_REASON = re.compile(r"^ocf-exit-reason:(.+)", re.M)  # how an OCF agent says it to a person; the last one counts
+_EXIT_REASON = re.compile(r"^ocf-exit-reason:(.+)", re.M)  # how an OCF agent says it to a person; the last one counts
 _ESCAPES = re.compile(r"\x1b(\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b]*(\x07|\x1b\\)?|.)")
 
-STORE_ROOM = 16 << 20  # bytes of all of them
-_EACH = 1024  # bytes one counts for beside its text
+MAX_STORE_BYTES = 16 << 20  # bytes of all of them
+_ENTRY_OVERHEAD_BYTES = 1024  # bytes one counts for beside its text
 
 
-def clean(raw: bytes) -> str:
+def sanitize(raw: bytes) -> str:
     """Readable text: escape sequences out, control and invisible characters out, lines kept."""
     text = _ESCAPES.sub("", raw.decode("utf-8", "replace").replace("\r\n", "\n").replace("\r", "\n"))
     text = text.replace("\t", " ")
-    out = {ord(c): None for c in set(text) if not (c == "\n" or c.isprintable())}
-    return (text.translate(out) if out else text).strip()
+    deletions = {ord(c): None for c in set(text) if not (c == "\n" or c.isprintable())}
+    return (text.translate(deletions) if deletions else text).strip()
 
 
-def last_words(text: str, most: int = 300) -> str:
+def summarize_output(text: str, max_chars: int = 300) -> str:
     """What matters of a text on one line, for a status or an event: an agent's own reason, else the end. What it says
     several times stands there once.
     """
-    if reasons := _REASON.findall(text):
+    if reasons := _EXIT_REASON.findall(text):
         text = reasons[-1]
-    parts = list(dict.fromkeys(part.strip() for part in text[-_SHORT:].splitlines() if part.strip()))
+    parts = list(dict.fromkeys(part.strip() for part in text[-_SUMMARY_SCAN_CHARS:].splitlines() if part.strip()))
     line = " | ".join(parts)
-    while len(line) > most and len(parts) > 1:  # whole lines, as long as one fits
+    while len(line) > max_chars and len(parts) > 1:  # whole lines, as long as one fits
         parts = parts[1:]
         line = " | ".join(parts)
-    return line if len(line) <= most else "..." + line[3 - most :]
+    return line if len(line) <= max_chars else "..." + line[3 - max_chars :]
 
 
-class Capture:
+class OutputCapture:
     """One stream of one run. With a `path` the file stays for the services that a start leaves behind: appended to, cut
     at the next run; without, or where it cannot be had, it is anonymous memory and goes with the last process that has
     it."""
 
     def __init__(self, path: Path | None = None) -> None:
-        self.fd = _opened(path) if path else -1
+        self.fd = _try_open(path) if path else -1
         if self.fd < 0:
             self.fd = os.memfd_create("hbcore-output", os.MFD_CLOEXEC | os.MFD_ALLOW_SEALING)
             fcntl.fcntl(self.fd, fcntl.F_SETFL, os.O_APPEND)  # or a cut file would grow back to its old size, empty
-        self._from = os.fstat(self.fd).st_size
-        self._kept = b""
-        self.bound()
+        self._start_offset = os.fstat(self.fd).st_size
+        self._saved_tail = b""
+        self.enforce_limit()
 
-    def bound(self) -> None:
+    def enforce_limit(self) -> None:
         """Cut the file where it grew too large; its end so far is kept in memory."""
-        if os.fstat(self.fd).st_size > ROOM:
-            self._kept = self._read()
+        if os.fstat(self.fd).st_size > MAX_FILE_BYTES:
+            self._saved_tail = self._read()
             os.ftruncate(self.fd, 0)
-            self._from = 0
+            self._start_offset = 0
 
-    def tail(self) -> str:
+    def read_tail(self) -> str:
         """The last of what this run printed."""
-        return clean((self._kept + self._read())[-TAIL:])
+        return sanitize((self._saved_tail + self._read())[-TAIL_BYTES:])
 
     def close(self) -> None:
         """What the script left running can still write into a file, but no memory may grow for it any more."""
@@ -86,11 +86,11 @@ class Capture:
 
     def _read(self) -> bytes:
         size = os.fstat(self.fd).st_size
-        start = max(self._from if self._from <= size else 0, size - TAIL)
-        return os.pread(self.fd, TAIL, start)
+        start = max(self._start_offset if self._start_offset <= size else 0, size - TAIL_BYTES)
+        return os.pread(self.fd, TAIL_BYTES, start)
 
 
-def _opened(path: Path) -> int:
+def _try_open(path: Path) -> int:
     """-1 where there is no such folder, or the disk is full: a service must not stay down for its output."""
     try:
         return os.open(path, os.O_RDWR | os.O_CREAT | os.O_APPEND | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600)
@@ -98,12 +98,12 @@ def _opened(path: Path) -> int:
         return -1
 
 
-def path_for(folder: Path, name: str) -> Path:
+def build_path(directory: Path, name: str) -> Path:
     """A file name for a resource: one that stays in `folder`, whatever the resource is called."""
-    return folder / (quote(name, safe="")[:_NAME] + ".out")
+    return directory / (quote(name, safe="")[:_MAX_NAME_CHARS] + ".out")
 
 
-class Output(Struct, frozen=True):
+class OutputRecord(Struct, frozen=True):
     """`operation`: start | stop | status. `code`: the exit code, None where there was none. `said`: the outcome's
     sentence. `ended_s`: unix seconds. `raw`: the end of what it printed, UTF-8, at most 64 KiB.
     """
@@ -112,10 +112,10 @@ class Output(Struct, frozen=True):
     resource: str
     operation: str
     outcome: OperationOutcome
-    code: int | None
-    said: str
-    ended_s: float
-    took_ns: int
+    exit_code: int | None
+    detail: str
+    finished_s: float
+    duration_ns: int
     raw: bytes
 
     @property
@@ -123,27 +123,31 @@ class Output(Struct, frozen=True):
         return redact_secrets(self.raw.decode("utf-8", "ignore"))  # cut within a character
 
 
-class Outputs:
-    def __init__(self, room: int = STORE_ROOM) -> None:
-        self._room = room
-        self._used = 0
-        self._kept: dict[tuple[str, str, str], Output] = {}  # the oldest first
+class OutputStore:
+    def __init__(self, max_bytes: int = MAX_STORE_BYTES) -> None:
+        self._max_bytes = max_bytes
+        self._used_bytes = 0
+        self._records: dict[tuple[str, str, str], OutputRecord] = {}  # the oldest first
 
-    def put(self, output: Output) -> None:
+    def put(self, record: OutputRecord) -> None:
         """It takes the place of the same operation's last one."""
-        key = (output.group, output.resource, output.operation)
-        if former := self._kept.pop(key, None):
-            self._used -= len(former.raw) + _EACH
-        self._kept[key] = output
-        self._used += len(output.raw) + _EACH
-        while self._used > self._room and len(self._kept) > 1:
-            self._used -= len(self._kept.pop(next(iter(self._kept))).raw) + _EACH
+        key = (record.group, record.resource, record.operation)
+        if previous := self._records.pop(key, None):
+            self._used_bytes -= len(previous.raw) + _ENTRY_OVERHEAD_BYTES
+        self._records[key] = record
+        self._used_bytes += len(record.raw) + _ENTRY_OVERHEAD_BYTES
+        while self._used_bytes > self._max_bytes and len(self._records) > 1:
+            self._used_bytes -= len(self._records.pop(next(iter(self._records))).raw) + _ENTRY_OVERHEAD_BYTES
 
-    def of(self, group: str, resource: str, operation: str = "") -> list[Output]:
+    def find(self, group: str, resource: str, operation: str = "") -> list[OutputRecord]:
         """Those that are kept of that resource, `operation` "" = of each, the oldest first."""
-        return [o for key, o in self._kept.items() if key[:2] == (group, resource) and operation in ("", key[2])]
+        return [
+            record
+            for key, record in self._records.items()
+            if key[:2] == (group, resource) and operation in ("", key[2])
+        ]
 
 
-def raw_of(text: str) -> bytes:
+def encode_tail(text: str) -> bytes:
     """The end of a text as it is kept."""
-    return text.encode("utf-8", "replace")[-TAIL:]
+    return text.encode("utf-8", "replace")[-TAIL_BYTES:]

@@ -18,25 +18,28 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
 from hbcore.agents import ocf, orphans, output
-from hbcore.agents.exit_status import Kind
-from hbcore.agents.lookup import Agent, Missing, Places, find
-from hbcore.agents.orphans import Hung
-from hbcore.agents.output import Output, Outputs, raw_of
-from hbcore.agents.script import Result, Run, environment
+from hbcore.agents.exit_status import AgentClass
+from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent, find_agent
+from hbcore.agents.orphans import HungOperation
+from hbcore.agents.output import OutputRecord, OutputStore, encode_tail
+from hbcore.agents.script import ScriptResult, ScriptRun, build_environment
 from hbcore.model import effects
 from hbcore.model.config import Address, Resource
 from hbcore.model.events import OperationFinished, OperationOutcome
 from hbcore.redact import redact_secrets
 
 if TYPE_CHECKING:
-    from hbcore.agents.systemd import Systemd
+    from hbcore.agents.systemd import SystemdDriver
 
-Finding = tuple[OperationOutcome, str, Mapping[str, str]]  # outcome, code for `words`, its arguments
-Say = Callable[..., str]
+OperationResult = tuple[OperationOutcome, str, Mapping[str, str]]  # outcome, code for `words`, its arguments
+MessageFormatter = Callable[..., str]
 
-_IN_WORDS = (Kind.HEARTBEAT, Kind.LSB)  # answer in words, or by codes that many init scripts get wrong
-_NOT_BEGUN = ("resource-late", "resource-hangs", "address-late")
-_TOLD = {
+_UNRELIABLE_STATUS_CLASSES = (
+    AgentClass.HEARTBEAT,
+    AgentClass.LSB,
+)  # answer in words, or by codes that many init scripts get wrong
+_NOT_STARTED_CODES = ("resource-late", "resource-hangs", "address-late")
+_CODE_BY_OUTCOME = {
     OperationOutcome.OK: "script-done",
     OperationOutcome.RUNNING: "script-running",
     OperationOutcome.STOPPED: "script-stopped",
@@ -45,21 +48,33 @@ _TOLD = {
 
 
 # Sentences that say what the script printed. Where it printed nothing, the code ends with "-silent".
-_ADDING = {"script-failed", "script-unclear", "script-ended", "script-timeout", "script-killed", "script-hung"}
-_SENT = {-signal.SIGTERM, -signal.SIGKILL, -signal.SIGINT, -signal.SIGHUP}  # by somebody: killall and pkill send them
+_CODES_WITH_OUTPUT = {
+    "script-failed",
+    "script-unclear",
+    "script-ended",
+    "script-timeout",
+    "script-killed",
+    "script-hung",
+}
+_EXTERNAL_SIGNAL_EXITS = {
+    -signal.SIGTERM,
+    -signal.SIGKILL,
+    -signal.SIGINT,
+    -signal.SIGHUP,
+}  # by somebody: killall and pkill send them
 
 
-class AddressKeeper(Protocol):
+class AddressDriver(Protocol):
     """What the host offers for addresses (hbcore.host.net.vip.Addresses)."""
 
-    async def up(self, wanted: Sequence[tuple[Address, int, int | None]]) -> list[Finding]: ...
+    async def add(self, requests: Sequence[tuple[Address, int, int | None]]) -> list[OperationResult]: ...
 
-    async def down(self, wanted: Sequence[Address]) -> list[Finding]: ...
+    async def remove(self, addresses: Sequence[Address]) -> list[OperationResult]: ...
 
-    async def look(self, wanted: Sequence[Address]) -> list[Finding]: ...
+    async def query(self, addresses: Sequence[Address]) -> list[OperationResult]: ...
 
 
-class Runner:
+class ResourceRunner:
     """One per daemon, in its running loop.
 
     `say`: words.say, for `Done.detail`. `logs`: see script.environment. `output_dir`: existing folder for what services
@@ -71,36 +86,36 @@ class Runner:
         self,
         *,
         node: str,
-        places: Places,
+        paths: AgentPaths,
         output_dir: Path,
-        addresses: AddressKeeper,
+        addresses: AddressDriver,
         now_ns: Callable[[], int],
-        say: Say,
+        format_message: MessageFormatter,
         logs: Mapping[str, str | None] | None = None,
-        printed: Callable[..., Awaitable[bytes | None]] | None = None,
-        directors: Callable[[Path, str, float], Awaitable[Finding]] | None = None,
-        full: Callable[[], Awaitable[list[str]]] | None = None,
+        run_query: Callable[..., Awaitable[bytes | None]] | None = None,
+        run_director: Callable[[Path, str, float], Awaitable[OperationResult]] | None = None,
+        find_full_disks: Callable[[], Awaitable[list[str]]] | None = None,
     ) -> None:
         """`printed`: as Systemd's. `directors`: does an operation on a load balancer, by its file, within seconds.
         `full`: where this machine's disks are full (hbcore.host.storage.free_space).
         """
-        self._directors, self._full = directors, full
-        self._printed = printed
+        self._run_director, self._find_full_disks = run_director, find_full_disks
+        self._run_query = run_query
         self._addresses = addresses
-        self._places = places
+        self._paths = paths
         self._now_ns = now_ns
-        self._say = say
+        self._format_message = format_message
         self._output_dir = output_dir
-        self._orphans = output_dir.with_name("scripts")
-        self._orphans.mkdir(mode=0o700, parents=True, exist_ok=True)
-        self.scratch = output_dir.with_name("rsctmp")
-        self.scratch.mkdir(mode=0o700, parents=True, exist_ok=True)
-        self._environment = environment(node, places.config_dir, logs or {})
-        self.outputs = Outputs()
-        self._hung: dict[tuple[str, ...], list[Hung]] = {}
-        self._asking: dict[tuple[str, ...], Run] = {}  # statuses under way
-        self._turn: dict[str, asyncio.Lock] = {}
-        self._systemd: Systemd | None = None
+        self._pid_dir = output_dir.with_name("scripts")
+        self._pid_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
+        self.scratch_dir = output_dir.with_name("rsctmp")
+        self.scratch_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
+        self._environment = build_environment(node, paths.config_dir, logs or {})
+        self.outputs = OutputStore()
+        self._hung: dict[tuple[str, ...], list[HungOperation]] = {}
+        self._status_runs: dict[tuple[str, ...], ScriptRun] = {}  # statuses under way
+        self._locks: dict[str, asyncio.Lock] = {}
+        self._systemd: SystemdDriver | None = None
 
     async def run(
         self,
@@ -123,18 +138,22 @@ class Runner:
         """
         if operation not in ("start", "stop", "status"):
             raise ValueError(operation)
-        asked, result, sure = self._now_ns(), None, True
-        if operation != "status" and (overtaken := self._asking.get(_service(resource))):
-            overtaken.kill()
-        async with self._turn.setdefault(resource.name, asyncio.Lock()):
+        requested_ns, script_result, reliable = self._now_ns(), None, True
+        if operation != "status" and (stale_status := self._status_runs.get(_get_service_key(resource))):
+            stale_status.kill()
+        async with self._locks.setdefault(resource.name, asyncio.Lock()):
             if not_after_ns and self._now_ns() > not_after_ns:
-                finding: Finding = (OperationOutcome.LATE, "resource-late", {"resource": resource.name})
+                result: OperationResult = (OperationOutcome.LATE, "resource-late", {"resource": resource.name})
             else:
-                agent = find(resource, self._places)
-                sure = isinstance(agent, Agent) and agent.kind not in _IN_WORDS
-                finding, result = await self._agent(agent, resource, operation, timeout_ns)
-        return self._done(
-            effects.RunOperation(op_id, group, resource, operation, timeout_ns), asked, finding, result, sure=sure
+                agent = find_agent(resource, self._paths)
+                reliable = isinstance(agent, ResolvedAgent) and agent.kind not in _UNRELIABLE_STATUS_CLASSES
+                result, script_result = await self._run_agent(agent, resource, operation, timeout_ns)
+        return self._finish_operation(
+            effects.RunOperation(op_id, group, resource, operation, timeout_ns),
+            requested_ns,
+            result,
+            script_result,
+            reliable=reliable,
         )
 
     async def run_addresses(
@@ -145,164 +164,176 @@ class Runner:
 
         `valid_s`, by group: an address started is taken off by the kernel then, unless it is refreshed; None: never.
         """
-        asked = self._now_ns()
-        async with contextlib.AsyncExitStack() as turns:
+        requested_ns = self._now_ns()
+        async with contextlib.AsyncExitStack() as locks:
             for name in sorted({run.resource.name for run in runs}):  # in one order, or two could wait for each other
-                await turns.enter_async_context(self._turn.setdefault(name, asyncio.Lock()))
-            findings = await self._addressed(runs, valid_s)
-        return [self._done(run, asked, finding) for run, finding in zip(runs, findings, strict=True)]
+                await locks.enter_async_context(self._locks.setdefault(name, asyncio.Lock()))
+            results = await self._run_address_batch(runs, valid_s)
+        return [self._finish_operation(run, requested_ns, result) for run, result in zip(runs, results, strict=True)]
 
-    async def _addressed(
+    async def _run_address_batch(
         self, runs: Sequence[effects.RunOperation], valid_s: Mapping[str, int | None]
-    ) -> list[Finding]:
-        wanted = [run.resource.address for run in runs if run.resource.address is not None]
-        assert len(wanted) == len(runs), "an address resource has an address"
+    ) -> list[OperationResult]:
+        addresses = [run.resource.address for run in runs if run.resource.address is not None]
+        assert len(addresses) == len(runs), "an address resource has an address"
         match runs[0].operation:
             case "start":
-                ends = [(run.not_after_ns, valid_s[run.group]) for run in runs]
-                doing = self._addresses.up([(one, *end) for one, end in zip(wanted, ends, strict=True)])
+                limits = [(run.not_after_ns, valid_s[run.group]) for run in runs]
+                batch = self._addresses.add(
+                    [(address, *limit) for address, limit in zip(addresses, limits, strict=True)]
+                )
             case "stop":
-                doing = self._addresses.down(wanted)
+                batch = self._addresses.remove(addresses)
             case _:
-                doing = self._addresses.look(wanted)
+                batch = self._addresses.query(addresses)
         try:
-            return await asyncio.wait_for(doing, min(run.timeout_ns for run in runs) / 1e9)
+            return await asyncio.wait_for(batch, min(run.timeout_ns for run in runs) / 1e9)
         except TimeoutError:
-            return [(OperationOutcome.UNKNOWN, "address-timeout", {"ip": one.ip}) for one in wanted]
+            return [(OperationOutcome.UNKNOWN, "address-timeout", {"ip": address.ip}) for address in addresses]
         except OSError as error:  # no netlink socket to ask with
-            why = os.strerror(error.errno or 0)
-            return [(OperationOutcome.UNKNOWN, "address-unknown", {"ip": one.ip, "why": why}) for one in wanted]
+            reason = os.strerror(error.errno or 0)
+            return [
+                (OperationOutcome.UNKNOWN, "address-unknown", {"ip": address.ip, "why": reason})
+                for address in addresses
+            ]
 
-    def _done(
+    def _finish_operation(
         self,
         run: effects.RunOperation,
-        asked_ns: int,
-        finding: Finding,
-        result: Result | None = None,
+        requested_ns: int,
+        result: OperationResult,
+        script_result: ScriptResult | None = None,
         *,
-        sure: bool = True,
+        reliable: bool = True,
     ) -> OperationFinished:
-        outcome, code, args = finding
-        named = {"group": run.group, "resource": run.resource.name}
-        said = self._say(code, **{**named, **{name: _mask(text) for name, text in args.items()}})
-        took_ns = self._now_ns() - asked_ns
-        if code not in _NOT_BEGUN and outcome is not OperationOutcome.NOT_READY:
-            exit_code, printed = (result.code, result.output) if result else (None, "")
+        outcome, code, args = result
+        base_args = {"group": run.group, "resource": run.resource.name}
+        detail = self._format_message(code, **{**base_args, **{name: _mask(text) for name, text in args.items()}})
+        duration_ns = self._now_ns() - requested_ns
+        if code not in _NOT_STARTED_CODES and outcome is not OperationOutcome.NOT_READY:
+            exit_code, output_text = (script_result.exit_code, script_result.output) if script_result else (None, "")
             self.outputs.put(
-                Output(
-                    run.group, run.resource.name, run.operation, outcome, exit_code, said, time.time(), took_ns,
-                    raw_of(printed),
+                OutputRecord(
+                    run.group, run.resource.name, run.operation, outcome, exit_code, detail, time.time(), duration_ns,
+                    encode_tail(output_text),
                 )
             )  # fmt: skip
-        return OperationFinished(run.op, outcome, said, took_ns, sure)
+        return OperationFinished(run.op, outcome, detail, duration_ns, reliable)
 
-    def end_orphans(self) -> int:
+    def kill_orphans(self) -> int:
         """End what a former daemon left running. To be called before anything is asked; how many there were."""
-        found = orphans.end(self._orphans)
-        for orphan in found:
-            if orphan.left and orphan.about:
-                operation, *service = orphan.about
-                self._hung.setdefault(tuple(service), []).append(Hung(operation, orphan.left))
-        return len(found)
+        killed = orphans.kill_all(self._pid_dir)
+        for orphan in killed:
+            if orphan.survivors and orphan.labels:
+                operation, *service = orphan.labels
+                self._hung.setdefault(tuple(service), []).append(HungOperation(operation, orphan.survivors))
+        return len(killed)
 
-    def trim(self) -> None:
+    def trim_output_files(self) -> None:
         """Cut what services print that were left with our file as their stdout. Call it now and then."""
         with contextlib.suppress(OSError), os.scandir(self._output_dir) as entries:
             for entry in entries:
-                if entry.is_file(follow_symlinks=False) and entry.stat(follow_symlinks=False).st_size > output.ROOM:
+                if (
+                    entry.is_file(follow_symlinks=False)
+                    and entry.stat(follow_symlinks=False).st_size > output.MAX_FILE_BYTES
+                ):
                     os.truncate(entry.path, 0)
 
-    async def _agent(
-        self, agent: Agent | Missing, resource: Resource, operation: str, timeout_ns: int
-    ) -> tuple[Finding, Result | None]:
-        unsure = OperationOutcome.FAILED if operation == "start" else OperationOutcome.UNKNOWN
-        if hangs := self._hanging(_service(resource)):
-            args = {"resource": resource.name, "operation": operation, "former": hangs[0], "pids": hangs[1]}
-            return (unsure, "resource-hangs", args), None
-        if isinstance(agent, Missing):
-            outcome = OperationOutcome.NOT_READY if operation == "status" else unsure  # it says nothing of what runs
+    async def _run_agent(
+        self, agent: ResolvedAgent | MissingAgent, resource: Resource, operation: str, timeout_ns: int
+    ) -> tuple[OperationResult, ScriptResult | None]:
+        error_outcome = OperationOutcome.FAILED if operation == "start" else OperationOutcome.UNKNOWN
+        if hung := self._poll_hung(_get_service_key(resource)):
+            args = {"resource": resource.name, "operation": operation, "former": hung[0], "pids": hung[1]}
+            return (error_outcome, "resource-hangs", args), None
+        if isinstance(agent, MissingAgent):
+            outcome = (
+                OperationOutcome.NOT_READY if operation == "status" else error_outcome
+            )  # it says nothing of what runs
             return (outcome, "resource-without-script", {"kind": resource.kind, "path": agent.path or "-"}), None
-        if agent.kind is Kind.DIRECTOR and self._directors is not None:
-            return await self._directors(agent.path, operation, timeout_ns / 1e9), None
-        if agent.kind is Kind.SYSTEMD:
-            return await self._units().run(agent.name, operation, timeout_ns / 1e9), None
-        run = self._prepared(agent, resource, operation, timeout_ns)
+        if agent.kind is AgentClass.DIRECTOR and self._run_director is not None:
+            return await self._run_director(agent.path, operation, timeout_ns / 1e9), None
+        if agent.kind is AgentClass.SYSTEMD:
+            return await self._get_systemd().run(agent.name, operation, timeout_ns / 1e9), None
+        run = self._prepare_run(agent, resource, operation, timeout_ns)
         if operation == "status":
-            self._asking[_service(resource)] = run
+            self._status_runs[_get_service_key(resource)] = run
         try:
-            result = await run.result(
-                timeout_ns, output.path_for(self._output_dir, resource.name), self._orphans,
-                (operation, *_service(resource)),
+            result = await run.execute(
+                timeout_ns, output.build_path(self._output_dir, resource.name), self._pid_dir,
+                (operation, *_get_service_key(resource)),
             )  # fmt: skip
         finally:
-            self._asking.pop(_service(resource), None)
+            self._status_runs.pop(_get_service_key(resource), None)
         if result.hung is not None:
-            self._hung.setdefault(_service(resource), []).append(result.hung)
-        said = output.last_words(result.output)
+            self._hung.setdefault(_get_service_key(resource), []).append(result.hung)
+        details = output.summarize_output(result.output)
         if (
             operation == "start"
             and result.outcome is OperationOutcome.FAILED
-            and self._full
-            and (places := await self._full())
+            and self._find_full_disks
+            and (full_disks := await self._find_full_disks())
         ):
-            hint = self._say("no-room", places=", ".join(places))
-            said = self._say("hint-and-output", hint=hint, output=said) if said else hint
-        told = _told(result, agent.path, operation, timeout_ns, said or "-")
-        return (result.outcome, *told), result
+            hint = self._format_message("no-room", places=", ".join(full_disks))
+            details = self._format_message("hint-and-output", hint=hint, output=details) if details else hint
+        message = _describe_result(result, agent.path, operation, timeout_ns, details or "-")
+        return (result.outcome, *message), result
 
-    def _hanging(self, service: tuple[str, ...]) -> tuple[str, str] | None:
+    def _poll_hung(self, service: tuple[str, ...]) -> tuple[str, str] | None:
         """The operation of that service that hangs, and the numbers of its processes."""
-        still = [(hung, left) for hung in self._hung.pop(service, []) if (left := hung.left())]
-        if not still:
+        alive = [(hung, pids) for hung in self._hung.pop(service, []) if (pids := hung.poll_survivors())]
+        if not alive:
             return None
-        self._hung[service] = [hung for hung, _ in still]
-        hung, left = still[0]
-        return hung.operation, ", ".join(map(str, left))
+        self._hung[service] = [hung for hung, _ in alive]
+        hung, pids = alive[0]
+        return hung.operation, ", ".join(map(str, pids))
 
-    def _units(self) -> Systemd:
+    def _get_systemd(self) -> SystemdDriver:
         if self._systemd is None:
-            from hbcore.agents.systemd import Systemd  # nobody else is to pay for its import
+            from hbcore.agents.systemd import SystemdDriver  # nobody else is to pay for its import
 
-            self._systemd = Systemd(printed=self._printed)
+            self._systemd = SystemdDriver(run_query=self._run_query)
         return self._systemd
 
-    def _prepared(self, agent: Agent, resource: Resource, operation: str, timeout_ns: int) -> Run:
-        if agent.kind is not Kind.OCF:
-            return Run(agent.path, agent.kind, agent.args, operation, self._environment)
-        told = ocf.environment(
-            agent.name, resource.name, agent.args, timeout_ns, self.scratch, self._places.ocf_root
+    def _prepare_run(self, agent: ResolvedAgent, resource: Resource, operation: str, timeout_ns: int) -> ScriptRun:
+        if agent.kind is not AgentClass.OCF:
+            return ScriptRun(agent.path, agent.kind, agent.args, operation, self._environment)
+        ocf_env = ocf.build_environment(
+            agent.name, resource.name, agent.args, timeout_ns, self.scratch_dir, self._paths.ocf_root
         )  # fmt: skip
-        return Run(agent.path, agent.kind, (), operation, {**self._environment, **told})
+        return ScriptRun(agent.path, agent.kind, (), operation, {**self._environment, **ocf_env})
 
 
-def _service(resource: Resource) -> tuple[str, ...]:
+def _get_service_key(resource: Resource) -> tuple[str, ...]:
     """What it is about: names are a group's own."""
     return resource.kind, *resource.args
 
 
-def _told(result: Result, path: Path, operation: str, timeout_ns: int, said: str) -> tuple[str, dict[str, str]]:
+def _describe_result(
+    result: ScriptResult, path: Path, operation: str, timeout_ns: int, summary: str
+) -> tuple[str, dict[str, str]]:
     args = {
         "path": str(path),
         "operation": operation,
-        "said": said,
-        "exit": _exit(result.code),
-        "why": result.why,
+        "said": summary,
+        "exit": _format_exit_code(result.exit_code),
+        "why": result.reason,
         "seconds": f"{timeout_ns / 1e9:g}",
-        "pids": ", ".join(map(str, result.hung.left())) if result.hung else "-",
+        "pids": ", ".join(map(str, result.hung.poll_survivors())) if result.hung else "-",
     }
-    if result.why in ("timeout", "killed", "hung"):
-        code = f"script-{result.why}"
-    elif result.why:
+    if result.reason in ("timeout", "killed", "hung"):
+        code = f"script-{result.reason}"
+    elif result.reason:
         code = "script-not-run"
-    elif result.code in _SENT:
+    elif result.exit_code in _EXTERNAL_SIGNAL_EXITS:
         code = "script-ended"
     else:
         unknown = result.outcome is OperationOutcome.UNKNOWN
-        code = "script-unclear" if unknown else _TOLD.get(result.outcome, "script-failed")
-    return f"{code}-silent" if code in _ADDING and args["said"] == "-" else code, args
+        code = "script-unclear" if unknown else _CODE_BY_OUTCOME.get(result.outcome, "script-failed")
+    return f"{code}-silent" if code in _CODES_WITH_OUTPUT and args["said"] == "-" else code, args
 
 
-def _exit(code: int | None) -> str:
+def _format_exit_code(code: int | None) -> str:
     """As a shell tells it, whose exit code for a signal is 128 and its number."""
     if code is None or code >= 0:
         return "-" if code is None else str(code)

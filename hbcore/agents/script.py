@@ -19,16 +19,16 @@ from pathlib import Path
 from msgspec import Struct
 
 from hbcore.agents import exit_status, ocf, orphans
-from hbcore.agents.exit_status import Kind
-from hbcore.agents.orphans import Hung, members
-from hbcore.agents.output import Capture
+from hbcore.agents.exit_status import AgentClass
+from hbcore.agents.orphans import HungOperation, list_session_pids
+from hbcore.agents.output import OutputCapture
 from hbcore.model.events import OperationOutcome
 
-BOUND_S = 0.02  # how often a growing output is looked at
-REAP_S = 2.0  # a killed process that does not end by then hangs in the kernel
-ANSWERED = ("status", "meta-data")  # operations that answer on stdout
+POLL_INTERVAL_S = 0.02  # how often a growing output is looked at
+REAP_TIMEOUT_S = 2.0  # a killed process that does not end by then hangs in the kernel
+STDOUT_OPERATIONS = ("status", "meta-data")  # operations that answer on stdout
 _SHELL = "/bin/sh"
-_BASE = {
+_BASE_ENV = {
     "PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
     "HOME": "/",
     "SHELL": _SHELL,
@@ -39,7 +39,7 @@ _BASE = {
 }
 
 
-class Result(Struct, frozen=True):
+class ScriptResult(Struct, frozen=True):
     """`code`: exit code, negative for the signal that ended it, None where it was killed by us or never ran.
 
     `why`: "" | "timeout" | "killed" | "hung" | name of the errno that kept it from running. `output`: its last 64 KiB,
@@ -47,21 +47,21 @@ class Result(Struct, frozen=True):
     """
 
     outcome: OperationOutcome
-    code: int | None
-    took_ns: int
+    exit_code: int | None
+    duration_ns: int
     output: str
-    why: str = ""
-    printed: str = ""
-    hung: Hung | None = None
+    reason: str = ""
+    stdout: str = ""
+    hung: HungOperation | None = None
 
 
-def environment(node: str, config_dir: Path, logs: Mapping[str, str | None]) -> dict[str, str]:
+def build_environment(node: str, config_dir: Path, logs: Mapping[str, str | None]) -> dict[str, str]:
     """What heartbeat hands to its scripts. `logs`: logfile, debugfile, logfacility; absent ones are left out.
 
     HA_FUNCS names a file of Debian's heartbeat package; scripts that source it find it only where it is installed.
     """
-    found = {
-        **_BASE,
+    env = {
+        **_BASE_ENV,
         "HA_CURHOST": node,
         "HA_DIR": str(config_dir),
         "HA_RCDIR": str(config_dir / "rc.d"),
@@ -72,18 +72,20 @@ def environment(node: str, config_dir: Path, logs: Mapping[str, str | None]) -> 
     for name, key in (("HA_LOGFILE", "logfile"), ("HA_DEBUGLOG", "debugfile"), ("HA_LOGFACILITY", "logfacility")):
         value = logs.get(key)
         if value:
-            found[name] = value
-    return found
+            env[name] = value
+    return env
 
 
-class Run:
+class ScriptRun:
     """One run of one script. `kill` may be called at any time from the same loop."""
 
-    def __init__(self, path: Path, kind: Kind, args: Sequence[str], operation: str, env: Mapping[str, str]) -> None:
+    def __init__(
+        self, path: Path, kind: AgentClass, args: Sequence[str], operation: str, env: Mapping[str, str]
+    ) -> None:
         """`operation` is the last argument, as heartbeat calls its scripts: start | stop | status; an OCF agent has its
         own word for that one, and meta-data.
         """
-        self._argv = [str(path), *args, ocf.ACTIONS[operation] if kind is Kind.OCF else operation]
+        self._argv = [str(path), *args, ocf.ACTIONS[operation] if kind is AgentClass.OCF else operation]
         self._kind = kind
         self._operation = operation
         self._env = dict(env)
@@ -95,43 +97,50 @@ class Run:
         self._killed = True
         self._kill_group()
 
-    async def result(
-        self, timeout_ns: int, keep: Path | None = None, noted: Path | None = None, about: Sequence[str] = ()
-    ) -> Result:
+    async def execute(
+        self, timeout_ns: int, output_path: Path | None = None, pid_dir: Path | None = None, labels: Sequence[str] = ()
+    ) -> ScriptResult:
         """Run it. `keep`: the file that a start's output goes to (see capture). `noted`, `about`: where to note it, and
         what it belongs to (orphans).
         """
         loop = asyncio.get_running_loop()
-        begun = loop.time()
+        started_s = loop.time()
         try:
-            out = Capture(keep if self._operation == "start" else None)
+            out = OutputCapture(output_path if self._operation == "start" else None)
         except OSError as error:  # no file descriptor is left
-            return self._unrun(error, begun)
-        err = Capture() if self._operation in ANSWERED else out  # an answer is read from stdout alone
-        hung: Hung | None = None
+            return self._build_spawn_failure(error, started_s)
+        err = OutputCapture() if self._operation in STDOUT_OPERATIONS else out  # an answer is read from stdout alone
+        hung: HungOperation | None = None
         try:
             try:
                 self._process = process = self._spawn(out.fd, err.fd)
             except OSError as error:
-                return self._unrun(error, begun)
-            if noted is not None:
-                orphans.note(noted, process.pid, about)
-            in_time = await ended(process, timeout_ns / 1e9, (out, err))
+                return self._build_spawn_failure(error, started_s)
+            if pid_dir is not None:
+                orphans.register(pid_dir, process.pid, labels)
+            in_time = await wait_for_exit(process, timeout_ns / 1e9, (out, err))
             if in_time and not self._killed:
-                return self._judged(process.returncode, out, err, begun)
+                return self._build_result(process.returncode, out, err, started_s)
             self._kill_group()
-            hung = await self._left(process, (out, err))
-            why = "hung" if hung else "killed" if self._killed else "timeout"
-            return Result(OperationOutcome.UNKNOWN, None, _since(begun), _both(out.tail(), out, err), why, hung=hung)
+            hung = await self._kill_session(process, (out, err))
+            reason = "hung" if hung else "killed" if self._killed else "timeout"
+            return ScriptResult(
+                OperationOutcome.UNKNOWN,
+                None,
+                _measure_elapsed_ns(started_s),
+                _combine_output(out.read_tail(), out, err),
+                reason,
+                hung=hung,
+            )
         except asyncio.CancelledError:
             self._kill_group()
-            await ended(process, REAP_S, ())  # reap it, so that no zombie remains
+            await wait_for_exit(process, REAP_TIMEOUT_S, ())  # reap it, so that no zombie remains
             raise
         finally:
             if self._process is not None and self._process.returncode is None:
                 self._kill_group()  # do not leave the script running after an exception
-            if self._process is not None and noted is not None and hung is None:
-                orphans.forget(noted, self._process.pid)
+            if self._process is not None and pid_dir is not None and hung is None:
+                orphans.unregister(pid_dir, self._process.pid)
             if err is not out:
                 err.close()
             out.close()
@@ -163,38 +172,47 @@ class Run:
             except ProcessLookupError:
                 pass
 
-    async def _left(self, process: subprocess.Popen[bytes], streams: Iterable[Capture]) -> Hung | None:
+    async def _kill_session(
+        self, process: subprocess.Popen[bytes], streams: Iterable[OutputCapture]
+    ) -> HungOperation | None:
         """Kill all that the script started, and say what of it is there after REAP_S. A service that has a session of
         its own lives on.
         """
         loop = asyncio.get_running_loop()
-        deadline = loop.time() + REAP_S
-        await ended(process, REAP_S, streams)
-        while left := members(process.pid):
+        deadline = loop.time() + REAP_TIMEOUT_S
+        await wait_for_exit(process, REAP_TIMEOUT_S, streams)
+        while survivors := list_session_pids(process.pid):
             if loop.time() >= deadline:
-                return Hung(self._operation, left, process)
-            for pid in left:
+                return HungOperation(self._operation, survivors, process)
+            for pid in survivors:
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(pid, signal.SIGKILL)
-            await asyncio.sleep(BOUND_S)
+            await asyncio.sleep(POLL_INTERVAL_S)
         return None
 
-    def _judged(self, code: int, out: Capture, err: Capture, begun: float) -> Result:
-        printed = out.tail()
+    def _build_result(self, exit_code: int, out: OutputCapture, err: OutputCapture, started_s: float) -> ScriptResult:
+        stdout = out.read_tail()
         if self._operation == "status":
-            outcome = exit_status.of_status(self._kind, code, printed)
+            outcome = exit_status.classify_status(self._kind, exit_code, stdout)
         else:
-            outcome = exit_status.of_exit(code)
-        return Result(outcome, code, _since(begun), _both(printed, out, err), printed=printed)
+            outcome = exit_status.classify_exit(exit_code)
+        return ScriptResult(
+            outcome, exit_code, _measure_elapsed_ns(started_s), _combine_output(stdout, out, err), stdout=stdout
+        )
 
-    def _unrun(self, error: OSError, begun: float) -> Result:
+    def _build_spawn_failure(self, error: OSError, started_s: float) -> ScriptResult:
         """A script that cannot be run started nothing; whether its service runs, or was stopped, is not known."""
         outcome = OperationOutcome.FAILED if self._operation == "start" else OperationOutcome.UNKNOWN
-        return Result(outcome, None, _since(begun), "", errno.errorcode.get(error.errno or 0, "EIO"))
+        return ScriptResult(
+            outcome, None, _measure_elapsed_ns(started_s), "", errno.errorcode.get(error.errno or 0, "EIO")
+        )
 
 
-async def ended(
-    process: subprocess.Popen[bytes], limit_s: float, streams: Iterable[Capture], look_s: float = BOUND_S
+async def wait_for_exit(
+    process: subprocess.Popen[bytes],
+    timeout_s: float,
+    streams: Iterable[OutputCapture],
+    poll_interval_s: float = POLL_INTERVAL_S,
 ) -> bool:
     """Wait until it ended, by its pidfd: no thread, no SIGCHLD, whatever still holds its output. False: not in time.
 
@@ -203,32 +221,32 @@ async def ended(
     if process.poll() is not None:
         return True
     loop = asyncio.get_running_loop()
-    gone: asyncio.Future[None] = loop.create_future()
+    exited: asyncio.Future[None] = loop.create_future()
     fd = os.pidfd_open(process.pid)
-    loop.add_reader(fd, _resolve, gone)
-    deadline = loop.time() + limit_s
+    loop.add_reader(fd, _resolve, exited)
+    deadline = loop.time() + timeout_s
     try:
         while process.poll() is None:
-            left = deadline - loop.time()
-            if left <= 0:
+            remaining_s = deadline - loop.time()
+            if remaining_s <= 0:
                 return False
-            await asyncio.wait((gone,), timeout=min(left, look_s))
+            await asyncio.wait((exited,), timeout=min(remaining_s, poll_interval_s))
             for stream in streams:
-                stream.bound()
+                stream.enforce_limit()
         return True
     finally:
         loop.remove_reader(fd)
         os.close(fd)
 
 
-def _resolve(gone: asyncio.Future[None]) -> None:
-    if not gone.done():
-        gone.set_result(None)
+def _resolve(future: asyncio.Future[None]) -> None:
+    if not future.done():
+        future.set_result(None)
 
 
-def _both(printed: str, out: Capture, err: Capture) -> str:
-    return printed if err is out else "\n".join(text for text in (printed, err.tail()) if text)
+def _combine_output(stdout: str, out: OutputCapture, err: OutputCapture) -> str:
+    return stdout if err is out else "\n".join(text for text in (stdout, err.read_tail()) if text)
 
 
-def _since(begun: float) -> int:
-    return int((asyncio.get_running_loop().time() - begun) * 1e9)
+def _measure_elapsed_ns(started_s: float) -> int:
+    return int((asyncio.get_running_loop().time() - started_s) * 1e9)

@@ -9,11 +9,11 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 
-MAX_LISTING = 2000
-_FIRST_LINE = 256  # bytes that the kernel looks at (BINPRM_BUF_SIZE)
+MAX_DIR_ENTRIES = 2000
+_MAX_SHEBANG_BYTES = 256  # bytes that the kernel looks at (BINPRM_BUF_SIZE)
 
 
-def fault_of(path: Path) -> str | None:
+def check_executable(path: Path) -> str | None:
     """None: a program that can be run; "": not there; else script-not-executable | script-is-directory |
     script-broken-link | script-not-regular.
     """
@@ -29,30 +29,30 @@ def fault_of(path: Path) -> str | None:
     return None if os.access(path, os.X_OK) else "script-not-executable"
 
 
-def interpreter_fault(path: Path) -> tuple[str, str]:
+def check_interpreter(path: Path) -> tuple[str, str]:
     """What keeps a script from running although it is there: script-line-ends or script-no-interpreter, and the program
     that its first line names (execve(2)); ("", "") where nothing does.
     """
     try:
         with path.open("rb") as file:
-            first = file.readline(_FIRST_LINE)
+            first_line = file.readline(_MAX_SHEBANG_BYTES)
     except OSError:
         return "", ""
-    words = first[2:].strip(b" \t\n").split(None, 1)
-    if not first.startswith(b"#!") or not words:
+    words = first_line[2:].strip(b" \t\n").split(None, 1)
+    if not first_line.startswith(b"#!") or not words:
         return "", ""
-    program = os.fsdecode(words[0].rstrip(b"\r"))
-    if first.endswith(b"\r\n"):
-        return "script-line-ends", program
-    return ("", "") if os.path.exists(program) else ("script-no-interpreter", program)
+    interpreter = os.fsdecode(words[0].rstrip(b"\r"))
+    if first_line.endswith(b"\r\n"):
+        return "script-line-ends", interpreter
+    return ("", "") if os.path.exists(interpreter) else ("script-no-interpreter", interpreter)
 
 
-def listing(place: Path) -> Iterator[str]:
+def iter_executables(directory: Path) -> Iterator[str]:
     """Names of the programs there; nothing where it cannot be read."""
     try:
-        with os.scandir(place) as entries:
-            for entry, _ in zip(entries, range(MAX_LISTING), strict=False):
-                if fault_of(Path(entry.path)) is None:
+        with os.scandir(directory) as entries:
+            for entry, _ in zip(entries, range(MAX_DIR_ENTRIES), strict=False):
+                if check_executable(Path(entry.path)) is None:
                     yield entry.name
     except OSError:
         return

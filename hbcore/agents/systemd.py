@@ -20,61 +20,63 @@ from dbus_fast.aio import MessageBus
 from dbus_fast.errors import DBusError
 
 from hbcore.agents import exit_status, orphans
-from hbcore.agents.output import last_words
+from hbcore.agents.output import summarize_output
 from hbcore.model.events import OperationOutcome
 
-SERVICE = "org.freedesktop.systemd1"
-MANAGER = f"{SERVICE}.Manager"
-PATH = "/org/freedesktop/systemd1"
-BUS = "org.freedesktop.DBus"  # the bus itself, which lets nobody else send in this name
-DROP_INS = Path("/run/systemd/system")  # gone at the next boot, as what runs is
-DROP_IN = "50-hbcored.conf"
-OURS = """# Written by hbcored, which starts, watches and stops this unit.
+SYSTEMD_NAME = "org.freedesktop.systemd1"
+MANAGER_INTERFACE = f"{SYSTEMD_NAME}.Manager"
+MANAGER_PATH = "/org/freedesktop/systemd1"
+DBUS_NAME = "org.freedesktop.DBus"  # the bus itself, which lets nobody else send in this name
+DROP_IN_DIR = Path("/run/systemd/system")  # gone at the next boot, as what runs is
+DROP_IN_NAME = "50-hbcored.conf"
+DROP_IN_UNIT_SECTION = """# Written by hbcored, which starts, watches and stops this unit.
 [Unit]
 Before=hbcored.service
 """
-OURS_TOO = """[Service]
+DROP_IN_SERVICE_SECTION = """[Service]
 Restart=no
 """
-SELF = "hbcored.service"
-HANGS_S = 0.5  # a process that sleeps uninterruptibly before and after waits for more than a disk
-RECENT = 64  # ends of jobs kept for whoever has not learned its job's name yet
+HBCORED_UNIT = "hbcored.service"
+HANG_CONFIRM_S = 0.5  # a process that sleeps uninterruptibly before and after waits for more than a disk
+MAX_JOB_RESULTS = 64  # ends of jobs kept for whoever has not learned its job's name yet
 
 # A unit that is not loaded has none; a systemd before 233 is not asked.
-NO_PROCESSES = (f"{SERVICE}.NoSuchUnit", "org.freedesktop.DBus.Error.UnknownMethod")
+NO_PROCESS_ERRORS = (f"{SYSTEMD_NAME}.NoSuchUnit", "org.freedesktop.DBus.Error.UnknownMethod")
 
-Printed = Callable[..., Awaitable[bytes | None]]  # hbcore.host.process.run.asked
-Said = tuple[OperationOutcome, str, dict[str, str]]  # outcome, code for `words`, its arguments
+QueryRunner = Callable[..., Awaitable[bytes | None]]  # hbcore.host.process.run.asked
+UnitResult = tuple[OperationOutcome, str, dict[str, str]]  # outcome, code for `words`, its arguments
 
 
-class Systemd:
+class SystemdDriver:
     """`bus`: address of the bus, None: the system's. `drop_ins`: where units get what makes them ours. `printed` runs a
     program that only tells something, None: none is run.
     """
 
-    def __init__(self, bus: str | None = None, drop_ins: Path = DROP_INS, printed: Printed | None = None) -> None:
-        self._address, self._drop_ins, self._printed = bus, drop_ins, printed
+    def __init__(
+        self, bus_address: str | None = None, drop_in_dir: Path = DROP_IN_DIR, run_query: QueryRunner | None = None
+    ) -> None:
+        self._address, self._drop_in_dir, self._run_query = bus_address, drop_in_dir, run_query
         self._bus: MessageBus | None = None
-        self._owner = ""  # unique name of the connection that is systemd now, "" = none
-        self._opening = asyncio.Lock()
-        self._ends: dict[str, asyncio.Future[str]] = {}
+        self._systemd_sender = ""  # unique name of the connection that is systemd now, "" = none
+        self._connect_lock = asyncio.Lock()
+        self._job_results: dict[str, asyncio.Future[str]] = {}
 
-    async def run(self, unit: str, operation: str, timeout_s: float) -> Said:
+    async def run(self, unit: str, operation: str, timeout_s: float) -> UnitResult:
         """`operation`: start | stop | status, as runner.Runner.run's."""
-        act: dict[str, Callable[[str], Awaitable[Said]]] = {
+        handlers: dict[str, Callable[[str], Awaitable[UnitResult]]] = {
             "start": self._start, "stop": self._stop, "status": self._status,
         }  # fmt: skip
-        unsure = OperationOutcome.FAILED if operation == "start" else OperationOutcome.UNKNOWN
+        error_outcome = OperationOutcome.FAILED if operation == "start" else OperationOutcome.UNKNOWN
         try:
             async with asyncio.timeout(timeout_s):
-                return await act[operation](unit)
+                return await handlers[operation](unit)
         except TimeoutError:
             args = {"unit": unit, "operation": operation, "seconds": f"{timeout_s:g}"}
             return OperationOutcome.UNKNOWN, "unit-timeout", args
         except DBusError as error:
-            return unsure, "unit-refused", {"unit": unit, "operation": operation, "why": str(error.text)}
+            return error_outcome, "unit-refused", {"unit": unit, "operation": operation, "why": str(error.text)}
         except (OSError, EOFError) as error:
-            return unsure, "systemd-unreachable", {"unit": unit, "why": str(error) or type(error).__name__}
+            return error_outcome, "systemd-unreachable", {"unit": unit, "why": str(error) or type(error).__name__}
 
     def close(self) -> None:
         if self._bus is not None:
@@ -83,85 +85,89 @@ class Systemd:
 
     # -- operations ----------------------------------------------------------------------------------------------------
 
-    async def _start(self, unit: str) -> Said:
+    async def _start(self, unit: str) -> UnitResult:
         _, code, args = await self._status(unit)
         if code == "unit-hangs":
             return OperationOutcome.FAILED, code, args
-        await self._adopt(unit)
-        return await self._job("StartUnit", unit, "start")
+        await self._install_drop_in(unit)
+        return await self._run_job("StartUnit", unit, "start")
 
-    async def _stop(self, unit: str) -> Said:
+    async def _stop(self, unit: str) -> UnitResult:
         """What counts is the unit's state: after its job it may have been started again, or hang in the kernel."""
-        said = await self._job("StopUnit", unit, "stop")
-        if said[0] is not OperationOutcome.OK:
-            return said
+        job_result = await self._run_job("StopUnit", unit, "stop")
+        if job_result[0] is not OperationOutcome.OK:
+            return job_result
         outcome, code, args = await self._status(unit)
         if outcome is OperationOutcome.STOPPED:
-            return said
+            return job_result
         return OperationOutcome.FAILED if outcome is OperationOutcome.RUNNING else outcome, code, args
 
-    async def _status(self, unit: str) -> Said:
-        (path,) = await self._call(PATH, MANAGER, "LoadUnit", "s", [unit])
+    async def _status(self, unit: str) -> UnitResult:
+        (path,) = await self._call(MANAGER_PATH, MANAGER_INTERFACE, "LoadUnit", "s", [unit])
         (state,) = await self._call(
-            path, "org.freedesktop.DBus.Properties", "Get", "ss", [f"{SERVICE}.Unit", "ActiveState"]
+            path, "org.freedesktop.DBus.Properties", "Get", "ss", [f"{SYSTEMD_NAME}.Unit", "ActiveState"]
         )
-        said = str(state.value)
-        found: Said = (exit_status.of_unit(said), "unit-state", {"unit": unit, "state": said})
-        return await self._unless_hanging(unit, found) if found[0] is OperationOutcome.STOPPED else found
+        active_state = str(state.value)
+        result: UnitResult = (
+            exit_status.classify_unit_state(active_state),
+            "unit-state",
+            {"unit": unit, "state": active_state},
+        )
+        return await self._check_for_hang(unit, result) if result[0] is OperationOutcome.STOPPED else result
 
-    async def _unless_hanging(self, unit: str, said: Said) -> Said:
+    async def _check_for_hang(self, unit: str, result: UnitResult) -> UnitResult:
         """Systemd calls a unit failed, thus stopped, although what it killed last did not end (TimeoutStopSec=)."""
-        if before := await self._asleep(unit):
-            await asyncio.sleep(HANGS_S)
-            if left := before & await self._asleep(unit):
-                return OperationOutcome.UNKNOWN, "unit-hangs", {"unit": unit, "pids": ", ".join(map(str, sorted(left)))}
-        return said
+        if blocked := await self._find_blocked_pids(unit):
+            await asyncio.sleep(HANG_CONFIRM_S)
+            if hung := blocked & await self._find_blocked_pids(unit):
+                return OperationOutcome.UNKNOWN, "unit-hangs", {"unit": unit, "pids": ", ".join(map(str, sorted(hung)))}
+        return result
 
-    async def _asleep(self, unit: str) -> set[int]:
+    async def _find_blocked_pids(self, unit: str) -> set[int]:
         """Its processes in uninterruptible sleep."""
         try:
-            (found,) = await self._call(PATH, MANAGER, "GetUnitProcesses", "s", [unit])
+            (processes,) = await self._call(MANAGER_PATH, MANAGER_INTERFACE, "GetUnitProcesses", "s", [unit])
         except DBusError as error:
-            if error.type in NO_PROCESSES:
+            if error.type in NO_PROCESS_ERRORS:
                 return set()
             raise
-        return {pid for _, pid, _ in found if orphans.sleeps(pid)}
+        return {pid for _, pid, _ in processes if orphans.is_uninterruptible(pid)}
 
-    async def _job(self, method: str, unit: str, operation: str) -> Said:
+    async def _run_job(self, method: str, unit: str, operation: str) -> UnitResult:
         """Ask for it, and wait until the job is gone. It replaces one that is under way."""
-        mode = "ignore-dependencies" if operation == "stop" and await self._stopping() else "replace"
-        (job,) = await self._call(PATH, MANAGER, method, "ss", [unit, mode])
+        mode = "ignore-dependencies" if operation == "stop" and await self._is_hbcored_stopping() else "replace"
+        (job,) = await self._call(MANAGER_PATH, MANAGER_INTERFACE, method, "ss", [unit, mode])
         try:
-            result = await self._end_of(job)
+            result = await self._get_job_future(job)
         finally:
-            self._ends.pop(job, None)
+            self._job_results.pop(job, None)
         args = {"unit": unit, "operation": operation, "result": result}
         if result == "done":
             return OperationOutcome.OK, "unit-job", args
-        said = await self._last_words(unit)
-        return OperationOutcome.FAILED, "unit-failed" if said else "unit-job", {**args, "said": said}
+        summary = await self._summarize_journal(unit)
+        return OperationOutcome.FAILED, "unit-failed" if summary else "unit-job", {**args, "said": summary}
 
-    async def _last_words(self, unit: str) -> str:
+    async def _summarize_journal(self, unit: str) -> str:
         """What it wrote to the journal, "" where that cannot be read."""
-        if self._printed is None:
+        if self._run_query is None:
             return ""
         options = ("--quiet", "--output=cat", "--no-pager", "--lines=10")
-        text = await self._printed("journalctl", *options, f"--unit={unit}")
-        return last_words((text or b"").decode("utf-8", "replace"))
+        text = await self._run_query("journalctl", *options, f"--unit={unit}")
+        return summarize_output((text or b"").decode("utf-8", "replace"))
 
-    async def _stopping(self) -> bool:
+    async def _is_hbcored_stopping(self) -> bool:
         """Whether systemd stops us just now: a unit ordered to end after us would wait for us then, and we for it."""
         try:
-            (path,) = await self._call(PATH, MANAGER, "GetUnit", "s", [SELF])
+            (path,) = await self._call(MANAGER_PATH, MANAGER_INTERFACE, "GetUnit", "s", [HBCORED_UNIT])
         except DBusError:
             return False  # started by hand
-        (job,) = await self._call(path, "org.freedesktop.DBus.Properties", "Get", "ss", [f"{SERVICE}.Unit", "Job"])
+        (job,) = await self._call(path, "org.freedesktop.DBus.Properties", "Get", "ss", [f"{SYSTEMD_NAME}.Unit", "Job"])
         return bool(job.value[0])
 
-    async def _adopt(self, unit: str) -> None:
+    async def _install_drop_in(self, unit: str) -> None:
         """Systemd learns of a new drop-in by a reload alone, so it is written once and stays."""
-        path = self._drop_ins / f"{unit}.d" / DROP_IN
-        text = OURS + (OURS_TOO if unit.endswith(".service") else "")
+        path = self._drop_in_dir / f"{unit}.d" / DROP_IN_NAME
+        text = DROP_IN_UNIT_SECTION + (DROP_IN_SERVICE_SECTION if unit.endswith(".service") else "")
         with contextlib.suppress(OSError):
             if path.read_text() == text:
                 return
@@ -170,71 +176,78 @@ class Systemd:
             path.write_text(text)
         except OSError:
             return  # the unit runs without: systemd may restart it beside us, and end it before us
-        await self._call(PATH, MANAGER, "Reload", "", [])
+        await self._call(MANAGER_PATH, MANAGER_INTERFACE, "Reload", "", [])
 
     # -- the bus -------------------------------------------------------------------------------------------------------
 
     async def _call(self, path: str, interface: str, member: str, signature: str, body: list[object]) -> list[Any]:
         """The reply's values. Raises DBusError where it is refused, OSError, EOFError where the bus is gone."""
-        bus = await self._connected()
-        asked = Message(
-            destination=SERVICE, path=path, interface=interface, member=member, signature=signature, body=body
+        bus = await self._ensure_connected()
+        request = Message(
+            destination=SYSTEMD_NAME, path=path, interface=interface, member=member, signature=signature, body=body
         )  # fmt: skip
-        reply = await bus.call(asked)
+        reply = await bus.call(request)
         if reply is None:
             raise EOFError
         if reply.message_type is MessageType.ERROR:
             raise DBusError(str(reply.error_name), str(reply.body[0]) if reply.body else str(reply.error_name))
         return list(reply.body)
 
-    async def _connected(self) -> MessageBus:
-        async with self._opening:
+    async def _ensure_connected(self) -> MessageBus:
+        async with self._connect_lock:
             if self._bus is not None and self._bus.connected:
                 return self._bus
             bus = await MessageBus(bus_address=self._address, bus_type=BusType.SYSTEM).connect()
-            self._owner = ""
-            bus.add_message_handler(self._heard)
+            self._systemd_sender = ""
+            bus.add_message_handler(self._on_message)
             for rule in (
-                f"type='signal',sender='{SERVICE}',interface='{MANAGER}',member='JobRemoved',path='{PATH}'",
-                f"type='signal',sender='{BUS}',interface='{BUS}',member='NameOwnerChanged',arg0='{SERVICE}'",
+                f"type='signal',sender='{SYSTEMD_NAME}',interface='{MANAGER_INTERFACE}',member='JobRemoved',path='{MANAGER_PATH}'",
+                f"type='signal',sender='{DBUS_NAME}',interface='{DBUS_NAME}',member='NameOwnerChanged',arg0='{SYSTEMD_NAME}'",
             ):
-                await _ask_bus(bus, "AddMatch", rule)
-            named = await _ask_bus(bus, "GetNameOwner", SERVICE)
-            if named.message_type is MessageType.METHOD_RETURN:  # what was heard since it was asked is newer
-                self._owner = self._owner or str(named.body[0])
+                await _call_bus(bus, "AddMatch", rule)
+            reply = await _call_bus(bus, "GetNameOwner", SYSTEMD_NAME)
+            if reply.message_type is MessageType.METHOD_RETURN:  # what was heard since it was asked is newer
+                self._systemd_sender = self._systemd_sender or str(reply.body[0])
             self._bus = bus
-        await self._call(PATH, MANAGER, "Subscribe", "", [])
+        await self._call(MANAGER_PATH, MANAGER_INTERFACE, "Subscribe", "", [])
         return bus
 
-    def _heard(self, message: Message) -> None:
+    def _on_message(self, message: Message) -> None:
         """The rules above choose among broadcasts only; what is sent to this connection comes from anybody."""
         if message.message_type is not MessageType.SIGNAL:
             return
-        if (message.sender, message.member, message.signature) == (BUS, "NameOwnerChanged", "sss"):
+        if (message.sender, message.member, message.signature) == (DBUS_NAME, "NameOwnerChanged", "sss"):
             name, _, owner = message.body
-            if name == SERVICE:  # it has another one after `systemctl daemon-reexec`
-                self._owner = str(owner)
-        elif (message.sender, message.member, message.signature) == (self._owner, "JobRemoved", "uoss"):
+            if name == SYSTEMD_NAME:  # it has another one after `systemctl daemon-reexec`
+                self._systemd_sender = str(owner)
+        elif (message.sender, message.member, message.signature) == (self._systemd_sender, "JobRemoved", "uoss"):
             _, job, _, result = message.body
-            end = self._end_of(job)
-            if not end.done():
-                end.set_result(str(result))
+            future = self._get_job_future(job)
+            if not future.done():
+                future.set_result(str(result))
 
-    def _end_of(self, job: str) -> asyncio.Future[str]:
+    def _get_job_future(self, job: str) -> asyncio.Future[str]:
         """How a job ends, whichever is learned first, its name or its end. Those of others are forgotten in time."""
-        if job not in self._ends:
-            while len(self._ends) >= RECENT and (old := next((j for j, e in self._ends.items() if e.done()), "")):
-                del self._ends[old]
-            self._ends[job] = asyncio.get_running_loop().create_future()
-        return self._ends[job]
+        if job not in self._job_results:
+            while len(self._job_results) >= MAX_JOB_RESULTS and (
+                oldest_done := next((j for j, e in self._job_results.items() if e.done()), "")
+            ):
+                del self._job_results[oldest_done]
+            self._job_results[job] = asyncio.get_running_loop().create_future()
+        return self._job_results[job]
 
 
-async def _ask_bus(bus: MessageBus, member: str, text: str) -> Message:
+async def _call_bus(bus: MessageBus, member: str, argument: str) -> Message:
     """Raises EOFError where the bus is gone."""
-    asked = Message(
-        destination=BUS, path="/org/freedesktop/DBus", interface=BUS, member=member, signature="s", body=[text]
+    request = Message(
+        destination=DBUS_NAME,
+        path="/org/freedesktop/DBus",
+        interface=DBUS_NAME,
+        member=member,
+        signature="s",
+        body=[argument],
     )
-    reply = await bus.call(asked)
+    reply = await bus.call(request)
     if reply is None:
         raise EOFError
     return reply

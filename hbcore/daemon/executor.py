@@ -12,7 +12,7 @@ from typing import Any, Protocol
 
 from msgspec.structs import replace
 
-from hbcore.agents.runner import Runner
+from hbcore.agents.runner import ResourceRunner
 from hbcore.daemon.drivers.fencing import Power
 from hbcore.daemon.drivers.guard import Gatekeeper
 from hbcore.daemon.monitors.network_mounts import Shares
@@ -49,7 +49,7 @@ class Hands:
     def __init__(
         self,
         *,
-        runner: Runner,
+        runner: ResourceRunner,
         addresses: VipManager,
         gates: Gatekeeper,
         shares: Shares,

@@ -15,11 +15,11 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from hbcore import __version__
-from hbcore.agents.catalog import Catalogue
-from hbcore.agents.lookup import Places
-from hbcore.agents.respawn import Children
-from hbcore.agents.runner import Runner
-from hbcore.agents.script import environment
+from hbcore.agents.catalog import AgentCatalog
+from hbcore.agents.lookup import AgentPaths
+from hbcore.agents.respawn import RespawnSupervisor
+from hbcore.agents.runner import ResourceRunner
+from hbcore.agents.script import build_environment
 from hbcore.alerts.dispatcher import Alerts
 from hbcore.api.schema import ClusterEvent, ClusterStatus
 from hbcore.api.server.server import ApiServer
@@ -123,15 +123,15 @@ class Manager:
             send=self._pipe.send, note=self._journal.write, locked=lambda: bool(self._disk_lock.trouble),
         )  # fmt: skip
         logs = {"logfile": config.logfile, "debugfile": config.debugfile, "logfacility": config.logfacility}
-        places = Places(Path(hello.config_dir))
-        surroundings = environment(hello.node, Path(hello.config_dir), logs)
+        places = AgentPaths(Path(hello.config_dir))
+        surroundings = build_environment(hello.node, Path(hello.config_dir), logs)
         self._directors = Directors(
             config, Path(hello.config_dir), self._runtime / "directors", surroundings, self._log
         )
-        self._runner = Runner(
-            node=hello.node, places=places, output_dir=self._output(),
-            addresses=addresses, now_ns=clock.now_ns, say=coded, logs=logs, printed=capture_output,
-            directors=self._directors.ask, full=free_space.find_full_filesystems,
+        self._runner = ResourceRunner(
+            node=hello.node, paths=places, output_dir=self._output(),
+            addresses=addresses, now_ns=clock.now_ns, format_message=coded, logs=logs, run_query=capture_output,
+            run_director=self._directors.ask, find_full_disks=free_space.find_full_filesystems,
         )  # fmt: skip
         self._power = Power(config.fencing, self._step, self._jobs.spawn)
         self._extra.power = self._power.answers
@@ -144,8 +144,8 @@ class Manager:
             power=self._power, disk=self._disk, step=self._step, spawn=self._jobs.spawn, own=lambda: self._lookout.own,
             tell=self._pipe.send, note=self._journal.write, leave=self._go,
         )  # fmt: skip
-        self._children = Children(config.respawn, self._runtime / "children", surroundings, self._log)
-        catalogue = Catalogue(places, UNIT_SUFFIXES, surroundings, self._runner.scratch)
+        self._children = RespawnSupervisor(config.respawn, self._runtime / "children", surroundings, self._log)
+        catalogue = AgentCatalog(places, UNIT_SUFFIXES, surroundings, self._runner.scratch_dir)
         self._others = OtherNodes(
             hello.node,
             config,
@@ -174,7 +174,7 @@ class Manager:
     # -- life ----------------------------------------------------------------------------------------------------------
 
     async def run(self) -> int:
-        if orphans := self._runner.end_orphans():
+        if orphans := self._runner.kill_orphans():
             self._journal.write(
                 LogEvent("scripts-ended", (("count", str(orphans)),), "warning", "failure", self._hello.node)
             )
@@ -234,7 +234,7 @@ class Manager:
                 for note in ways.look(unrelated_links(self._engine.state, peer, self._extra.own), clock.now_ns()):
                     self._journal.write(note)
             self._extra.shares = self._shares.hang
-            self._runner.trim()
+            self._runner.trim_output_files()
             self._report_alarms()
             self._publish(force=True)
             self._chronicle.look(self._engine.generation, self._status)

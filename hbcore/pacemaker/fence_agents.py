@@ -35,12 +35,12 @@ async def names() -> list[str]:
 async def described(name: str) -> AgentDetails:
     """`name`: one of `names`."""
     told = await tools.run("crm_resource", "--show-metadata", name) if name in await names() else None
-    found = metadata.of_xml(told.out) if told is not None else None
+    found = metadata.parse_ocf_xml(told.out) if told is not None else None
     agent = AgentDetails(name=name, kind="stonith", path="", short="", about=[], parameters=[])
     if found is None:
         return replace(agent, problem=make_message("pcmk-no-fence-agent", name=name))
     own = [
-        AgentParameter(name=p.name, required=p.required, type=p.kind, default=p.default, short=p.short, about=p.about)
+        AgentParameter(name=p.name, required=p.required, type=p.content_type, default=p.default, short=p.summary, about=p.description)
         for p in found.parameters if p.name not in OURS and not p.deprecated
     ]  # fmt: skip
     hosts = [
@@ -48,4 +48,9 @@ async def described(name: str) -> AgentDetails:
         for one in HOSTS
     ]  # fmt: skip
     needed = sum(one.required for one in own)
-    return replace(agent, short=found.short, about=list(found.about), parameters=[*own[:needed], *hosts, *own[needed:]])
+    return replace(
+        agent,
+        short=found.summary,
+        about=list(found.description_lines),
+        parameters=[*own[:needed], *hosts, *own[needed:]],
+    )

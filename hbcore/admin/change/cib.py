@@ -28,8 +28,8 @@ from msgspec.structs import replace
 from hbcore.admin import name_matching
 from hbcore.admin.check import preflight
 from hbcore.agents import metadata
-from hbcore.agents.exit_status import Kind
-from hbcore.agents.lookup import Agent, Missing, Places, find
+from hbcore.agents.exit_status import AgentClass
+from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent, find_agent
 from hbcore.api.errors import ControlError
 from hbcore.api.schema import ApplyParams, ApplyResult, ConfigFinding, DraftResult, GroupConfigInfo, PlannedEffect
 from hbcore.cli.configure.group import line, parsed
@@ -48,7 +48,7 @@ from hbcore.pacemaker.status import status_of
 from hbcore.pacemaker.stop_reasons import bare, everywhere
 
 STOP_S = 300.0
-PLACES = Places(Path("/nonexistent"))  # Pacemaker runs no scripts of resource.d
+PLACES = AgentPaths(Path("/nonexistent"))  # Pacemaker runs no scripts of resource.d
 _COMPLAINT = re.compile(r"\b(?:error|warning) ?: (.+)")
 OURS_ONLY = {"weight": "--weight", "care": "--care"}  # of the options: Pacemaker has nothing like it
 
@@ -217,13 +217,17 @@ def _member(given: str, members: Mapping[str, Wanted]) -> str:
 
 def _advice(wanted: Wanted) -> Mapping[str, int]:
     agent = _agent(wanted)
-    return metadata.advised(agent.path) if isinstance(agent, Agent) and agent.kind is Kind.OCF else {}
+    return (
+        metadata.read_advised_timeouts(agent.path)
+        if isinstance(agent, ResolvedAgent) and agent.kind is AgentClass.OCF
+        else {}
+    )
 
 
-def _agent(wanted: Wanted) -> Agent | Missing | None:
+def _agent(wanted: Wanted) -> ResolvedAgent | MissingAgent | None:
     """None where only Pacemaker knows where it is."""
     resource = _resource(wanted)
-    return find(resource, PLACES) if resource is not None else None
+    return find_agent(resource, PLACES) if resource is not None else None
 
 
 def _resource(wanted: Wanted) -> Resource | None:
@@ -272,16 +276,16 @@ def _of_resources(before: Element, after: Element, group: str) -> Iterator[Confi
 
 def _judged(wanted: Wanted) -> Sequence[Problem]:
     found, resource, agent = ProblemReport(""), _resource(wanted), _agent(wanted)
-    if isinstance(agent, Agent) and resource is not None:
+    if isinstance(agent, ResolvedAgent) and resource is not None:
         preflight.judge(agent, resource, 0, found)
-    elif isinstance(agent, Missing) and agent.code == "script-missing":
-        near = f"systemd:{agent.unit.removesuffix('.service')}" if agent.unit else agent.near
+    elif isinstance(agent, MissingAgent) and agent.code == "script-missing":
+        near = f"systemd:{agent.suggested_unit.removesuffix('.service')}" if agent.suggested_unit else agent.suggestion
         found.error(0, "pcmk-no-script-near" if near else "pcmk-no-script", kind=agent.kind, near=near)
     elif wanted.agent[0] == "stonith":
         for name in wanted.parameters:
             if name.startswith("pcmk_") and not fence_agents.OF_PACEMAKER.fullmatch(name):
                 found.error(0, "pcmk-parameter", name=name)
-    elif isinstance(agent, Missing):
+    elif isinstance(agent, MissingAgent):
         preflight.lost_agent(agent, 0, PLACES.config_dir, found)
     return found.finish()
 

@@ -10,8 +10,8 @@ import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
-from hbcore.agents.exit_status import Kind
-from hbcore.agents.lookup import NO_FILE, Agent, Places, find
+from hbcore.agents.exit_status import AgentClass
+from hbcore.agents.lookup import NO_DIRECTOR_FILE, AgentPaths, ResolvedAgent, find_agent
 from hbcore.config.lvs import load
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.daemon.drivers.lvs import TABLE
@@ -25,10 +25,10 @@ def problems(config: ClusterConfig, folder: Path) -> tuple[Problem, ...]:
     told = ProblemReport("haresources")
     for group in config.groups:
         for resource in (one for one in group.resources if one.address is None):
-            agent = find(resource, Places(folder))
-            if not isinstance(agent, Agent) or agent.kind is not Kind.DIRECTOR:
+            agent = find_agent(resource, AgentPaths(folder))
+            if not isinstance(agent, ResolvedAgent) or agent.kind is not AgentClass.DIRECTOR:
                 continue
-            if agent.path == NO_FILE:
+            if agent.path == NO_DIRECTOR_FILE:
                 told.note(group.location.line, "lvs-swap", word=resource.kind)
                 continue
             if groups.setdefault(agent.path, group) is not group:

@@ -16,9 +16,9 @@ from pathlib import Path
 
 from hbcore.admin.check.mounts import mounted
 from hbcore.agents import ocf, output
-from hbcore.agents.exit_status import Kind
-from hbcore.agents.lookup import Agent, Places, find
-from hbcore.agents.script import Run, environment
+from hbcore.agents.exit_status import AgentClass
+from hbcore.agents.lookup import AgentPaths, ResolvedAgent, find_agent
+from hbcore.agents.script import ScriptRun, build_environment
 from hbcore.config.mounts import iter_mounts
 from hbcore.config.syntax.lines import ProblemReport, shorten
 from hbcore.model.config import SECOND, ClusterConfig, GroupDef, Problem, Resource
@@ -42,15 +42,15 @@ def opinions(config: ClusterConfig, folder: Path, but: Collection[Resource] = ()
 
 
 async def _all(config: ClusterConfig, folder: Path, but: Collection[Resource]) -> tuple[Problem, ...]:
-    places, turn = Places(folder), asyncio.Semaphore(AT_ONCE)
+    places, turn = AgentPaths(folder), asyncio.Semaphore(AT_ONCE)
     away = {mount.directory for mount in iter_mounts(config.groups) if mount.directory} - mounted()
     found = ProblemReport("haresources")
     with tempfile.TemporaryDirectory() as scratch:
-        told = environment(os.uname().nodename.lower(), folder, {})
+        told = build_environment(os.uname().nodename.lower(), folder, {})
 
         async def ask(group: GroupDef, resource: Resource) -> None:
-            agent = find(resource, places)
-            if not isinstance(agent, Agent) or agent.kind is not Kind.OCF:
+            agent = find_agent(resource, places)
+            if not isinstance(agent, ResolvedAgent) or agent.kind is not AgentClass.OCF:
                 return
             async with turn:
                 said = await _said(agent, resource, told, Path(scratch), places.ocf_root)
@@ -62,11 +62,11 @@ async def _all(config: ClusterConfig, folder: Path, but: Collection[Resource]) -
     return found.finish()
 
 
-async def _said(agent: Agent, resource: Resource, told: Mapping[str, str], scratch: Path, root: Path) -> str:
+async def _said(agent: ResolvedAgent, resource: Resource, told: Mapping[str, str], scratch: Path, root: Path) -> str:
     """Its reason, "" where it has no objection."""
-    own = ocf.environment(agent.name, resource.name, agent.args, LIMIT_NS, scratch, root)
-    result = await Run(agent.path, agent.kind, (), "validate-all", {**told, **own}).result(LIMIT_NS)
-    if result.code not in MEANT:
+    own = ocf.build_environment(agent.name, resource.name, agent.args, LIMIT_NS, scratch, root)
+    result = await ScriptRun(agent.path, agent.kind, (), "validate-all", {**told, **own}).execute(LIMIT_NS)
+    if result.exit_code not in MEANT:
         return ""
     reason = REASON.search(result.output)
-    return shorten(reason[1] if reason else output.last_words(result.output))
+    return shorten(reason[1] if reason else output.summarize_output(result.output))

@@ -23,8 +23,8 @@ from msgspec.structs import replace
 
 from hbcore.admin.check import fence_agents, mounts, unicast
 from hbcore.agents import metadata, ocf
-from hbcore.agents.exit_status import Kind
-from hbcore.agents.lookup import UNIT_DIRS, Agent, Missing, Places, find
+from hbcore.agents.exit_status import AgentClass
+from hbcore.agents.lookup import UNIT_DIRS, AgentPaths, MissingAgent, ResolvedAgent, find_agent
 from hbcore.config.load import load_config
 from hbcore.config.parsers.haresources import is_secret
 from hbcore.config.syntax.lines import ProblemReport, find_closest
@@ -223,13 +223,13 @@ def _secrets(config: ClusterConfig, config_dir: Path) -> tuple[Problem, ...]:
 
 def _scripts(config: ClusterConfig, config_dir: Path, here: bool) -> tuple[dict[str, Path], tuple[Problem, ...]]:
     found = ProblemReport("haresources")
-    places = Places(config_dir) if here else Places(config_dir, None, (), Path("/nonexistent"))
+    places = AgentPaths(config_dir) if here else AgentPaths(config_dir, None, (), Path("/nonexistent"))
     scripts: dict[str, Path] = {}
     lost: set[str] = set()
     for group in config.groups:
         for resource in (r for r in group.resources if r.address is None and r.kind not in config.nodes):
-            agent = find(resource, places)
-            if isinstance(agent, Agent):
+            agent = find_agent(resource, places)
+            if isinstance(agent, ResolvedAgent):
                 scripts[resource.kind] = agent.path
                 judge(agent, resource, group.location.line, found)
                 _patience(agent, resource, group, found)
@@ -239,16 +239,16 @@ def _scripts(config: ClusterConfig, config_dir: Path, here: bool) -> tuple[dict[
     return scripts, found.finish()
 
 
-def judge(agent: Agent, resource: Resource, line: int, found: ProblemReport) -> None:
+def judge(agent: ResolvedAgent, resource: Resource, line: int, found: ProblemReport) -> None:
     """What is wrong with an agent that is here, or with what it is given."""
     _trusted(agent.path, line, found)
     _parameters(agent, resource, line, found)
 
 
-def _patience(agent: Agent, resource: Resource, group: GroupDef, found: ProblemReport) -> None:
+def _patience(agent: ResolvedAgent, resource: Resource, group: GroupDef, found: ProblemReport) -> None:
     """Where a unit may take longer than we wait: a database that recovers may need that, and would start on no node."""
-    if agent.kind is Kind.SYSTEMD and resource.policy.start_ns == DEFAULT_RESOURCE_POLICY.start_ns:
-        seconds = metadata.granted(agent.path, UNIT_DIRS).get("start", 0)
+    if agent.kind is AgentClass.SYSTEMD and resource.policy.start_ns == DEFAULT_RESOURCE_POLICY.start_ns:
+        seconds = metadata.read_unit_timeouts(agent.path, UNIT_DIRS).get("start", 0)
         if seconds * SECOND > DEFAULT_RESOURCE_POLICY.start_ns:
             found.warning(
                 group.location.line,
@@ -268,25 +268,25 @@ def _trusted(path: Path, line: int, found: ProblemReport) -> None:
             found.warning(line, "script-open", path=path)
 
 
-def lost_agent(missing: Missing, line: int, config_dir: Path, found: ProblemReport) -> None:
+def lost_agent(missing: MissingAgent, line: int, config_dir: Path, found: ProblemReport) -> None:
     """Say what is there instead."""
     code = missing.code
     if code.endswith("-missing"):
-        code += ("-near" if missing.near else "") + ("-unit" if missing.unit else "")
+        code += ("-near" if missing.suggestion else "") + ("-unit" if missing.suggested_unit else "")
     found.error(
         line,
         code,
         kind=missing.kind,
         path=missing.path,
-        near=missing.near,
-        unit=missing.unit,
+        near=missing.suggestion,
+        unit=missing.suggested_unit,
         dir=config_dir / "resource.d",
     )
 
 
-def _parameters(agent: Agent, resource: Resource, line: int, found: ProblemReport) -> None:
+def _parameters(agent: ResolvedAgent, resource: Resource, line: int, found: ProblemReport) -> None:
     """An OCF agent takes its default for a parameter whose name is misspelt, and works on other data without a word."""
-    known = metadata.declared(agent.path) if agent.kind is Kind.OCF else {}
+    known = metadata.read_declared_parameters(agent.path) if agent.kind is AgentClass.OCF else {}
     given = {arg.partition("=")[0] for arg in agent.args}
     for name in sorted(given - known.keys()) if known else ():
         near = find_closest(name, known)
@@ -301,7 +301,7 @@ def _parameters(agent: Agent, resource: Resource, line: int, found: ProblemRepor
                 known=vip_placement.format_names(list(known)),
             )
     for name in (name for name, required in known.items() if required and name not in given):
-        if (agent.name, name) not in ocf.STARTS_WITHOUT:
+        if (agent.name, name) not in ocf.EFFECTIVELY_OPTIONAL_PARAMETERS:
             found.error(line, "ocf-param-missing", resource=resource.name, name=name)
 
 

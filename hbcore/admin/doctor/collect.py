@@ -34,7 +34,7 @@ from hbcore.admin.doctor.facts import (
     Shut,
     User,
 )
-from hbcore.agents.lookup import names_of
+from hbcore.agents.lookup import list_service_names
 from hbcore.api.client.public import ControlError
 from hbcore.api.schema import ClusterStatus
 from hbcore.cli.install.firewall import openings
@@ -192,14 +192,14 @@ def _names(resource: Resource) -> tuple[str, ...]:
     """The usual names of the service. A systemd unit has only its own."""
     if resource.agent == "systemd":
         return (resource.kind,)
-    return tuple(name for name in names_of(resource.kind.rpartition(":")[2]) if "/" not in name)
+    return tuple(name for name in list_service_names(resource.kind.rpartition(":")[2]) if "/" not in name)
 
 
 def users(config: ClusterConfig) -> Iterator[User]:
     """Whom the services may run as, as far as there are such users here, and those of respawn lines."""
     wanted = {one.user for one in config.respawn}
     for resource in (r for group in config.groups for r in group.resources if r.address is None):
-        names = set(names_of(resource.kind.rpartition(":")[2].removesuffix(".service")))
+        names = set(list_service_names(resource.kind.rpartition(":")[2].removesuffix(".service")))
         wanted |= names | {user for name in names for user in USERS.get(name, ())}
     for name in sorted(wanted - {"root"}):
         try:

@@ -17,8 +17,8 @@ import msgspec
 
 from hbcore.admin import name_matching
 from hbcore.agents import metadata
-from hbcore.agents.exit_status import Kind
-from hbcore.agents.lookup import LDIRECTORD, UNIT_DIRS, Agent, Places, find
+from hbcore.agents.exit_status import AgentClass
+from hbcore.agents.lookup import LDIRECTORD, UNIT_DIRS, AgentPaths, ResolvedAgent, find_agent
 from hbcore.api.errors import ControlError
 from hbcore.api.schema import GroupConfigInfo
 from hbcore.cli import confirm, parser, remote_argv
@@ -210,11 +210,13 @@ def _cared(args: argparse.Namespace, files: GroupFiles, place: int, fresh: Seque
 
 
 def _advised(resource: Resource, folder: Path) -> dict[str, str]:
-    agent = find(resource, Places(folder)) if resource.address is None else None
-    if not isinstance(agent, Agent) or agent.kind not in (Kind.OCF, Kind.SYSTEMD):
+    agent = find_agent(resource, AgentPaths(folder)) if resource.address is None else None
+    if not isinstance(agent, ResolvedAgent) or agent.kind not in (AgentClass.OCF, AgentClass.SYSTEMD):
         return {}
     advice: Mapping[str, int] = (
-        metadata.advised(agent.path) if agent.kind is Kind.OCF else metadata.granted(agent.path, UNIT_DIRS)
+        metadata.read_advised_timeouts(agent.path)
+        if agent.kind is AgentClass.OCF
+        else metadata.read_unit_timeouts(agent.path, UNIT_DIRS)
     )
     return {word: str(advice[action]) for word, action, ours in _TIMES if advice.get(action, 0) * SECOND > ours}
 

@@ -15,8 +15,8 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from hbcore.agents.catalog import Catalogue
-from hbcore.agents.output import Outputs
+from hbcore.agents.catalog import AgentCatalog
+from hbcore.agents.output import OutputStore
 from hbcore.api import schema
 from hbcore.api.errors import make_message
 from hbcore.api.schema import Action, ActionResponse, ActorInfo, ClusterEvent, ClusterStatus, Message, SettleResult
@@ -58,8 +58,8 @@ class Backend:
         journal: Journal,
         current: Callable[[], ClusterStatus],
         judge: Callable[[get_events.Event], None],
-        outputs: Outputs,
-        catalogue: Catalogue,
+        outputs: OutputStore,
+        catalogue: AgentCatalog,
         others: OtherNodes,
         config_files: ConfigFiles,
         directors: Directors,
@@ -93,11 +93,11 @@ class Backend:
         return sorted([*self._output(params), *elsewhere], key=lambda one: one.at)
 
     def _output(self, asked: schema.OutputParams) -> list[schema.OperationOutput]:
-        found = self._outputs.of(asked.group, asked.resource, asked.operation or "")
+        found = self._outputs.find(asked.group, asked.resource, asked.operation or "")
         fields = [
             {
                 "group": one.group, "resource": one.resource, "operation": one.operation, "outcome": one.outcome.value,
-                "exit": one.code, "said": one.said, "at": one.ended_s, "took_ms": one.took_ns / 1e6,
+                "exit": one.exit_code, "said": one.detail, "at": one.finished_s, "took_ms": one.duration_ns / 1e6,
                 "lines": list(_lines(one.text)), "node": self._engine.state.node_name,
             }
             for one in found
@@ -114,10 +114,10 @@ class Backend:
         return await self._others.past(params)
 
     async def list_agents(self, params: schema.AgentsParams) -> list[str]:
-        return [] if params.fencing else await self._catalogue.names(params.kind or "")
+        return [] if params.fencing else await self._catalogue.list_agents(params.kind or "")
 
     async def describe_agent(self, name: str) -> schema.AgentDetails:
-        return described(name, await self._catalogue.show(name))
+        return described(name, await self._catalogue.describe(name))
 
     async def plan_action(self, action: Action) -> schema.ActionPlan:
         return self._planned(action)[1]

@@ -15,10 +15,10 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from hbcore import python_argv
-from hbcore.agents.exit_status import Kind
-from hbcore.agents.lookup import NO_FILE, Agent, Places, find
-from hbcore.agents.respawn import Children, Told
-from hbcore.agents.runner import Finding
+from hbcore.agents.exit_status import AgentClass
+from hbcore.agents.lookup import NO_DIRECTOR_FILE, AgentPaths, ResolvedAgent, find_agent
+from hbcore.agents.respawn import LogCallback, RespawnSupervisor
+from hbcore.agents.runner import OperationResult
 from hbcore.api.errors import make_message
 from hbcore.api.schema import LvsDirector
 from hbcore.lvs import control_socket
@@ -38,14 +38,18 @@ class Directors:
     """`folder`: of their sockets, in the runtime folder."""
 
     def __init__(
-        self, config: ClusterConfig, config_dir: Path, folder: Path, environment: Mapping[str, str], told: Told
+        self, config: ClusterConfig, config_dir: Path, folder: Path, environment: Mapping[str, str], told: LogCallback
     ) -> None:
         self._folder, self._told = folder, told
         self._doors: dict[Path, Path] = {}
         self._polled: dict[Path, tuple[float, LvsDirector]] = {}  # by file, with the monotonic time
         for resource in (resource for group in config.groups for resource in group.resources if not resource.address):
-            agent = find(resource, Places(config_dir))
-            if isinstance(agent, Agent) and agent.kind is Kind.DIRECTOR and agent.path != NO_FILE:
+            agent = find_agent(resource, AgentPaths(config_dir))
+            if (
+                isinstance(agent, ResolvedAgent)
+                and agent.kind is AgentClass.DIRECTOR
+                and agent.path != NO_DIRECTOR_FILE
+            ):
                 name = hashlib.sha256(os.fsencode(agent.path)).hexdigest()[:16]  # it stays when haresources changes
                 self._doors.setdefault(agent.path, folder / f"{name}.sock")
         device = next((link.device for link in config.links if link.is_network), "")
@@ -56,7 +60,7 @@ class Directors:
             Respawn(user, tuple(python_argv("hbcore.lvs", str(file), "--door", str(path), *copying)))
             for file, path in self._doors.items()
         ]
-        self._children = Children(programs, folder / "processes", environment, told, patient=True)
+        self._children = RespawnSupervisor(programs, folder / "processes", environment, told, retry_forever=True)
 
     async def run(self) -> None:
         """Keeps them running, and passes their news on."""
@@ -108,9 +112,9 @@ class Directors:
                 file=str(file), troubles=[make_message("director-silent", path=file, seconds=f"{SHOWN_S:g}")]
             )
 
-    async def ask(self, file: Path, operation: str, timeout_s: float) -> Finding:
+    async def ask(self, file: Path, operation: str, timeout_s: float) -> OperationResult:
         """As agents.Runner.run: start, stop or status."""
-        if file == NO_FILE:
+        if file == NO_DIRECTOR_FILE:
             runs = OperationOutcome.RUNNING if _balancing() else OperationOutcome.STOPPED
             return runs if operation == "status" else OperationOutcome.OK, "director-copies", {}
         if operation != "start" and not _balancing():  # so hbcored need not wait for a process that it has just started

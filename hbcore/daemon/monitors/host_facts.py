@@ -14,7 +14,7 @@ from pathlib import Path
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.agents.lookup import Missing, Places, find
+from hbcore.agents.lookup import AgentPaths, MissingAgent, find_agent
 from hbcore.engine.groups.blockers import DISK_LOCKED, SCRIPT_MISSING
 from hbcore.host.net import vip
 from hbcore.host.net.interface_table import InterfaceTable
@@ -99,7 +99,7 @@ def _group(
         else:
             problem = problem or place.code
     for resource in group.resources:
-        if resource.address is None and isinstance(find(resource, Places(config_dir)), Missing):
+        if resource.address is None and isinstance(find_agent(resource, AgentPaths(config_dir)), MissingAgent):
             problem = problem or SCRIPT_MISSING
     if group.addresses and first is None:
         return GroupEnvironment(group.name, problem=problem), places

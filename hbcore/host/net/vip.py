@@ -138,7 +138,7 @@ class VipManager:
             pass
         return table
 
-    async def up(self, wanted: Sequence[VipRequest]) -> list[VipResult]:
+    async def add(self, requests: Sequence[VipRequest]) -> list[VipResult]:
         """Put them on and announce them; for each OK, FAILED, UNKNOWN, LATE (nothing was done) or UNREADY (it has no
         place on this host now).
 
@@ -148,7 +148,7 @@ class VipManager:
         table = await self._read_fresh_interfaces()
         results: dict[int, VipResult] = {}
         pending: dict[int, PendingVip] = {}
-        for n, (address, not_after_ns, lifetime_s) in enumerate(wanted):
+        for n, (address, not_after_ns, lifetime_s) in enumerate(requests):
             placement = table.resolve(address)
             if isinstance(placement, PlacementFailure):
                 results[n] = OperationOutcome.NOT_READY, placement.code, dict(placement.args)
@@ -159,7 +159,7 @@ class VipManager:
             pending[n] = PendingVip(placement, existing, misplaced, not_after_ns or _NO_DEADLINE_NS, lifetime_s)
         results |= self._add_pending(table, pending)
         self._announce([vip for n, vip in pending.items() if results[n][0] is OperationOutcome.OK])
-        return [results[n] for n in range(len(wanted))]
+        return [results[n] for n in range(len(requests))]
 
     def _add_pending(self, table: InterfaceTable, pending: Mapping[int, PendingVip]) -> dict[int, VipResult]:
         ips = [vip.placement.ip for vip in pending.values()]
@@ -206,20 +206,22 @@ class VipManager:
             for announcer in self.announcers:
                 announcer.announce(device, [vip.placement.ip for vip in batch], verified_until_ns)
 
-    async def down(self, wanted: Sequence[Address]) -> list[VipResult]:
+    async def remove(self, addresses: Sequence[Address]) -> list[VipResult]:
         """Fall silent and take them off, wherever they are; for each OK (also where it was absent), or why not."""
         for announcer in self.announcers:
-            announcer.stop_announcing([address.ip for address in wanted])
+            announcer.stop_announcing([address.ip for address in addresses])
         table = await self._read_fresh_interfaces()
         # the last first: with a primary address the kernel puts on the routes of all others of its subnet anew
-        matches = {n: table.find_addresses(wanted[n].ip, wanted[n].device or "") for n in reversed(range(len(wanted)))}
+        matches = {
+            n: table.find_addresses(addresses[n].ip, addresses[n].device or "") for n in reversed(range(len(addresses)))
+        }
         codes = self._apply_changes(table, matches)
-        if self._gates is not None and (removed := [wanted[n].ip for n, code in codes.items() if not code]):
+        if self._gates is not None and (removed := [addresses[n].ip for n, code in codes.items() if not code]):
             self._gates.remove_gates(removed)
         return [
             _build_error_result(codes[n], address.ip, "any interface") if codes[n]
             else (OperationOutcome.OK, "address-down" if matches[n] else "address-absent", {"ip": address.ip})
-            for n, address in enumerate(wanted)
+            for n, address in enumerate(addresses)
         ]  # fmt: skip
 
     async def remove_stale_gates(self, addresses: Sequence[Address]) -> None:
@@ -239,7 +241,7 @@ class VipManager:
         if leftovers := [
             a for a in unused if any(entry.expires for entry in table.find_addresses(a.ip, a.device or ""))
         ]:
-            await self.down(leftovers)
+            await self.remove(leftovers)
             table = await self._read_fresh_interfaces()
         stale = [a.ip for a in addresses if not (table.find_addresses(a.ip, a.device or "") and gates.get_gate(a.ip))]
         stale += sorted(
@@ -250,11 +252,11 @@ class VipManager:
         if stale:
             gates.remove_gates(stale)
 
-    async def look(self, wanted: Sequence[Address]) -> list[VipResult]:
+    async def query(self, addresses: Sequence[Address]) -> list[VipResult]:
         """For each RUNNING where this host has it (a loopback does not count), else STOPPED."""
         table = await self.read_interfaces()
         results: list[VipResult] = []
-        for address in wanted:
+        for address in addresses:
             entry = next((a for a in table.find_addresses(address.ip, address.device or "") if a.usable), None)
             if entry is None:
                 results.append((OperationOutcome.STOPPED, "address-absent", {"ip": address.ip}))

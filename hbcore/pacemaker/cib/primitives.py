@@ -20,9 +20,9 @@ from hbcore.config.syntax import address
 from hbcore.config.syntax.values import ParseFailure
 
 CLASSES = ("ocf", "systemd", "lsb", "stonith", "service")  # those of crm_resource --list-standards that people use
-ADDRESS = ("ocf", ocf.PROVIDER, "IPaddr2")
+ADDRESS = ("ocf", ocf.DEFAULT_PROVIDER, "IPaddr2")
 ADDRESS_WORDS = ("ip", "cidr_netmask", "nic")  # of which 192.168.100.100/24/eth0 consists
-DISK = ("ocf", ocf.PROVIDER, "Filesystem")
+DISK = ("ocf", ocf.DEFAULT_PROVIDER, "Filesystem")
 MONITOR_S = 10  # how often Pacemaker asks whether it runs
 OPERATION_S = 20  # what Pacemaker gives an operation that has no time of its own
 TEMPLATE = "template"  # the class of a resource that has its agent from a template
@@ -59,12 +59,12 @@ def parse(word: str) -> Wanted:
         return _address("::".join(pieces))
     cls, colon, kind = agent.partition(":")
     if not colon:
-        script = ocf.of_wrapper(agent, pieces)
+        script = ocf.resolve_wrapper(agent, pieces)
         if script is None and pieces:
             raise ControlError("pcmk-word-arguments", word=word)
         if script is None:
             return Wanted(("lsb", "", agent))
-        return Wanted(("ocf", ocf.PROVIDER, agent), dict(_pairs(script[1])))
+        return Wanted(("ocf", ocf.DEFAULT_PROVIDER, agent), dict(_pairs(script[1])))
     if cls not in CLASSES or not kind:
         raise ControlError("pcmk-word", word=word, known=", ".join(CLASSES))
     given: list[str] = []
@@ -75,7 +75,7 @@ def parse(word: str) -> Wanted:
             given[-1] += f"::{piece}"
         else:
             raise ControlError("pcmk-word-named", word=word, given=piece)
-    provider = kind.rpartition(":")[0] or ocf.PROVIDER if cls == "ocf" else ""
+    provider = kind.rpartition(":")[0] or ocf.DEFAULT_PROVIDER if cls == "ocf" else ""
     return Wanted((cls, provider, kind.rpartition(":")[2] if cls == "ocf" else kind), dict(_pairs(given)))
 
 
@@ -191,6 +191,6 @@ def _short_words(wanted: Wanted) -> Iterator[str]:
     if wanted.agent == ADDRESS:
         yield "/".join(values[name] for name in ADDRESS_WORDS if name in values)
     if wanted.agent == DISK:
-        yield "::".join([kind, *(values[name] for name in ocf.WRAPPERS[kind] if name in values)])
+        yield "::".join([kind, *(values[name] for name in ocf.WRAPPER_PARAMETERS[kind] if name in values)])
     if cls == "lsb":
         yield kind

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from hbcore.agents import catalog, metadata
-from hbcore.agents.catalog import Catalogue
-from hbcore.agents.lookup import Places
-from hbcore.agents.script import environment
+from hbcore.agents.catalog import AgentCatalog
+from hbcore.agents.lookup import AgentPaths
+from hbcore.agents.script import build_environment
 from hbcore.config.parsers.haresources import UNIT_SUFFIXES
 
 XML = """<?xml version="1.0"?>
@@ -34,7 +34,7 @@ Write = Callable[..., None]
 
 
 @pytest.fixture
-def site(tmp_path: Path) -> Catalogue:
+def site(tmp_path: Path) -> AgentCatalog:
     def write(path: str, text: str, mode: int = 0o755) -> None:
         file = tmp_path / path
         file.parent.mkdir(parents=True, exist_ok=True)
@@ -52,27 +52,33 @@ def site(tmp_path: Path) -> Catalogue:
     write("units/apache2.service", "[Unit]\nDescription=The Apache HTTP Server\n", 0o644)
     write("units/data.mount", "", 0o644)
     write("units/apache2.service.d/x.conf", "", 0o644)
-    places = Places(tmp_path / "etc", tmp_path / "init.d", (tmp_path / "units",), tmp_path / "ocf")
-    return Catalogue(places, UNIT_SUFFIXES, environment("node1", tmp_path / "etc", {}), tmp_path)
+    places = AgentPaths(tmp_path / "etc", tmp_path / "init.d", (tmp_path / "units",), tmp_path / "ocf")
+    return AgentCatalog(places, UNIT_SUFFIXES, build_environment("node1", tmp_path / "etc", {}), tmp_path)
 
 
-async def test_what_could_run_is_listed_as_it_is_written_in_haresources(site: Catalogue) -> None:
-    assert await site.names("script") == ["Filesystem", "mine"]
-    assert await site.names("lsb") == ["lsb:web"]
-    assert await site.names("ocf") == ["ocf:heartbeat:Filesystem", "ocf:ours:mute", "ocf:ours:slow"]
-    assert await site.names("systemd") == ["systemd:apache2", "systemd:data.mount"]
-    assert len(await site.names()) == 8
+async def test_what_could_run_is_listed_as_it_is_written_in_haresources(site: AgentCatalog) -> None:
+    assert await site.list_agents("script") == ["Filesystem", "mine"]
+    assert await site.list_agents("lsb") == ["lsb:web"]
+    assert await site.list_agents("ocf") == ["ocf:heartbeat:Filesystem", "ocf:ours:mute", "ocf:ours:slow"]
+    assert await site.list_agents("systemd") == ["systemd:apache2", "systemd:data.mount"]
+    assert len(await site.list_agents()) == 8
 
 
 @pytest.mark.parametrize("word", ["ocf:heartbeat:Filesystem", "ocf:Filesystem", "Filesystem"])
-async def test_an_ocf_agent_describes_itself(site: Catalogue, tmp_path: Path, word: str) -> None:
-    found = await site.show(word)
-    assert (found.code, found.cls) == ("", "ocf") and found.path.endswith("/heartbeat/Filesystem")
-    assert found.description.short == "A web server"
-    assert found.description.about == ("Serves.", "", "  Well.")
-    root, port = found.description.parameters
-    assert (root.name, root.required, root.kind, root.default, root.short) == ("root", True, "string", None, "files")
-    assert (port.name, port.required, port.default, port.about) == ("port", False, "80", "Where it listens")
+async def test_an_ocf_agent_describes_itself(site: AgentCatalog, tmp_path: Path, word: str) -> None:
+    found = await site.describe(word)
+    assert (found.code, found.agent_class) == ("", "ocf") and found.path.endswith("/heartbeat/Filesystem")
+    assert found.metadata.summary == "A web server"
+    assert found.metadata.description_lines == ("Serves.", "", "  Well.")
+    root, port = found.metadata.parameters
+    assert (root.name, root.required, root.content_type, root.default, root.summary) == (
+        "root",
+        True,
+        "string",
+        None,
+        "files",
+    )
+    assert (port.name, port.required, port.default, port.description) == ("port", False, "80", "Where it listens")
     assert not (tmp_path / "ran").exists()
 
 
@@ -86,9 +92,9 @@ async def test_an_ocf_agent_describes_itself(site: Catalogue, tmp_path: Path, wo
         ("systemd:data.mount", "systemd", ""),
     ],
 )
-async def test_scripts_and_units_say_what_their_text_says(site: Catalogue, word: str, cls: str, short: str) -> None:
-    found = await site.show(word)
-    assert (found.code, found.cls, found.description.short) == ("", cls, short)
+async def test_scripts_and_units_say_what_their_text_says(site: AgentCatalog, word: str, cls: str, short: str) -> None:
+    found = await site.describe(word)
+    assert (found.code, found.agent_class, found.metadata.summary) == ("", cls, short)
 
 
 @pytest.mark.parametrize(
@@ -109,18 +115,18 @@ async def test_scripts_and_units_say_what_their_text_says(site: Catalogue, word:
     ],
 )
 async def test_what_is_not_there_is_said_and_nothing_else_is_run(
-    site: Catalogue, tmp_path: Path, word: str, code: str, near: str | None
+    site: AgentCatalog, tmp_path: Path, word: str, code: str, near: str | None
 ) -> None:
-    found = await site.show(word)
+    found = await site.describe(word)
     assert (found.code, found.args.get("near")) == (code, near)
     assert not (tmp_path / "ran").exists()
 
 
-async def test_an_agent_that_does_not_describe_itself(site: Catalogue, monkeypatch: pytest.MonkeyPatch) -> None:
-    mute = await site.show("ocf:ours:mute")
+async def test_an_agent_that_does_not_describe_itself(site: AgentCatalog, monkeypatch: pytest.MonkeyPatch) -> None:
+    mute = await site.describe("ocf:ours:mute")
     assert (mute.code, mute.args["exit"], mute.args["said"]) == ("agent-silent", "5", "no shellfuncs")
-    monkeypatch.setattr(catalog, "ASK_S", 1)
-    slow = await site.show("ocf:ours:slow")
+    monkeypatch.setattr(catalog, "METADATA_TIMEOUT_S", 1)
+    slow = await site.describe("ocf:ours:slow")
     assert (slow.code, slow.args["why"]) == ("agent-silent", "timeout")
 
 
@@ -138,16 +144,16 @@ BOMB = '<!DOCTYPE a [<!ENTITY a "x">' + "".join(
     ],
 )  # fmt: skip
 def test_a_text_of_any_content_gives_no_description_rather_than_an_error(text: str) -> None:
-    assert metadata.of_xml(text) is None
+    assert metadata.parse_ocf_xml(text) is None
 
 
 @pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/Dummy")
 async def test_debians_agents_describe_themselves(tmp_path: Path) -> None:
-    real = Catalogue(Places(tmp_path), UNIT_SUFFIXES, environment("node1", tmp_path, {}), tmp_path)
-    assert "ocf:heartbeat:Filesystem" in await real.names("ocf")
-    found = await real.show("ocf:heartbeat:Filesystem")
-    assert found.code == "" and "filesystem" in found.description.short.lower()
-    names = [p.name for p in found.description.parameters]
+    real = AgentCatalog(AgentPaths(tmp_path), UNIT_SUFFIXES, build_environment("node1", tmp_path, {}), tmp_path)
+    assert "ocf:heartbeat:Filesystem" in await real.list_agents("ocf")
+    found = await real.describe("ocf:heartbeat:Filesystem")
+    assert found.code == "" and "filesystem" in found.metadata.summary.lower()
+    names = [p.name for p in found.metadata.parameters]
     assert names[:3] == ["device", "directory", "fstype"] and "options" in names[3:]
 
 
@@ -156,8 +162,8 @@ async def test_debians_agents_describe_themselves(tmp_path: Path) -> None:
     [
         ("TimeoutStartSec=900", "", {"start": 900}),
         ("TimeoutSec=1min 30s", "TimeoutStopSec=5min", {"start": 90, "stop": 300}),
-        ("TimeoutStartSec=0", "", {"start": metadata.WITHOUT_END}),
-        ("TimeoutStartSec=900", "TimeoutStartSec=infinity", {"start": metadata.WITHOUT_END}),
+        ("TimeoutStartSec=0", "", {"start": metadata.INFINITE_TIMEOUT_S}),
+        ("TimeoutStartSec=900", "TimeoutStartSec=infinity", {"start": metadata.INFINITE_TIMEOUT_S}),
         ("# TimeoutStartSec=900\nTimeoutAbortSec=5", "TimeoutStartSec=a while", {}),
     ],
 )
@@ -166,4 +172,4 @@ def test_the_time_that_systemd_gives_a_unit(tmp_path: Path, unit: str, drop_in: 
     file.write_text(f"[Service]\n{unit}\n")
     (tmp_path / "mariadb.service.d").mkdir()
     (tmp_path / "mariadb.service.d/own.conf").write_text(f"[Service]\n{drop_in}\n")
-    assert metadata.granted(file, [tmp_path]) == wanted
+    assert metadata.read_unit_timeouts(file, [tmp_path]) == wanted

@@ -5,23 +5,23 @@ from __future__ import annotations
 import os
 import subprocess
 
-from hbcore.agents.orphans import Hung, members
+from hbcore.agents.orphans import HungOperation, list_session_pids
 
 
 def test_it_hangs_until_the_last_of_it_has_ended_and_is_then_reaped() -> None:
     shell = subprocess.Popen(["/bin/sh", "-c", "sleep 60 & exec sleep 60"], start_new_session=True)
-    while len(pids := members(shell.pid)) < 2:
+    while len(pids := list_session_pids(shell.pid)) < 2:
         pass
     before = len(os.listdir("/proc/self/fd"))
-    hung = Hung("stop", pids, shell)
-    assert set(hung.left()) == set(pids) and shell.pid in pids
+    hung = HungOperation("stop", pids, shell)
+    assert set(hung.poll_survivors()) == set(pids) and shell.pid in pids
     shell.kill()
-    while shell.pid in hung.left():
+    while shell.pid in hung.poll_survivors():
         pass
     assert shell.returncode == -9
-    (child,) = hung.left()
-    assert members(shell.pid) == [child]
+    (child,) = hung.poll_survivors()
+    assert list_session_pids(shell.pid) == [child]
     os.kill(child, 9)
-    while hung.left():
+    while hung.poll_survivors():
         pass
-    assert members(shell.pid) == [] and len(os.listdir("/proc/self/fd")) == before
+    assert list_session_pids(shell.pid) == [] and len(os.listdir("/proc/self/fd")) == before

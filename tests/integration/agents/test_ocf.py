@@ -9,9 +9,9 @@ import pytest
 import pytest_asyncio
 
 from hbcore.agents import ocf
-from hbcore.agents.exit_status import Kind
-from hbcore.agents.lookup import Agent, Missing, Places, find
-from hbcore.agents.runner import Runner
+from hbcore.agents.exit_status import AgentClass
+from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent, find_agent
+from hbcore.agents.runner import ResourceRunner
 from hbcore.host import clock
 from hbcore.host.net.vip import VipManager
 from hbcore.host.netlink.client import NetlinkClient
@@ -44,13 +44,13 @@ class Site:
         path.chmod(mode)
         return path
 
-    def places(self, root: Path | None = None) -> Places:
-        return Places(self.folder, None, (), root or self.root)
+    def places(self, root: Path | None = None) -> AgentPaths:
+        return AgentPaths(self.folder, None, (), root or self.root)
 
-    def runner(self, root: Path | None = None) -> Runner:
-        return Runner(
-            node="node1", places=self.places(root), output_dir=self.folder / "output",
-            addresses=VipManager(self.netlink, []), now_ns=clock.now_ns, say=format_message,
+    def runner(self, root: Path | None = None) -> ResourceRunner:
+        return ResourceRunner(
+            node="node1", paths=self.places(root), output_dir=self.folder / "output",
+            addresses=VipManager(self.netlink, []), now_ns=clock.now_ns, format_message=format_message,
         )  # fmt: skip
 
 
@@ -115,7 +115,7 @@ async def test_start_and_stop_succeed_with_0_alone(site: Site, code: int, outcom
 @pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/Dummy")
 async def test_debians_own_dummy_from_start_to_stop(site: Site) -> None:
     dummy = Resource("Dummy", "ocf", "heartbeat:Dummy", (f"state={site.folder}/state",))
-    run = site.runner(ocf.ROOT).run
+    run = site.runner(ocf.DEFAULT_ROOT).run
     assert (await run(1, dummy, "status", LIMIT)).outcome is OperationOutcome.STOPPED
     assert (await run(2, dummy, "start", LIMIT)).outcome is OperationOutcome.OK
     assert (site.folder / "state").exists()
@@ -128,33 +128,35 @@ def test_a_wrapper_of_heartbeat_that_is_not_there_means_the_agent_it_called(site
     path = site.agent("Filesystem", "#!/bin/sh\n", "heartbeat")
     mount = Resource("Filesystem", "script", "Filesystem", ("/dev/sdb1", "/srv", "ext4"))
     params = ("device=/dev/sdb1", "directory=/srv", "fstype=ext4")
-    assert find(mount, site.places()) == Agent(Kind.OCF, path, params, "heartbeat:Filesystem")
+    assert find_agent(mount, site.places()) == ResolvedAgent(AgentClass.OCF, path, params, "heartbeat:Filesystem")
     script = site.folder / "resource.d/Filesystem"
     script.write_text("#!/bin/sh\n")
     script.chmod(0o755)
-    assert find(mount, site.places()) == Agent(Kind.HEARTBEAT, script, mount.args), "one that is there comes first"
+    assert find_agent(mount, site.places()) == ResolvedAgent(AgentClass.HEARTBEAT, script, mount.args), (
+        "one that is there comes first"
+    )
 
 
 def test_more_arguments_than_the_wrapper_had_are_not_guessed(site: Site) -> None:
     site.agent("Delay", "#!/bin/sh\n", "heartbeat")
-    assert isinstance(find(Resource("Delay", "script", "Delay", ("1", "2")), site.places()), Missing)
+    assert isinstance(find_agent(Resource("Delay", "script", "Delay", ("1", "2")), site.places()), MissingAgent)
 
 
-@pytest.mark.parametrize("kind", ocf.WRAPPERS)
+@pytest.mark.parametrize("kind", ocf.WRAPPER_PARAMETERS)
 @pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/Dummy")
 def test_each_parameter_of_a_wrapper_is_one_that_debians_agent_knows(kind: str) -> None:
-    path = ocf.ROOT / "resource.d/heartbeat" / kind
+    path = ocf.DEFAULT_ROOT / "resource.d/heartbeat" / kind
     text = path.read_text(errors="replace") if path.exists() else ""
-    for name in ocf.WRAPPERS[kind] if text else ():
+    for name in ocf.WRAPPER_PARAMETERS[kind] if text else ():
         assert f'name="{name}"' in text, f"{kind} has no parameter {name}"
 
 
 def test_what_is_not_there_is_named_with_the_nearest(site: Site) -> None:
-    missing = find(Resource("tels", "ocf", "ours:tels"), site.places())
-    assert missing == Missing("agent-missing", "ours:tels", str(site.root / "resource.d/ours/tels"), "ours:tells")
+    missing = find_agent(Resource("tels", "ocf", "ours:tels"), site.places())
+    assert missing == MissingAgent("agent-missing", "ours:tels", str(site.root / "resource.d/ours/tels"), "ours:tells")
     site.agent("plain", "#!/bin/sh\n", mode=0o644)
-    broken = find(Resource("plain", "ocf", "ours:plain"), site.places())
-    assert isinstance(broken, Missing) and broken.code == "script-not-executable"
+    broken = find_agent(Resource("plain", "ocf", "ours:plain"), site.places())
+    assert isinstance(broken, MissingAgent) and broken.code == "script-not-executable"
 
 
 def test_units_and_init_scripts_by_their_class(site: Site) -> None:
@@ -165,15 +167,17 @@ def test_units_and_init_scripts_by_their_class(site: Site) -> None:
         (units / name).write_text("[Unit]\n")
     (init / "mydb").write_text("#!/bin/sh\n")
     (init / "mydb").chmod(0o755)
-    places = Places(site.folder, init, (units,), site.root)
+    places = AgentPaths(site.folder, init, (units,), site.root)
 
-    def of(agent: str, kind: str) -> Agent | Missing:
-        return find(Resource(kind, agent, kind), places)
+    def of(agent: str, kind: str) -> ResolvedAgent | MissingAgent:
+        return find_agent(Resource(kind, agent, kind), places)
 
-    assert of("systemd", "apache2.service") == Agent(Kind.SYSTEMD, units / "apache2.service", (), "apache2.service")
-    assert of("systemd", "getty@tty1.service") == Agent(
-        Kind.SYSTEMD, units / "getty@.service", (), "getty@tty1.service"
+    assert of("systemd", "apache2.service") == ResolvedAgent(
+        AgentClass.SYSTEMD, units / "apache2.service", (), "apache2.service"
     )
-    assert of("systemd", "httpd.service") == Missing("unit-missing", "httpd.service", near="apache2.service")
-    assert of("lsb", "mydb") == Agent(Kind.LSB, init / "mydb")
-    assert of("lsb", "mydbb") == Missing("script-missing", "mydbb", near="mydb")
+    assert of("systemd", "getty@tty1.service") == ResolvedAgent(
+        AgentClass.SYSTEMD, units / "getty@.service", (), "getty@tty1.service"
+    )
+    assert of("systemd", "httpd.service") == MissingAgent("unit-missing", "httpd.service", suggestion="apache2.service")
+    assert of("lsb", "mydb") == ResolvedAgent(AgentClass.LSB, init / "mydb")
+    assert of("lsb", "mydbb") == MissingAgent("script-missing", "mydbb", suggestion="mydb")

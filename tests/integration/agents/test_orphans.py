@@ -13,7 +13,7 @@ from hbcore.agents import orphans
 
 
 def alive(pid: int) -> bool:
-    return bool(orphans._born(pid))
+    return bool(orphans._read_start_time(pid))
 
 
 @pytest.fixture
@@ -33,12 +33,12 @@ def test_what_a_dead_daemon_left_is_ended_and_its_service_goes_on(
     folder.mkdir()
     service = int((tmp_path / "service").read_text())
     try:
-        orphans.note(folder, script.pid, ("stop", "Filesystem", "/dev/sdb1"))
-        assert orphans.end(folder) == [orphans.Orphan(script.pid, ("stop", "Filesystem", "/dev/sdb1"))]
+        orphans.register(folder, script.pid, ("stop", "Filesystem", "/dev/sdb1"))
+        assert orphans.kill_all(folder) == [orphans.Orphan(script.pid, ("stop", "Filesystem", "/dev/sdb1"))]
         script.wait(60)
-        assert not [p for p in orphans.processes() if orphans.session_of(p) == script.pid]
+        assert not [p for p in orphans.list_pids() if orphans.read_session_id(p) == script.pid]
         assert alive(service) and not list(folder.iterdir())
-        assert orphans.end(folder) == []
+        assert orphans.kill_all(folder) == []
     finally:
         os.kill(service, 9)
 
@@ -54,9 +54,9 @@ def test_of_a_session_without_its_leader_only_what_runs_where_the_script_ran_is_
         child = int(leader.stdout.readline())
     try:
         leader.wait(60)
-        where = orphans._where(child) if ours else "0::/system.slice/cron.service"
+        where = orphans._read_cgroups(child) if ours else "0::/system.slice/cron.service"
         (tmp_path / str(leader.pid)).write_text(f"12345\nstop\n{where}")
-        assert bool(orphans.end(tmp_path)) is ours
+        assert bool(orphans.kill_all(tmp_path)) is ours
         assert alive(child) is not ours and not list(tmp_path.iterdir())
     finally:
         if alive(child):
@@ -70,10 +70,10 @@ def test_a_script_that_ended_and_a_number_given_anew_are_left_alone(
         (tmp_path / "scripts").mkdir()
         (tmp_path / "scripts" / str(script.pid)).write_text("12345")  # another process had this number
         (tmp_path / "scripts" / "rubbish").write_text("x")
-        assert orphans.end(tmp_path / "scripts") == [] and script.poll() is None
-        orphans.note(tmp_path / "scripts", script.pid)
-        orphans.forget(tmp_path / "scripts", script.pid)
-        assert orphans.end(tmp_path / "scripts") == [] and script.poll() is None
+        assert orphans.kill_all(tmp_path / "scripts") == [] and script.poll() is None
+        orphans.register(tmp_path / "scripts", script.pid)
+        orphans.unregister(tmp_path / "scripts", script.pid)
+        assert orphans.kill_all(tmp_path / "scripts") == [] and script.poll() is None
     finally:
         os.kill(int((tmp_path / "service").read_text()), 9)
         os.killpg(script.pid, 9)

@@ -18,7 +18,7 @@ from typing import Any
 import pytest
 
 from hbcore.agents import orphans, respawn
-from hbcore.agents.respawn import MOST_SHORT, Children, Fate, fate
+from hbcore.agents.respawn import MAX_SHORT_RUNS, RespawnAction, RespawnSupervisor, decide_respawn
 from hbcore.model.config import Respawn
 
 ME = pwd.getpwuid(os.geteuid()).pw_name
@@ -32,7 +32,9 @@ class Kept:
         self.told: list[tuple[str, Mapping[str, str], str]] = []
         self.folder = folder
         programs = [Respawn(user, ("/bin/sh", "-c", line)) for line in lines]
-        self.children = Children(programs, folder / "children", ENVIRONMENT, lambda *told: self.told.append(told))
+        self.children = RespawnSupervisor(
+            programs, folder / "children", ENVIRONMENT, lambda *told: self.told.append(told)
+        )
         self.task = asyncio.get_running_loop().create_task(self.children.run())
 
     def codes(self) -> list[str]:
@@ -48,25 +50,25 @@ class Kept:
 @pytest.mark.parametrize(
     ("code", "lived_s", "short", "what", "then"),
     [
-        (0, 1, 0, Fate.AGAIN, 1),
-        (1, 29.9, MOST_SHORT - 1, Fate.AGAIN, MOST_SHORT),
-        (-9, 0, MOST_SHORT, Fate.GIVEN_UP, MOST_SHORT + 1),
-        (1, 30, MOST_SHORT, Fate.AGAIN, 0),  # one good life, and all are forgiven
-        (100, 500, 0, Fate.NEVER, 0),
-        (100, 0, MOST_SHORT, Fate.NEVER, MOST_SHORT + 1),
+        (0, 1, 0, RespawnAction.RESTART, 1),
+        (1, 29.9, MAX_SHORT_RUNS - 1, RespawnAction.RESTART, MAX_SHORT_RUNS),
+        (-9, 0, MAX_SHORT_RUNS, RespawnAction.GIVE_UP, MAX_SHORT_RUNS + 1),
+        (1, 30, MAX_SHORT_RUNS, RespawnAction.RESTART, 0),  # one good life, and all are forgiven
+        (100, 500, 0, RespawnAction.NO_RESTART, 0),
+        (100, 0, MAX_SHORT_RUNS, RespawnAction.NO_RESTART, MAX_SHORT_RUNS + 1),
     ],
 )
-def test_what_becomes_of_one_that_ended(code: int, lived_s: float, short: int, what: Fate, then: int) -> None:
-    assert fate(code, lived_s, short) == (what, then)
+def test_what_becomes_of_one_that_ended(code: int, lived_s: float, short: int, what: RespawnAction, then: int) -> None:
+    assert decide_respawn(code, lived_s, short) == (what, then)
 
 
 async def test_one_that_cannot_live_is_given_up_and_its_last_words_are_told(tmp_path: Path) -> None:
     kept = Kept(tmp_path, f"echo no luck; echo x >>{tmp_path}/lives; exit 3")
     await asyncio.wait_for(kept.task, 60)
-    assert (tmp_path / "lives").read_text() == "x\n" * (MOST_SHORT + 1)
+    assert (tmp_path / "lives").read_text() == "x\n" * (MAX_SHORT_RUNS + 1)
     code, args, severity = kept.told[-1]
     assert (code, severity, args["said"], args["how"]) == ("respawn-given-up", "error", "no luck", "exit 3")
-    assert kept.codes().count("respawn-ended") == MOST_SHORT
+    assert kept.codes().count("respawn-ended") == MAX_SHORT_RUNS
     assert not list((tmp_path / "children").iterdir())
 
 
@@ -94,7 +96,7 @@ async def test_one_that_does_not_listen_is_killed(tmp_path: Path, monkeypatch: p
     kept = Kept(tmp_path, f"trap '' TERM; echo $$ >{tmp_path}/pid; while :; do sleep 0.1; done")
     await kept.until(lambda: (tmp_path / "pid").exists() and (tmp_path / "pid").read_text())
     await kept.children.stop()
-    assert orphans._born(int((tmp_path / "pid").read_text())) == ""
+    assert orphans._read_start_time(int((tmp_path / "pid").read_text())) == ""
     await asyncio.wait_for(kept.task, 60)
 
 
@@ -102,7 +104,7 @@ async def test_the_copy_of_a_dead_daemon_goes_before_a_new_one_comes(tmp_path: P
     line = f"trap 'echo bye >>{tmp_path}/said; exit 0' TERM; echo here >>{tmp_path}/said; while :; do sleep 0.02; done"
     (tmp_path / "children").mkdir()
     former = await asyncio.to_thread(subprocess.Popen, ["/bin/sh", "-c", line], start_new_session=True)
-    orphans.note(tmp_path / "children", former.pid)
+    orphans.register(tmp_path / "children", former.pid)
     said = tmp_path / "said"
     end = time.monotonic() + 60
     while not said.exists():
@@ -127,7 +129,9 @@ async def test_nothing_of_ours_reaches_into_one(tmp_path: Path, monkeypatch: pyt
         children: list[tuple[str, Mapping[str, str], str]] = []
         program = Respawn(ME, (sys.executable, "-c", report))
         folder = tmp_path / "children"
-        await asyncio.wait_for(Children([program], folder, ENVIRONMENT, lambda *told: children.append(told)).run(), 60)
+        await asyncio.wait_for(
+            RespawnSupervisor([program], folder, ENVIRONMENT, lambda *told: children.append(told)).run(), 60
+        )
     code, args, _ = children[-1]
     assert code == "respawn-never", children
     found = json.loads(args["said"])
@@ -142,7 +146,9 @@ async def test_it_runs_as_its_user_with_its_groups(tmp_path: Path) -> None:
     told: list[tuple[str, Mapping[str, str], str]] = []
     line = "id -un; id -gn; id -Gn; grep CapEff /proc/self/status; exit 100"
     program = Respawn("daemon", ("/bin/sh", "-c", line))
-    await asyncio.wait_for(Children([program], tmp_path / "c", ENVIRONMENT, lambda *t: told.append(t)).run(), 60)
+    await asyncio.wait_for(
+        RespawnSupervisor([program], tmp_path / "c", ENVIRONMENT, lambda *t: told.append(t)).run(), 60
+    )
     said = told[-1][1]["said"]
     assert said.startswith("daemon | CapEff:") and said.endswith("0000000000000000")
 
@@ -152,7 +158,7 @@ async def test_a_user_that_a_directory_knows_later_is_waited_for(
 ) -> None:
     """A name that libc does not know at first, as while LDAP cannot be reached."""
     known: dict[str, pwd.struct_passwd] = {}
-    monkeypatch.setattr(respawn, "USER_S", 0.01)
+    monkeypatch.setattr(respawn, "USER_RETRY_S", 0.01)
     monkeypatch.setattr(pwd, "getpwnam", known.__getitem__)
     kept = Kept(tmp_path, "exit 100", user="of-ldap")
     await kept.until(lambda: kept.codes() == ["respawn-no-user-yet"])
@@ -164,7 +170,9 @@ async def test_a_user_that_a_directory_knows_later_is_waited_for(
 async def test_a_program_that_cannot_be_run_is_told(tmp_path: Path) -> None:
     told: list[tuple[str, Mapping[str, str], str]] = []
     program = Respawn(ME, ("/no/such/program",))
-    await asyncio.wait_for(Children([program], tmp_path / "c", ENVIRONMENT, lambda *t: told.append(t)).run(), 60)
+    await asyncio.wait_for(
+        RespawnSupervisor([program], tmp_path / "c", ENVIRONMENT, lambda *t: told.append(t)).run(), 60
+    )
     ((code, args, severity),) = told
     assert (code, severity, args["error"]) == ("respawn-not-run", "error", "ENOENT")
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from hbcore.agents.output import ROOM, Output, Outputs, path_for, raw_of
+from hbcore.agents.output import MAX_FILE_BYTES, OutputRecord, OutputStore, build_path, encode_tail
 from hbcore.host import clock
 from hbcore.host.netlink.client import NetlinkClient
 from hbcore.model.config import SECOND, Address, Resource
@@ -87,7 +87,7 @@ async def test_a_status_that_says_nothing_and_fails_is_told_in_a_sentence(place:
 async def test_a_password_that_a_script_prints_is_nowhere_to_be_read(place: Place) -> None:
     bad = place.script("mysqld", "echo 'no access with password=SECRET'; exit 1")
     done = await place.runner.run(1, bad, "start", LIMIT, group="db")
-    (output,) = place.runner.outputs.of("db", "mysqld")
+    (output,) = place.runner.outputs.find("db", "mysqld")
     assert "no access with password=****" in done.detail and output.text == "no access with password=****"
 
 
@@ -178,15 +178,15 @@ async def test_only_three_operations(place: Place) -> None:
 
 async def test_trim_cuts_what_services_print_and_nothing_else(place: Place) -> None:
     big, small = place.output / "a.out", place.output / "b.out"
-    big.write_bytes(b"x" * (ROOM + 1))
+    big.write_bytes(b"x" * (MAX_FILE_BYTES + 1))
     small.write_bytes(b"y")
-    place.runner.trim()
+    place.runner.trim_output_files()
     assert (big.stat().st_size, small.read_bytes()) == (0, b"y")
 
 
 def test_output_stays_in_its_folder_whatever_a_resource_is_called() -> None:
     for name in ("../../etc/passwd", "/etc/passwd", "a::b", "x" * 500, "é" * 100):
-        path = path_for(Path("/run/hbcore/output"), name)
+        path = build_path(Path("/run/hbcore/output"), name)
         assert path.parent == Path("/run/hbcore/output")
         assert len(path.name.encode()) <= 255
 
@@ -203,24 +203,26 @@ esac""",
     run, outputs, begun = place.runner.run, place.runner.outputs, time.time()
     for number, operation in enumerate(("start", "status", "stop")):
         await run(number, httpd, operation, LIMIT, group="web")
-    start, status, stop = outputs.of("web", "httpd")
-    assert (start.operation, start.outcome, start.code) == ("start", OperationOutcome.FAILED, 7)
+    start, status, stop = outputs.find("web", "httpd")
+    assert (start.operation, start.outcome, start.exit_code) == ("start", OperationOutcome.FAILED, 7)
     lines = start.text.splitlines()
     assert lines[-2:] == ["20000", "port 80 is taken"] and len(lines) > 10_000
-    assert 64_000 < len(start.raw) <= 65_536 and len(start.said) < 500
+    assert 64_000 < len(start.raw) <= 65_536 and len(start.detail) < 500
     assert (status.operation, status.text) == ("status", "running")
-    assert (stop.outcome, stop.code, stop.text) == (OperationOutcome.OK, 0, "red\n\nend")
-    assert begun <= stop.ended_s <= time.time() and 0 < stop.took_ns < LIMIT
+    assert (stop.outcome, stop.exit_code, stop.text) == (OperationOutcome.OK, 0, "red\n\nend")
+    assert begun <= stop.finished_s <= time.time() and 0 < stop.duration_ns < LIMIT
     await run(9, place.script("httpd", "exit 0"), "start", LIMIT, group="web")
-    assert [o.text for o in outputs.of("web", "httpd", "start")] == [""]
-    assert outputs.of("web", "httpd", "stop") == [stop] and outputs.of("job", "httpd") == []
+    assert [o.text for o in outputs.find("web", "httpd", "start")] == [""]
+    assert outputs.find("web", "httpd", "stop") == [stop] and outputs.find("job", "httpd") == []
 
 
 def test_outputs_are_bounded_and_the_oldest_go_first() -> None:
-    outputs = Outputs(room=300_000)
+    outputs = OutputStore(max_bytes=300_000)
     for number in range(10):
-        one = Output("web", f"r{number}", "start", OperationOutcome.OK, 0, "", 0.0, 0, raw_of("\N{EURO SIGN}" * 30_000))
+        one = OutputRecord(
+            "web", f"r{number}", "start", OperationOutcome.OK, 0, "", 0.0, 0, encode_tail("\N{EURO SIGN}" * 30_000)
+        )
         outputs.put(one)
         outputs.put(one)
-    assert [n for n in range(10) if outputs.of("web", f"r{n}")] == [6, 7, 8, 9]
-    assert set(outputs.of("web", "r9")[0].text) == {"\N{EURO SIGN}"}, "cut, but not within a character"
+    assert [n for n in range(10) if outputs.find("web", f"r{n}")] == [6, 7, 8, 9]
+    assert set(outputs.find("web", "r9")[0].text) == {"\N{EURO SIGN}"}, "cut, but not within a character"

@@ -11,13 +11,13 @@ from pathlib import Path
 import pytest
 
 from hbcore.agents import output
-from hbcore.agents.exit_status import Kind
-from hbcore.agents.script import Result, Run, environment
+from hbcore.agents.exit_status import AgentClass
+from hbcore.agents.script import ScriptResult, ScriptRun, build_environment
 from hbcore.model.config import SECOND
 from hbcore.model.events import OperationOutcome
 from tests.support.wait import async_until, later
 
-ENV = environment("node1.xiaofei.com", Path("/etc/ha.d"), {"logfile": "/var/log/ha-log", "debugfile": None})
+ENV = build_environment("node1.xiaofei.com", Path("/etc/ha.d"), {"logfile": "/var/log/ha-log", "debugfile": None})
 
 
 class Scripts:
@@ -33,11 +33,11 @@ class Scripts:
         return path
 
     async def run(
-        self, body: str, operation: str = "status", *, kind: Kind = Kind.HEARTBEAT, args: Sequence[str] = (),
+        self, body: str, operation: str = "status", *, kind: AgentClass = AgentClass.HEARTBEAT, args: Sequence[str] = (),
         timeout_ns: int = 60 * SECOND, first: str = "#!/bin/sh\n",
-    ) -> Result:  # fmt: skip
-        one = Run(self.write(body, first), kind, args, operation, ENV)
-        return await one.result(timeout_ns, output.path_for(self.folder, "httpd"))
+    ) -> ScriptResult:  # fmt: skip
+        one = ScriptRun(self.write(body, first), kind, args, operation, ENV)
+        return await one.execute(timeout_ns, output.build_path(self.folder, "httpd"))
 
     def pids(self) -> list[int]:
         path = self.folder / "pids"
@@ -64,7 +64,7 @@ def alive(pid: int) -> bool:
 
 async def test_operation_comes_last_after_the_arguments(scripts: Scripts) -> None:
     result = await scripts.run('echo "$#:$1:$2:$3"', "start", args=("/dev/sdb1", "a b"))
-    assert (result.outcome, result.code, result.output) == (OperationOutcome.OK, 0, "3:/dev/sdb1:a b:start")
+    assert (result.outcome, result.exit_code, result.output) == (OperationOutcome.OK, 0, "3:/dev/sdb1:a b:start")
 
 
 async def test_environment_is_heartbeats_and_nothing_of_ours(scripts: Scripts, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -87,13 +87,13 @@ async def test_status_is_read_from_stdout_only(scripts: Scripts) -> None:
 
 async def test_the_two_classes_read_the_same_answer_differently(scripts: Scripts) -> None:
     body = "echo running; exit 3"
-    assert (await scripts.run(body, kind=Kind.HEARTBEAT)).outcome is OperationOutcome.RUNNING
-    assert (await scripts.run(body, kind=Kind.LSB)).outcome is OperationOutcome.STOPPED
+    assert (await scripts.run(body, kind=AgentClass.HEARTBEAT)).outcome is OperationOutcome.RUNNING
+    assert (await scripts.run(body, kind=AgentClass.LSB)).outcome is OperationOutcome.STOPPED
 
 
 async def test_start_that_fails(scripts: Scripts) -> None:
     result = await scripts.run("echo 'port 80 is taken' >&2; exit 7", "start")
-    assert (result.outcome, result.code, result.output) == (OperationOutcome.FAILED, 7, "port 80 is taken")
+    assert (result.outcome, result.exit_code, result.output) == (OperationOutcome.FAILED, 7, "port 80 is taken")
 
 
 async def test_timeout_kills_the_whole_group_and_is_unknown(scripts: Scripts) -> None:
@@ -102,13 +102,13 @@ async def test_timeout_kills_the_whole_group_and_is_unknown(scripts: Scripts) ->
     await async_until(lambda: len(scripts.pids()) == 2)
     later(60)
     result = await running
-    assert (result.outcome, result.code, result.why, result.output) == (
+    assert (result.outcome, result.exit_code, result.reason, result.output) == (
         OperationOutcome.UNKNOWN,
         None,
         "timeout",
         "begun",
     )
-    assert result.took_ns >= 60 * SECOND
+    assert result.duration_ns >= 60 * SECOND
     child, own = scripts.pids()
     assert not alive(own)
     await async_until(lambda: not alive(child))
@@ -120,7 +120,7 @@ async def test_what_a_script_gave_a_process_group_of_its_own_is_killed_with_it(s
     running = asyncio.create_task(scripts.run(body, "start", timeout_ns=60 * SECOND))
     await async_until(scripts.pids)
     later(60)
-    assert (await running).why == "timeout"
+    assert (await running).reason == "timeout"
     assert not any(map(alive, scripts.pids()))
 
 
@@ -135,26 +135,26 @@ async def test_what_is_left_running_fills_no_memory(scripts: Scripts) -> None:
 
 async def test_status_that_hangs_is_unknown_although_it_said_stopped(scripts: Scripts) -> None:
     result = await scripts.run("echo 'not running'; sleep 300", timeout_ns=SECOND // 5)
-    assert (result.outcome, result.why) == (OperationOutcome.UNKNOWN, "timeout")
+    assert (result.outcome, result.reason) == (OperationOutcome.UNKNOWN, "timeout")
 
 
 async def test_a_script_that_ignores_sigterm_is_killed_too(scripts: Scripts) -> None:
     result = await scripts.run("trap '' TERM INT HUP; while :; do sleep 1; done", "stop", timeout_ns=SECOND // 5)
-    assert result.why == "timeout"
+    assert result.reason == "timeout"
 
 
 async def test_kill(scripts: Scripts) -> None:
-    one = Run(scripts.write("sleep 300"), Kind.LSB, (), "start", ENV)
-    running = asyncio.create_task(one.result(60 * SECOND, output.path_for(scripts.folder, "httpd")))
+    one = ScriptRun(scripts.write("sleep 300"), AgentClass.LSB, (), "start", ENV)
+    running = asyncio.create_task(one.execute(60 * SECOND, output.build_path(scripts.folder, "httpd")))
     await asyncio.sleep(0)  # it has begun
     one.kill()
     result = await running
-    assert (result.outcome, result.why) == (OperationOutcome.UNKNOWN, "killed")
+    assert (result.outcome, result.reason) == (OperationOutcome.UNKNOWN, "killed")
 
 
 async def test_cancelled_run_leaves_no_process(scripts: Scripts) -> None:
-    one = Run(scripts.write(f"echo $$ > {scripts.folder}/pids; exec sleep 300"), Kind.LSB, (), "start", ENV)
-    running = asyncio.create_task(one.result(60 * SECOND))
+    one = ScriptRun(scripts.write(f"echo $$ > {scripts.folder}/pids; exec sleep 300"), AgentClass.LSB, (), "start", ENV)
+    running = asyncio.create_task(one.execute(60 * SECOND))
     await async_until(scripts.pids)
     running.cancel()
     with pytest.raises(asyncio.CancelledError):
@@ -169,7 +169,7 @@ async def test_a_service_left_behind_does_not_hold_us_up_and_may_go_on_talking(s
         "echo started; exit 0"
     )
     assert (await scripts.run(body, "start")).outcome is OperationOutcome.OK, "though it never ends"
-    kept = output.path_for(scripts.folder, "httpd")
+    kept = output.build_path(scripts.folder, "httpd")
     size = kept.stat().st_size
     await async_until(lambda: kept.stat().st_size > size)
     assert alive(scripts.pids()[0])
@@ -180,16 +180,16 @@ async def test_a_service_left_behind_does_not_hold_us_up_and_may_go_on_talking(s
 
 
 async def test_output_is_bounded_while_it_runs(scripts: Scripts) -> None:
-    kept = output.path_for(scripts.folder, "httpd")
+    kept = output.build_path(scripts.folder, "httpd")
     result = await scripts.run("yes 0123456789 & echo $! >> pids; sleep 0.5; kill $!; wait; echo end; exit 1".replace(
         "pids", f"{scripts.folder}/pids"), "start")  # fmt: skip
     assert result.outcome is OperationOutcome.FAILED
-    assert len(result.output) <= output.TAIL
+    assert len(result.output) <= output.TAIL_BYTES
     assert result.output.endswith("end")
     await asyncio.sleep(0.05)
     again = await scripts.run("echo once more", "start")  # the next start cuts what is left
     assert again.output == "once more"
-    assert kept.stat().st_size <= output.ROOM
+    assert kept.stat().st_size <= output.MAX_FILE_BYTES
 
 
 async def test_each_run_shows_its_own_words_only(scripts: Scripts) -> None:
@@ -216,8 +216,8 @@ async def test_a_script_that_cannot_run(scripts: Scripts, first: str, mode: int,
     path.chmod(mode)
     outcomes = {}
     for operation in ("start", "stop", "status"):
-        result = await Run(path, Kind.HEARTBEAT, (), operation, ENV).result(SECOND)
-        assert result.why == why
+        result = await ScriptRun(path, AgentClass.HEARTBEAT, (), operation, ENV).execute(SECOND)
+        assert result.reason == why
         outcomes[operation] = result.outcome
     assert outcomes == {
         "start": OperationOutcome.FAILED,
@@ -230,7 +230,7 @@ async def test_side_by_side(scripts: Scripts) -> None:
     """Each waits for all."""
     there = scripts.folder / "there"
     path = scripts.write(f"echo >>{there}; while [ $(wc -l <{there}) -lt 6 ]; do sleep 0.02; done; echo running")
-    runs = [Run(path, Kind.HEARTBEAT, (), "status", ENV).result(60 * SECOND) for _ in range(6)]
+    runs = [ScriptRun(path, AgentClass.HEARTBEAT, (), "status", ENV).execute(60 * SECOND) for _ in range(6)]
     assert {r.outcome for r in await asyncio.gather(*runs)} == {OperationOutcome.RUNNING}
 
 

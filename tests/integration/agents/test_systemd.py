@@ -10,7 +10,7 @@ import pytest
 from dbus_fast import Message
 from dbus_fast.aio import MessageBus
 
-from hbcore.agents.systemd import BUS, DROP_IN, PATH, SERVICE, Systemd
+from hbcore.agents.systemd import DBUS_NAME, DROP_IN_NAME, MANAGER_PATH, SYSTEMD_NAME, SystemdDriver
 from hbcore.model.events import OperationOutcome
 from tests.support.agents.fake_systemd import UNIT, StandIn, address, job_removed, there, units
 
@@ -20,7 +20,7 @@ pytestmark = pytest.mark.needs("dbus-daemon")
 
 
 @pytest.mark.parametrize("early", [False, True])
-async def test_a_unit_from_start_to_stop(units: Systemd, there: StandIn, early: bool) -> None:
+async def test_a_unit_from_start_to_stop(units: SystemdDriver, there: StandIn, early: bool) -> None:
     there.early = early
     assert (await units.run(UNIT, "status", 5))[0] is OperationOutcome.STOPPED
     assert await units.run(UNIT, "start", 5) == (
@@ -32,13 +32,13 @@ async def test_a_unit_from_start_to_stop(units: Systemd, there: StandIn, early: 
 
 
 @pytest.mark.parametrize("result", ["failed", "dependency", "canceled", "timeout", "skipped"])
-async def test_a_job_that_does_not_end_well_has_failed(units: Systemd, there: StandIn, result: str) -> None:
+async def test_a_job_that_does_not_end_well_has_failed(units: SystemdDriver, there: StandIn, result: str) -> None:
     there.ends = result
     outcome, _, args = await units.run(UNIT, "start", 5)
     assert outcome is OperationOutcome.FAILED and args["result"] == result
 
 
-async def test_a_job_that_does_not_end_is_unknown(units: Systemd, there: StandIn) -> None:
+async def test_a_job_that_does_not_end_is_unknown(units: SystemdDriver, there: StandIn) -> None:
     there.ends = ""
     for operation in ("start", "stop"):
         outcome, code, args = await units.run(UNIT, operation, 0.2)
@@ -46,32 +46,32 @@ async def test_a_job_that_does_not_end_is_unknown(units: Systemd, there: StandIn
 
 
 async def test_the_end_of_a_job_that_another_user_of_the_bus_tells_is_not_believed(
-    units: Systemd, there: StandIn, address: str
+    units: SystemdDriver, there: StandIn, address: str
 ) -> None:
     there.state, there.ends = "active", ""
     stop = asyncio.create_task(units.run(UNIT, "stop", 20))
     await there.begun.wait()
     forger = await MessageBus(bus_address=address).connect()
     where = "/org/freedesktop/DBus"
-    listed = await forger.call(Message(destination=BUS, path=where, interface=BUS, member="ListNames"))
+    listed = await forger.call(Message(destination=DBUS_NAME, path=where, interface=DBUS_NAME, member="ListNames"))
     assert listed is not None
     owner = str(forger.unique_name)
     for name in (name for name in listed.body[0] if name.startswith(":")):
-        taken = Message.new_signal(where, BUS, "NameOwnerChanged", "sss", [SERVICE, "", owner])
-        for forged in (taken, job_removed(f"{PATH}/job/1", "done")):
+        taken = Message.new_signal(where, DBUS_NAME, "NameOwnerChanged", "sss", [SYSTEMD_NAME, "", owner])
+        for forged in (taken, job_removed(f"{MANAGER_PATH}/job/1", "done")):
             forged.destination = name
             await forger.send(forged)
-    await forger.introspect(BUS, where)  # the bus has passed them on
+    await forger.introspect(DBUS_NAME, where)  # the bus has passed them on
     assert (await units.run(UNIT, "status", 5))[0] is OperationOutcome.RUNNING  # and they were read before this answer
     assert not stop.done()
-    there.tell(f"{PATH}/job/1", "canceled")
+    there.tell(f"{MANAGER_PATH}/job/1", "canceled")
     outcome, _, args = await stop
     assert (outcome, args["result"]) == (OperationOutcome.FAILED, "canceled")
     forger.disconnect()
 
 
 async def test_a_systemd_that_executed_itself_anew_is_believed_under_its_new_name(
-    units: Systemd, there: StandIn, address: str
+    units: SystemdDriver, there: StandIn, address: str
 ) -> None:
     there.ends = ""
     stop = asyncio.create_task(units.run(UNIT, "stop", 20))
@@ -79,8 +79,8 @@ async def test_a_systemd_that_executed_itself_anew_is_believed_under_its_new_nam
     bus = await MessageBus(bus_address=address).connect()
     successor = StandIn(bus)
     await there.leave()
-    await bus.request_name(SERVICE)
-    successor.tell(f"{PATH}/job/1", "done")
+    await bus.request_name(SYSTEMD_NAME)
+    successor.tell(f"{MANAGER_PATH}/job/1", "done")
     assert (await stop)[0] is OperationOutcome.OK
     assert (await units.run(UNIT, "start", 5))[0] is OperationOutcome.OK
     bus.disconnect()
@@ -90,7 +90,7 @@ async def test_a_systemd_that_executed_itself_anew_is_believed_under_its_new_nam
     ("state", "outcome"), [("active", OperationOutcome.FAILED), ("activating", OperationOutcome.UNKNOWN)]
 )
 async def test_a_unit_that_runs_again_after_its_stop_is_not_stopped(
-    units: Systemd, there: StandIn, state: str, outcome: OperationOutcome
+    units: SystemdDriver, there: StandIn, state: str, outcome: OperationOutcome
 ) -> None:
     """Its socket, its timer or another user started it."""
     there.again = state
@@ -109,7 +109,7 @@ async def test_a_unit_that_runs_again_after_its_stop_is_not_stopped(
     ],
 )
 async def test_what_is_between_two_states_is_not_known(
-    units: Systemd, there: StandIn, state: str, outcome: OperationOutcome
+    units: SystemdDriver, there: StandIn, state: str, outcome: OperationOutcome
 ) -> None:
     there.state = state
     assert (await units.run(UNIT, "status", 5))[0] is outcome
@@ -117,7 +117,7 @@ async def test_what_is_between_two_states_is_not_known(
 
 @pytest.mark.parametrize(("ours", "mode"), [(0, "replace"), (1, "replace"), (2, "ignore-dependencies")])
 async def test_while_systemd_stops_us_a_unit_does_not_wait_for_our_end(
-    units: Systemd, there: StandIn, ours: int, mode: str
+    units: SystemdDriver, there: StandIn, ours: int, mode: str
 ) -> None:
     """It is ordered to end after us, and we end after it."""
     there.ours = ours
@@ -127,7 +127,7 @@ async def test_while_systemd_stops_us_a_unit_does_not_wait_for_our_end(
 
 
 async def test_what_a_unit_leaves_running_on_purpose_keeps_it_not_from_being_stopped(
-    units: Systemd, there: StandIn
+    units: SystemdDriver, there: StandIn
 ) -> None:
     """KillMode=process: sessions of sshd, virtual machines."""
     there.processes = [os.getpid(), 2**22]
@@ -135,29 +135,29 @@ async def test_what_a_unit_leaves_running_on_purpose_keeps_it_not_from_being_sto
     assert [(await units.run(UNIT, operation, 5))[0] for operation in ("start", "stop")] == [OperationOutcome.OK] * 2
 
 
-async def test_what_systemd_refuses_is_told_in_its_words(units: Systemd) -> None:
+async def test_what_systemd_refuses_is_told_in_its_words(units: SystemdDriver) -> None:
     outcome, code, args = await units.run("no.service", "start", 5)
     assert (outcome, code, args["why"]) == (OperationOutcome.FAILED, "unit-refused", "Unit no.service not found.")
     assert (await units.run("no.service", "stop", 5))[0] is OperationOutcome.UNKNOWN
 
 
-async def test_a_unit_becomes_ours_once(units: Systemd, there: StandIn, tmp_path: Path) -> None:
+async def test_a_unit_becomes_ours_once(units: SystemdDriver, there: StandIn, tmp_path: Path) -> None:
     for _ in range(2):
         await units.run(UNIT, "start", 5)
         await units.run("srv.mount", "start", 5)
     assert there.asked.count("Reload") == 2
-    service = (tmp_path / f"{UNIT}.d" / DROP_IN).read_text().splitlines()
+    service = (tmp_path / f"{UNIT}.d" / DROP_IN_NAME).read_text().splitlines()
     assert "Before=hbcored.service" in service and "Restart=no" in service
-    assert "Restart=no" not in (tmp_path / "srv.mount.d" / DROP_IN).read_text().splitlines()
+    assert "Restart=no" not in (tmp_path / "srv.mount.d" / DROP_IN_NAME).read_text().splitlines()
 
 
 async def test_without_a_bus_nothing_is_known_and_with_it_again_all_is_well(tmp_path: Path, address: str) -> None:
-    lost = Systemd(f"unix:path={tmp_path}/nowhere", tmp_path)
+    lost = SystemdDriver(f"unix:path={tmp_path}/nowhere", tmp_path)
     assert (await lost.run(UNIT, "status", 5))[:2] == (OperationOutcome.UNKNOWN, "systemd-unreachable")
     assert (await lost.run(UNIT, "start", 5))[0] is OperationOutcome.FAILED
 
 
-async def test_a_bus_that_was_restarted_is_found_again(units: Systemd, there: StandIn) -> None:
+async def test_a_bus_that_was_restarted_is_found_again(units: SystemdDriver, there: StandIn) -> None:
     await units.run(UNIT, "status", 5)
     assert units._bus is not None
     units._bus.disconnect()

@@ -16,7 +16,7 @@ import pytest
 import pytest_asyncio
 from msgspec.structs import replace
 
-from hbcore.agents.systemd import Systemd
+from hbcore.agents.systemd import SystemdDriver
 from hbcore.host.netlink.client import NetlinkClient
 from hbcore.model.config import SECOND
 from hbcore.model.events import OperationOutcome
@@ -118,7 +118,7 @@ async def test_what_hangs_in_the_kernel_is_unknown_until_it_ends(
         assert (await ask(6, other, "start", LIMIT)).outcome is OperationOutcome.OK, "another service is not held up"
 
         again = place.again()
-        assert again.end_orphans() == 1
+        assert again.kill_orphans() == 1
         assert (await again.run(1, web, "status", LIMIT)).outcome is OperationOutcome.UNKNOWN, (
             "the next daemon knows, too"
         )
@@ -135,7 +135,7 @@ async def test_what_hangs_in_the_kernel_is_unknown_until_it_ends(
 
 @pytest.mark.needs("dbus-daemon")
 async def test_a_unit_that_systemd_gave_up_is_unknown_while_a_process_of_it_hangs(
-    units: Systemd,
+    units: SystemdDriver,
     there: StandIn,
     disk: Path,
 ) -> None:

@@ -13,7 +13,7 @@ import pytest_asyncio
 from dbus_fast import Message, MessageType, Variant
 from dbus_fast.aio import MessageBus
 
-from hbcore.agents.systemd import MANAGER, PATH, SERVICE, Systemd
+from hbcore.agents.systemd import MANAGER_INTERFACE, MANAGER_PATH, SYSTEMD_NAME, SystemdDriver
 
 UNIT = "apache2.service"
 
@@ -37,21 +37,21 @@ class StandIn:
         bus.add_message_handler(self._answer)
 
     def _answer(self, message: Message) -> Message | None:
-        if message.message_type is not MessageType.METHOD_CALL or message.destination not in (SERVICE, None):
+        if message.message_type is not MessageType.METHOD_CALL or message.destination not in (SYSTEMD_NAME, None):
             return None
         name = str(message.member)
         self.asked.append(" ".join((name, *(str(v) for v in message.body))))
         match name:
             case "StartUnit" | "StopUnit" if message.body[0] == "no.service":
-                return Message.new_error(message, f"{SERVICE}.NoSuchUnit", "Unit no.service not found.")
+                return Message.new_error(message, f"{SYSTEMD_NAME}.NoSuchUnit", "Unit no.service not found.")
             case "StartUnit" | "StopUnit":
                 return self._job(message, "active" if name == "StartUnit" else "inactive")
             case "LoadUnit":
-                return Message.new_method_return(message, "o", [f"{PATH}/unit/apache2"])
+                return Message.new_method_return(message, "o", [f"{MANAGER_PATH}/unit/apache2"])
             case "GetUnit" if not self.ours:
-                return Message.new_error(message, f"{SERVICE}.NoSuchUnit", "Unit hbcored.service not loaded.")
+                return Message.new_error(message, f"{SYSTEMD_NAME}.NoSuchUnit", "Unit hbcored.service not loaded.")
             case "GetUnit":
-                return Message.new_method_return(message, "o", [f"{PATH}/unit/hbcored"])
+                return Message.new_method_return(message, "o", [f"{MANAGER_PATH}/unit/hbcored"])
             case "Get" if message.body[1] == "Job":
                 return Message.new_method_return(message, "v", [Variant("(uo)", [self.ours - 1, "/"])])
             case "Get":
@@ -66,7 +66,7 @@ class StandIn:
     def _job(self, message: Message, then: str) -> Message | None:
         self._jobs += 1
         self.begun.set()
-        job = f"{PATH}/job/{self._jobs}"
+        job = f"{MANAGER_PATH}/job/{self._jobs}"
         reply = Message.new_method_return(message, "o", [job])
         if not self.ends:
             return reply
@@ -81,12 +81,12 @@ class StandIn:
         self._bus.send(job_removed(job, result))
 
     async def leave(self) -> None:
-        await self._bus.release_name(SERVICE)
+        await self._bus.release_name(SYSTEMD_NAME)
 
 
 def job_removed(job: str, result: str) -> Message:
     body: list[Any] = [1, job, UNIT, result]
-    return Message.new_signal(PATH, MANAGER, "JobRemoved", "uoss", body)
+    return Message.new_signal(MANAGER_PATH, MANAGER_INTERFACE, "JobRemoved", "uoss", body)
 
 
 @pytest.fixture
@@ -104,13 +104,13 @@ def address() -> Iterator[str]:
 async def there(address: str) -> AsyncIterator[StandIn]:
     bus = await MessageBus(bus_address=address).connect()
     stand_in = StandIn(bus)
-    await bus.request_name(SERVICE)
+    await bus.request_name(SYSTEMD_NAME)
     yield stand_in
     bus.disconnect()
 
 
 @pytest_asyncio.fixture
-async def units(address: str, there: StandIn, tmp_path: Path) -> AsyncIterator[Systemd]:
-    systemd = Systemd(address, tmp_path)
+async def units(address: str, there: StandIn, tmp_path: Path) -> AsyncIterator[SystemdDriver]:
+    systemd = SystemdDriver(address, tmp_path)
     yield systemd
     systemd.close()

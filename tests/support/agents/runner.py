@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from hbcore.agents.lookup import Places
-from hbcore.agents.runner import Runner
+from hbcore.agents.lookup import AgentPaths
+from hbcore.agents.runner import ResourceRunner
 from hbcore.host import clock
 from hbcore.host.net.vip import VipManager
 from hbcore.host.netlink.client import NetlinkClient
@@ -24,15 +24,15 @@ class Place:
         self._addresses = VipManager(netlink, ["192.0.2.1"])
         self.runner = self.again()
 
-    def again(self) -> Runner:
+    def again(self) -> ResourceRunner:
         """One of the next daemon."""
-        return Runner(
+        return ResourceRunner(
             node="node1",
-            places=Places(self.folder, self.init_d, (self.folder / "units",), self.folder / "ocf"),
+            paths=AgentPaths(self.folder, self.init_d, (self.folder / "units",), self.folder / "ocf"),
             output_dir=self.output,
             addresses=self._addresses,
             now_ns=clock.now_ns,
-            say=format_message,
+            format_message=format_message,
         )
 
     def script(self, kind: str, body: str, where: str = "resource.d") -> Resource:

@@ -23,8 +23,8 @@ from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import Any
 
-from hbcore.agents.lookup import Places
-from hbcore.agents.runner import Runner
+from hbcore.agents.lookup import AgentPaths
+from hbcore.agents.runner import ResourceRunner
 from hbcore.host import clock
 from hbcore.host.neighbor import arp_frames
 from hbcore.host.neighbor.probe import ProbeResult
@@ -139,27 +139,27 @@ class Host:
     def base(self) -> None:
         ip("addr", "add", f"{BASE}/24", "brd", "+", "dev", "eth0")
 
-    def runner(self) -> Runner:
+    def runner(self) -> ResourceRunner:
         runtime = Path(tempfile.mkdtemp(prefix="hbtui-"))
         atexit.register(shutil.rmtree, runtime)
-        return Runner(
+        return ResourceRunner(
             node="node1",
-            places=Places(runtime / "ha.d"),
+            paths=AgentPaths(runtime / "ha.d"),
             output_dir=runtime / "output",
             addresses=self.addresses,
             now_ns=clock.now_ns,
-            say=format_message,
+            format_message=format_message,
         )
 
     async def outcome(self, address: Address, operation: str = "up") -> tuple[str, str]:
         if operation == "up":
             found = await self.up(address)
         else:
-            (found,) = await {"down": self.addresses.down, "look": self.addresses.look}[operation]([address])
+            (found,) = await {"down": self.addresses.remove, "look": self.addresses.query}[operation]([address])
         return found[0].value, found[1]
 
     async def up(self, address: Address, not_after_ns: int = 0, valid_s: int | None = None) -> VipResult:
-        (found,) = await self.addresses.up([(address, not_after_ns, valid_s)])
+        (found,) = await self.addresses.add([(address, not_after_ns, valid_s)])
         return found
 
     @staticmethod

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.agents.exit_status import Kind, of_exit, of_status
+from hbcore.agents.exit_status import AgentClass, classify_exit, classify_status
 from hbcore.model.events import OperationOutcome
 
 RUNNING, STOPPED, UNKNOWN = OperationOutcome.RUNNING, OperationOutcome.STOPPED, OperationOutcome.UNKNOWN
@@ -55,7 +55,7 @@ RUNNING, STOPPED, UNKNOWN = OperationOutcome.RUNNING, OperationOutcome.STOPPED, 
     ],
 )
 def test_heartbeat_status(said: str, code: int, meant: OperationOutcome) -> None:
-    assert of_status(Kind.HEARTBEAT, code, said) is meant
+    assert classify_status(AgentClass.HEARTBEAT, code, said) is meant
 
 
 @pytest.mark.parametrize(
@@ -64,15 +64,15 @@ def test_heartbeat_status(said: str, code: int, meant: OperationOutcome) -> None
 )
 def test_lsb_status_is_the_exit_code(code: int, meant: OperationOutcome) -> None:
     for said in ("running", "not running", "NOT OK"):
-        assert of_status(Kind.LSB, code, said) is meant
+        assert classify_status(AgentClass.LSB, code, said) is meant
 
 
 def test_an_init_script_that_says_yes_without_a_word_may_have_no_status() -> None:
     for said in ("", "Usage: /etc/init.d/floating {start|stop}\n"):
-        assert of_status(Kind.LSB, 0, said) is OperationOutcome.RUNNING_UNVERIFIED
-        assert of_status(Kind.LSB, 3, said) is STOPPED
+        assert classify_status(AgentClass.LSB, 0, said) is OperationOutcome.RUNNING_UNVERIFIED
+        assert classify_status(AgentClass.LSB, 3, said) is STOPPED
 
 
 def test_start_and_stop_are_judged_by_exit_code() -> None:
-    assert of_exit(0) is OperationOutcome.OK
-    assert [of_exit(code) for code in (1, 5, 127, -9)] == [OperationOutcome.FAILED] * 4
+    assert classify_exit(0) is OperationOutcome.OK
+    assert [classify_exit(code) for code in (1, 5, 127, -9)] == [OperationOutcome.FAILED] * 4

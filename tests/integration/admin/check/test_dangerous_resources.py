@@ -91,11 +91,11 @@ def test_a_parameter_that_an_agent_would_not_get(tmp_path: Path, resource: str, 
 def test_the_source_of_an_agent_tells_what_the_agent_tells(agent: str) -> None:
     path, fault = ocf.find(f"heartbeat:{agent}")
     assert not fault
-    env = {**os.environ, "OCF_ROOT": str(ocf.ROOT)}
+    env = {**os.environ, "OCF_ROOT": str(ocf.DEFAULT_ROOT)}
     said = subprocess.run([path, "meta-data"], env=env, capture_output=True, text=True, timeout=60, check=True).stdout
-    description = metadata.of_xml(said)
+    description = metadata.parse_ocf_xml(said)
     assert description is not None
-    assert metadata.declared(path) == {one.name: one.required for one in description.parameters}
+    assert metadata.read_declared_parameters(path) == {one.name: one.required for one in description.parameters}
 
 
 def test_a_disk_that_two_machines_would_write_to(tmp_path: Path) -> None:

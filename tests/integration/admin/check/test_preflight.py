@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from hbcore.admin.check.preflight import examine, render
-from hbcore.agents.lookup import ALIASES, Missing, find_script
+from hbcore.agents.lookup import SERVICE_ALIASES, MissingAgent, find_script
 from hbcore.config.load import load_config
 from hbcore.host.net.procfs_net import (
     find_subnet_interface,
@@ -62,13 +62,13 @@ def test_a_link_to_a_script_is_a_script(places: Places) -> None:
 
 def test_what_stands_in_its_place_is_named(places: Places) -> None:
     path = put(places[0] / "resource.d" / "httpd", 0o644)
-    assert find_script("httpd", *places) == Missing("script-not-executable", "httpd", str(path))
+    assert find_script("httpd", *places) == MissingAgent("script-not-executable", "httpd", str(path))
     path.unlink()
     path.mkdir()
-    assert find_script("httpd", *places) == Missing("script-is-directory", "httpd", str(path))
+    assert find_script("httpd", *places) == MissingAgent("script-is-directory", "httpd", str(path))
     path.rmdir()
     path.symlink_to("nowhere")
-    assert find_script("httpd", *places) == Missing("script-broken-link", "httpd", str(path))
+    assert find_script("httpd", *places) == MissingAgent("script-broken-link", "httpd", str(path))
 
 
 @pytest.mark.parametrize(
@@ -89,24 +89,24 @@ def test_what_stands_in_its_place_is_named(places: Places) -> None:
 def test_the_nearest_script_is_named(places: Places, kind: str, present: str, near: str) -> None:
     put(places[1] / present)
     put(places[1] / "README", 0o644)
-    assert find_script(kind, *places) == Missing("script-missing", kind, near=near)
+    assert find_script(kind, *places) == MissingAgent("script-missing", kind, suggestion=near)
 
 
 def test_a_unit_of_that_name_is_named(places: Places) -> None:
     put(places[2][0] / "apache2.service", 0o644)
-    assert find_script("httpd", *places) == Missing("script-missing", "httpd", unit="apache2.service")
+    assert find_script("httpd", *places) == MissingAgent("script-missing", "httpd", suggested_unit="apache2.service")
     put(places[2][0] / "httpd.service", 0o644)
-    assert find_script("httpd", *places) == Missing("script-missing", "httpd", unit="httpd.service")
+    assert find_script("httpd", *places) == MissingAgent("script-missing", "httpd", suggested_unit="httpd.service")
 
 
 @pytest.mark.parametrize("kind", ["", ".", "..", "../httpd", "/bin/true", "a/b"])
 def test_nothing_is_found_outside(places: Places, kind: str) -> None:
     put(places[0] / "httpd")
-    assert isinstance(find_script(kind, *places), Missing)
+    assert isinstance(find_script(kind, *places), MissingAgent)
 
 
 def test_aliases_name_a_service_once() -> None:
-    names = [name for family in ALIASES for name in family]
+    names = [name for family in SERVICE_ALIASES for name in family]
     assert len(names) == len(set(names))
 
 

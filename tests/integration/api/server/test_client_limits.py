@@ -20,9 +20,9 @@ from typing import Any
 import msgspec
 import pytest
 
-from hbcore.agents.catalog import Catalogue
-from hbcore.agents.lookup import Places
-from hbcore.agents.output import Outputs
+from hbcore.agents.catalog import AgentCatalog
+from hbcore.agents.lookup import AgentPaths
+from hbcore.agents.output import OutputStore
 from hbcore.api import sanitize
 from hbcore.api.client.public import ControlError, connect
 from hbcore.api.methods import MAX_REQUEST_BYTES
@@ -221,7 +221,7 @@ async def test_a_thousand_who_wait_for_the_same_do_not_look_a_thousand_times_as_
     keys = Keyring(1, (AuthKey(1, AuthMethod.CRC),))
     journal = Journal(NAMES[0], None, lambda _: None)
     backend = Backend(
-        engine, journal, status, lambda _: None, Outputs(), Catalogue(Places(tmp_path), (), {}, tmp_path),
+        engine, journal, status, lambda _: None, OutputStore(), AgentCatalog(AgentPaths(tmp_path), (), {}, tmp_path),
         OtherNodes(
             NAMES[0], engine.state.config, keys, tmp_path, heard=journal.hear, met=lambda _: None, told=lambda *_: None
         ),

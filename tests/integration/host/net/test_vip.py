@@ -616,7 +616,7 @@ async def who_was_stopped_after_putting_it_on_asks_before_the_first_announcement
             addresses = VipManager(netlink, [VIP], [arp])
             async with captured(here) as heard:
                 not_after_ns = clock.now_ns() + (SECOND if late else 30 * SECOND)
-                ((outcome, *_),) = await addresses.up([(Address(VIP), not_after_ns, None)])
+                ((outcome, *_),) = await addresses.add([(Address(VIP), not_after_ns, None)])
                 await async_until(lambda: bool(asked))  # who was in time asks after 50 ms
             assert outcome is OperationOutcome.OK and bool(about(heard, VIP)) is not late, heard
             arp.close()
@@ -633,11 +633,11 @@ async def nothing_is_put_on_whose_gate_the_kernel_refuses() -> None:
         addresses = VipManager(here.netlink, [VIP], gates=gates)
         both = [(Address(VIP), 0, None), (Address(OTHER), 0, None)]
         with owned_by_another():
-            for (outcome, code, args), ip in zip(await addresses.up(both), (VIP, OTHER), strict=True):
+            for (outcome, code, args), ip in zip(await addresses.add(both), (VIP, OTHER), strict=True):
                 assert (outcome, code, args["ip"]) == (OperationOutcome.FAILED, "address-ungated", ip)
                 assert format_message(code, **args)
             assert not await addresses.filter_present({VIP: "", OTHER: ""})
-        assert {found[0] for found in await addresses.up(both)} == {OperationOutcome.OK} and gates.silenced(VIP)
+        assert {found[0] for found in await addresses.add(both)} == {OperationOutcome.OK} and gates.silenced(VIP)
         gates.close()
 
 
@@ -655,7 +655,7 @@ async def what_another_files_daemon_left_goes_before_its_gate() -> None:
         gates = Gatekeeper(Timing(), lambda: tuple(uses), lambda ips: None)
         gates.told("")
         addresses = VipManager(here.netlink, [VIP, OTHER], gates=gates)
-        assert {found[0] for found in await addresses.up([(vip, 0, 90), (other, 0, 90)])} == {OperationOutcome.OK}
+        assert {found[0] for found in await addresses.add([(vip, 0, 90), (other, 0, 90)])} == {OperationOutcome.OK}
         uses[0] = replace(web, resources=web.resources[:1])
         await addresses.remove_stale_gates([vip, other])
         assert here.have().keys() == {f"{BASE}/24", f"{VIP}/24"} and gates.silenced(VIP)

@@ -42,16 +42,16 @@ async def they_come_and_go_together() -> None:
     async with vip_testbed.host(MANY) as here:
         addresses = here.addresses
         here.base()
-        assert outcomes(await addresses.up(wanted())) == {("ok", "address-up"): 500}
+        assert outcomes(await addresses.add(wanted())) == {("ok", "address-up"): 500}
         labels = here.have()
         assert {f"{one}/16" for one in MANY} | {f"{BASE}/24"} == labels.keys()
         assert set(labels.values()) == {"eth0", *(f"eth0:{n}" for n in range(500))}, "each has a label of its own"
-        assert outcomes(await addresses.up(wanted())) == {("ok", "address-adopted"): 500}
+        assert outcomes(await addresses.add(wanted())) == {("ok", "address-adopted"): 500}
         every = [Address(one) for one in MANY]
-        assert outcomes(await addresses.look(every)) == {("running", "address-present"): 500}
-        assert outcomes(await addresses.down(every[:-1])) == {("ok", "address-down"): 499}
+        assert outcomes(await addresses.query(every)) == {("running", "address-present"): 500}
+        assert outcomes(await addresses.remove(every[:-1])) == {("ok", "address-down"): 499}
         assert here.have().keys() == {f"{BASE}/24", f"{MANY[-1]}/16"}, "the first one was the others' primary address"
-        assert outcomes(await addresses.down(every)) == {("ok", "address-down"): 1, ("ok", "address-absent"): 499}
+        assert outcomes(await addresses.remove(every)) == {("ok", "address-down"): 1, ("ok", "address-absent"): 499}
 
 
 @case
@@ -66,7 +66,7 @@ async def each_has_its_own_answer() -> None:
         asked[100] = Address("fd00:20::1", 64, "eth0"), 0, None
         asked[200] = Address(MANY[200], 16, "eth0"), clock.now_ns() - 1, None
         asked[300] = Address(MANY[300], 16, "eth9"), 0, None
-        found = await here.addresses.up(asked)
+        found = await here.addresses.add(asked)
         odd = {
             100: ("failed", "address-ipv6-off"), 200: ("late", "address-late"), 300: ("unready", "address-no-device"),
         }  # fmt: skip
@@ -81,7 +81,7 @@ async def their_ends_and_those_of_others() -> None:
     """Some stay, some have an end, in one call."""
     async with vip_testbed.host(MANY) as here:
         asked = [(address, 0, 90 if n % 2 else None) for n, (address, *_) in enumerate(wanted(MANY[:10]))]
-        assert {found[0] for found in await here.addresses.up(asked)} == {OperationOutcome.OK}
+        assert {found[0] for found in await here.addresses.add(asked)} == {OperationOutcome.OK}
         ends = {a.ip: a.expires for a in await here.netlink.list_addresses() if a.ip in MANY}
         assert ends == {one: bool(n % 2) for n, one in enumerate(MANY[:10])}
 
@@ -91,7 +91,7 @@ async def all_are_announced() -> None:
     async with vip_testbed.host(MANY) as here:
         due = {(one, op) for one in MANY for op in (1, 2)}
         async with captured(here) as heard:
-            await here.addresses.up(wanted())
+            await here.addresses.add(wanted())
             await async_until(lambda: {(f["sender"], f["op"]) for f in heard} >= due)
         first = {f["sender"]: f["at"] for f in reversed(heard) if f["sender"] in MANY}.values()
         print(f"the first announcement of all was out within {(max(first) - min(first)) * 1000:.0f} ms")
@@ -124,7 +124,7 @@ async def what_the_kernel_tells_of_many_comes_together() -> None:
 
         listening = asyncio.create_task(listen())
         await async_until(lambda: bool(heard))
-        await here.addresses.up(wanted())
+        await here.addresses.add(wanted())
         await async_until(lambda: sum(map(len, heard)) > len(MANY))
         heard.clear()
         ip_batch("".join(f"addr del {one}/16 dev eth0\n" for one in reversed(MANY)))  # holds up the loop, on purpose

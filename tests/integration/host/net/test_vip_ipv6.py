@@ -423,7 +423,7 @@ async def gates_that_a_dead_daemon_left() -> None:
         gates = Gatekeeper(Timing(), lambda: tuple(uses), lambda ips: None)
         gates.told("")
         addresses = VipManager(here.netlink, [LOCAL], gates=gates)
-        assert (await addresses.up([(vip, 0, None)]))[0][0] is OperationOutcome.OK and gates.silenced(LOCAL)
+        assert (await addresses.add([(vip, 0, None)]))[0][0] is OperationOutcome.OK and gates.silenced(LOCAL)
         await addresses.remove_stale_gates([vip])
         assert LOCAL in ruleset(), "it is there, so it stays gated"
         uses[0] = replace(web, guard=GuardMode.OFF)
