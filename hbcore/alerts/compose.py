@@ -11,28 +11,28 @@ from itertools import chain, repeat
 
 from msgspec import Struct
 
-from hbcore.alerts.incidents import TAKEN, UNAVAILABLE, Incident
+from hbcore.alerts.incidents import TAKEN_OVER, UNAVAILABLE_CODES, Incident
 from hbcore.api.schema import ClusterStatus, GroupStatus
 from hbcore.messages.coded_text import MessageRef, coded, ref_of, split_first_sentence, with_ref
 from hbcore.messages.time_format import format_datetime, format_duration
 from hbcore.model.config import AlertTarget
 
-MOST_GROUPS = 10
-MOST_ALSO = 5
+MAX_LISTED_GROUPS = 10
+MAX_RELATED_ALARMS = 5
 
 
-class Message(Struct, frozen=True):
+class AlertMessage(Struct, frozen=True):
     """`about`: of the incident; `over`: its end. `at`: unix seconds. `reached`: places of the addresses that have it.
     `late`: it could not be sent at once. `refs`: the references of the title and of each line, for translation.
     """
 
-    about: str
+    subject: str
     title: str
     lines: tuple[str, ...]
     at: float
-    over: bool = False
-    reached: tuple[str, ...] = ()
-    late: bool = False
+    resolved: bool = False
+    delivered_to: tuple[str, ...] = ()
+    delayed: bool = False
     refs: tuple[MessageRef | None, ...] = ()
 
     @property
@@ -41,15 +41,15 @@ class Message(Struct, frozen=True):
         return list(map(with_ref, (self.title, *self.lines), chain(self.refs, repeat(None))))
 
 
-class Errand(Struct, frozen=True):
+class DeliveryRequest(Struct, frozen=True):
     """For the process that sends. `dropped`: so many older messages were never sent."""
 
     targets: tuple[AlertTarget, ...]
-    messages: tuple[Message, ...]
+    messages: tuple[AlertMessage, ...]
     dropped: int = 0
 
 
-class Reached(Struct, frozen=True):
+class DeliveryResult(Struct, frozen=True):
     """What came of it at one address. `place`: where it is written; `shown`: without its secrets. `error`: "" where it
     worked.
     """
@@ -60,49 +60,49 @@ class Reached(Struct, frozen=True):
     error_ref: MessageRef | None = None
 
 
-def cause_of(one: Incident) -> str:
+def format_cause(incident: Incident) -> str:
     """The first sentence of the first alarm."""
-    return split_first_sentence(one.alarms[0].coded)[0]
+    return split_first_sentence(incident.alarms[0].coded)[0]
 
 
-def written(one: Incident, status: ClusterStatus) -> Message:
-    cause, advice = split_first_sentence(one.alarms[0].coded)
-    if one.over:
-        title = coded("alert-over", span=format_duration(one.until - one.since), cause=cause)
-        lines = [coded("alert-between", since=format_datetime(one.since), until=format_datetime(one.until))]
+def compose_alert(incident: Incident, status: ClusterStatus) -> AlertMessage:
+    cause, advice = split_first_sentence(incident.alarms[0].coded)
+    if incident.resolved:
+        title = coded("alert-over", span=format_duration(incident.until - incident.since), cause=cause)
+        lines = [coded("alert-between", since=format_datetime(incident.since), until=format_datetime(incident.until))]
     else:
-        title = coded("alert-again", cause=cause) if one.returns else cause
-        lines = [coded("alert-since", at=format_datetime(one.since))]
-    lines += _services(one, status)
-    if not one.over:
-        lines += [coded("full-stop", text=advice)] if advice and not _said(advice, lines) else []
-        others = [alarm for alarm in one.alarms[1:] if alarm.code not in (TAKEN, *UNAVAILABLE)]
-        also = [alarm.coded for alarm in others if not _said(alarm.text, lines)]
-        lines += [coded("alert-also", text=text) for text in also[:MOST_ALSO]]
+        title = coded("alert-again", cause=cause) if incident.recurrences else cause
+        lines = [coded("alert-since", at=format_datetime(incident.since))]
+    lines += _format_group_lines(incident, status)
+    if not incident.resolved:
+        lines += [coded("full-stop", text=advice)] if advice and not _is_mentioned(advice, lines) else []
+        others = [alarm for alarm in incident.alarms[1:] if alarm.code not in (TAKEN_OVER, *UNAVAILABLE_CODES)]
+        related = [alarm.coded for alarm in others if not _is_mentioned(alarm.text, lines)]
+        lines += [coded("alert-also", text=text) for text in related[:MAX_RELATED_ALARMS]]
     lines.append(coded("alert-look", node=status.node))
     refs = tuple(map(ref_of, (title, *lines)))
-    return Message(one.about, str(title), tuple(map(str, lines)), status.at, one.over, refs=refs)
+    return AlertMessage(incident.subject, str(title), tuple(map(str, lines)), status.at, incident.resolved, refs=refs)
 
 
-def _said(text: str, lines: list[str]) -> bool:
+def _is_mentioned(text: str, lines: list[str]) -> bool:
     return any(text in line for line in lines)
 
 
-def _services(one: Incident, status: ClusterStatus) -> Iterator[str]:
+def _format_group_lines(incident: Incident, status: ClusterStatus) -> Iterator[str]:
     """Those that do not run come first."""
-    concerned = [group for group in status.groups if group.name == one.about] or status.groups
-    ranked = sorted(concerned, key=lambda group: group.state in ("started", "starting"))
-    yield from map(_service, ranked[:MOST_GROUPS])
-    if len(ranked) > MOST_GROUPS:
-        yield coded("alert-rest", count=len(ranked) - MOST_GROUPS)
+    affected = [group for group in status.groups if group.name == incident.subject] or status.groups
+    ranked = sorted(affected, key=lambda group: group.state in ("started", "starting"))
+    yield from map(_format_group_line, ranked[:MAX_LISTED_GROUPS])
+    if len(ranked) > MAX_LISTED_GROUPS:
+        yield coded("alert-rest", count=len(ranked) - MAX_LISTED_GROUPS)
 
 
-def _service(group: GroupStatus) -> str:
-    why = group.why[0].coded if group.why else coded("alert-no-reason")
+def _format_group_line(group: GroupStatus) -> str:
+    reason = group.why[0].coded if group.why else coded("alert-no-reason")
     if group.wanted == "stopped":
         code = "alert-stopped"
     elif group.state == "unknown" and group.node:
         code = "alert-unsure"
     else:
         code = {"started": "alert-runs", "starting": "alert-starts"}.get(group.state, "alert-down")
-    return coded(code, group=group.called, node=group.node or "-", why=why)
+    return coded(code, group=group.called, node=group.node or "-", why=reason)

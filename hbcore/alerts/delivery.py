@@ -22,7 +22,7 @@ from urllib.parse import unquote, urlsplit
 import msgspec
 from msgspec import Struct
 
-from hbcore.alerts.compose import Errand, Message, Reached
+from hbcore.alerts.compose import AlertMessage, DeliveryRequest, DeliveryResult
 from hbcore.api.errors import ControlError
 from hbcore.config.load import HBCORE_YAML, MAX_FILE_BYTES, load_config
 from hbcore.config.parsers.alert_targets import parse_target_file
@@ -32,79 +32,81 @@ from hbcore.messages.coded_text import coded, localize, ref_of
 from hbcore.messages.time_format import format_duration, format_time
 from hbcore.model.config import AlertTarget, Problem, SourceLocation
 
-LIMIT_S = 25.0  # below hbcore.alerts.dispatcher.LIMIT_S
-LEAST = 4  # letters of a word in an address that may be a secret
-PLAIN = {"http": "json", "https": "jsons"}  # a webhook of no service that apprise knows
+DELIVERY_TIMEOUT_S = 25.0  # below hbcore.alerts.dispatcher.LIMIT_S
+MIN_SECRET_CHARS = 4  # letters of a word in an address that may be a secret
+WEBHOOK_SCHEMES = {"http": "json", "https": "jsons"}  # a webhook of no service that apprise knows
 # What apprise says of an exception: an error of the system, or the answer of a mail server.
-REASON = re.compile(r"\[Errno -?\d+\] ([^'\")]+)|(timed out|\(\d{3}, .*\))")
+ERROR_PATTERN = re.compile(r"\[Errno -?\d+\] ([^'\")]+)|(timed out|\(\d{3}, .*\))")
 
 
-class Unusable(Exception):
+class InvalidAlertTargetError(Exception):
     """What a person has to correct, as a sentence."""
 
 
-class Address(Struct, frozen=True):
+class AlertDestination(Struct, frozen=True):
     """`send` is apprise's object for it."""
 
-    place: str
-    shown: str
+    location: str
+    label: str
     secrets: tuple[str, ...]
-    send: Any
+    notifier: Any
 
 
 def main() -> int:
-    errand = msgspec.json.decode(sys.stdin.buffer.read(), type=Errand)
-    answer = msgspec.json.encode(deliver(errand)) + b"\n"
+    request = msgspec.json.decode(sys.stdin.buffer.read(), type=DeliveryRequest)
+    reply = msgspec.json.encode(deliver(request)) + b"\n"
     with open(1, "wb", buffering=0, closefd=False) as out:
-        out.write(answer)
+        out.write(reply)
     os._exit(0)  # threads that still wait for somebody hold nothing
 
 
-def deliver(errand: Errand) -> list[Reached]:
+def deliver(request: DeliveryRequest) -> list[DeliveryResult]:
     """To all addresses side by side. What does not answer in time counts as not reached."""
-    found: list[Reached] = []
-    missing: list[tuple[Address, list[Message]]] = []
-    answers: dict[str, str] = {}
-    for target in opened(errand.targets):
-        place = placed(target.location)
+    results: list[DeliveryResult] = []
+    pending: list[tuple[AlertDestination, list[AlertMessage]]] = []
+    errors: dict[str, str] = {}
+    for target in expand_targets(request.targets):
+        location = format_location(target.location)
         try:
-            address = understood(target)
-        except Unusable as error:
-            found.append(_outcome(place, place, error.args[0]))
+            destination = parse_destination(target)
+        except InvalidAlertTargetError as error:
+            results.append(_outcome(location, location, error.args[0]))
             continue
-        missing.append((address, [one for one in errand.messages if place not in one.reached]))
+        pending.append((destination, [message for message in request.messages if location not in message.delivered_to]))
     with i18n.use_language(os.environ):  # people read the messages; what comes of them goes to the daemon, in English
-        texts = [joined(messages, errand.dropped, time.time()) for _, messages in missing]
-    jobs = []
-    for (address, _), (title, body) in zip(missing, texts, strict=True):
-        job = threading.Thread(target=_send, args=(address, title, body, answers), daemon=True)
-        job.start()
-        jobs.append((address, job))
-    end = time.monotonic() + LIMIT_S
-    for address, job in jobs:
-        job.join(max(0.0, end - time.monotonic()))
-        silent = coded("alert-silent", seconds=f"{LIMIT_S:g}")
-        found.append(_outcome(address.place, address.shown, answers.get(address.place, silent)))
-    return found
+        texts = [merge_messages(messages, request.dropped, time.time()) for _, messages in pending]
+    threads = []
+    for (destination, _), (title, body) in zip(pending, texts, strict=True):
+        thread = threading.Thread(target=_send, args=(destination, title, body, errors), daemon=True)
+        thread.start()
+        threads.append((destination, thread))
+    deadline = time.monotonic() + DELIVERY_TIMEOUT_S
+    for destination, thread in threads:
+        thread.join(max(0.0, deadline - time.monotonic()))
+        timeout_error = coded("alert-silent", seconds=f"{DELIVERY_TIMEOUT_S:g}")
+        results.append(
+            _outcome(destination.location, destination.label, errors.get(destination.location, timeout_error))
+        )
+    return results
 
 
-def _outcome(place: str, shown: str, error: str) -> Reached:
-    return Reached(place, shown, str(error), ref_of(error))
+def _outcome(place: str, shown: str, error: str) -> DeliveryResult:
+    return DeliveryResult(place, shown, str(error), ref_of(error))
 
 
-def opened(targets: Sequence[AlertTarget]) -> Iterator[AlertTarget]:
+def expand_targets(targets: Sequence[AlertTarget]) -> Iterator[AlertTarget]:
     """Each with an address, those in files too. What is wrong with a file is found when it is `understood`."""
     for target in targets:
         if not target.to.startswith("/"):
             yield target
             continue
         try:
-            yield from parse_target_file(target.to, secret(target.to)) or [target]
-        except Unusable:
+            yield from parse_target_file(target.to, read_secret_file(target.to)) or [target]
+        except InvalidAlertTargetError:
             yield target
 
 
-def secret(path: str) -> str:
+def read_secret_file(path: str) -> str:
     """Raises Unusable, also where others may read the file."""
     try:
         with open(path, "rb") as file:
@@ -112,102 +114,106 @@ def secret(path: str) -> str:
                 raise PermissionError(1, "others may read it: chmod 600")
             return file.read(MAX_FILE_BYTES).decode("utf-8", "replace")
     except OSError as error:
-        raise Unusable(coded("alert-file", path=path, why=error.strerror)) from None
+        raise InvalidAlertTargetError(coded("alert-file", path=path, why=error.strerror)) from None
 
 
-def understood(target: AlertTarget) -> Address:
+def parse_destination(target: AlertTarget) -> AlertDestination:
     """Raises Unusable."""
     if target.to.startswith("/"):
-        secret(target.to)
-        raise Unusable(coded("alert-file-empty", path=target.to))
+        read_secret_file(target.to)
+        raise InvalidAlertTargetError(coded("alert-file-empty", path=target.to))
     import apprise
 
     logger = logging.getLogger("apprise")
     logger.propagate = False
     logger.addHandler(logging.NullHandler())  # else it prints parts of addresses
     scheme, _, rest = target.to.partition("://")
-    send = apprise.Apprise.instantiate(target.to)
-    if send is None and scheme in PLAIN:
-        send = apprise.Apprise.instantiate(f"{PLAIN[scheme]}://{rest}")
-    if not isinstance(send, apprise.NotifyBase):
-        raise Unusable(coded("alert-unknown"))
-    veiled = urlsplit(_spelt(send, privacy=True))
-    host = f"{scheme}://{veiled.netloc.rpartition('@')[2]}"
-    words = {word for word in re.split(r"[/:@?&=#,;+]", f"{target.to} {unquote(target.to)}") if len(word) >= LEAST}
-    return Address(
-        placed(target.location),
-        f"{host} ({placed(target.location)})",
-        tuple(word for word in words if word not in host),
-        send,
+    notifier = apprise.Apprise.instantiate(target.to)
+    if notifier is None and scheme in WEBHOOK_SCHEMES:
+        notifier = apprise.Apprise.instantiate(f"{WEBHOOK_SCHEMES[scheme]}://{rest}")
+    if not isinstance(notifier, apprise.NotifyBase):
+        raise InvalidAlertTargetError(coded("alert-unknown"))
+    redacted_url = urlsplit(_format_url(notifier, privacy=True))
+    host = f"{scheme}://{redacted_url.netloc.rpartition('@')[2]}"
+    tokens = {
+        token
+        for token in re.split(r"[/:@?&=#,;+]", f"{target.to} {unquote(target.to)}")
+        if len(token) >= MIN_SECRET_CHARS
+    }
+    return AlertDestination(
+        format_location(target.location),
+        f"{host} ({format_location(target.location)})",
+        tuple(token for token in tokens if token not in host),
+        notifier,
     )
 
 
-def _spelt(send: Any, *, privacy: bool) -> str:
-    return str(send.url(privacy=privacy))
+def _format_url(notifier: Any, *, privacy: bool) -> str:
+    return str(notifier.url(privacy=privacy))
 
 
-def _veils(address: Address) -> bool:
+def _has_secret(destination: AlertDestination) -> bool:
     """apprise knows a secret in it."""
-    return _spelt(address.send, privacy=True) != _spelt(address.send, privacy=False)
+    return _format_url(destination.notifier, privacy=True) != _format_url(destination.notifier, privacy=False)
 
 
-def placed(where: SourceLocation) -> str:
-    return f"{where.file}:{where.line}"
+def format_location(location: SourceLocation) -> str:
+    return f"{location.file}:{location.line}"
 
 
-def _send(address: Address, title: str, body: str, answers: dict[str, str]) -> None:
+def _send(destination: AlertDestination, title: str, body: str, errors: dict[str, str]) -> None:
     """In a thread of its own. The answer is "" where it worked."""
-    heard = _Heard(threading.get_ident())
+    handler = _AppriseErrorHandler(threading.get_ident())
     logger = logging.getLogger("apprise")
     logger.setLevel(logging.DEBUG)
-    logger.addHandler(heard)
+    logger.addHandler(handler)
     try:
-        worked = not title or address.send.notify(title=title, body=body, body_format="text")
-        answers[address.place] = "" if worked else _without(address.secrets, heard.reason)
+        succeeded = not title or destination.notifier.notify(title=title, body=body, body_format="text")
+        errors[destination.location] = "" if succeeded else _redact(destination.secrets, handler.reason)
     except Exception as error:  # of a library that speaks to a hundred services
-        answers[address.place] = _without(address.secrets, type(error).__name__)
+        errors[destination.location] = _redact(destination.secrets, type(error).__name__)
 
 
-class _Heard(logging.Handler):
+class _AppriseErrorHandler(logging.Handler):
     """What apprise says in one thread of why it failed."""
 
-    def __init__(self, thread: int) -> None:
+    def __init__(self, thread_id: int) -> None:
         super().__init__()
-        self._thread = thread
+        self._thread_id = thread_id
         self.reason = coded("alert-refused")
-        self._known = False
+        self._has_specific_reason = False
 
     def emit(self, record: logging.LogRecord) -> None:
-        if record.thread != self._thread:
+        if record.thread != self._thread_id:
             return
         text = record.getMessage()
-        if cause := REASON.search(text):
-            self.reason, self._known = cause[1] or cause[2], True
-        elif record.levelno >= logging.WARNING and not self._known:
+        if cause := ERROR_PATTERN.search(text):
+            self.reason, self._has_specific_reason = cause[1] or cause[2], True
+        elif record.levelno >= logging.WARNING and not self._has_specific_reason:
             self.reason = text.rstrip(".")
 
 
-def _without(secrets: Sequence[str], text: str) -> str:
+def _redact(secrets: Sequence[str], text: str) -> str:
     if ref_of(text):  # our own message, which quotes nothing
         return text
-    for word in sorted(secrets, key=len, reverse=True):
-        text = text.replace(word, "***")
+    for secret in sorted(secrets, key=len, reverse=True):
+        text = text.replace(secret, "***")
     return " ".join(text.split())[:300]
 
 
-def joined(messages: Sequence[Message], dropped: int, now: float) -> tuple[str, str]:
+def merge_messages(messages: Sequence[AlertMessage], dropped: int, now: float) -> tuple[str, str]:
     """One title and one text: what gathered while nothing could be sent comes as one message."""
     if not messages:
         return "", ""
     title, more = localize(messages[0].texts[0]), len(messages) - 1
     parts = []
-    for one in messages:
+    for message in messages:
         late = (
-            [format_message("alert-late", at=format_time(one.at), span=format_duration(now - one.at))]
-            if one.late
+            [format_message("alert-late", at=format_time(message.at), span=format_duration(now - message.at))]
+            if message.delayed
             else []
         )
-        heading, *lines = map(localize, one.texts)
+        heading, *lines = map(localize, message.texts)
         lines = [line for line in lines if line != "。"]  # the advice is empty if the translation has only one sentence
         parts.append("\n".join([*([heading] if more else []), *late, *lines]))
     if dropped:
@@ -218,42 +224,46 @@ def joined(messages: Sequence[Message], dropped: int, now: float) -> tuple[str, 
 # -- hbctl -------------------------------------------------------------------------------------------------------------
 
 
-def test(args: argparse.Namespace) -> int:
+def run_alert_test(args: argparse.Namespace) -> int:
     """`hbctl alert test`. Exit 1 where an address was not reached."""
     from hbcore.cli.operate.status import put_json, put_lines
 
-    folder = Path(args.config)
-    draft = load_config(folder).draft
+    directory = Path(args.config)
+    draft = load_config(directory).draft
     if draft is None or not draft.alerts:
-        raise ControlError("alert-none", path=folder / HBCORE_YAML)
+        raise ControlError("alert-none", path=directory / HBCORE_YAML)
     body = format_message("alert-test-body", node=os.uname().nodename)
-    found = deliver(Errand(draft.alerts, (Message("", format_message("alert-test"), (body,), time.time()),)))
+    results = deliver(
+        DeliveryRequest(draft.alerts, (AlertMessage("", format_message("alert-test"), (body,), time.time()),))
+    )
     if args.json:
-        put_json(found)
+        put_json(results)
     else:
         put_lines(
             [
-                format_message(f"alert-test-{'failed' if one.error else 'sent'}", target=one.shown, why=one.error)
-                for one in found
+                format_message(
+                    f"alert-test-{'failed' if result.error else 'sent'}", target=result.shown, why=result.error
+                )
+                for result in results
             ]
         )
-    return 1 if any(one.error for one in found) else 0
+    return 1 if any(result.error for result in results) else 0
 
 
-def problems(targets: Sequence[AlertTarget]) -> tuple[Problem, ...]:
+def check_alert_targets(targets: Sequence[AlertTarget]) -> tuple[Problem, ...]:
     """For `hbctl check`. Nothing is sent."""
-    found: list[Problem] = []
-    for target in opened(targets):
-        told = ProblemReport(target.location.file)
+    problems: list[Problem] = []
+    for target in expand_targets(targets):
+        findings = ProblemReport(target.location.file)
         try:
-            address = understood(target)
-        except Unusable as error:
-            told.warning(target.location.line, "alert-unusable", why=str(error.args[0]))
+            destination = parse_destination(target)
+        except InvalidAlertTargetError as error:
+            findings.warning(target.location.line, "alert-unusable", why=str(error.args[0]))
         else:
-            if target.location.file == HBCORE_YAML and _veils(address):
-                told.warning(target.location.line, "alert-token")
-        found += told.finish()
-    return tuple(found)
+            if target.location.file == HBCORE_YAML and _has_secret(destination):
+                findings.warning(target.location.line, "alert-token")
+        problems += findings.finish()
+    return tuple(problems)
 
 
 if __name__ == "__main__":

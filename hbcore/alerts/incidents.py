@@ -24,34 +24,43 @@ from hbcore.api.analysis.health import (
 from hbcore.api.analysis.split_brain_advice import find_acknowledgment
 from hbcore.api.schema import Alarm, ClusterStatus
 
-TAKEN = "taken-over"  # the event of that name, as an alarm
+TAKEN_OVER = "taken-over"  # the event of that name, as an alarm
 # Contact with another node is lost; the code that says why comes first.
-LOST = ("alarm-unheard", "alarm-no-majority", "alarm-lost", "alarm-lost-of-many", "alarm-not-met", "alarm-one-way")
+CONTACT_LOST_CODES = (
+    "alarm-unheard",
+    "alarm-no-majority",
+    "alarm-lost",
+    "alarm-lost-of-many",
+    "alarm-not-met",
+    "alarm-one-way",
+)
 # What is said of a group for that reason alone.
-FOLLOWS = (
-    TAKEN, "why-vip-answers", "why-machine-answers", "why-control-lost", "why-one-way", "why-takeover-waits",
+CONSEQUENCE_CODES = (
+    TAKEN_OVER, "why-vip-answers", "why-machine-answers", "why-control-lost", "why-one-way", "why-takeover-waits",
     "why-takeover-later",
 )  # fmt: skip
 # Alarms about a node that form a separate incident from the loss of that node, with the incident's topic.
-SEPARATE = {"alarm-fence-failed": "power", "alarm-fence-on": "power", "alarm-disk": "disk"}
-ALIVE = ("why-vip-answers", "why-machine-answers")  # the other node is not heard, and lives
-QUIET = ("alarm-config", "alarm-both", "why-config-differs")  # somebody is at work on the files
-UNAVAILABLE = (GROUP_DOWN, GROUP_OWNER_LOST, GROUP_PENDING)  # a wanted group is not running, whatever the cause
+SEPARATE_INCIDENT_TOPICS = {"alarm-fence-failed": "power", "alarm-fence-on": "power", "alarm-disk": "disk"}
+PEER_ALIVE_CODES = ("why-vip-answers", "why-machine-answers")  # the other node is not heard, and lives
+SUPPRESSED_CODES = ("alarm-config", "alarm-both", "why-config-differs")  # somebody is at work on the files
+UNAVAILABLE_CODES = (GROUP_DOWN, GROUP_OWNER_LOST, GROUP_PENDING)  # a wanted group is not running, whatever the cause
 # Reasons for a stopped group that normally end by themselves, after a time that depends on deadtime.
-STARTS_SOON = (
+STARTS_SOON_CODES = (
     "why-votes-soon", "why-claiming-now", "why-rival-claim", "why-less-preferred-waits", "why-control-unsteady",
     "why-probing", "why-grace-period", "why-waits-for-stop",
 )  # fmt: skip
 
 # Seconds. An alarm has to last so long before it is told:
-AT_ONCE_S = {TAKEN: 1.0, "alarm-lost": 1.0, "alarm-lost-of-many": 1.0, "alarm-not-met": 60.0}
+DELAY_BY_CODE_S = {TAKEN_OVER: 1.0, "alarm-lost": 1.0, "alarm-lost-of-many": 1.0, "alarm-not-met": 60.0}
 # These delays are longer than an ordinary move, a failover with fencing, and a slow service's start, respectively.
-UNAVAILABLE_S = {GROUP_DOWN: 20.0, GROUP_OWNER_LOST: 60.0, GROUP_PENDING: 300.0}
-PATIENCE_S = {"critical": 5.0, "warning": 60.0}
-TURN_S = 20.0  # so long the next node waits for the one before it to tell
-CALM_S = 5.0  # an incident is over when nothing of it was seen for so long; four times as long each time it came back
-MOST_CALM_S = 600.0
-REMEMBERED_S = 1800.0  # after its end
+UNAVAILABLE_DELAY_S = {GROUP_DOWN: 20.0, GROUP_OWNER_LOST: 60.0, GROUP_PENDING: 300.0}
+DELAY_BY_SEVERITY_S = {"critical": 5.0, "warning": 60.0}
+NODE_STAGGER_S = 20.0  # so long the next node waits for the one before it to tell
+RESOLVE_DELAY_S = (
+    5.0  # an incident is over when nothing of it was seen for so long; four times as long each time it came back
+)
+MAX_RESOLVE_DELAY_S = 600.0
+RESOLVED_RETENTION_S = 1800.0  # after its end
 
 
 class Incident(Struct, frozen=True):
@@ -61,169 +70,214 @@ class Incident(Struct, frozen=True):
     `grade`: how bad it is, `risen`: monotonic seconds, since when; `told_grade`: how bad it was when it was told.
     """
 
-    about: str
+    subject: str
     since: float
-    seen: float
+    first_seen_at: float
     alarms: tuple[Alarm, ...]  # the cause first
-    calm: float = 0.0
+    cleared_at: float = 0.0
     until: float = 0.0
-    told: str = ""
-    over: bool = False
-    returns: int = 0
-    grade: int = 0
-    risen: float = 0.0
-    told_grade: int = -1
+    notified_by: str = ""
+    resolved: bool = False
+    recurrences: int = 0
+    level: int = 0
+    escalated_at: float = 0.0
+    notified_level: int = -1
 
 
-Book = Mapping[str, Incident]  # by `about`
+IncidentTable = Mapping[str, Incident]  # by `about`
 WARNING, CRITICAL, DOWN = range(3)  # grades; DOWN: the group runs nowhere
 
 
-def judge(
-    book: Book, status: ClusterStatus, planned: Collection[str], taken: Collection[Alarm], now: float
-) -> tuple[Book, list[Incident]]:
+def update_incidents(
+    incidents: IncidentTable, status: ClusterStatus, planned: Collection[str], takeovers: Collection[Alarm], now: float
+) -> tuple[IncidentTable, list[Incident]]:
     """The incidents as they are now, and those whose beginning or end this node has to tell. `planned`: nodes that
     somebody took out of service; `taken`: takeovers since the last call; `now`: monotonic seconds.
     """
     if any(node.heard == "never" for node in status.nodes):  # this node has just started, and knows too little
-        return book, []
-    seen = {about: alarms for about, alarms in _grouped(status, planned, taken).items() if alarms}
-    kept: dict[str, Incident] = {}
-    news = []
-    for about in dict.fromkeys((*seen, *book)):
-        alarms = seen.get(about, ())
-        one = _now(book.get(about), about, alarms, _grade(about, alarms, status), status.at, now)
-        if one is None:
+        return incidents, []
+    active = {subject: alarms for subject, alarms in _group_by_subject(status, planned, takeovers).items() if alarms}
+    updated: dict[str, Incident] = {}
+    to_notify = []
+    for subject in dict.fromkeys((*active, *incidents)):
+        alarms = active.get(subject, ())
+        incident = _update_incident(
+            incidents.get(subject), subject, alarms, _compute_level(subject, alarms, status), status.at, now
+        )
+        if incident is None:
             continue
-        if _is_over(one, status, now):
-            one = replace(one, over=True)
-            news.append(one)
-        elif _is_news(one, status, now):
-            told = min(status.node, one.told or status.node)
-            one = replace(one, told=told, told_grade=one.grade, alarms=alarms or one.alarms)
-            news.append(one)
-        kept[about] = one
-    return kept, news
+        if _should_notify_resolution(incident, status, now):
+            incident = replace(incident, resolved=True)
+            to_notify.append(incident)
+        elif _should_notify(incident, status, now):
+            notified_by = min(status.node, incident.notified_by or status.node)
+            incident = replace(
+                incident, notified_by=notified_by, notified_level=incident.level, alarms=alarms or incident.alarms
+            )
+            to_notify.append(incident)
+        updated[subject] = incident
+    return updated, to_notify
 
 
-def heard(book: Book, about: str, alarm: Alarm, node: str, now: float, *, over: bool) -> Book:
+def record_peer_notification(
+    incidents: IncidentTable, subject: str, alarm: Alarm, node: str, now: float, *, resolved: bool
+) -> IncidentTable:
     """Another node told the beginning or the end of an incident."""
-    known = book.get(about)
-    if known is None or (known.over and not over):
-        if over:
-            return book
-        known = Incident(about, alarm.since, 0.0, (alarm,), calm=now, until=alarm.since)
-    if over and not known.told:  # another one that began since
-        return book
-    told = min(node, known.told or node)  # two that told it, while they could not agree, know which one tells the end
-    return {**book, about: replace(known, told=told, over=over, told_grade=known.grade)}
+    incident = incidents.get(subject)
+    if incident is None or (incident.resolved and not resolved):
+        if resolved:
+            return incidents
+        incident = Incident(subject, alarm.since, 0.0, (alarm,), cleared_at=now, until=alarm.since)
+    if resolved and not incident.notified_by:  # another one that began since
+        return incidents
+    notified_by = min(
+        node, incident.notified_by or node
+    )  # two that told it, while they could not agree, know which one tells the end
+    return {
+        **incidents,
+        subject: replace(incident, notified_by=notified_by, resolved=resolved, notified_level=incident.level),
+    }
 
 
-def _grade(about: str, alarms: Collection[Alarm], status: ClusterStatus) -> int:
+def _compute_level(subject: str, alarms: Collection[Alarm], status: ClusterStatus) -> int:
     if all(alarm.code == GROUP_PENDING for alarm in alarms):
         return WARNING
-    if any(g.name == about and g.down for g in status.groups):
+    if any(group.name == subject and group.down for group in status.groups):
         return DOWN
     return CRITICAL if any(alarm.severity == "critical" for alarm in alarms) else WARNING
 
 
-def _now(
-    one: Incident | None, about: str, alarms: tuple[Alarm, ...], grade: int, at: float, now: float
+def _update_incident(
+    incident: Incident | None, subject: str, alarms: tuple[Alarm, ...], level: int, at: float, now: float
 ) -> Incident | None:
     """The same incident, or a new one, or None where there is nothing to remember."""
     if alarms:
-        if one is None or one.over:
-            since, returns = min(alarm.since for alarm in alarms), one.returns + 1 if one is not None else 0
-            return Incident(about, since, now, alarms, returns=returns, grade=grade, risen=now)
-        risen = now if grade > one.grade else one.risen
+        if incident is None or incident.resolved:
+            since, recurrences = (
+                min(alarm.since for alarm in alarms),
+                incident.recurrences + 1 if incident is not None else 0,
+            )
+            return Incident(subject, since, now, alarms, recurrences=recurrences, level=level, escalated_at=now)
+        escalated_at = now if level > incident.level else incident.escalated_at
         return replace(
-            one, seen=one.seen or now, calm=0.0, until=0.0, alarms=_joined(one, alarms), grade=grade, risen=risen
+            incident,
+            first_seen_at=incident.first_seen_at or now,
+            cleared_at=0.0,
+            until=0.0,
+            alarms=_merge_alarms(incident, alarms),
+            level=level,
+            escalated_at=escalated_at,
         )
-    if one is None or (not one.told and not _sure(one)):
+    if incident is None or (not incident.notified_by and not _has_takeover(incident)):
         return None
-    one = one if one.calm else replace(one, calm=now, until=at)
-    return None if one.over and now - one.calm > REMEMBERED_S else one
+    incident = incident if incident.cleared_at else replace(incident, cleared_at=now, until=at)
+    return None if incident.resolved and now - incident.cleared_at > RESOLVED_RETENTION_S else incident
 
 
-def _joined(one: Incident, alarms: tuple[Alarm, ...]) -> tuple[Alarm, ...]:
+def _merge_alarms(incident: Incident, alarms: tuple[Alarm, ...]) -> tuple[Alarm, ...]:
     """What was told keeps its cause, and what followed is added."""
-    before = one.alarms if one.told else tuple(alarm for alarm in one.alarms if alarm.code == TAKEN)
-    found = {(alarm.code, alarm.about): alarm for alarm in (*before, *alarms)}
-    return tuple(found.values()) if one.told else tuple(sorted(found.values(), key=_rank))
+    retained = (
+        incident.alarms
+        if incident.notified_by
+        else tuple(alarm for alarm in incident.alarms if alarm.code == TAKEN_OVER)
+    )
+    merged = {(alarm.code, alarm.about): alarm for alarm in (*retained, *alarms)}
+    return tuple(merged.values()) if incident.notified_by else tuple(sorted(merged.values(), key=_alarm_sort_key))
 
 
-def _sure(one: Incident) -> bool:
+def _has_takeover(incident: Incident) -> bool:
     """It did something, however short it was; and this node did it."""
-    return any(alarm.code == TAKEN for alarm in one.alarms)
+    return any(alarm.code == TAKEN_OVER for alarm in incident.alarms)
 
 
-def _heard(status: ClusterStatus) -> list[str]:
+def _list_reachable_nodes(status: ClusterStatus) -> list[str]:
     return [node.name for node in status.nodes if node.heard in ("self", "two-way")]
 
 
-def _is_over(one: Incident, status: ClusterStatus, now: float) -> bool:
+def _should_notify_resolution(incident: Incident, status: ClusterStatus, now: float) -> bool:
     """This node has to tell its end: it told the beginning, or who did is dead."""
-    names = _heard(status)
-    if one.over or not one.told or not one.calm:
+    reachable = _list_reachable_nodes(status)
+    if incident.resolved or not incident.notified_by or not incident.cleared_at:
         return False
-    if one.told != status.node and (one.told in names or not one.seen):
+    if incident.notified_by != status.node and (incident.notified_by in reachable or not incident.first_seen_at):
         return False
-    turn = 0 if one.told == status.node else names.index(status.node)
-    return now - one.calm >= min(CALM_S * 4.0**one.returns, MOST_CALM_S) + TURN_S * turn
+    position = 0 if incident.notified_by == status.node else reachable.index(status.node)
+    return (
+        now - incident.cleared_at
+        >= min(RESOLVE_DELAY_S * 4.0**incident.recurrences, MAX_RESOLVE_DELAY_S) + NODE_STAGGER_S * position
+    )
 
 
-def _is_news(one: Incident, status: ClusterStatus, now: float) -> bool:
+def _should_notify(incident: Incident, status: ClusterStatus, now: float) -> bool:
     """This node has to tell it: it is the first one that is heard, or those before it have not done so in time."""
-    if one.over or one.grade <= one.told_grade or (one.told and one.calm):
+    if incident.resolved or incident.level <= incident.notified_level or (incident.notified_by and incident.cleared_at):
         return False
-    causes = [alarm for alarm in one.alarms if alarm.code != GROUP_PENDING]
-    if one.grade < DOWN and causes and all(find_acknowledgment(alarm, [status]) for alarm in causes):
+    causes = [alarm for alarm in incident.alarms if alarm.code != GROUP_PENDING]
+    if incident.level < DOWN and causes and all(find_acknowledgment(alarm, [status]) for alarm in causes):
         return False  # somebody is at work on it
-    if _sure(one) and not one.told:
-        return now - one.risen >= AT_ONCE_S[TAKEN]
-    patience = min((AT_ONCE_S | UNAVAILABLE_S).get(alarm.code, PATIENCE_S[alarm.severity]) for alarm in one.alarms)
-    turn = _heard(status).index(status.node) + any(alarm.code in ALIVE for alarm in one.alarms)
-    if not one.told and now - one.seen >= UNAVAILABLE_S[GROUP_PENDING] + TURN_S * turn:
+    if _has_takeover(incident) and not incident.notified_by:
+        return now - incident.escalated_at >= DELAY_BY_CODE_S[TAKEN_OVER]
+    delay_s = min(
+        (DELAY_BY_CODE_S | UNAVAILABLE_DELAY_S).get(alarm.code, DELAY_BY_SEVERITY_S[alarm.severity])
+        for alarm in incident.alarms
+    )
+    position = _list_reachable_nodes(status).index(status.node) + any(
+        alarm.code in PEER_ALIVE_CODES for alarm in incident.alarms
+    )
+    if (
+        not incident.notified_by
+        and now - incident.first_seen_at >= UNAVAILABLE_DELAY_S[GROUP_PENDING] + NODE_STAGGER_S * position
+    ):
         return True  # a group that keeps restarting resets `risen` each time
-    return now - one.risen >= patience + TURN_S * turn
+    return now - incident.escalated_at >= delay_s + NODE_STAGGER_S * position
 
 
-def _grouped(status: ClusterStatus, planned: Collection[str], taken: Collection[Alarm]) -> dict[str, tuple[Alarm, ...]]:
-    found: dict[str, list[Alarm]] = {}
-    for about, alarm in _placed(status, planned, taken):
-        found.setdefault(about, []).append(alarm)
-    return {about: tuple(sorted(alarms, key=_rank)) for about, alarms in found.items()}
+def _group_by_subject(
+    status: ClusterStatus, planned: Collection[str], takeovers: Collection[Alarm]
+) -> dict[str, tuple[Alarm, ...]]:
+    by_subject: dict[str, list[Alarm]] = {}
+    for subject, alarm in _assign_subjects(status, planned, takeovers):
+        by_subject.setdefault(subject, []).append(alarm)
+    return {subject: tuple(sorted(alarms, key=_alarm_sort_key)) for subject, alarms in by_subject.items()}
 
 
-def _placed(status: ClusterStatus, planned: Collection[str], taken: Collection[Alarm]) -> Iterator[tuple[str, Alarm]]:
+def _assign_subjects(
+    status: ClusterStatus, planned: Collection[str], takeovers: Collection[Alarm]
+) -> Iterator[tuple[str, Alarm]]:
     """Each alarm that counts, with the incident to which it belongs."""
     lost = [node.name for node in status.nodes if node.heard == "lost"]
-    apart = any(alarm.code in LOST for alarm in status.alarms)
-    expected = bool(lost) and set(lost) <= set(planned)
+    contact_lost = any(alarm.code in CONTACT_LOST_CODES for alarm in status.alarms)
+    loss_planned = bool(lost) and set(lost) <= set(planned)
     # Each node sends its own alarms, with details that its heartbeats omit. A failing disk may keep it from doing so.
     peer_disks = [alarm for node in status.nodes for alarm in node.alarms if alarm.code == "alarm-disk"]
-    for alarm in (*status.alarms, *peer_disks, *taken):
-        contact = alarm.code in LOST or (alarm.code in FOLLOWS and (apart or alarm.code == TAKEN))
-        if contact and (expected or alarm.about in planned):
+    for alarm in (*status.alarms, *peer_disks, *takeovers):
+        is_contact_alarm = alarm.code in CONTACT_LOST_CODES or (
+            alarm.code in CONSEQUENCE_CODES and (contact_lost or alarm.code == TAKEN_OVER)
+        )
+        if is_contact_alarm and (loss_planned or alarm.about in planned):
             continue
-        if alarm.code in QUIET or (alarm.severity == "warning" and planned):
+        if alarm.code in SUPPRESSED_CODES or (alarm.severity == "warning" and planned):
             continue
-        about = f"{SEPARATE[alarm.code]} of {alarm.about}" if alarm.code in SEPARATE else alarm.about
-        yield (_contact(status, alarm, lost) if contact else about), alarm
+        subject = (
+            f"{SEPARATE_INCIDENT_TOPICS[alarm.code]} of {alarm.about}"
+            if alarm.code in SEPARATE_INCIDENT_TOPICS
+            else alarm.about
+        )
+        yield (_choose_contact_subject(status, alarm, lost) if is_contact_alarm else subject), alarm
     # A node without quorum cannot know what the majority runs. It reports the loss of quorum, unless that was planned.
-    if status.quorum.quorate or expected:
-        yield from ((alarm.about, alarm) for alarm in _unavailable_groups(status))
+    if status.quorum.quorate or loss_planned:
+        yield from ((alarm.about, alarm) for alarm in _build_unavailable_alarms(status))
 
 
-def _unavailable_groups(status: ClusterStatus) -> Iterator[Alarm]:
+def _build_unavailable_alarms(status: ClusterStatus) -> Iterator[Alarm]:
     """Yield an alarm for each wanted group that health does not find running."""
     groups = {group.name: group for group in status.groups}
     # A stopped group may be waiting for one that it depends on, or for a node that is starting.
     busy = any(node.state == "joining" for node in status.nodes) or any(
-        group.state in ("starting", "stopping") or any(why.code in STARTS_SOON for why in group.why)
+        group.state in ("starting", "stopping") or any(reason.code in STARTS_SOON_CODES for reason in group.why)
         for group in status.groups
     )
-    answering = {alarm.about for alarm in status.alarms if alarm.code in ALIVE}
+    answering = {alarm.about for alarm in status.alarms if alarm.code in PEER_ALIVE_CODES}
     for problem in find_group_problems(status):
         group = groups[problem.about]
         if group.wanted == "started" and group.name not in answering:
@@ -233,7 +287,7 @@ def _unavailable_groups(status: ClusterStatus) -> Iterator[Alarm]:
             yield Alarm(code=code, text=text, since=status.at, about=group.name, severity=severity)
 
 
-def _contact(status: ClusterStatus, alarm: Alarm, lost: list[str]) -> str:
+def _choose_contact_subject(status: ClusterStatus, alarm: Alarm, lost: list[str]) -> str:
     """Two nodes that lost each other have one incident, whichever of them it is that tells it. Of more nodes the
     minority is the one that is lost.
     """
@@ -245,7 +299,7 @@ def _contact(status: ClusterStatus, alarm: Alarm, lost: list[str]) -> str:
     return alarm.about if alarm.about in names else next(iter(lost), alarm.about)
 
 
-def _rank(alarm: Alarm) -> tuple[bool, bool, int]:
+def _alarm_sort_key(alarm: Alarm) -> tuple[bool, bool, int]:
     """The cause first."""
-    place = LOST.index(alarm.code) if alarm.code in LOST else len(LOST)
-    return alarm.code in UNAVAILABLE, alarm.severity != "critical", place + (alarm.code in FOLLOWS)
+    position = CONTACT_LOST_CODES.index(alarm.code) if alarm.code in CONTACT_LOST_CODES else len(CONTACT_LOST_CODES)
+    return alarm.code in UNAVAILABLE_CODES, alarm.severity != "critical", position + (alarm.code in CONSEQUENCE_CODES)

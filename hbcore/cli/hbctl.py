@@ -135,7 +135,7 @@ def _run(args: argparse.Namespace) -> int:
             case "alert":
                 from hbcore.alerts import delivery
 
-                return delivery.test(args)
+                return delivery.run_alert_test(args)
             case "metrics":
                 from hbcore.cli.operate import metrics
 

@@ -20,7 +20,7 @@ from hbcore.agents.lookup import AgentPaths
 from hbcore.agents.respawn import RespawnSupervisor
 from hbcore.agents.runner import ResourceRunner
 from hbcore.agents.script import build_environment
-from hbcore.alerts.dispatcher import Alerts
+from hbcore.alerts.dispatcher import AlertDispatcher
 from hbcore.api.schema import ClusterEvent, ClusterStatus
 from hbcore.api.server.server import ApiServer
 from hbcore.config.parsers.haresources import UNIT_SUFFIXES
@@ -160,9 +160,9 @@ class Manager:
             self._engine, self._journal, self._status, self._judge, self._runner.outputs, catalogue, self._others,
             self._config_files, self._directors, self._chronicle,
         )  # fmt: skip
-        self._alerts = Alerts(
-            config.alerts, self._runtime / ALERTS, status=self._status, generation=lambda: self._engine.generation,
-            standby=self._engine.state.is_standby, note=self._journal.write,
+        self._alerts = AlertDispatcher(
+            config.alerts, self._runtime / ALERTS, get_status=self._status, get_generation=lambda: self._engine.generation,
+            is_standby=self._engine.state.is_standby, log_event=self._journal.write,
         )  # fmt: skip
         self._server = ApiServer(backend, self._runtime / "hbcore.sock")
         self._hand_over = HandOver(self._engine, self._disk, self._journal.write)
@@ -452,7 +452,7 @@ class Manager:
         self._chronicle.hear(event)
         if hasattr(self, "_server"):
             self._server.publish_event(event)
-            self._alerts.hear(event)
+            self._alerts.record_event(event)
 
     def _refresh_extra(self) -> None:
         self._extra.awaited = self._lookout.awaited

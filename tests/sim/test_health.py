@@ -94,7 +94,7 @@ def test_group_that_runs_nowhere_sends_an_alert_without_any_alarm() -> None:
     world.machines[0].leave()
     (incident,) = alerts(world, 30, planned=("node2",), sender=1)
     assert world.owners("mysqld0") == []
-    assert (incident.about, [alarm.code for alarm in incident.alarms]) == ("mysqld0", [GROUP_DOWN])
+    assert (incident.subject, [alarm.code for alarm in incident.alarms]) == ("mysqld0", [GROUP_DOWN])
 
 
 @pytest.mark.system

@@ -14,7 +14,7 @@ from typing import Literal
 
 from msgspec import Struct, field
 
-from hbcore.alerts.incidents import FOLLOWS, LOST, PATIENCE_S, QUIET
+from hbcore.alerts.incidents import CONSEQUENCE_CODES, CONTACT_LOST_CODES, DELAY_BY_SEVERITY_S, SUPPRESSED_CODES
 from hbcore.api.schema import Alarm, ClusterEvent, ClusterStatus, GroupStatus, LinkStatus
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import get_argument, ref_of, remove_subject
@@ -28,7 +28,15 @@ TWICE = ("both-hold", "yielded", "peer-answers")  # a service ran on two nodes
 FROZEN = ("stalled", "abandoned", "lapsed-late")  # said by a node that did not run for a while
 # Alarms that follow where a node is cut off.
 NETWORKS = ("alarm-control", "alarm-control-restless", "alarm-share", "alarm-power")
-EXPLAINED = (*TWICE, *LOST, *FOLLOWS, *QUIET, *NO_SPARE, "alarm-link", "alarm-device")  # by faults of the other kinds
+EXPLAINED = (
+    *TWICE,
+    *CONTACT_LOST_CODES,
+    *CONSEQUENCE_CODES,
+    *SUPPRESSED_CODES,
+    *NO_SPARE,
+    "alarm-link",
+    "alarm-device",
+)  # by faults of the other kinds
 ORDERED = ("stopped-by-operator", "pinned", "standby-here", "leaving", "failback")
 GONE = ("lost", "left", "never")
 TOGETHER_S = 3.0  # nodes notice a cut at different moments
@@ -134,7 +142,7 @@ def _silent_since(views: Sequence[View], event: ClusterEvent) -> float:
     for view in views:
         step = next((s for at, s in view.steps if view.node == event.node and at > event.at), None)
         for alarm in step.alarms if step else []:
-            if alarm.code in LOST and alarm.about == event.about and alarm.since <= event.at:
+            if alarm.code in CONTACT_LOST_CODES and alarm.about == event.about and alarm.since <= event.at:
                 return alarm.since
     return event.at - (_deadtime(views) if event.code == "peer-lost" else 0.0)
 
@@ -320,7 +328,7 @@ def _alarms(views: Sequence[View], since: float, until: float) -> Iterator[Fault
     for alarm, fault in found:
         lasted = (fault.until or until) - fault.since
         in_time = fault.since <= until and (fault.until or until) >= since
-        if in_time and lasted >= PATIENCE_S[alarm.severity] and fault.said[0] not in told:
+        if in_time and lasted >= DELAY_BY_SEVERITY_S[alarm.severity] and fault.said[0] not in told:
             told.add(fault.said[0])  # several nodes may have it
             yield fault
 

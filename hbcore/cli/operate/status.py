@@ -162,7 +162,7 @@ def check(args: argparse.Namespace) -> int:
     from hbcore.admin.check.ocf_validate import opinions
     from hbcore.admin.check.preflight import as_json, examine, failed, own_name, place, render
     from hbcore.admin.check.removed_groups import left_out
-    from hbcore.alerts.delivery import problems as unreached
+    from hbcore.alerts.delivery import check_alert_targets as unreached
     from hbcore.config.load import CONFIG_FILES
 
     path = Path(args.path)

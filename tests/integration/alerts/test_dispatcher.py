@@ -13,9 +13,9 @@ import msgspec
 import pytest
 
 from hbcore.alerts import delivery, dispatcher, incidents
-from hbcore.alerts.compose import Errand, Message, written
-from hbcore.alerts.dispatcher import Alerts, Kept
-from hbcore.alerts.incidents import CALM_S, TAKEN, TURN_S
+from hbcore.alerts.compose import AlertMessage, DeliveryRequest, compose_alert
+from hbcore.alerts.dispatcher import AlertDispatcher, AlertState
+from hbcore.alerts.incidents import NODE_STAGGER_S, RESOLVE_DELAY_S, TAKEN_OVER
 from hbcore.api.schema import Acknowledgment, Alarm, ClusterEvent, ClusterStatus
 from hbcore.config.parsers import hbcore_yaml
 from hbcore.model.config import AlertTarget, Severity, SourceLocation
@@ -66,10 +66,10 @@ def test_a_lost_node_is_told_once_and_once_that_it_is_back() -> None:
     watch = Watch()
     assert not watch.see(status(PAIR), 5)
     ((at, begun),) = watch.see(status(GONE, LOST, alarm("why-control-lost", "web")), 3600)
-    assert at <= 3 and not begun.over and [one.code for one in begun.alarms] == ["alarm-lost", "why-control-lost"]
+    assert at <= 3 and not begun.resolved and [one.code for one in begun.alarms] == ["alarm-lost", "why-control-lost"]
     assert not watch.see(status(GONE, LOST, alarm("why-takeover-waits", "web")), 100), "that follows from it"
     ((at, ended),) = watch.see(status(PAIR), 3600)
-    assert CALM_S <= at <= CALM_S + 1 and ended.over and ended.about == begun.about
+    assert RESOLVE_DELAY_S <= at <= RESOLVE_DELAY_S + 1 and ended.resolved and ended.subject == begun.subject
 
 
 def test_a_node_that_comes_and_goes_for_hours_fills_no_letterbox() -> None:
@@ -80,34 +80,34 @@ def test_a_node_that_comes_and_goes_for_hours_fills_no_letterbox() -> None:
 
 def test_a_takeover_is_told_also_where_the_node_was_back_at_once() -> None:
     watch = Watch()
-    taken = alarm(TAKEN, "web")
+    taken = alarm(TAKEN_OVER, "web")
     ((at, begun), (_, ended)) = watch.see(status(PAIR), 60, taken=[taken])
-    assert at <= 3 and begun.alarms == (taken,) and ended.over
+    assert at <= 3 and begun.alarms == (taken,) and ended.resolved
 
 
 def test_of_two_nodes_that_live_and_hear_nothing_the_owner_tells_it() -> None:
     """The other one finds that the owner's address answers. It tells what nobody else does."""
     watch, answers = Watch(), alarm("why-vip-answers", "web")
-    assert not watch.see(status(GONE, LOST, answers), int(TURN_S))
+    assert not watch.see(status(GONE, LOST, answers), int(NODE_STAGGER_S))
     ((_, one),) = watch.see(status(GONE, LOST, answers), 60)
     for first, second in (("node1", "node2"), ("node2", "node1")):
-        told = {one.about: msgspec.structs.replace(one, told=first)}
-        book = incidents.heard(told, one.about, LOST, second, watch.now, over=False)
-        assert book[one.about].told == "node1", "both told it, and one of them tells the end"
+        told = {one.subject: msgspec.structs.replace(one, notified_by=first)}
+        book = incidents.record_peer_notification(told, one.subject, LOST, second, watch.now, resolved=False)
+        assert book[one.subject].notified_by == "node1", "both told it, and one of them tells the end"
 
 
 def test_a_fault_is_told_anew_only_where_the_service_stops_by_it() -> None:
     """It failed on one node, and then on the other one too."""
     watch = Watch()
     failed, spare = alarm("why-start-failed-here", "web"), alarm("alarm-no-spare", "web", "warning")
-    assert [one.grade for _, one in watch.see(status(PAIR, spare), 100)] == [incidents.WARNING]
-    assert [one.grade for _, one in watch.see(status(PAIR, failed, spare), 100)] == [incidents.CRITICAL]
+    assert [one.level for _, one in watch.see(status(PAIR, spare), 100)] == [incidents.WARNING]
+    assert [one.level for _, one in watch.see(status(PAIR, failed, spare), 100)] == [incidents.CRITICAL]
     assert not watch.see(status(PAIR, failed, group="stopped"), 3), "it is on its way to the other node"
     assert not watch.see(status(PAIR, failed), 100)
     down = alarm("why-start-failed-peer", "web")
     ((_, one),) = watch.see(status(PAIR, down, group="failed"), 100)
-    assert one.grade == incidents.DOWN and one.alarms[0] == down
-    assert [one.over for _, one in watch.see(status(PAIR), 100)] == [True]
+    assert one.level == incidents.DOWN and one.alarms[0] == down
+    assert [one.resolved for _, one in watch.see(status(PAIR), 100)] == [True]
 
 
 def test_a_lost_node_that_cannot_be_switched_off_is_told_by_itself() -> None:
@@ -121,7 +121,7 @@ def test_a_lost_node_that_cannot_be_switched_off_is_told_by_itself() -> None:
 def test_planned_work_is_quiet() -> None:
     watch = Watch(planned=["node1"])
     seen = status(GONE, LOST, alarm("alarm-unheard", "eth0"), alarm("alarm-control", "10.0.0.1", "warning"))
-    assert not watch.see(seen, 3600, taken=[alarm(TAKEN, "web")])
+    assert not watch.see(seen, 3600, taken=[alarm(TAKEN_OVER, "web")])
     watch.planned = []
     assert watch.see(seen, 5), "it was to be in service again"
 
@@ -143,20 +143,20 @@ def test_of_nodes_that_see_the_same_the_first_one_tells_it_and_another_one_where
         return watch, [at for at, _ in watch.see(status({**others, node: "self"}, failed), seconds)]
 
     assert on("node1", 3600)[1] == [6]
-    assert on("node2", 3600)[1] == [6 + TURN_S], "node1 told nobody"
+    assert on("node2", 3600)[1] == [6 + NODE_STAGGER_S], "node1 told nobody"
     assert on("node2", 3600, {**seen, "node1": "lost"})[1] == [6]
     second, told = on("node2", 10)
-    second.book = incidents.heard(second.book, "web", failed, "node1", second.now, over=False)
+    second.book = incidents.record_peer_notification(second.book, "web", failed, "node1", second.now, resolved=False)
     assert not told and not second.see(status({**seen, "node2": "self"}, failed), 3600)
     assert not second.see(status({**seen, "node2": "self"}), 3600), "node1 tells that it is over"
     gone = status({**seen, "node2": "self", "node1": "lost"})
-    assert [one.over for _, one in second.see(gone, 60) if one.about == "web"] == [True], "it is dead now"
+    assert [one.resolved for _, one in second.see(gone, 60) if one.subject == "web"] == [True], "it is dead now"
 
 
 def test_two_nodes_that_lost_each_other_have_one_incident_and_so_has_a_minority() -> None:
     def about(seen: ClusterStatus) -> str:
         ((_, one),) = Watch().see(seen, 5)
-        return one.about
+        return one.subject
 
     assert about(status(GONE, LOST)) == about(status({"node1": "self", "node2": "lost"}, alarm("alarm-lost", "node2")))
     lost = [alarm("alarm-lost-of-many", node) for node in ("node2", "node3")]
@@ -167,14 +167,14 @@ def test_two_nodes_that_lost_each_other_have_one_incident_and_so_has_a_minority(
 
 def test_the_cause_comes_first_and_then_the_service() -> None:
     ((_, one),) = Watch().see(status(GONE, alarm("alarm-unheard", "eth0", text="its cable is out"), LOST), 5)
-    message = written(one, status(GONE, group="failed"))
+    message = compose_alert(one, status(GONE, group="failed"))
     assert message.title == "its cable is out"
     assert message.lines[0].startswith("Since ") and message.lines[1].startswith("web does not run")
 
 
 def test_many_messages_become_one() -> None:
-    made = [Message(str(n), f"title {n}", (f"line {n}",), 1000.0, late=n == 0) for n in range(3)]
-    title, text = delivery.joined(made, 7, 1120.0)
+    made = [AlertMessage(str(n), f"title {n}", (f"line {n}",), 1000.0, delayed=n == 0) for n in range(3)]
+    title, text = delivery.merge_messages(made, 7, 1120.0)
     assert title == "title 0 (and 2 more)" and "comes 2 min late" in text and "7 older" in text
     assert [line for line in text.splitlines() if line.startswith("title")] == [f"title {n}" for n in range(3)]
 
@@ -206,9 +206,9 @@ def test_each_mistake_has_its_line(line: str, code: str) -> None:
 
 @pytest.fixture
 def hurry(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(dispatcher, "LOOK_S", 0.01)
-    monkeypatch.setattr(dispatcher, "AGAIN_S", (0.1,))
-    monkeypatch.setattr(dispatcher, "MOST_SENT", 1000)
+    monkeypatch.setattr(dispatcher, "POLL_INTERVAL_S", 0.01)
+    monkeypatch.setattr(dispatcher, "RETRY_DELAYS_S", (0.1,))
+    monkeypatch.setattr(dispatcher, "MAX_DELIVERIES_PER_PERIOD", 1000)
 
 
 @pytest.fixture
@@ -235,10 +235,10 @@ async def test_what_could_not_be_sent_comes_later_and_says_so_also_after_a_resta
     )
     secret.write_text(f"http://me:wordofsecrecy@127.0.0.1:{hook}/hook\n")  # noqa: ASYNC240
 
-    def daemon() -> Alerts:
-        return Alerts(
-            (target, AlertTarget(str(secret))), tmp_path / "alerts.json", status=lambda: status(GONE, LOST),
-            generation=lambda: 1, standby=lambda _: False, note=notes.append,
+    def daemon() -> AlertDispatcher:
+        return AlertDispatcher(
+            (target, AlertTarget(str(secret))), tmp_path / "alerts.json", get_status=lambda: status(GONE, LOST),
+            get_generation=lambda: 1, is_standby=lambda _: False, log_event=notes.append,
         )  # fmt: skip
 
     first = asyncio.create_task(daemon().run())
@@ -251,7 +251,7 @@ async def test_what_could_not_be_sent_comes_later_and_says_so_also_after_a_resta
     servers.append(await asyncio.start_server(box._mail, "127.0.0.1", port))
     second = asyncio.create_task(daemon().run())
     kept = tmp_path / "alerts.json"
-    await async_until(lambda: not msgspec.json.decode(kept.read_bytes(), type=Kept).waiting)
+    await async_until(lambda: not msgspec.json.decode(kept.read_bytes(), type=AlertState).queue)
     second.cancel()
     await asyncio.gather(second, return_exceptions=True)
     for server in servers:
@@ -264,18 +264,18 @@ async def test_what_could_not_be_sent_comes_later_and_says_so_also_after_a_resta
 
 async def test_what_another_node_told_is_not_told_again(tmp_path: Path, hurry: None) -> None:
     notes = list[LogEvent]()
-    one = Alerts(
-        (AlertTarget("http://127.0.0.1:9/hook"),), tmp_path / "alerts.json", status=lambda: status(GONE, LOST),
-        generation=lambda: 1, standby=lambda _: False, note=notes.append,
+    one = AlertDispatcher(
+        (AlertTarget("http://127.0.0.1:9/hook"),), tmp_path / "alerts.json", get_status=lambda: status(GONE, LOST),
+        get_generation=lambda: 1, is_standby=lambda _: False, log_event=notes.append,
     )  # fmt: skip
     job = asyncio.create_task(one.run())
     await async_until(lambda: [note.code for note in notes] == ["alert-failed"])
     event = ClusterEvent(
         id=1, at=1001.0, node="node1", code="alert-sent", text="message sent: x", about="node1 - node2"
     )
-    one.hear(event)
+    one.record_event(event)
     kept = tmp_path / "alerts.json"
-    await async_until(lambda: not msgspec.json.decode(kept.read_bytes(), type=Kept).waiting)
+    await async_until(lambda: not msgspec.json.decode(kept.read_bytes(), type=AlertState).queue)
     job.cancel()
     await asyncio.gather(job, return_exceptions=True)
 
@@ -284,12 +284,14 @@ def test_a_file_of_secrets_that_others_may_read_is_not_used(secret: Path) -> Non
     secret.write_text("slack://T1JJ3T3L2/A1BRTD4JD/TIiajkdnlazkcOXrIdevi7FQ\nnosuch://x\n")
     secret.chmod(0o644)
     targets = (AlertTarget(str(secret), SourceLocation("hbcore.yaml", 3)),)
-    (told,) = delivery.problems(targets)
+    (told,) = delivery.check_alert_targets(targets)
     assert told.location.line == 3 and "chmod 600" in str(told)
     secret.chmod(0o600)
-    (told,) = delivery.problems(targets)
+    (told,) = delivery.check_alert_targets(targets)
     assert told.location == SourceLocation(str(secret), 2)
-    found = delivery.deliver(Errand((AlertTarget("slack://T1JJ3T3L2/A1BRTD4JD/TIiajkdnlazkcOXrIdevi7FQ"),), ()))
+    found = delivery.deliver(
+        DeliveryRequest((AlertTarget("slack://T1JJ3T3L2/A1BRTD4JD/TIiajkdnlazkcOXrIdevi7FQ"),), ())
+    )
     assert "TIiajkdnlazkcOXrIdevi7FQ" not in str(found)
 
 
@@ -300,4 +302,4 @@ def test_what_somebody_has_acknowledged_is_told_only_where_a_service_stops_by_it
         watch = Watch()
         assert len(watch.see(msgspec.structs.replace(status(PAIR, failed), acknowledged=[mark]), 600)) == told
         down = msgspec.structs.replace(status(PAIR, failed, group="stopped"), acknowledged=[mark])
-        assert [one.grade for _, one in watch.see(down, 600)] == [incidents.DOWN]
+        assert [one.level for _, one in watch.see(down, 600)] == [incidents.DOWN]

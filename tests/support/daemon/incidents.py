@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from hbcore.alerts.incidents import Book, Incident, judge
+from hbcore.alerts.incidents import Incident, IncidentTable, update_incidents
 from hbcore.api.schema import Alarm, ClusterStatus
 
 
@@ -12,7 +12,7 @@ class Watch:
     """Calls `judge` once a second, as the daemon does."""
 
     def __init__(self, planned: Sequence[str] = ()) -> None:
-        self.book: Book = {}
+        self.book: IncidentTable = {}
         self.now = 100.0
         self.planned = planned
 
@@ -21,7 +21,7 @@ class Watch:
         told = []
         for second in range(1, seconds + 1):
             self.now += 1
-            self.book, news = judge(self.book, seen, self.planned, taken, self.now)
+            self.book, news = update_incidents(self.book, seen, self.planned, taken, self.now)
             taken = ()
             told += [(second, one) for one in news]
         return told

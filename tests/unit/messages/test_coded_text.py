@@ -10,7 +10,7 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.alerts import delivery
-from hbcore.alerts.compose import Message, written
+from hbcore.alerts.compose import AlertMessage, compose_alert
 from hbcore.alerts.incidents import Incident
 from hbcore.api import schema
 from hbcore.api.client.translate import translate
@@ -95,9 +95,11 @@ def test_error_from_a_server_is_translated_and_sanitized() -> None:
 
 def test_alert_is_translated_by_the_process_that_sends_it() -> None:
     alarm = schema.Alarm(code="alarm-lost", text=coded("alarm-lost", node="node2"), since=1.0)
-    stored = msgspec.json.encode(written(Incident("node2", 1.0, 1.0, (alarm,)), replace(status(), node="a", groups=[])))
+    stored = msgspec.json.encode(
+        compose_alert(Incident("node2", 1.0, 1.0, (alarm,)), replace(status(), node="a", groups=[]))
+    )
     with i18n.use_language(ZH):
-        title, body = delivery.joined([msgspec.json.decode(stored, type=Message)], 0, 0.0)
+        title, body = delivery.merge_messages([msgspec.json.decode(stored, type=AlertMessage)], 0, 0.0)
     assert title == "node2 已失联：收不到它的心跳"
     assert set(re.findall(r"[a-zA-Z]\w+", body)) == {"node2", "systemctl", "status", "hbcored", "hbctl"}, body
 
