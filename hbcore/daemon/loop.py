@@ -45,8 +45,8 @@ from hbcore.daemon.tasks import Jobs
 from hbcore.engine.effect_dispatch import dispatch_effects
 from hbcore.engine.engine import Engine
 from hbcore.engine.policy.two_node_table import PeerState
-from hbcore.history.recorder import Recorder
-from hbcore.history.store import Chronicle
+from hbcore.history.recorder import EngineRecorder
+from hbcore.history.store import HistoryStore
 from hbcore.host import clock
 from hbcore.host.process import async_writer, realtime, threads
 from hbcore.host.process.run import capture_output
@@ -88,7 +88,7 @@ class Manager:
         self._disk = Disk(folder, hello.incarnation, self._log)
         self._extra = Extra(key_bits=hello.keys.weakest_bits, incarnation=hello.incarnation)
         config = hello.config
-        self._chronicle = Chronicle(hello.node, folder, self._runtime)
+        self._chronicle = HistoryStore(hello.node, folder, self._runtime)
         self._journal = Journal(hello.node, config.logfile, self._on_event)
         self._extra.failures, self._extra.seen = self._journal.failures, self._journal.seen
         self._journal.take_over(self._runtime / EVENTS)
@@ -110,7 +110,7 @@ class Manager:
             incarnation=hello.incarnation,
             last_heartbeat_ns=hello.last_heartbeat_ns,
         )
-        self._recorder = Recorder(self._engine, folder, now, self._log)
+        self._recorder = EngineRecorder(self._engine, folder, now, self._log)
         self._network = Network(self._engine, self._pipe.send, self._sighted, self._log)
         addresses, arp = self._network.addresses, self._network.arp
         self._shares = Shares(self._engine.state.groups.values)
@@ -221,7 +221,7 @@ class Manager:
 
     async def _remember(self) -> None:
         """What happened before the machine was started, as far as it was written down."""
-        self._journal.remember(await self._chronicle.events())
+        self._journal.remember(await self._chronicle.load_recent_events())
 
     async def _housekeeping(self) -> None:
         """Once a second a status with its age; every few seconds another look at the host."""
@@ -237,7 +237,7 @@ class Manager:
             self._runner.trim_output_files()
             self._report_alarms()
             self._publish(force=True)
-            self._chronicle.look(self._engine.generation, self._status)
+            self._chronicle.sample_status(self._engine.generation, self._status)
             if not children and self._communicating() and not self._engine.state.membership.leaving:
                 children = True
                 self._jobs.spawn(self._children.run())
@@ -375,7 +375,7 @@ class Manager:
         os.environ["HBCORE_RESUME"] = str(protocol.leave_behind(self._hello))
         realtime.enable_scheduling()  # nobody beats until the next one does
         closed = self._disk.close(TURN_S) and self._chronicle.close(TURN_S) and async_writer.flush_all(TURN_S)
-        if closed and self._recorder.idle():
+        if closed and self._recorder.is_idle():
             os.execv(self._restart[0], self._restart)
         spawn(self._restart, os.environ)  # exec waits for a thread that a disk holds
         async_writer.exit_now(0)
@@ -449,7 +449,7 @@ class Manager:
     # -- around it -----------------------------------------------------------------------------------------------------
 
     def _on_event(self, event: ClusterEvent) -> None:
-        self._chronicle.hear(event)
+        self._chronicle.record_event(event)
         if hasattr(self, "_server"):
             self._server.publish_event(event)
             self._alerts.record_event(event)

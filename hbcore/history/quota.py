@@ -11,31 +11,33 @@ import errno
 import os
 from pathlib import Path
 
-HISTORY, RECORDINGS = "history", "recordings"  # folders in the state folder
-MOST = 112 << 20  # bytes of both
-MOST_HISTORY = 50 << 20
-LEAST_FREE = 256 << 10  # with less nothing is written, nor deleted for it: somebody else would take that room
+HISTORY_DIR, RECORDINGS_DIR = "history", "recordings"  # folders in the state folder
+MAX_TOTAL_BYTES = 112 << 20  # bytes of both
+MAX_HISTORY_BYTES = 50 << 20
+MIN_FREE_BYTES = 256 << 10  # with less nothing is written, nor deleted for it: somebody else would take that room
 
 
-def room(state: Path, folder: str) -> int:
+def get_quota_bytes(state_dir: Path, subdirectory: str) -> int:
     """Bytes that the files of `folder` may have now. Raises OSError, also for a disk that is full."""
-    disk = os.statvfs(state)
+    disk = os.statvfs(state_dir)
     free = disk.f_bavail * disk.f_frsize
-    if free < LEAST_FREE:
-        raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC), str(state))
-    return shares(free, *(_size(state / name) for name in (HISTORY, RECORDINGS)))[folder]
+    if free < MIN_FREE_BYTES:
+        raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC), str(state_dir))
+    return split_quota(free, *(_directory_size(state_dir / name) for name in (HISTORY_DIR, RECORDINGS_DIR)))[
+        subdirectory
+    ]
 
 
-def shares(free: int, history: int, recordings: int) -> dict[str, int]:
+def split_quota(free: int, history: int, recordings: int) -> dict[str, int]:
     """By folder, how many bytes it may have. `history`, `recordings`: how many they have now."""
-    both = min(MOST, (free + history + recordings) // 2)
-    first = min(MOST_HISTORY, both)
-    return {HISTORY: first, RECORDINGS: both - min(history, first)}
+    total = min(MAX_TOTAL_BYTES, (free + history + recordings) // 2)
+    history_quota = min(MAX_HISTORY_BYTES, total)
+    return {HISTORY_DIR: history_quota, RECORDINGS_DIR: total - min(history, history_quota)}
 
 
-def _size(folder: Path) -> int:
+def _directory_size(directory: Path) -> int:
     size = 0
-    for entry in os.scandir(folder) if folder.is_dir() else ():
+    for entry in os.scandir(directory) if directory.is_dir() else ():
         with contextlib.suppress(FileNotFoundError):  # each folder has a thread that throws files away
             size += entry.stat().st_size
     return size

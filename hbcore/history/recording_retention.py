@@ -15,69 +15,73 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from hbcore.history.quota import room
+from hbcore.history.quota import get_quota_bytes
 
-FILE_S = 300.0
-AROUND_S = 300.0  # before an incident, and after it
-LAST_S = 3600.0
-_STAMP = "%Y%m%dT%H%M%SZ"
-_END, _KEPT = ".gz", ".incident"  # the latter an empty file beside it
+FILE_DURATION_S = 300.0
+INCIDENT_MARGIN_S = 300.0  # before an incident, and after it
+RETENTION_S = 3600.0
+_TIMESTAMP_FORMAT = "%Y%m%dT%H%M%SZ"
+_SUFFIX, _INCIDENT_SUFFIX = ".gz", ".incident"  # the latter an empty file beside it
 
 
-class Recording(Struct, frozen=True):
+class RecordingFile(Struct, frozen=True):
     """Times: unix seconds. `incident`: one is in it, or near."""
 
     path: Path
-    begun: float
-    ended: float
+    started_at: float
+    ended_at: float
     size: int
     incident: bool = False
 
 
-def listed(folder: Path) -> list[Recording]:
+def list_recordings(directory: Path) -> list[RecordingFile]:
     """The oldest first. Raises PermissionError."""
-    found = []
-    for path in folder.glob(f"*{_END}") if folder.is_dir() else ():
+    recordings = []
+    for path in directory.glob(f"*{_SUFFIX}") if directory.is_dir() else ():
         with contextlib.suppress(ValueError, FileNotFoundError):
-            begun = calendar.timegm(time.strptime(path.name.removesuffix(_END), _STAMP))
-            about = path.stat()
-            kept = path.with_suffix(_KEPT).exists()
-            found.append(Recording(path, begun, about.st_mtime, about.st_size, kept))
-    return sorted(found, key=lambda one: one.begun)
+            started_at = calendar.timegm(time.strptime(path.name.removesuffix(_SUFFIX), _TIMESTAMP_FORMAT))
+            info = path.stat()
+            has_incident = path.with_suffix(_INCIDENT_SUFFIX).exists()
+            recordings.append(RecordingFile(path, started_at, info.st_mtime, info.st_size, has_incident))
+    return sorted(recordings, key=lambda recording: recording.started_at)
 
 
-def tidy(folder: Path, now: float) -> None:
+def prune(directory: Path, now: float) -> None:
     """Make room for a new file. Raises OSError, also where there is none."""
-    folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-    for old in dispensable(listed(folder), now, room(folder.parent, folder.name)):
+    directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+    for recording in select_for_deletion(
+        list_recordings(directory), now, get_quota_bytes(directory.parent, directory.name)
+    ):
         with contextlib.suppress(OSError):
-            old.path.unlink()
-            old.path.with_suffix(_KEPT).unlink(missing_ok=True)
+            recording.path.unlink()
+            recording.path.with_suffix(_INCIDENT_SUFFIX).unlink(missing_ok=True)
 
 
-def dispensable(found: Sequence[Recording], now: float, room: int) -> list[Recording]:
+def select_for_deletion(recordings: Sequence[RecordingFile], now: float, quota_bytes: int) -> list[RecordingFile]:
     """Those whose time is over; and then the oldest, until the rest has room."""
-    gone = [one for one in found if not one.incident and now - one.ended > LAST_S]
-    size = sum(one.size for one in found if one not in gone)
-    for one in found:
-        if size <= room:
+    selected = [
+        recording for recording in recordings if not recording.incident and now - recording.ended_at > RETENTION_S
+    ]
+    size = sum(recording.size for recording in recordings if recording not in selected)
+    for recording in recordings:
+        if size <= quota_bytes:
             break
-        if one not in gone:
-            gone.append(one)
-            size -= one.size
-    return gone
+        if recording not in selected:
+            selected.append(recording)
+            size -= recording.size
+    return selected
 
 
-def create(folder: Path, now: float) -> tuple[Path, int]:
+def create_file(directory: Path, now: float) -> tuple[Path, int]:
     """A new file, and its descriptor. Raises OSError."""
     while True:
-        path = folder / (time.strftime(_STAMP, time.gmtime(now)) + _END)
+        path = directory / (time.strftime(_TIMESTAMP_FORMAT, time.gmtime(now)) + _SUFFIX)
         try:
             return path, os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_APPEND | os.O_CLOEXEC, 0o600)
         except FileExistsError:  # two daemons in one second
             now += 1
 
 
-def keep(path: Path) -> None:
+def mark_incident(path: Path) -> None:
     """It outlives the hour. Raises OSError."""
-    path.with_suffix(_KEPT).touch(0o600)
+    path.with_suffix(_INCIDENT_SUFFIX).touch(0o600)

@@ -26,135 +26,143 @@ from hbcore.api.schema import ClusterEvent, ClusterStatus, HistoryRecord, Histor
 from hbcore.history import quota
 from hbcore.host.process import async_writer, threads
 
-BOOTED = "history.boot"  # in the runtime folder, which is empty after a boot
-KEPT_S = 30 * 86400.0
-PART_BYTES, PART_S = 256 << 10, 86400.0  # a file is no longer, unless the status is long
-BLOCK = 4096  # a shorter file takes as much
-CALM_S, ALARMED_S = 30.0, 10.0  # between two looks where nothing was told
-EARLY = 1000
-SETTLED_S = 3.0  # after a change: what follows from it takes a moment
-REFUSED_S = 60.0  # after the disk refused something
-SYNC_S = 3.0  # after the last change, so that the disk has time for what others wait for
-READ_S = 5.0
-RECALLED, PARTS_RECALLED = 500, 8  # events for the next daemon, and from how many files at most
-_WHOLE = b'"whole":{'
+BOOT_MARKER_NAME = "history.boot"  # in the runtime folder, which is empty after a boot
+RETENTION_S = 30 * 86400.0
+SEGMENT_BYTES, SEGMENT_DURATION_S = 256 << 10, 86400.0  # a file is no longer, unless the status is long
+DISK_BLOCK_BYTES = 4096  # a shorter file takes as much
+IDLE_SAMPLE_INTERVAL_S, ALARM_SAMPLE_INTERVAL_S = 30.0, 10.0  # between two looks where nothing was told
+MAX_PENDING_EVENTS = 1000
+SETTLE_TIME_S = 3.0  # after a change: what follows from it takes a moment
+WRITE_RETRY_DELAY_S = 60.0  # after the disk refused something
+SYNC_DELAY_S = 3.0  # after the last change, so that the disk has time for what others wait for
+READ_TIMEOUT_S = 5.0
+MAX_RECENT_EVENTS, MAX_RECENT_SEGMENTS = 500, 8  # events for the next daemon, and from how many files at most
+_SNAPSHOT_MARKER = b'"whole":{'
 
 
-class Chronicle:
+class HistoryStore:
     """One per daemon."""
 
-    def __init__(self, node: str, state: Path, runtime: Path) -> None:
+    def __init__(self, node: str, state_dir: Path, runtime_dir: Path) -> None:
         self._node = node
-        self._folder = state / quota.HISTORY
-        marker = runtime / BOOTED
+        self._directory = state_dir / quota.HISTORY_DIR
+        marker = runtime_dir / BOOT_MARKER_NAME
         self._booted = not marker.exists()
         with contextlib.suppress(OSError):
             marker.touch(0o600)
-        self._outlet = async_writer.AsyncWriter(self._put, self._lost)
+        self._writer = async_writer.AsyncWriter(self._write_line, self._on_lines_dropped)
         self._reader = threads.start_pool(1, "history")
         self._fd = -1
         self._status: ClusterStatus | None = None  # as it was written down last; None: the next one is written whole
-        self._early: deque[HistoryRecord] = deque(maxlen=EARLY)  # events for which there is no file yet
+        self._pending_events: deque[HistoryRecord] = deque(
+            maxlen=MAX_PENDING_EVENTS
+        )  # events for which there is no file yet
         self._generation = -1
-        self._heard = False  # an event since the last look
-        self._looked = self._refused = self._begun = float("-inf")  # monotonic seconds
-        self._changed = float("-inf")  # monotonic seconds
-        self._broken = False  # set by a thread: something is missing, on which what follows would build
-        self._written = self._room = 0  # bytes of this part, and how many it may have
+        self._has_new_event = False  # an event since the last look
+        self._sampled_at = self._failed_at = self._segment_started_at = float("-inf")  # monotonic seconds
+        self._changed_at = float("-inf")  # monotonic seconds
+        self._write_failed = False  # set by a thread: something is missing, on which what follows would build
+        self._segment_bytes = self._max_segment_bytes = 0  # bytes of this part, and how many it may have
         self._unsynced = False
 
-    def hear(self, event: ClusterEvent) -> None:
+    def record_event(self, event: ClusterEvent) -> None:
         """Of this node, or of another one."""
-        self._heard = True
+        self._has_new_event = True
         record = HistoryRecord(at=event.at, event=event)
-        if self._status is None or self._broken:
-            self._early.append(record)
+        if self._status is None or self._write_failed:
+            self._pending_events.append(record)
         else:
-            self._write(record)
+            self._append_record(record)
 
-    def look(self, generation: int, status: Callable[[], ClusterStatus]) -> None:
+    def sample_status(self, generation: int, get_status: Callable[[], ClusterStatus]) -> None:
         """Once a second. `generation` grows with each change of what the engine knows."""
         try:
-            self._look(generation, status, time.monotonic())
+            self._sample_status(generation, get_status, time.monotonic())
         except Exception:  # a fault of ours here is no reason to end the daemon
             traceback.print_exc()
-            self._broken = True
+            self._write_failed = True
 
-    def _look(self, generation: int, status: Callable[[], ClusterStatus], now: float) -> None:
-        if self._broken:
-            self._status, self._refused, self._broken = None, now, False
+    def _sample_status(self, generation: int, get_status: Callable[[], ClusterStatus], now: float) -> None:
+        if self._write_failed:
+            self._status, self._failed_at, self._write_failed = None, now, False
         alarmed = self._status is None or bool(self._status.alarms)
-        calm = generation == self._generation and not self._heard and now - self._changed > SETTLED_S
-        if calm and now - self._looked < (ALARMED_S if alarmed else CALM_S):
-            if self._unsynced and now - self._looked >= SYNC_S:
+        idle = generation == self._generation and not self._has_new_event and now - self._changed_at > SETTLE_TIME_S
+        if idle and now - self._sampled_at < (ALARM_SAMPLE_INTERVAL_S if alarmed else IDLE_SAMPLE_INTERVAL_S):
+            if self._unsynced and now - self._sampled_at >= SYNC_DELAY_S:
                 self._unsynced = False
-                self._outlet.put(b"")
+                self._writer.put(b"")
             return
-        self._looked, self._generation, self._heard = now, generation, False
-        if now - self._refused < REFUSED_S:
+        self._sampled_at, self._generation, self._has_new_event = now, generation, False
+        if now - self._failed_at < WRITE_RETRY_DELAY_S:
             return
-        found = status_delta.stabilize(status(), self._status)
-        if self._status is None or self._written > self._room or now - self._begun > PART_S:
-            self._begin(found, now)
+        current = status_delta.stabilize(get_status(), self._status)
+        if (
+            self._status is None
+            or self._segment_bytes > self._max_segment_bytes
+            or now - self._segment_started_at > SEGMENT_DURATION_S
+        ):
+            self._start_segment(current, now)
         else:
             try:
-                changed = status_delta.compute_delta(self._status, found)
+                delta = status_delta.compute_delta(self._status, current)
             except ValueError:
-                self._begin(found, now)
+                self._start_segment(current, now)
             else:
-                if changed is not None:
-                    self._changed = now
-                    self._write(HistoryRecord(at=found.at, changes=changed))
-        self._status = found
+                if delta is not None:
+                    self._changed_at = now
+                    self._append_record(HistoryRecord(at=current.at, changes=delta))
+        self._status = current
 
-    def _begin(self, status: ClusterStatus, now: float) -> None:
-        self._written, self._begun = 0, now
-        self._write(HistoryRecord(at=status.at, whole=status, booted=self._booted))
-        self._room = max(PART_BYTES, 3 * self._written)
+    def _start_segment(self, status: ClusterStatus, now: float) -> None:
+        self._segment_bytes, self._segment_started_at = 0, now
+        self._append_record(HistoryRecord(at=status.at, whole=status, booted=self._booted))
+        self._max_segment_bytes = max(SEGMENT_BYTES, 3 * self._segment_bytes)
         self._booted = False
-        while self._early:
-            self._write(self._early.popleft())
+        while self._pending_events:
+            self._append_record(self._pending_events.popleft())
 
-    def _write(self, record: HistoryRecord) -> None:
+    def _append_record(self, record: HistoryRecord) -> None:
         line = msgspec.json.encode(record) + b"\n"
-        self._written += len(line)
+        self._segment_bytes += len(line)
         self._unsynced = True
-        self._outlet.put(line)
+        self._writer.put(line)
 
-    def _lost(self, count: int) -> bytes:
+    def _on_lines_dropped(self, count: int) -> bytes:
         """Called where lines were lost, since the disk stood still. Nobody reads beyond a line that is none."""
-        self._broken = True
+        self._write_failed = True
         return b"lost\n"
 
-    def close(self, limit_s: float) -> bool:
+    def close(self, timeout_s: float) -> bool:
         """Whether no reader waits for the disk any more within `limit_s`."""
-        return threads.wait_until_idle(self._reader, limit_s)
+        return threads.wait_until_idle(self._reader, timeout_s)
 
     async def read(self, at: float) -> msgspec.Raw:
         """A Past, as it is sent. Raises ControlError where the disk does not answer."""
         try:
-            async with asyncio.timeout(READ_S):
-                return await asyncio.get_running_loop().run_in_executor(self._reader, self._read, at)
+            async with asyncio.timeout(READ_TIMEOUT_S):
+                return await asyncio.get_running_loop().run_in_executor(self._reader, self._flush_and_read, at)
         except (OSError, TimeoutError) as error:
-            raise ControlError("past-unread", path=self._folder, why=str(error) or "timeout") from None
+            raise ControlError("past-unread", path=self._directory, why=str(error) or "timeout") from None
 
-    async def events(self) -> list[ClusterEvent]:
+    async def load_recent_events(self) -> list[ClusterEvent]:
         """The last ones that were written down, oldest first; [] where they cannot be read."""
         try:
-            async with asyncio.timeout(READ_S):
-                return await asyncio.get_running_loop().run_in_executor(self._reader, recalled, self._folder)
+            async with asyncio.timeout(READ_TIMEOUT_S):
+                return await asyncio.get_running_loop().run_in_executor(
+                    self._reader, read_recent_events, self._directory
+                )
         except (OSError, TimeoutError, msgspec.MsgspecError):
             return []
 
     # -- in threads ----------------------------------------------------------------------------------------------------
 
-    def _put(self, line: bytes) -> None:
+    def _write_line(self, line: bytes) -> None:
         try:
             if not line:
                 if self._fd >= 0:
                     os.fdatasync(self._fd)
-            elif _WHOLE in line[:64]:
-                path = self._open(time.time())
+            elif _SNAPSHOT_MARKER in line[:64]:
+                path = self._open_segment(time.time())
                 try:
                     async_writer.write_all(self._fd, line)
                 except OSError:
@@ -163,88 +171,90 @@ class Chronicle:
             elif self._fd >= 0:
                 async_writer.write_all(self._fd, line)
         except OSError:
-            self._close()
-            self._broken = True
+            self._close_segment()
+            self._write_failed = True
 
-    def _open(self, now: float) -> Path:
-        self._close()
-        self._folder.mkdir(mode=0o750, parents=True, exist_ok=True)
-        _throw_away(self._folder, now, quota.room(self._folder.parent, quota.HISTORY))
-        path = self._folder / f"{int(now * 1000):013d}"
+    def _open_segment(self, now: float) -> Path:
+        self._close_segment()
+        self._directory.mkdir(mode=0o750, parents=True, exist_ok=True)
+        _prune_segments(self._directory, now, quota.get_quota_bytes(self._directory.parent, quota.HISTORY_DIR))
+        path = self._directory / f"{int(now * 1000):013d}"
         self._fd = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o640)
         return path
 
-    def _close(self) -> None:
+    def _close_segment(self) -> None:
         if self._fd >= 0:
             os.close(self._fd)
             self._fd = -1
 
-    def _read(self, at: float) -> msgspec.Raw:
-        self._outlet.flush(1.0)
-        return read(self._folder, self._node, at)
+    def _flush_and_read(self, at: float) -> msgspec.Raw:
+        self._writer.flush(1.0)
+        return read_segment(self._directory, self._node, at)
 
 
-def recalled(folder: Path) -> list[ClusterEvent]:
+def read_recent_events(directory: Path) -> list[ClusterEvent]:
     """Raises OSError."""
-    found: list[ClusterEvent] = []
-    for name in _parts(folder)[: -PARTS_RECALLED - 1 : -1]:
-        told = [msgspec.json.decode(line, type=_Told) for line in _lines((folder / name).read_bytes())]
-        found = [*(one.event for one in told if one.event is not None), *found]
-        if len(found) >= RECALLED:
+    events: list[ClusterEvent] = []
+    for name in _list_segments(directory)[: -MAX_RECENT_SEGMENTS - 1 : -1]:
+        records = [
+            msgspec.json.decode(line, type=_EventRecord) for line in _iter_valid_lines((directory / name).read_bytes())
+        ]
+        events = [*(record.event for record in records if record.event is not None), *events]
+        if len(events) >= MAX_RECENT_EVENTS:
             break
-    return found[-RECALLED:]
+    return events[-MAX_RECENT_EVENTS:]
 
 
-def _parts(folder: Path) -> list[str]:
+def _list_segments(directory: Path) -> list[str]:
     """The oldest first."""
-    return sorted(entry.name for entry in os.scandir(folder) if entry.name.isdecimal()) if folder.is_dir() else []
+    return sorted(entry.name for entry in os.scandir(directory) if entry.name.isdecimal()) if directory.is_dir() else []
 
 
-def read(folder: Path, node: str, at: float) -> msgspec.Raw:
+def read_segment(directory: Path, node: str, at: float) -> msgspec.Raw:
     """The part that was written around unix time `at`: of what is there the nearest one. Raises OSError."""
-    names = _parts(folder)
+    names = _list_segments(directory)
     if not names:
         return msgspec.Raw(msgspec.json.encode(HistorySegment(node=node, now=time.time())))
-    found = max((n for n, name in enumerate(names) if int(name) <= round(at * 1000)), default=0)
-    lines = list(_lines((folder / names[found]).read_bytes()))
-    until = int(names[found + 1]) / 1000 if found + 1 < len(names) else None
-    before = int(names[found - 1]) / 1000 if found else None
-    rest = msgspec.json.encode({"until": until, "before": before, "node": node, "now": time.time()})
-    return msgspec.Raw(b'{"records":[%s],%s' % (b",".join(lines), rest[1:]))
+    index = max((n for n, name in enumerate(names) if int(name) <= round(at * 1000)), default=0)
+    lines = list(_iter_valid_lines((directory / names[index]).read_bytes()))
+    until = int(names[index + 1]) / 1000 if index + 1 < len(names) else None
+    before = int(names[index - 1]) / 1000 if index else None
+    metadata = msgspec.json.encode({"until": until, "before": before, "node": node, "now": time.time()})
+    return msgspec.Raw(b'{"records":[%s],%s' % (b",".join(lines), metadata[1:]))
 
 
-def _lines(data: bytes) -> Iterator[bytes]:
+def _iter_valid_lines(data: bytes) -> Iterator[bytes]:
     """Those that are whole; what follows a damaged one is not to be trusted."""
     for line in data.splitlines():
         if line:
             try:
-                msgspec.json.decode(line, type=_Stamp)
+                msgspec.json.decode(line, type=_RecordTimestamp)
             except msgspec.MsgspecError:
                 return
             yield line
 
 
-class _Stamp(msgspec.Struct):
+class _RecordTimestamp(msgspec.Struct):
     at: float
 
 
-class _Told(msgspec.Struct):
+class _EventRecord(msgspec.Struct):
     """Of a Record, without its status."""
 
     event: ClusterEvent | None = None
 
 
-def _throw_away(folder: Path, now: float, room: int) -> None:
+def _prune_segments(directory: Path, now: float, quota_bytes: int) -> None:
     """The oldest parts, before a new one begins. `room`: bytes for all. Of those that are too old one at a time: the
     clock may be wrong.
     """
-    sizes = {e.name: max(e.stat().st_size, BLOCK) for e in os.scandir(folder) if e.name.isdecimal()}
+    sizes = {e.name: max(e.stat().st_size, DISK_BLOCK_BYTES) for e in os.scandir(directory) if e.name.isdecimal()}
     names = sorted(sizes)
     total = sum(sizes.values())
-    most = room - PART_BYTES
+    max_bytes = quota_bytes - SEGMENT_BYTES
     starts = [*names, f"{int(now * 1000)}"]  # a part covers the time until the next one begins
-    for number, (name, following) in enumerate(pairwise(starts)):
-        if total <= most and (number or now - int(following) / 1000 < KEPT_S):
+    for index, (name, next_start) in enumerate(pairwise(starts)):
+        if total <= max_bytes and (index or now - int(next_start) / 1000 < RETENTION_S):
             break
-        (folder / name).unlink(missing_ok=True)
+        (directory / name).unlink(missing_ok=True)
         total -= sizes[name]

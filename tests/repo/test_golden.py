@@ -75,11 +75,11 @@ def test_golden_recording_decodes_and_tolerates_an_unknown_effect(tmp_path: Path
     path = tmp_path / "recording.gz"
     unknown = b'{"at_ns":4,"events":[],"effects":[{"type":"from-the-future"}]}\n'
     path.write_bytes(gzip.compress((FOLDER / "recording.jsonl").read_bytes() + unknown))
-    steps = list(recording_format.read(path)[1])
+    steps = list(recording_format.read_recording(path)[1])
     assert [event for step in steps for event in step.events] == [example(kind) for kind in by_tag(Event).values()]
     assert [type(effect) for step in steps for effect in step.effects] == [
         *by_tag(Effect).values(),
-        recording_format.Unknown,
+        recording_format.UnknownEffect,
     ]
 
 

@@ -12,8 +12,8 @@ import pytest
 from hbcore.cli.diagnose.replay import play
 from hbcore.engine import checkpoint
 from hbcore.engine.engine import Engine
-from hbcore.history.recorder import files
-from hbcore.history.recording_format import Beginning, Step, Writer
+from hbcore.history.recorder import split_by_file
+from hbcore.history.recording_format import RecordedStep, RecordingEncoder, RecordingHeader
 from hbcore.model.effects import Effect
 from hbcore.model.events import Event
 from hbcore.sim.majority_scenario import cluster, fenceable, trial
@@ -26,17 +26,17 @@ EVERY = 97  # steps; a run has some thousands
 STEP = Engine.step
 
 
-def recorded(happens: Callable[[], object]) -> list[list[Beginning | Step]]:
+def recorded(happens: Callable[[], object]) -> list[list[RecordingHeader | RecordedStep]]:
     """What each engine was told and decided meanwhile; again and again it begins anew."""
-    tapes: dict[Engine, list[Beginning | Step]] = {}
+    tapes: dict[Engine, list[RecordingHeader | RecordedStep]] = {}
 
     def step(engine: Engine, now_ns: int, *events: Event) -> list[Effect]:
         tape = tapes.setdefault(engine, [])
         if len(tape) % EVERY == 0:
             state = msgspec.Raw(checkpoint.encode(engine.checkpoint()))
-            tape.append(Beginning("", engine.state.node_name, 0, state))
+            tape.append(RecordingHeader("", engine.state.node_name, 0, state))
         effects = STEP(engine, now_ns, *events)
-        tape.append(Step(now_ns, events, effects))
+        tape.append(RecordedStep(now_ns, events, effects))
         return effects
 
     with pytest.MonkeyPatch.context() as patch:
@@ -48,11 +48,11 @@ def recorded(happens: Callable[[], object]) -> list[list[Beginning | Step]]:
 def assert_the_same(happens: Callable[[], object], path: Path) -> None:
     kinds: Counter[str] = Counter()
     for tape in recorded(happens):
-        for part in files(tape):
-            path.write_bytes(Writer().write(part))
+        for part in split_by_file(tape):
+            path.write_bytes(RecordingEncoder().encode(part))
             played = play(path)
             assert played.same, played.first or played.broke
-            kinds.update(type(one).__name__ for step in part if isinstance(step, Step) for one in step.effects)
+            kinds.update(type(one).__name__ for step in part if isinstance(step, RecordedStep) for one in step.effects)
     assert kinds["PublishReport"] and kinds["RunOperation"] and kinds["PersistState"]
 
 

@@ -203,14 +203,14 @@ def ipc() -> Iterator[str]:
 
 def recording_lines() -> Iterator[str]:
     """Yield an uncompressed recording with one step for each event and effect."""
-    items: list[recording_format.Beginning | recording_format.Step] = [
-        recording_format.Beginning("1.2.3", "node1", 5, msgspec.Raw(b"{}"))
+    items: list[recording_format.RecordingHeader | recording_format.RecordedStep] = [
+        recording_format.RecordingHeader("1.2.3", "node1", 5, msgspec.Raw(b"{}"))
     ]
-    items += [recording_format.Step(1, [example(kind)]) for kind in by_tag(Event).values()]
-    items += [recording_format.Step(2, [], [example(kind)]) for kind in by_tag(Effect).values()]
-    items.append(recording_format.Step(3, [], [], "ValueError"))
-    data = recording_format.Writer(salt=b"fixed").write(items)
-    yield from zlib.decompressobj(recording_format.GZIP).decompress(data).decode().splitlines()
+    items += [recording_format.RecordedStep(1, [example(kind)]) for kind in by_tag(Event).values()]
+    items += [recording_format.RecordedStep(2, [], [example(kind)]) for kind in by_tag(Effect).values()]
+    items.append(recording_format.RecordedStep(3, [], [], "ValueError"))
+    data = recording_format.RecordingEncoder(salt=b"fixed").encode(items)
+    yield from zlib.decompressobj(recording_format.GZIP_WBITS).decompress(data).decode().splitlines()
 
 
 def _state_file(name: str) -> Iterator[str]:

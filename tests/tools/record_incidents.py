@@ -21,8 +21,8 @@ from msgspec.structs import replace
 from hbcore.cli.diagnose.replay import Played, play, playable
 from hbcore.engine import checkpoint
 from hbcore.engine.engine import Engine
-from hbcore.history.quota import RECORDINGS
-from hbcore.history.recording_format import Beginning, Step, Writer, read
+from hbcore.history.quota import RECORDINGS_DIR
+from hbcore.history.recording_format import RecordedStep, RecordingEncoder, RecordingHeader, read_recording
 from tests.support.cluster.harness import VIP, Cluster
 from tests.support.cluster.queries import GROUP, HOST, both_hear, heard, told, until
 from tests.support.paths import ROOT
@@ -137,7 +137,7 @@ def record(name: str, folder: Path) -> None:
 
 
 def _recorded(c: Cluster, node: str) -> list[Path]:
-    return playable(c.folder(node, "state") / RECORDINGS, 0)
+    return playable(c.folder(node, "state") / RECORDINGS_DIR, 0)
 
 
 def played(folder: Path) -> dict[str, Played]:
@@ -151,11 +151,11 @@ def codes(paths: list[Path]) -> set[str]:
 
 def accept(path: Path) -> None:
     """What is decided now is right: the recording has it from now on."""
-    beginning, steps = read(path)
+    beginning, steps = read_recording(path)
     engine = Engine.resume(checkpoint.decode(bytes(beginning.checkpoint)))
-    lines: list[Beginning | Step] = [beginning]
+    lines: list[RecordingHeader | RecordedStep] = [beginning]
     lines += [replace(step, effects=engine.step(step.at_ns, *step.events)) for step in steps]
-    path.write_bytes(Writer().write(lines))
+    path.write_bytes(RecordingEncoder().encode(lines))
 
 
 def main() -> None:

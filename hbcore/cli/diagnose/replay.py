@@ -21,8 +21,14 @@ from hbcore.cli.operate.status import moment, put_json, put_lines
 from hbcore.engine import checkpoint
 from hbcore.engine.engine import Engine
 from hbcore.history import recording_retention
-from hbcore.history.quota import RECORDINGS
-from hbcore.history.recording_format import Beginning, NoRecording, Step, has_begun, read
+from hbcore.history.quota import RECORDINGS_DIR
+from hbcore.history.recording_format import (
+    InvalidRecordingError,
+    RecordedStep,
+    RecordingHeader,
+    has_header,
+    read_recording,
+)
 from hbcore.messages import format_message
 from hbcore.messages.time_format import format_datetime
 from hbcore.model.config import SECOND
@@ -82,7 +88,7 @@ def replay(args: argparse.Namespace) -> int:
 
 def _own(since: float) -> list[Path]:
     """Raises ControlError where there is none."""
-    folder = Path(os.environ.get("HBCORE_STATE", "/var/lib/hbcore")) / RECORDINGS
+    folder = Path(os.environ.get("HBCORE_STATE", "/var/lib/hbcore")) / RECORDINGS_DIR
     found = playable(folder, since)
     if not found:
         raise ControlError("replay-none", path=folder)
@@ -91,14 +97,18 @@ def _own(since: float) -> list[Path]:
 
 def playable(folder: Path, since: float) -> list[Path]:
     """Those of this node's recordings that ended since then, and have something in them. Raises OSError."""
-    return [one.path for one in recording_retention.listed(folder) if one.ended >= since and has_begun(one.path)]
+    return [
+        one.path
+        for one in recording_retention.list_recordings(folder)
+        if one.ended_at >= since and has_header(one.path)
+    ]
 
 
 def play(path: Path, since: float = 0.0) -> Played:
     """All of it; decisions are told from `since` on. Raises ControlError where it cannot even begin, OSError."""
     try:
-        beginning, steps = read(path)
-    except NoRecording as error:
+        beginning, steps = read_recording(path)
+    except InvalidRecordingError as error:
         raise ControlError("replay-no-recording", path=path, release=__version__, why=error) from None
     played = Played(str(path), beginning.node, beginning.release)
     try:
@@ -110,7 +120,7 @@ def play(path: Path, since: float = 0.0) -> Played:
     return played
 
 
-def _play(engine: Engine, beginning: Beginning, step: Step, played: Played, since: float) -> None:
+def _play(engine: Engine, beginning: RecordingHeader, step: RecordedStep, played: Played, since: float) -> None:
     at = (step.at_ns + beginning.wall_ns) / SECOND
     effects: Sequence[Effect] = ()
     failure = ""

@@ -28,7 +28,7 @@ from hbcore.daemon.drivers.lvs import Directors
 from hbcore.daemon.event_log import SEEN, Journal
 from hbcore.engine.engine import Engine
 from hbcore.engine.operator import planner
-from hbcore.history.store import Chronicle
+from hbcore.history.store import HistoryStore
 from hbcore.host import clock
 from hbcore.messages.coded_text import coded, split_first_sentence
 from hbcore.model import events
@@ -63,7 +63,7 @@ class Backend:
         others: OtherNodes,
         config_files: ConfigFiles,
         directors: Directors,
-        chronicle: Chronicle,
+        chronicle: HistoryStore,
     ) -> None:
         self._directors = directors
         self._chronicle = chronicle

@@ -15,7 +15,7 @@ from hbcore.api.schema import ClusterEvent, ClusterStatus, HistoryRecord, Histor
 from hbcore.daemon.api.status import Extra, snapshot
 from hbcore.daemon.event_log import Journal
 from hbcore.history import quota, store
-from hbcore.history.store import Chronicle, read
+from hbcore.history.store import HistoryStore, read_segment
 from hbcore.model.effects import LogEvent
 from tests.support.daemon.real_node import UP_S, running
 from tests.support.engine.single_node import Lone, owner
@@ -37,20 +37,20 @@ class Daemon:
     def __init__(self, folder: Path) -> None:
         self.state = folder
         (folder / "run").mkdir(exist_ok=True)
-        self.chronicle = Chronicle("node1", folder, folder / "run")
+        self.chronicle = HistoryStore("node1", folder, folder / "run")
         self.generation = 0
 
     def look(self, status: ClusterStatus) -> None:
         self.generation += 1
-        self.chronicle.look(self.generation, lambda: status)
-        assert self.chronicle._outlet.flush(60)
+        self.chronicle.sample_status(self.generation, lambda: status)
+        assert self.chronicle._writer.flush(60)
 
     def parts(self) -> list[Path]:
-        return sorted((self.state / quota.HISTORY).iterdir())
+        return sorted((self.state / quota.HISTORY_DIR).iterdir())
 
     def past(self, at: float) -> HistorySegment:
-        assert self.chronicle._outlet.flush(60)
-        return msgspec.json.decode(read(self.state / quota.HISTORY, "node1", at), type=HistorySegment)
+        assert self.chronicle._writer.flush(60)
+        return msgspec.json.decode(read_segment(self.state / quota.HISTORY_DIR, "node1", at), type=HistorySegment)
 
 
 def test_a_cluster_at_rest_has_nothing_to_write_down() -> None:
@@ -88,10 +88,10 @@ def test_nothing_that_a_status_says_is_forgotten() -> None:
 
 def test_the_status_and_the_events_of_a_moment_are_found_again(tmp_path: Path) -> None:
     daemon, lone = Daemon(tmp_path), owner()
-    daemon.chronicle.hear(event(1))  # before there is any status
+    daemon.chronicle.record_event(event(1))  # before there is any status
     first = status_of(lone)
     daemon.look(first)
-    daemon.chronicle.hear(event(2))
+    daemon.chronicle.record_event(event(2))
     lone.now += 60_000_000_000
     lone.step()
     second = replace(status_of(lone), at=first.at + 60)
@@ -105,15 +105,15 @@ def test_the_status_and_the_events_of_a_moment_are_found_again(tmp_path: Path) -
 
 async def test_after_a_boot_a_node_still_knows_what_happened_before(tmp_path: Path) -> None:
     before, lone = Daemon(tmp_path), owner()
-    old = Journal("node2", None, before.chronicle.hear)
+    old = Journal("node2", None, before.chronicle.record_event)
     before.look(status_of(lone))
     old.write(LogEvent("leaving", kind="node", about="node2"))
     old.write(LogEvent("start-failed", (("group", "vip"),), "error", about="vip"))
     before.look(status_of(lone))
     now = Journal("node2", None, lambda event: None)  # the runtime folder is empty after a boot
     now.write(LogEvent("daemon-started", (("version", "1"),)))
-    now.remember(await before.chronicle.events())
-    now.remember(await before.chronicle.events())
+    now.remember(await before.chronicle.load_recent_events())
+    now.remember(await before.chronicle.load_recent_events())
     told = now.since(None, 10, own=True)
     assert [event.code for event in told] == ["leaving", "start-failed", "daemon-started"]
     now.write(LogEvent("leaving"))
@@ -124,11 +124,11 @@ async def test_after_a_boot_a_node_still_knows_what_happened_before(tmp_path: Pa
 @in_namespace
 def test_a_real_node_tells_what_it_wrote_down_before_its_boot() -> None:
     def prepare(place: Path) -> None:
-        (place / "state" / quota.HISTORY).mkdir()
+        (place / "state" / quota.HISTORY_DIR).mkdir()
         record = msgspec.json.encode(
             HistoryRecord(at=1000.0, event=replace(event(7), at=1000.0, node="node1", code="old"))
         )
-        (place / "state" / quota.HISTORY / f"{int(time.time() * 1000) - 5000:013d}").write_bytes(record + b"\n")
+        (place / "state" / quota.HISTORY_DIR / f"{int(time.time() * 1000) - 5000:013d}").write_bytes(record + b"\n")
 
     with running(prepare=prepare) as node:
         until(lambda: node.told("old"), UP_S)
@@ -137,9 +137,9 @@ def test_a_real_node_tells_what_it_wrote_down_before_its_boot() -> None:
 def test_a_file_that_was_cut_off_is_read_up_to_there(tmp_path: Path) -> None:
     daemon, lone = Daemon(tmp_path), owner()
     daemon.look(status_of(lone))
-    daemon.chronicle.hear(event(1))
-    daemon.chronicle.hear(event(2))
-    assert daemon.chronicle._outlet.flush(60)
+    daemon.chronicle.record_event(event(1))
+    daemon.chronicle.record_event(event(2))
+    assert daemon.chronicle._writer.flush(60)
     (part,) = daemon.parts()
     for torn in (part.read_bytes()[:-20], part.read_bytes()[:-20] + bytes(4096)):
         part.write_bytes(torn)
@@ -150,18 +150,18 @@ def test_a_file_that_was_cut_off_is_read_up_to_there(tmp_path: Path) -> None:
 
 
 def test_it_stays_within_its_size_and_its_time(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(quota, "MOST_HISTORY", 200_000)
-    monkeypatch.setattr(store, "PART_BYTES", 20_000)
+    monkeypatch.setattr(quota, "MAX_HISTORY_BYTES", 200_000)
+    monkeypatch.setattr(store, "SEGMENT_BYTES", 20_000)
     daemon, lone = Daemon(tmp_path), owner()
-    folder = tmp_path / quota.HISTORY
+    folder = tmp_path / quota.HISTORY_DIR
     folder.mkdir()
-    old = int((time.time() - store.KEPT_S - 86400) * 1000)
+    old = int((time.time() - store.RETENTION_S - 86400) * 1000)
     for name in (old, old + 1000):
         (folder / f"{name:013d}").write_bytes(b"{}\n")
     daemon.look(status_of(lone))
     assert [part.name for part in daemon.parts()][:-1] == [f"{old + 1000:013d}"], "it covers the time until now"
     for number in range(3000):
-        daemon.chronicle.hear(event(number))
+        daemon.chronicle.record_event(event(number))
         if number % 20 == 0:
             daemon.look(status_of(lone))
     sizes = [part.stat().st_size for part in daemon.parts()]
@@ -181,24 +181,24 @@ def test_a_disk_that_is_nearly_full_is_left_to_others(tmp_path: Path) -> None:
     for number in range(1, 11):
         (tmp_path / f"{int(time.time() * 1000) + number}").write_bytes(bytes(100_000))
     for room, left in ((10_000_000, 10), (500_000, 2)):
-        store._throw_away(tmp_path, time.time(), room)
+        store._prune_segments(tmp_path, time.time(), room)
         assert len(list(tmp_path.iterdir())) == left
 
 
 async def test_a_disk_that_cannot_be_read_is_named(tmp_path: Path) -> None:
     daemon = Daemon(tmp_path)
-    (tmp_path / quota.HISTORY / "1").mkdir(parents=True)
+    (tmp_path / quota.HISTORY_DIR / "1").mkdir(parents=True)
     with pytest.raises(ControlError, match="cannot be read"):
         await daemon.chronicle.read(time.time())
 
 
 def test_a_disk_that_refuses_leaves_a_gap_and_no_wrong_status(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(store, "REFUSED_S", 0.0)
+    monkeypatch.setattr(store, "WRITE_RETRY_DELAY_S", 0.0)
     daemon, lone = Daemon(tmp_path), owner()
-    (tmp_path / quota.HISTORY).write_text("no folder")
+    (tmp_path / quota.HISTORY_DIR).write_text("no folder")
     daemon.look(status_of(lone))
-    (tmp_path / quota.HISTORY).unlink()
-    daemon.chronicle.hear(event(1))
+    (tmp_path / quota.HISTORY_DIR).unlink()
+    daemon.chronicle.record_event(event(1))
     daemon.look(status_of(lone))
     daemon.look(status_of(lone))
     records = daemon.past(time.time()).records

@@ -15,7 +15,7 @@ import msgspec
 from hbcore.api.schema import HistoryRecord
 from hbcore.cli.diagnose.replay import play, playable
 from hbcore.history import quota
-from hbcore.history.quota import RECORDINGS
+from hbcore.history.quota import RECORDINGS_DIR
 from hbcore.host.storage import atomic_file, node_state
 from hbcore.model.effects import StoredState
 from tests.support.cluster.harness import Cluster
@@ -26,7 +26,7 @@ LINE = re.compile(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d (\S+) hbcored\[\d+\]: (info|w
 STORM = 400  # lines of log that one test may write on a node
 KNOWN = {
     "state.json", "incarnation.json", ".state.json.new", ".incarnation.json.new", ".state.json.old",
-    ".incarnation.json.old", quota.HISTORY, RECORDINGS
+    ".incarnation.json.old", quota.HISTORY_DIR, RECORDINGS_DIR
 }  # fmt: skip
 ENDING_S = 15.0
 ALARMS_S = 15.0  # a foreign host with the address is spoken of for 10 s after it was last heard
@@ -51,7 +51,7 @@ class Auditor:
             assert mounts(self._c, node) == self._mounts[node]
             self._state(self._c.folder(node, "state"))
             self._logs(node, self._c.folder(node, "log"))
-            self._decisions(self._c.folder(node, "state") / RECORDINGS)
+            self._decisions(self._c.folder(node, "state") / RECORDINGS_DIR)
         self._played = time.time()
         seen = until(lambda: {o["node"] for o in self._c.watch(0.3)["owners"]})
         assert seen == {owner}, seen
@@ -83,7 +83,7 @@ class Auditor:
         assert {path.name for path in folder.iterdir()} <= KNOWN, list(folder.iterdir())
         assert atomic_file.read(folder / node_state.STATE_FILE, node_state.STATE_FORMAT, StoredState) is not None
         assert atomic_file.read(folder / node_state.INCARNATION_FILE, node_state.INCARNATION_FORMAT, int) is not None
-        for part in (folder / quota.HISTORY).iterdir():
+        for part in (folder / quota.HISTORY_DIR).iterdir():
             first, whole, _ = part.read_bytes().partition(b"\n")
             assert not whole or msgspec.json.decode(first, type=HistoryRecord).whole is not None, part
 

@@ -12,8 +12,8 @@ from msgspec.structs import replace
 from hbcore.cli.diagnose.replay import play
 from hbcore.engine.engine import Engine
 from hbcore.history import recorder as module
-from hbcore.history.recording_format import GZIP
-from hbcore.history.recording_retention import FILE_S, LAST_S, Recording, dispensable
+from hbcore.history.recording_format import GZIP_WBITS
+from hbcore.history.recording_retention import FILE_DURATION_S, RETENTION_S, RecordingFile, select_for_deletion
 from hbcore.model.config import SECOND, AlertTarget, FenceDevice, Resource, Respawn
 from hbcore.model.effects import StoredState
 from hbcore.model.events import (
@@ -66,7 +66,7 @@ def test_no_secret_is_in_it(tmp_path: Path) -> None:
     )
     recorder.close()
     (path,) = files(tmp_path)
-    text = zlib.decompressobj(GZIP).decompress(path.read_bytes())  # it has no end, as a daemon leaves it
+    text = zlib.decompressobj(GZIP_WBITS).decompress(path.read_bytes())  # it has no end, as a daemon leaves it
     assert b'"mysql"' in text and b'"run-operation"' in text and b'"persist-state"' in text
     assert SECRET.encode() not in text
     assert play(path).same
@@ -88,7 +88,7 @@ def test_a_disk_that_refuses_costs_the_recording_alone(tmp_path: Path) -> None:
     recorder = begun(tmp_path)
     recorder.step(START, ShutdownRequested())
     recorder.step(START + 2 * SECOND, Tick())
-    recorder._thread.submit(int).result()
+    recorder._executor.submit(int).result()
     (tmp_path / "recordings").unlink()
     recorder.step(START + 4 * SECOND, Tick())
     recorder.step(START + 70 * SECOND, Tick())
@@ -98,23 +98,23 @@ def test_a_disk_that_refuses_costs_the_recording_alone(tmp_path: Path) -> None:
 
 
 def test_a_disk_that_stands_still_costs_no_more_memory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(module, "MOST_STEPS", 50)
+    monkeypatch.setattr(module, "MAX_PENDING_STEPS", 50)
     recorder = begun(tmp_path)
     recorder.step(START, ShutdownRequested())
     moves_again = threading.Event()
-    recorder._thread.submit(moves_again.wait)
+    recorder._executor.submit(moves_again.wait)
     for second in range(1, 200):
         recorder.step(START + second * SECOND, Tick())
-        assert len(recorder._waiting) <= 52
+        assert len(recorder._pending) <= 52
     moves_again.set()
-    recorder._thread.submit(int).result()
+    recorder._executor.submit(int).result()
     recorder.close()
     assert files(tmp_path) and all(play(path).same for path in files(tmp_path))
 
 
 def test_a_file_has_five_minutes_and_the_next_one_goes_on(tmp_path: Path) -> None:
     recorder = begun(tmp_path)
-    for second in range(0, int(FILE_S) + 120, 10):
+    for second in range(0, int(FILE_DURATION_S) + 120, 10):
         recorder.step(START + second * SECOND, Tick())
     recorder.close()
     first, second_ = map(play, files(tmp_path))
@@ -122,15 +122,15 @@ def test_a_file_has_five_minutes_and_the_next_one_goes_on(tmp_path: Path) -> Non
     assert (first.steps, first.steps + second_.steps) == (31, 42)
 
 
-def kept(name: str, ended: float, *, incident: bool = False) -> Recording:
-    return Recording(Path(name), ended - FILE_S, ended, 1000, incident)
+def kept(name: str, ended: float, *, incident: bool = False) -> RecordingFile:
+    return RecordingFile(Path(name), ended - FILE_DURATION_S, ended, 1000, incident)
 
 
 def test_the_last_hour_is_kept_and_incidents_longer() -> None:
-    now = 10 * LAST_S
+    now = 10 * RETENTION_S
     old, incident, late, newest = (
         kept("a.gz", 1000), kept("b.gz", 2000, incident=True), kept("c.gz", now - 1000), kept("d.gz", now)
     )  # fmt: skip
-    assert dispensable([old, incident, late, newest], now, room=4000) == [old]
-    assert dispensable([old, incident, late, newest], now, room=2500) == [old, incident]
-    assert dispensable([late, newest], now, room=10) == [late, newest]
+    assert select_for_deletion([old, incident, late, newest], now, quota_bytes=4000) == [old]
+    assert select_for_deletion([old, incident, late, newest], now, quota_bytes=2500) == [old, incident]
+    assert select_for_deletion([late, newest], now, quota_bytes=10) == [late, newest]

@@ -36,7 +36,7 @@ from hbcore.daemon.api.peer_clients import OtherNodes
 from hbcore.daemon.drivers.lvs import Directors
 from hbcore.daemon.event_log import Journal
 from hbcore.engine.operator.postconditions import PendingCommand
-from hbcore.history.store import Chronicle
+from hbcore.history.store import HistoryStore
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 from tests.support.api.memory_backend import Cluster, Raw, raw, status
@@ -226,7 +226,7 @@ async def test_a_thousand_who_wait_for_the_same_do_not_look_a_thousand_times_as_
             NAMES[0], engine.state.config, keys, tmp_path, heard=journal.hear, met=lambda _: None, told=lambda *_: None
         ),
         ConfigFiles(tmp_path, tmp_path, NAMES[0], ""), Directors(engine.state.config, tmp_path, tmp_path, {}, print),
-        Chronicle(NAMES[0], tmp_path, tmp_path),
+        HistoryStore(NAMES[0], tmp_path, tmp_path),
     )  # fmt: skip
     waiting = [asyncio.create_task(backend.wait_settled(7, 0.5)) for _ in range(1000)]
     assert not any(settled.done for settled in await asyncio.gather(*waiting))

@@ -15,7 +15,7 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore import __version__
-from hbcore.history.recording_format import Beginning, Step, Writer, read
+from hbcore.history.recording_format import RecordedStep, RecordingEncoder, RecordingHeader, read_recording
 from hbcore.model.effects import LogEvent
 from hbcore.model.events import ShutdownRequested, Tick
 from tests.support.daemon.recorder import begun, files
@@ -39,10 +39,10 @@ def recording(tmp_path: Path) -> Path:
     return path
 
 
-def changed(path: Path, change: Callable[[Beginning | Step], Beginning | Step]) -> Path:
-    beginning, steps = read(path)
+def changed(path: Path, change: Callable[[RecordingHeader | RecordedStep], RecordingHeader | RecordedStep]) -> Path:
+    beginning, steps = read_recording(path)
     other = path.with_name("other.gz")
-    other.write_bytes(Writer().write([change(beginning), *map(change, steps)]))
+    other.write_bytes(RecordingEncoder().encode([change(beginning), *map(change, steps)]))
     return other
 
 
@@ -63,8 +63,8 @@ def test_json_has_the_same(recording: Path) -> None:
 
 
 def test_another_release_that_decides_otherwise_is_told_of_and_not_refused(recording: Path) -> None:
-    def older(one: Beginning | Step) -> Beginning | Step:
-        if isinstance(one, Beginning):
+    def older(one: RecordingHeader | RecordedStep) -> RecordingHeader | RecordedStep:
+        if isinstance(one, RecordingHeader):
             return replace(one, release="0.0.9")
         return replace(one, effects=[LogEvent("guard-lost") if isinstance(e, LogEvent) else e for e in one.effects])
 
@@ -115,8 +115,8 @@ def test_what_is_no_recording_is_refused_in_a_sentence(data: bytes, tmp_path: Pa
 
 
 def test_a_state_of_another_shape_is_told_of(recording: Path) -> None:
-    def empty(one: Beginning | Step) -> Beginning | Step:
-        return replace(one, checkpoint=msgspec.Raw(b'{"state":{}}')) if isinstance(one, Beginning) else one
+    def empty(one: RecordingHeader | RecordedStep) -> RecordingHeader | RecordedStep:
+        return replace(one, checkpoint=msgspec.Raw(b'{"state":{}}')) if isinstance(one, RecordingHeader) else one
 
     done = replay(changed(recording, empty))
     assert done.returncode == 1 and "It could not be played to its end: ValidationError: " in done.stdout
