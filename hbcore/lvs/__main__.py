@@ -14,10 +14,10 @@ import resource
 import sys
 from pathlib import Path
 
-from hbcore.lvs.config_watcher import Source
-from hbcore.lvs.control_socket import Door
-from hbcore.lvs.director import Work
-from hbcore.lvs.ipvs_sync import Copying
+from hbcore.lvs.config_watcher import LvsConfigWatcher
+from hbcore.lvs.control_socket import DirectorControlServer
+from hbcore.lvs.director import LoadBalancer
+from hbcore.lvs.ipvs_sync import ConnectionSyncConfig
 from hbcore.lvs.memory_limit import apply_memory_limit
 from hbcore.messages import format_message
 
@@ -29,34 +29,34 @@ def main() -> int:
     parser.add_argument("--door", type=Path, metavar="SOCKET", help="take orders there, and balance only when told")
     parser.add_argument("--copy", nargs=2, metavar=("DEVICE", "NUMBER"), help="copy connections to the other director")
     options = parser.parse_args()
-    most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]  # a connection for each server
-    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+    hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]  # a connection for each server
+    resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
     apply_memory_limit()
-    copying = Copying(options.copy[0], int(options.copy[1])) if options.copy else None
-    source = Source(options.file)
+    sync = ConnectionSyncConfig(options.copy[0], int(options.copy[1])) if options.copy else None
+    watcher = LvsConfigWatcher(options.file)
     if options.door is not None:
-        asyncio.run(served(source, copying, options.door))
+        asyncio.run(serve(watcher, sync, options.door))
         return 0
-    source.look(now=True)
-    print(*(one.text for one in source.troubles), sep="\n", end="\n" * bool(source.troubles), file=sys.stderr)
-    if source.director is None:
+    watcher.poll(force=True)
+    print(*(error.text for error in watcher.errors), sep="\n", end="\n" * bool(watcher.errors), file=sys.stderr)
+    if watcher.config is None:
         return 2
-    asyncio.run(Work(source, copying, tell).run(alone=True))
+    asyncio.run(LoadBalancer(watcher, sync, log_to_stderr).run(standalone=True))
     return 0
 
 
-async def served(source: Source, copying: Copying | None, path: Path) -> None:
+async def serve(watcher: LvsConfigWatcher, sync: ConnectionSyncConfig | None, path: Path) -> None:
     """Until SIGTERM."""
-    door = Door()
-    work = Work(source, copying, door.tell, path.with_suffix(".ours"))
-    server = await door.opened(path, work)
+    control = DirectorControlServer()
+    balancer = LoadBalancer(watcher, sync, control.publish_log, path.with_suffix(".ours"))
+    server = await control.start(path, balancer)
     try:
-        await work.run(alone=False)
+        await balancer.run(standalone=False)
     finally:
         server.close()  # without waiting for hbcored, which follows the news
 
 
-def tell(code: str, args: dict[str, str], severity: str) -> None:
+def log_to_stderr(code: str, args: dict[str, str], severity: str) -> None:
     """On standard error."""
     print(format_message(code, **args), file=sys.stderr, flush=True)
 

@@ -16,55 +16,55 @@ from hbcore.messages.coded_text import coded
 from hbcore.model.config import Problem, Severity
 
 
-class Source:
+class LvsConfigWatcher:
     """`director`: by the newest file that was right, None before there was one. `troubles`: of the file as it is."""
 
     def __init__(self, file: Path) -> None:
         self.file = file
-        self.director: DirectorConfig | None = None
-        self.troubles: list[Message] = []
-        self._seen: object = None
-        self._read: object = None
+        self.config: DirectorConfig | None = None
+        self.errors: list[Message] = []
+        self._polled_signature: object = None
+        self._loaded_signature: object = None
 
-    def look(self, *, now: bool = False) -> bool:
+    def poll(self, *, force: bool = False) -> bool:
         """Whether there is another Director since the last look. `now`: also where the file may still be written."""
-        state = self._state()
-        settled = now or state == self._seen
-        self._seen = state
-        if not settled or (state == self._read and not now):
+        signature = self._read_signature()
+        settled = force or signature == self._polled_signature
+        self._polled_signature = signature
+        if not settled or (signature == self._loaded_signature and not force):
             return False
-        self._read = state
-        return self._take()
+        self._loaded_signature = signature
+        return self._load()
 
     def is_current(self) -> bool:
         """True if `director` reflects the file as it is now."""
-        return self._state() == self._read and not self.troubles
+        return self._read_signature() == self._loaded_signature and not self.errors
 
-    def maintained(self) -> frozenset[str]:
+    def list_maintenance(self) -> frozenset[str]:
         """Names of the files in `maintenancedir`: ADDRESS or ADDRESS:PORT of servers that get no new connections."""
-        folder = self.director.maintenancedir if self.director else ""
+        directory = self.config.maintenancedir if self.config else ""
         try:
-            return frozenset(os.listdir(folder)) if folder else frozenset()
+            return frozenset(os.listdir(directory)) if directory else frozenset()
         except OSError:
             return frozenset()
 
-    def _state(self) -> object:
+    def _read_signature(self) -> object:
         try:
-            found = self.file.stat()
+            stat = self.file.stat()
         except OSError as error:
             return error.errno
-        return found.st_mtime_ns, found.st_size, found.st_ino
+        return stat.st_mtime_ns, stat.st_size, stat.st_ino
 
-    def _take(self) -> bool:
-        director, problems = load.load(self.file.parent, self.file.name)
-        self.troubles = [self._said(one) for one in problems if one.severity is Severity.ERROR]
-        if self.troubles or director == self.director:
+    def _load(self) -> bool:
+        config, problems = load.load(self.file.parent, self.file.name)
+        self.errors = [self._to_message(problem) for problem in problems if problem.severity is Severity.ERROR]
+        if self.errors or config == self.config:
             return False
-        self.director = director
+        self.config = config
         return True
 
-    def _said(self, problem: Problem) -> Message:
-        place = f"{self.file}:{problem.location.line}" if problem.location.line else str(self.file)
+    def _to_message(self, problem: Problem) -> Message:
+        location = f"{self.file}:{problem.location.line}" if problem.location.line else str(self.file)
         return Message(
-            code=problem.code, text=coded("problem-at", place=place, text=coded(problem.code, **dict(problem.args)))
+            code=problem.code, text=coded("problem-at", place=location, text=coded(problem.code, **dict(problem.args)))
         )

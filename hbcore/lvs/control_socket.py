@@ -20,15 +20,15 @@ from hbcore.api.schema import LvsDirector
 from hbcore.messages.coded_text import MessageRef, ref_of
 
 if TYPE_CHECKING:  # hbcored asks through this module, and is not to load what only the checks need
-    from hbcore.lvs.director import Work
+    from hbcore.lvs.director import LoadBalancer
 
-MAX_LINE = 4 << 20  # bytes: the answer names each server
-MAX_NEWS = 100  # that wait for a slow reader
-AGAIN_S = 0.05
-FOREVER = 1e12  # seconds; JSON has no infinity
+MAX_LINE_BYTES = 4 << 20  # bytes: the answer names each server
+MAX_QUEUED_LOG_ENTRIES = 100  # that wait for a slow reader
+RETRY_INTERVAL_S = 0.05
+NO_DEADLINE = 1e12  # seconds; JSON has no infinity
 
 
-class Order(Struct, frozen=True):
+class DirectorRequest(Struct, frozen=True):
     """`start` and `stop`: of balancing, not of the checks. `follow`: a line for each piece of news, without an end.
     `until`: by the monotonic clock; who asked has given up then, and decided otherwise.
     """
@@ -37,7 +37,7 @@ class Order(Struct, frozen=True):
     until: float
 
 
-class News(Struct, frozen=True):
+class DirectorLogEntry(Struct, frozen=True):
     """Something for the log of the cluster. `refs` has the references of those `args` that are messages."""
 
     code: str
@@ -46,96 +46,96 @@ class News(Struct, frozen=True):
     refs: dict[str, MessageRef] = {}
 
 
-async def ask(path: Path, operation: str, seconds: float) -> LvsDirector:
+async def request(path: Path, operation: str, timeout_s: float) -> LvsDirector:
     """Waits until the director is there, and has done it. Raises TimeoutError."""
-    until = time.monotonic() + seconds
-    async with asyncio.timeout(seconds):
+    deadline = time.monotonic() + timeout_s
+    async with asyncio.timeout(timeout_s):
         while True:
             with suppress(OSError, ValueError):  # it is not there yet, or ended meanwhile
-                async for line in _answers(path, operation, until):
+                async for line in _stream_replies(path, operation, deadline):
                     return msgspec.json.decode(line, type=LvsDirector)
-            await asyncio.sleep(AGAIN_S)
+            await asyncio.sleep(RETRY_INTERVAL_S)
 
 
-async def poll(path: Path, seconds: float) -> LvsDirector | None:
+async def poll(path: Path, timeout_s: float) -> LvsDirector | None:
     """Return the director's status, or None if it accepts no connection because it is starting or exiting.
 
     Raises TimeoutError if it accepts the connection but does not answer.
     """
-    async with asyncio.timeout(seconds):
+    async with asyncio.timeout(timeout_s):
         with suppress(OSError, ValueError):
-            async for line in _answers(path, "status", time.monotonic() + seconds):
+            async for line in _stream_replies(path, "status", time.monotonic() + timeout_s):
                 return msgspec.json.decode(line, type=LvsDirector)
     return None
 
 
-async def news(path: Path) -> AsyncIterator[News]:
+async def follow_log(path: Path) -> AsyncIterator[DirectorLogEntry]:
     """Of all the directors that come to live there, one after the other."""
     while True:
         with suppress(OSError, ValueError):
-            async for line in _answers(path, "follow", FOREVER):
-                yield msgspec.json.decode(line, type=News)
+            async for line in _stream_replies(path, "follow", NO_DEADLINE):
+                yield msgspec.json.decode(line, type=DirectorLogEntry)
         await asyncio.sleep(1)
 
 
-async def _answers(path: Path, operation: str, until: float) -> AsyncIterator[bytes]:
-    reader, writer = await asyncio.open_unix_connection(path, limit=MAX_LINE)
+async def _stream_replies(path: Path, operation: str, deadline: float) -> AsyncIterator[bytes]:
+    reader, writer = await asyncio.open_unix_connection(path, limit=MAX_LINE_BYTES)
     try:
-        writer.write(msgspec.json.encode({"do": operation, "until": until}) + b"\n")
+        writer.write(msgspec.json.encode({"do": operation, "until": deadline}) + b"\n")
         while line := await reader.readline():
             yield line
     finally:
         writer.close()
 
 
-class Door:
+class DirectorControlServer:
     """`tell` is given to the Work, whose news go to all who follow."""
 
     def __init__(self) -> None:
-        self._followers = set[asyncio.Queue[News]]()
+        self._followers = set[asyncio.Queue[DirectorLogEntry]]()
 
-    def tell(self, code: str, args: dict[str, str], severity: str) -> None:
+    def publish_log(self, code: str, args: dict[str, str], severity: str) -> None:
         refs = {name: ref for name, text in args.items() if (ref := ref_of(text))}
-        news = News(code, {name: str(text) for name, text in args.items()}, severity, refs)
+        news = DirectorLogEntry(code, {name: str(text) for name, text in args.items()}, severity, refs)
         for queue in self._followers:
             if not queue.full():
                 queue.put_nowait(news)
 
-    async def opened(self, path: Path, work: Work) -> asyncio.Server:
+    async def start(self, path: Path, balancer: LoadBalancer) -> asyncio.Server:
         """Takes orders until it is closed."""
 
-        async def served(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        async def handle_client(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
             with suppress(OSError), closing(writer):  # it left
                 try:
-                    order = msgspec.json.decode(await reader.readline(), type=Order)
+                    command = msgspec.json.decode(await reader.readline(), type=DirectorRequest)
                 except ValueError:  # it is none of ours
                     return
-                async for answer in self._answers(order, work):
-                    writer.write(msgspec.json.encode(answer) + b"\n")
+                async for reply in self._handle_request(command, balancer):
+                    writer.write(msgspec.json.encode(reply) + b"\n")
                     await writer.drain()
 
         with suppress(FileNotFoundError):
             os.unlink(path)
-        before = os.umask(0o177)
+        old_umask = os.umask(0o177)
         try:
-            return await asyncio.start_unix_server(served, path, limit=MAX_LINE)
+            return await asyncio.start_unix_server(handle_client, path, limit=MAX_LINE_BYTES)
         finally:
-            os.umask(before)
+            os.umask(old_umask)
 
-    async def _answers(self, order: Order, work: Work) -> AsyncIterator[Struct]:
-        from hbcore.lvs.status import shown
+    async def _handle_request(self, command: DirectorRequest, balancer: LoadBalancer) -> AsyncIterator[Struct]:
+        from hbcore.lvs.status import build_director_status
 
-        if order.do == "follow":
-            queue = asyncio.Queue[News](MAX_NEWS)
+        if command.do == "follow":
+            queue = asyncio.Queue[DirectorLogEntry](MAX_QUEUED_LOG_ENTRIES)
             self._followers.add(queue)
             try:
                 while True:
                     yield await queue.get()
             finally:
                 self._followers.remove(queue)
-        await work.ready.wait()
-        if order.until < time.monotonic():
+        await balancer.ready.wait()
+        if command.until < time.monotonic():
             return
-        if order.do != "status":
-            await (work.start if order.do == "start" else work.stop)()
-        yield shown(work)
+        if command.do != "status":
+            await (balancer.start if command.do == "start" else balancer.stop)()
+        yield build_director_status(balancer)

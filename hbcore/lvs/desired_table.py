@@ -31,70 +31,78 @@ from hbcore.host.netlink.ipvs import (
     IpvsServiceOptions,
     IpvsTable,
 )
-from hbcore.lvs.checks.base import Check
+from hbcore.lvs.checks.base import HealthCheck
 
 PROTOCOLS = {"tcp": IPPROTO_TCP, "udp": IPPROTO_UDP, "fwm": 0}
-Addresses = Mapping[str, Collection[str]]  # of the machines that are named
+AddressesByHost = Mapping[str, Collection[str]]  # of the machines that are named
 
 
-class Change(Struct, frozen=True):
+class IpvsChange(Struct, frozen=True):
     """One entry of the table. `verb`: add, set or del. `to`: of a server its way, of a service its manner."""
 
     verb: str
     service: IpvsServiceKey
     server: IpvsServerKey | None = None
-    to: IpvsServerOptions | IpvsServiceOptions | None = None
+    settings: IpvsServerOptions | IpvsServiceOptions | None = None
 
 
-def located(virtual: VirtualServiceConfig, addresses: Addresses) -> VirtualServiceConfig | None:
+def resolve_virtual(virtual: VirtualServiceConfig, addresses: AddressesByHost) -> VirtualServiceConfig | None:
     """The same, with an address in the place of each name. Without the servers whose address nobody knows yet; None
     where it is the service's own.
     """
-    six = virtual.endpoint.ipv6 if virtual.endpoint else any(real.endpoint.ipv6 for real in virtual.real_servers)
-    place = virtual.endpoint and _located(virtual.endpoint, addresses, six)
-    if virtual.endpoint and not place:
+    ipv6 = (
+        virtual.endpoint.ipv6
+        if virtual.endpoint
+        else any(resolve_real.endpoint.ipv6 for resolve_real in virtual.real_servers)
+    )
+    endpoint = virtual.endpoint and _resolve_endpoint(virtual.endpoint, addresses, ipv6)
+    if virtual.endpoint and not endpoint:
         return None
-    six = ":" in place.host if place else six
+    ipv6 = ":" in endpoint.host if endpoint else ipv6
 
-    def real(one: RealServerConfig) -> RealServerConfig | None:
-        found = _located(one.endpoint, addresses, six)
-        return replace(one, endpoint=found) if found else None
+    def resolve_real(server: RealServerConfig) -> RealServerConfig | None:
+        resolved = _resolve_endpoint(server.endpoint, addresses, ipv6)
+        return replace(server, endpoint=resolved) if resolved else None
 
-    reals = tuple(found for one in virtual.real_servers if (found := real(one)))
-    return replace(virtual, endpoint=place, real_servers=reals, fallback=virtual.fallback and real(virtual.fallback))
+    reals = tuple(resolved for server in virtual.real_servers if (resolved := resolve_real(server)))
+    return replace(
+        virtual, endpoint=endpoint, real_servers=reals, fallback=virtual.fallback and resolve_real(virtual.fallback)
+    )
 
 
-def _located(place: LvsEndpoint, addresses: Addresses, six: bool) -> LvsEndpoint | None:
+def _resolve_endpoint(endpoint: LvsEndpoint, addresses: AddressesByHost, ipv6: bool) -> LvsEndpoint | None:
     """A name with addresses of both kinds takes one of the service's kind."""
-    known = sorted(addresses.get(place.host, ()), key=lambda ip: (":" in ip) is not six)
-    return LvsEndpoint(known[0], place.port, hostname="" if known[0] == place.host else place.host) if known else None
+    ips = sorted(addresses.get(endpoint.host, ()), key=lambda ip: (":" in ip) is not ipv6)
+    return (
+        LvsEndpoint(ips[0], endpoint.port, hostname="" if ips[0] == endpoint.host else endpoint.host) if ips else None
+    )
 
 
-def called(service: IpvsServiceKey) -> str:
+def format_service(service: IpvsServiceKey) -> str:
     """As people read it, and as hbcore.config.lvs.model.called has it."""
     if service.fwmark:
         return f"mark {service.fwmark}"
     return format_endpoint(service.ip, service.port) + "/udp" * (service.protocol == IPPROTO_UDP)
 
 
-def service_of(virtual: VirtualServiceConfig) -> IpvsServiceKey:
+def to_service(virtual: VirtualServiceConfig) -> IpvsServiceKey:
     if virtual.endpoint is None:
         servers = (*virtual.real_servers, *([virtual.fallback] if virtual.fallback else []))
         return IpvsServiceKey(fwmark=virtual.mark, ipv6=any(":" in real.endpoint.host for real in servers))
-    place = virtual.endpoint
-    return IpvsServiceKey(place.host, place.port, PROTOCOLS[virtual.protocol], ipv6=":" in place.host)
+    endpoint = virtual.endpoint
+    return IpvsServiceKey(endpoint.host, endpoint.port, PROTOCOLS[virtual.protocol], ipv6=":" in endpoint.host)
 
 
-def check_of(virtual: VirtualServiceConfig, real: RealServerConfig) -> Check:
+def build_check(virtual: VirtualServiceConfig, real: RealServerConfig) -> HealthCheck:
     """The question for this server."""
-    service = service_of(virtual)
+    service = to_service(virtual)
     ip, port = (
         real.endpoint.host,
         virtual.checkport or real.endpoint.port or service.port or PORT_BY_SERVICE.get(virtual.service, 0),
     )
     external = virtual.checktype.startswith("external")
-    about = (service.ip, str(service.port)) if virtual.endpoint else (str(virtual.mark), "0")
-    return Check(
+    service_args = (service.ip, str(service.port)) if virtual.endpoint else (str(virtual.mark), "0")
+    return HealthCheck(
         ip,
         port,
         virtual.service if virtual.checktype == "negotiate" else virtual.checktype,
@@ -111,14 +119,14 @@ def check_of(virtual: VirtualServiceConfig, real: RealServerConfig) -> Check:
         virtual.passwd,
         virtual.database,
         virtual.checkcommand if external else "",
-        (*about, ip, str(port)) if external else (),
+        (*service_args, ip, str(port)) if external else (),
         virtual.successcount,
         virtual.protocol,
     )
 
 
-def servers_of(
-    virtual: VirtualServiceConfig, healthy: Collection[Check], maintained: Collection[LvsEndpoint]
+def select_servers(
+    virtual: VirtualServiceConfig, healthy: Collection[HealthCheck], maintenance: Collection[LvsEndpoint]
 ) -> dict[IpvsServerKey, IpvsServerOptions]:
     """Those of this service that get connections now. If none is healthy, the fallback does. `maintained`: servers in
     maintenance, which keep the connections that they have.
@@ -129,54 +137,54 @@ def servers_of(
         dict[IpvsServerKey, IpvsServerOptions](),
     )
     for real in virtual.real_servers:
-        server = server_of(virtual, real)
-        well = check_of(virtual, real) in healthy
-        if is_drained(virtual, real, maintained):
-            if well or virtual.quiescent:
-                drained[server] = _way(real, 0)
-        elif well:
-            up[server] = _way(real, real.weight)
+        server = to_server(virtual, real)
+        is_healthy = build_check(virtual, real) in healthy
+        if is_drained(virtual, real, maintenance):
+            if is_healthy or virtual.quiescent:
+                drained[server] = _build_server_options(real, 0)
+        elif is_healthy:
+            up[server] = _build_server_options(real, real.weight)
         elif virtual.quiescent:
-            down[server] = _way(real, 0)
+            down[server] = _build_server_options(real, 0)
     if not up and virtual.fallback is not None and virtual.checktype != "off":
-        up[server_of(virtual, virtual.fallback)] = _way(virtual.fallback, 1)
+        up[to_server(virtual, virtual.fallback)] = _build_server_options(virtual.fallback, 1)
     return {**down, **drained, **up}
 
 
-def is_drained(virtual: VirtualServiceConfig, real: RealServerConfig, maintained: Collection[LvsEndpoint]) -> bool:
+def is_drained(virtual: VirtualServiceConfig, real: RealServerConfig, maintenance: Collection[LvsEndpoint]) -> bool:
     """By its weight, or by its name or address in `maintained`, where port 0 is any."""
-    port = real.endpoint.port or service_of(virtual).port
+    port = real.endpoint.port or to_service(virtual).port
     hosts = (real.endpoint.host, *([real.endpoint.hostname] if real.endpoint.hostname else []))
-    return not real.weight or any(LvsEndpoint(host, one) in maintained for host in hosts for one in (0, port))
+    return not real.weight or any(LvsEndpoint(host, p) in maintenance for host in hosts for p in (0, port))
 
 
-def manner_of(virtual: VirtualServiceConfig, six: bool) -> IpvsServiceOptions:
+def build_service_options(virtual: VirtualServiceConfig, ipv6: bool) -> IpvsServiceOptions:
     flags = PERSISTENT * bool(virtual.persistent) | ONE_PACKET * virtual.ops
     for name in virtual.schedflags.split(","):
         flags |= SCHEDULER_FLAGS.get(name.strip(), 0)
-    bits = min(virtual.netmask or 128, 128 if six else 32)
+    bits = min(virtual.netmask or 128, 128 if ipv6 else 32)
     return IpvsServiceOptions(virtual.scheduler, flags, virtual.persistent, bits)
 
 
-def changes(now: IpvsTable, wanted: IpvsTable, ours: Collection[IpvsServiceKey]) -> Iterator[Change]:
+def diff(current: IpvsTable, desired: IpvsTable, managed: Collection[IpvsServiceKey]) -> Iterator[IpvsChange]:
     """From one table to the other. `ours`: services that may go if they are no longer wanted."""
-    for service, entry in wanted.items():
-        there = now.get(service)
-        if there is None or there.options != entry.options:
-            yield Change("set" if there else "add", service, None, entry.options)
-        before = there.servers if there else {}
-        for server, way in entry.servers.items():
-            if before.get(server) != way:
-                yield Change("set" if server in before else "add", service, server, way)
-        for server in before:
+    for service, entry in desired.items():
+        existing = current.get(service)
+        if existing is None or existing.options != entry.options:
+            yield IpvsChange("set" if existing else "add", service, None, entry.options)
+        old_servers = existing.servers if existing else {}
+        for server, options in entry.servers.items():
+            if old_servers.get(server) != options:
+                yield IpvsChange("set" if server in old_servers else "add", service, server, options)
+        for server in old_servers:
             if server not in entry.servers:
-                yield Change("del", service, server)
-    for service in now:
-        if service in ours and service not in wanted:
-            yield Change("del", service)
+                yield IpvsChange("del", service, server)
+    for service in current:
+        if service in managed and service not in desired:
+            yield IpvsChange("del", service)
 
 
-def server_of(virtual: VirtualServiceConfig, real: RealServerConfig) -> IpvsServerKey:
+def to_server(virtual: VirtualServiceConfig, real: RealServerConfig) -> IpvsServerKey:
     """The port can be another one only where the packets are rewritten."""
     port = virtual.endpoint.port if virtual.endpoint else 0
     return IpvsServerKey(
@@ -184,5 +192,5 @@ def server_of(virtual: VirtualServiceConfig, real: RealServerConfig) -> IpvsServ
     )
 
 
-def _way(real: RealServerConfig, weight: int) -> IpvsServerOptions:
+def _build_server_options(real: RealServerConfig, weight: int) -> IpvsServerOptions:
     return IpvsServerOptions(FORWARD_METHODS[real.forward], weight, real.lower, real.upper)

@@ -10,40 +10,42 @@ from contextlib import suppress
 from hbcore.config.lvs.model import VirtualServiceConfig, format_endpoint
 from hbcore.host.netlink.ipvs import IpvsServiceKey
 from hbcore.lvs import desired_table
-from hbcore.lvs.checks.base import Check
-from hbcore.lvs.checks.external import run
+from hbcore.lvs.checks.base import HealthCheck
+from hbcore.lvs.checks.external import run_program
 
-LIMIT_S = 60.0  # then it is ended
+TIMEOUT_S = 60.0  # then it is ended
 
 
-class LastResort:
+class FallbackCommandRunner:
     """ldirectord(8): `fallbackcommand start|stop ADDRESS:PORT PROTOCOL`."""
 
     def __init__(self) -> None:
-        self._told = set[IpvsServiceKey]()  # that they have no server
-        self._running = set[asyncio.Task[None]]()
+        self._in_fallback = set[IpvsServiceKey]()  # that they have no server
+        self._tasks = set[asyncio.Task[None]]()
 
-    def look(self, virtuals: Sequence[VirtualServiceConfig], healthy: Collection[Check], *, serving: bool) -> None:
+    def update(
+        self, virtuals: Sequence[VirtualServiceConfig], healthy: Collection[HealthCheck], *, serving: bool
+    ) -> None:
         """`serving`: they are balanced here, else no program is needed."""
         for virtual in virtuals:
-            service = desired_table.service_of(virtual)
-            lost = serving and not any(
-                desired_table.check_of(virtual, real) in healthy for real in virtual.real_servers
+            service = desired_table.to_service(virtual)
+            all_down = serving and not any(
+                desired_table.build_check(virtual, real) in healthy for real in virtual.real_servers
             )
-            if not virtual.fallbackcommand or lost is (service in self._told):
+            if not virtual.fallbackcommand or all_down is (service in self._in_fallback):
                 continue
-            (self._told.add if lost else self._told.remove)(service)
-            argv = [*shlex.split(virtual.fallbackcommand), "start" if lost else "stop", _named(virtual)]
-            task = asyncio.create_task(_limited([*argv, virtual.protocol]))
-            self._running.add(task)
-            task.add_done_callback(self._running.discard)
+            (self._in_fallback.add if all_down else self._in_fallback.remove)(service)
+            argv = [*shlex.split(virtual.fallbackcommand), "start" if all_down else "stop", _format_virtual(virtual)]
+            task = asyncio.create_task(_run_with_timeout([*argv, virtual.protocol]))
+            self._tasks.add(task)
+            task.add_done_callback(self._tasks.discard)
 
 
-def _named(virtual: VirtualServiceConfig) -> str:
+def _format_virtual(virtual: VirtualServiceConfig) -> str:
     return format_endpoint(virtual.endpoint.host, virtual.endpoint.port) if virtual.endpoint else str(virtual.mark)
 
 
-async def _limited(argv: Sequence[str]) -> None:
+async def _run_with_timeout(argv: Sequence[str]) -> None:
     with suppress(OSError, TimeoutError):
-        async with asyncio.timeout(LIMIT_S):
-            await run(argv)
+        async with asyncio.timeout(TIMEOUT_S):
+            await run_program(argv)

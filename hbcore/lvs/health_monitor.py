@@ -12,99 +12,101 @@ from collections.abc import Callable, Collection, Iterable
 
 from msgspec import Struct
 
-from hbcore.lvs.checks.base import Answer, Check, answer
-from hbcore.lvs.checks.runner import Asker, Unasked
+from hbcore.lvs.checks.base import CheckResult, HealthCheck, make_result
+from hbcore.lvs.checks.runner import CheckNotRunError, CheckRunner
 
-SLACK_S = 0.5  # that a time limit may come late
+TIMEOUT_SLACK_S = 0.5  # that a time limit may come late
 JITTER = 0.1  # of an interval, by which a question comes earlier: so thousands do not go out at once
 
 
-class Health(Struct):
+class ServerHealth(Struct):
     """What is known of one server. `up` None: not asked yet. `row`: how many answers in a row were good, or, below
     zero, bad. `since_s`: wall clock, of the last change.
     """
 
     up: bool | None = None
-    row: int = 0
+    streak: int = 0
     since_s: float = 0.0
-    last: Answer | None = None
+    last_result: CheckResult | None = None
 
-    def note(self, said: Answer, check: Check, now_s: float) -> bool:
+    def record(self, result: CheckResult, check: HealthCheck, now_s: float) -> bool:
         """Whether the server came or went. The first answer counts by itself."""
-        self.last = said
-        self.row = max(self.row, 0) + 1 if said.ok else min(self.row, 0) - 1
+        self.last_result = result
+        self.streak = max(self.streak, 0) + 1 if result.ok else min(self.streak, 0) - 1
         if self.up is None:
-            up = said.ok
+            up = result.ok
         else:
-            up = self.row >= check.successes or (self.up and self.row > -check.failures)
+            up = self.streak >= check.successes or (self.up and self.streak > -check.failures)
         changed = up is not self.up
         if changed:
             self.up, self.since_s = up, now_s
         return changed
 
 
-class Watch:
+class HealthMonitor:
     """A task for each check. `changed` is called whenever a server came or went, with how it is and was."""
 
-    def __init__(self, asker: Asker, changed: Callable[[Check, Health, bool | None], None]) -> None:
-        self.health: dict[Check, Health] = {}
-        self._asker, self._changed = asker, changed
-        self._tasks: dict[Check, asyncio.Task[None]] = {}
-        self._unasked = set[Check]()
-        self._all_asked = asyncio.Event()
+    def __init__(
+        self, runner: CheckRunner, on_change: Callable[[HealthCheck, ServerHealth, bool | None], None]
+    ) -> None:
+        self.health: dict[HealthCheck, ServerHealth] = {}
+        self._runner, self._on_change = runner, on_change
+        self._tasks: dict[HealthCheck, asyncio.Task[None]] = {}
+        self._unchecked = set[HealthCheck]()
+        self._all_checked = asyncio.Event()
 
-    def follow(self, checks: Iterable[Check], up: Collection[Check] = ()) -> None:
+    def set_checks(self, checks: Iterable[HealthCheck], assumed_up: Collection[HealthCheck] = ()) -> None:
         """From now on these, and no others. `up`: those that count as healthy until they are asked."""
         wanted = dict.fromkeys(checks)
         for check in self._tasks.keys() - wanted.keys():
             self._tasks.pop(check).cancel()
             del self.health[check]
         for check in wanted.keys() - self._tasks.keys():
-            self.health[check] = Health(True if check in up else None)
-            self._tasks[check] = asyncio.create_task(self._keep_asking(check))
-            self._unasked.add(check)
-            self._all_asked.clear()
-        self._unasked &= wanted.keys()
-        self._count()
+            self.health[check] = ServerHealth(True if check in assumed_up else None)
+            self._tasks[check] = asyncio.create_task(self._run_check_loop(check))
+            self._unchecked.add(check)
+            self._all_checked.clear()
+        self._unchecked &= wanted.keys()
+        self._update_all_checked()
 
     @property
-    def healthy(self) -> set[Check]:
+    def healthy(self) -> set[HealthCheck]:
         return {check for check, health in self.health.items() if health.up}
 
-    async def asked(self) -> None:
+    async def wait_until_checked(self) -> None:
         """Returns when each server has answered, or failed to, once."""
-        await self._all_asked.wait()
+        await self._all_checked.wait()
 
-    def _count(self) -> None:
-        if not self._unasked:
-            self._all_asked.set()
+    def _update_all_checked(self) -> None:
+        if not self._unchecked:
+            self._all_checked.set()
 
     async def close(self) -> None:
         tasks = list(self._tasks.values())
-        self.follow(())
+        self.set_checks(())
         await asyncio.gather(*tasks, return_exceptions=True)
 
-    async def _keep_asking(self, check: Check) -> None:
-        health, count, excused = self.health[check], 0, False
+    async def _run_check_loop(self, check: HealthCheck) -> None:
+        health, count, retried = self.health[check], 0, False
         due = time.monotonic()
         while True:
-            brief = bool(check.connects and health.up and health.row > 0 and count % (check.connects + 1))
-            begun = time.monotonic()
+            connect_only = bool(check.connects and health.up and health.streak > 0 and count % (check.connects + 1))
+            started = time.monotonic()
             try:
-                said = await self._asker.ask(check, "connect" if brief else "")
-            except Unasked as why:
-                health.last = answer(False, "server-unasked", why=why)
+                result = await self._runner.run(check, "connect" if connect_only else "")
+            except CheckNotRunError as error:
+                health.last_result = make_result(False, "server-unasked", why=error)
             else:
-                late = not said.ok and time.monotonic() - begun > check.timeout + SLACK_S
-                if late and not excused:  # this machine stood still: the server may have answered in time
-                    excused = True
+                late = not result.ok and time.monotonic() - started > check.timeout + TIMEOUT_SLACK_S
+                if late and not retried:  # this machine stood still: the server may have answered in time
+                    retried = True
                     continue
-                excused = False
-                before = health.up
-                if health.note(said, check, time.time()):
-                    self._changed(check, health, before)
+                retried = False
+                was_up = health.up
+                if health.record(result, check, time.time()):
+                    self._on_change(check, health, was_up)
             count += 1
-            self._unasked.discard(check)
-            self._count()
+            self._unchecked.discard(check)
+            self._update_all_checked()
             due = max(due + check.interval * random.uniform(1 - JITTER, 1), time.monotonic())
             await asyncio.sleep(due - time.monotonic())

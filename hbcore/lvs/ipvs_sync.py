@@ -35,114 +35,119 @@ from hbcore.host.storage import atomic_file
 from hbcore.lvs import desired_table
 
 
-class Copying(Struct, frozen=True):
+class ConnectionSyncConfig(Struct, frozen=True):
     """Through which device connections are copied to the other director, and the number both use (1 to 255)."""
 
     device: str
-    number: int
+    sync_id: int
 
 
-class Kernel:
+class IpvsSynchronizer:
     """`table`: as it was at the last look. `troubles`: what the kernel refuses now."""
 
-    def __init__(self, copying: Copying | None) -> None:
+    def __init__(self, sync: ConnectionSyncConfig | None) -> None:
         self.table: IpvsTable = {}
-        self.troubles: list[Message] = []
-        self._copying = copying
-        self._balancer: IpvsClient | None = None
+        self.errors: list[Message] = []
+        self._sync = sync
+        self._ipvs: IpvsClient | None = None
         self._thread = ThreadPoolExecutor(1)
 
-    async def look(self) -> None:
+    async def refresh(self) -> None:
         """Reads the table, and opens the way to it where that was impossible."""
-        await asyncio.get_running_loop().run_in_executor(self._thread, self._look)
+        await asyncio.get_running_loop().run_in_executor(self._thread, self._refresh)
 
-    async def match(self, wanted: IpvsTable, ours: Collection[IpvsServiceKey]) -> None:
+    async def apply(self, desired: IpvsTable, managed: Collection[IpvsServiceKey]) -> None:
         """Makes the table `wanted`, but for services that are not `ours`."""
-        await asyncio.get_running_loop().run_in_executor(self._thread, self._match, wanted, ours)
+        await asyncio.get_running_loop().run_in_executor(self._thread, self._apply, desired, managed)
 
     async def close(self) -> None:
         """Connections are copied no more. What is in the table stays."""
-        await asyncio.get_running_loop().run_in_executor(self._thread, self._end)
+        await asyncio.get_running_loop().run_in_executor(self._thread, self._close)
         self._thread.shutdown()
 
     # -- in the thread -------------------------------------------------------------------------------------------------
 
-    def _look(self) -> None:
-        self.troubles = []
+    def _refresh(self) -> None:
+        self.errors = []
         try:
-            if self._balancer is None:
-                self._balancer = IpvsClient()
-                self._begin(self._balancer)
-            self.table = self._balancer.read_table()
+            if self._ipvs is None:
+                self._ipvs = IpvsClient()
+                self._configure(self._ipvs)
+            self.table = self._ipvs.read_table()
         except OSError as error:
             code = "lvs-no-kernel" if error.errno == errno.ENOENT else "lvs-no-right"
-            self.troubles = [make_message(code, error=error.strerror)]
+            self.errors = [make_message(code, error=error.strerror)]
 
-    def _begin(self, balancer: IpvsClient) -> None:
+    def _configure(self, ipvs: IpvsClient) -> None:
         """Without these it balances as well, but for the connections of a director that dies."""
         try:
-            balancer.enable_expiry()
-            if self._copying:
-                balancer.start_sync_daemons(self._copying.device, self._copying.number)
+            ipvs.enable_expiry()
+            if self._sync:
+                ipvs.start_sync_daemons(self._sync.device, self._sync.sync_id)
         except OSError as error:
-            self.troubles.append(make_message("lvs-no-copies", error=error.strerror))
+            self.errors.append(make_message("lvs-no-copies", error=error.strerror))
 
-    def _end(self) -> None:
-        if self._balancer is not None:
+    def _close(self) -> None:
+        if self._ipvs is not None:
             with suppress(OSError):  # it copied none
-                self._balancer.stop_sync_daemons()
-            self._balancer.close()
+                self._ipvs.stop_sync_daemons()
+            self._ipvs.close()
 
-    def _match(self, wanted: IpvsTable, ours: Collection[IpvsServiceKey]) -> None:
-        if self._balancer is None:
+    def _apply(self, desired: IpvsTable, managed: Collection[IpvsServiceKey]) -> None:
+        if self._ipvs is None:
             return
-        lost = set[IpvsServiceKey]()
-        changes = list(desired_table.changes(self.table, wanted, ours))
+        failed = set[IpvsServiceKey]()
+        changes = list(desired_table.diff(self.table, desired, managed))
         for change in changes:
-            if change.service in lost:
+            if change.service in failed:
                 continue
             try:
-                self._make(self._balancer, change)
+                self._apply_change(self._ipvs, change)
             except OSError as error:
                 if change.server is None:
-                    lost.add(change.service)
-                self.troubles.append(_refused(change, error))
-        if self.troubles:
-            self.table = self._balancer.read_table()
+                    failed.add(change.service)
+                self.errors.append(_describe_failure(change, error))
+        if self.errors:
+            self.table = self._ipvs.read_table()
         elif changes:
-            others = {service: entry for service, entry in self.table.items() if service not in ours}
-            self.table = {**others, **{service: self._counted(service, entry) for service, entry in wanted.items()}}
+            unmanaged = {service: entry for service, entry in self.table.items() if service not in managed}
+            self.table = {
+                **unmanaged,
+                **{service: self._with_connections(service, entry) for service, entry in desired.items()},
+            }
 
-    def _counted(self, service: IpvsServiceKey, entry: IpvsEntry) -> IpvsEntry:
+    def _with_connections(self, service: IpvsServiceKey, entry: IpvsEntry) -> IpvsEntry:
         """With the connections of the last look."""
-        before = self.table.get(service)
-        return replace(entry, connections=before.connections) if before else entry
+        previous = self.table.get(service)
+        return replace(entry, connections=previous.connections) if previous else entry
 
     @staticmethod
-    def _make(balancer: IpvsClient, change: desired_table.Change) -> None:
+    def _apply_change(ipvs: IpvsClient, change: desired_table.IpvsChange) -> None:
         if change.server is None:
-            balancer.change_service(
-                change.verb, change.service, change.to if isinstance(change.to, IpvsServiceOptions) else None
+            ipvs.change_service(
+                change.verb,
+                change.service,
+                change.settings if isinstance(change.settings, IpvsServiceOptions) else None,
             )
         else:
-            balancer.change_server(
+            ipvs.change_server(
                 change.verb,
                 change.service,
                 change.server,
-                change.to if isinstance(change.to, IpvsServerOptions) else None,
+                change.settings if isinstance(change.settings, IpvsServerOptions) else None,
             )
 
 
-def _refused(change: desired_table.Change, error: OSError) -> Message:
+def _describe_failure(change: desired_table.IpvsChange, error: OSError) -> Message:
     """ENOENT for a service: the kernel knows no such scheduler (ip_vs_ctl.c, ip_vs_add_service)."""
-    service, why = desired_table.called(change.service), os.strerror(error.errno or 0)
-    if isinstance(change.to, IpvsServiceOptions) and error.errno == errno.ENOENT:
-        return make_message("lvs-no-scheduler", service=service, scheduler=change.to.scheduler)
+    service, reason = desired_table.format_service(change.service), os.strerror(error.errno or 0)
+    if isinstance(change.settings, IpvsServiceOptions) and error.errno == errno.ENOENT:
+        return make_message("lvs-no-scheduler", service=service, scheduler=change.settings.scheduler)
     server = format_endpoint(change.server.ip, change.server.port) if change.server else service
-    return make_message("lvs-refused", service=service, server=server, error=why)
+    return make_message("lvs-refused", service=service, server=server, error=reason)
 
 
-class Ours:
+class ManagedServices:
     """`path`: where they are noted; None for a director that nobody replaces."""
 
     def __init__(self, path: Path | None) -> None:
@@ -152,7 +157,7 @@ class Ours:
             if path is not None:
                 self.services = frozenset(msgspec.json.decode(path.read_bytes(), type=list[IpvsServiceKey]))
 
-    def put(self, services: AbstractSet[IpvsServiceKey]) -> None:
+    def save(self, services: AbstractSet[IpvsServiceKey]) -> None:
         if services == self.services:
             return
         self.services = frozenset(services)

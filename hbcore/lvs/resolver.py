@@ -10,40 +10,40 @@ import socket
 from collections.abc import Callable, Iterable
 from ipaddress import ip_address
 
-AGAIN_S = 5.0
+RETRY_INTERVAL_S = 5.0
 
 
-class Names:
+class HostResolver:
     """`known`: by name, all its addresses; an address stands for itself. `found` is called for each new one."""
 
-    def __init__(self, found: Callable[[], None]) -> None:
-        self.known: dict[str, tuple[str, ...]] = {}
-        self._found = found
-        self._asking: dict[str, asyncio.Task[None]] = {}
+    def __init__(self, on_resolved: Callable[[], None]) -> None:
+        self.addresses: dict[str, tuple[str, ...]] = {}
+        self._on_resolved = on_resolved
+        self._lookups: dict[str, asyncio.Task[None]] = {}
 
     @property
-    def missing(self) -> list[str]:
-        return sorted(self._asking)
+    def unresolved(self) -> list[str]:
+        return sorted(self._lookups)
 
-    def follow(self, names: Iterable[str]) -> None:
+    def set_names(self, names: Iterable[str]) -> None:
         """From now on these, and no others."""
         wanted = set(names)
-        for name in self._asking.keys() - wanted:
-            self._asking.pop(name).cancel()
-        self.known = {name: ips for name, ips in self.known.items() if name in wanted}
-        for name in wanted - self.known.keys() - self._asking.keys():
+        for name in self._lookups.keys() - wanted:
+            self._lookups.pop(name).cancel()
+        self.addresses = {name: ips for name, ips in self.addresses.items() if name in wanted}
+        for name in wanted - self.addresses.keys() - self._lookups.keys():
             try:
-                self.known[name] = (str(ip_address(name)),)
+                self.addresses[name] = (str(ip_address(name)),)
             except ValueError:
-                self._asking[name] = asyncio.create_task(self._ask(name))
+                self._lookups[name] = asyncio.create_task(self._resolve(name))
 
-    async def _ask(self, name: str) -> None:
+    async def _resolve(self, name: str) -> None:
         loop = asyncio.get_running_loop()
-        while name not in self.known:
+        while name not in self.addresses:
             try:
-                found = await loop.getaddrinfo(name, None, type=socket.SOCK_STREAM)
-                self.known[name] = tuple(str(one[4][0]) for one in found)
+                infos = await loop.getaddrinfo(name, None, type=socket.SOCK_STREAM)
+                self.addresses[name] = tuple(str(info[4][0]) for info in infos)
             except (OSError, UnicodeError):
-                await asyncio.sleep(AGAIN_S)
-        del self._asking[name]
-        self._found()
+                await asyncio.sleep(RETRY_INTERVAL_S)
+        del self._lookups[name]
+        self._on_resolved()

@@ -232,8 +232,8 @@ def schema() -> Iterator[str]:
         "tunnel-setup": Setup,
         "tunnel-addresses": Addresses,
         "tunnel-error": Trouble,
-        "director-command": control_socket.Order,
-        "director-event": control_socket.News,
+        "director-command": control_socket.DirectorRequest,
+        "director-event": control_socket.DirectorLogEntry,
     }
     seen: dict[type, str] = {}
     for name, kind in zip(roots, inspect.multi_type_info(roots.values()), strict=True):

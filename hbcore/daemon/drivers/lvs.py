@@ -89,7 +89,7 @@ class Directors:
                 self._children.kill(place)
 
     async def _follow(self, path: Path) -> None:
-        async for news in control_socket.news(path):
+        async for news in control_socket.follow_log(path):
             self._told(
                 news.code,
                 {name: with_ref(text, news.refs.get(name)) for name, text in news.args.items()},
@@ -106,7 +106,7 @@ class Directors:
 
     async def _shown(self, file: Path) -> LvsDirector:
         try:
-            return await control_socket.ask(self._doors[file], "status", SHOWN_S)
+            return await control_socket.request(self._doors[file], "status", SHOWN_S)
         except TimeoutError:
             return LvsDirector(
                 file=str(file), troubles=[make_message("director-silent", path=file, seconds=f"{SHOWN_S:g}")]
@@ -124,7 +124,7 @@ class Directors:
                 {"path": str(file)},
             )
         try:
-            found = await control_socket.ask(self._doors[file], operation, timeout_s)
+            found = await control_socket.request(self._doors[file], operation, timeout_s)
         except (TimeoutError, KeyError):
             unsure = OperationOutcome.FAILED if operation == "start" else OperationOutcome.UNKNOWN
             return unsure, "director-silent", {"path": str(file), "seconds": f"{timeout_s:g}"}

@@ -10,12 +10,12 @@ from msgspec import Struct
 
 from hbcore.api.sanitize import sanitize_text
 
-MAX_BODY = 256 * 1024
-SEARCH_S = 0.05
-MAX_SAID = 200  # of what a server says, a person reads so much
+MAX_BODY_BYTES = 256 * 1024
+REGEX_TIMEOUT_S = 0.05
+MAX_QUOTED_CHARS = 200  # of what a server says, a person reads so much
 
 
-class Check(Struct, frozen=True):
+class HealthCheck(Struct, frozen=True):
     """How one server is asked. Services that ask a server the same question share its answer. Times are seconds."""
 
     ip: str
@@ -39,7 +39,7 @@ class Check(Struct, frozen=True):
     protocol: str = "tcp"  # that is balanced: tcp, udp, or fwm for a mark
 
 
-class Answer(Struct, frozen=True):
+class CheckResult(Struct, frozen=True):
     """`code` and `args` are the sentence that a person reads of it."""
 
     ok: bool
@@ -47,42 +47,42 @@ class Answer(Struct, frozen=True):
     args: tuple[tuple[str, str], ...] = ()
 
 
-class Failure(Exception):
+class CheckFailedError(Exception):
     """Ends a check: the server is not healthy, for this reason."""
 
     def __init__(self, code: str, /, **args: object) -> None:
         super().__init__(code)
-        self.answer = answer(False, code, **args)
+        self.result = make_result(False, code, **args)
 
 
-def answer(ok: bool, code: str, /, **args: object) -> Answer:
-    return Answer(ok, code, tuple((name, quoted(str(value))) for name, value in args.items()))
+def make_result(ok: bool, code: str, /, **args: object) -> CheckResult:
+    return CheckResult(ok, code, tuple((name, sanitize_reply(str(value))) for name, value in args.items()))
 
 
-def found(check: Check, text: bytes) -> Answer:
+def evaluate_body(check: HealthCheck, body: bytes) -> CheckResult:
     """Whether a server's text has what the file says it should have."""
-    return answer(True, "server-well") if fits(check, text) else other(check)
+    return make_result(True, "server-well") if matches_expected(check, body) else mismatch_result(check)
 
 
-def other(check: Check) -> Answer:
-    return answer(False, "server-other-text", pattern=check.receive)
+def mismatch_result(check: HealthCheck) -> CheckResult:
+    return make_result(False, "server-other-text", pattern=check.receive)
 
 
-def fits(check: Check, text: bytes) -> bool:
+def matches_expected(check: HealthCheck, text: bytes) -> bool:
     """Raises Failure where the search takes long: a server could choose its text so, and no other one is asked then."""
     try:
-        return not check.receive or regex.search(os.fsencode(check.receive), text, timeout=SEARCH_S) is not None
+        return not check.receive or regex.search(os.fsencode(check.receive), text, timeout=REGEX_TIMEOUT_S) is not None
     except TimeoutError:
-        raise Failure("server-hard-text", pattern=check.receive) from None
+        raise CheckFailedError("server-hard-text", pattern=check.receive) from None
 
 
-def quoted(text: bytes | str) -> str:
+def sanitize_reply(text: bytes | str) -> str:
     """What a server said, fit for a sentence."""
     data = os.fsencode(text) if isinstance(text, str) else text
-    return sanitize_text(data.decode("utf-8", "replace"), MAX_SAID)
+    return sanitize_text(data.decode("utf-8", "replace"), MAX_QUOTED_CHARS)
 
 
-def reason(error: OSError) -> str:
+def describe_os_error(error: OSError) -> str:
     """TLS has errors of its own below the same numbers."""
     if isinstance(error, ssl.SSLError):
         return f"TLS, {error.reason or error}"

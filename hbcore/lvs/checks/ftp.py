@@ -7,33 +7,40 @@ import re
 
 from msgspec.structs import replace
 
-from hbcore.lvs.checks.base import MAX_BODY, Answer, Check, Failure, answer, found
-from hbcore.lvs.checks.line_protocols import FTP, converse, heard
-from hbcore.lvs.checks.stream import body_of, opened
+from hbcore.lvs.checks.base import (
+    MAX_BODY_BYTES,
+    CheckFailedError,
+    CheckResult,
+    HealthCheck,
+    evaluate_body,
+    make_result,
+)
+from hbcore.lvs.checks.line_protocols import FTP, expect_line, run_dialog
+from hbcore.lvs.checks.stream import open_stream, read_body
 
 
-async def ftp(check: Check) -> Answer:
+async def check_ftp(check: HealthCheck) -> CheckResult:
     """Without `request`, a server that lets us in is healthy."""
     check = replace(check, login=check.login or "anonymous", passwd=check.passwd or "hbcored@localhost")
-    async with opened(check) as (reader, writer):
-        await converse(check, FTP, reader, writer)
+    async with open_stream(check) as (reader, writer):
+        await run_dialog(check, FTP, reader, writer)
         if not check.request:
             writer.write(b"QUIT\r\n")
-            return answer(True, "server-well")
+            return make_result(True, "server-well")
         # The address that PASV names is not used: behind a router it is a foreign one.
         writer.write(b"EPSV\r\n" if ":" in check.ip else b"PASV\r\n")
-        place = await heard(reader, "22[79] ", FTP.more)
-        port = re.search(r"\|(\d+)\|\)|,(\d+),(\d+)\D*$", place)
-        if port is None:
-            raise ValueError(place)
-        number = int(port[1]) if port[1] else int(port[2]) * 256 + int(port[3])
-        async with opened(check, port=number) as (data, _):
+        reply = await expect_line(reader, "22[79] ", FTP.continuation)
+        match = re.search(r"\|(\d+)\|\)|,(\d+),(\d+)\D*$", reply)
+        if match is None:
+            raise ValueError(reply)
+        data_port = int(match[1]) if match[1] else int(match[2]) * 256 + int(match[3])
+        async with open_stream(check, port=data_port) as (data_reader, _):
             writer.write(b"RETR /" + os.fsencode(check.request.lstrip("/")) + b"\r\n")
-            await heard(reader, r"1\d\d(?!-)", FTP.more)
-            body = await body_of(data)
-        if len(body) < MAX_BODY:
-            await heard(reader, r"2\d\d(?!-)", FTP.more)
+            await expect_line(reader, r"1\d\d(?!-)", FTP.continuation)
+            body = await read_body(data_reader)
+        if len(body) < MAX_BODY_BYTES:
+            await expect_line(reader, r"2\d\d(?!-)", FTP.continuation)
         writer.write(b"QUIT\r\n")
     if not body:
-        raise Failure("server-empty")
-    return found(check, body)
+        raise CheckFailedError("server-empty")
+    return evaluate_body(check, body)

@@ -8,68 +8,72 @@ from __future__ import annotations
 import asyncio
 import os
 
-from hbcore.lvs.checks.base import MAX_BODY, Answer, Check, Failure, found
-from hbcore.lvs.checks.stream import opened
+from hbcore.lvs.checks.base import MAX_BODY_BYTES, CheckFailedError, CheckResult, HealthCheck, evaluate_body
+from hbcore.lvs.checks.stream import open_stream
 
-INTEGER, OCTETS, ENUMERATED, BOOLEAN, SEQUENCE = 0x02, 0x04, 0x0A, 0x01, 0x30
-BIND, BOUND, SEARCH, ENTRY, REFERENCE = 0x60, 0x61, 0x63, 0x64, 0x73
-SIMPLE, PRESENT = 0x80, 0x87  # a password; a filter that asks for an attribute
+INTEGER, OCTET_STRING, ENUMERATED, BOOLEAN, SEQUENCE = 0x02, 0x04, 0x0A, 0x01, 0x30
+BIND_REQUEST, BIND_RESPONSE, SEARCH_REQUEST, SEARCH_ENTRY, SEARCH_REFERENCE = 0x60, 0x61, 0x63, 0x64, 0x73
+SIMPLE_AUTH, FILTER_PRESENT = 0x80, 0x87  # a password; a filter that asks for an attribute
 NO_SUCH_OBJECT = 32
 
 
-async def ldap(check: Check) -> Answer:
+async def check_ldap(check: HealthCheck) -> CheckResult:
     """`request` is the name of an entry, empty for the one that each server has, and `receive` has to fit its name."""
-    named = bool(check.login and check.passwd)
-    login, passwd = (os.fsencode(text if named else "") for text in (check.login, check.passwd))
-    async with opened(check, tls=check.kind == "ldaps") as (reader, writer):
-        writer.write(_asked(1, _part(BIND, _part(INTEGER, b"\3"), _part(OCTETS, login), _part(SIMPLE, passwd))))
-        kind, body = await _reply(reader)
-        if kind != BOUND:
-            raise ValueError(kind)
-        if _taken(body)[1] != b"\0":
-            raise Failure("server-login")
-        none = _part(INTEGER, b"\0")
-        search = (
-            *(_part(OCTETS, os.fsencode(check.request)), _part(ENUMERATED, b"\0"), _part(ENUMERATED, b"\0")),
-            *(none, none, _part(BOOLEAN, b"\0"), _part(PRESENT, b"objectClass")),
-            _part(SEQUENCE, _part(OCTETS, b"1.1")),  # no attributes
+    has_credentials = bool(check.login and check.passwd)
+    login, passwd = (os.fsencode(text if has_credentials else "") for text in (check.login, check.passwd))
+    async with open_stream(check, tls=check.kind == "ldaps") as (reader, writer):
+        writer.write(
+            _encode_request(
+                1, _tlv(BIND_REQUEST, _tlv(INTEGER, b"\3"), _tlv(OCTET_STRING, login), _tlv(SIMPLE_AUTH, passwd))
+            )
         )
-        writer.write(_asked(2, _part(SEARCH, *search)))
-        while (kind := (reply := await _reply(reader))[0]) == REFERENCE:
+        tag, body = await _read_response(reader)
+        if tag != BIND_RESPONSE:
+            raise ValueError(tag)
+        if _split_tlv(body)[1] != b"\0":
+            raise CheckFailedError("server-login")
+        zero = _tlv(INTEGER, b"\0")
+        search = (
+            *(_tlv(OCTET_STRING, os.fsencode(check.request)), _tlv(ENUMERATED, b"\0"), _tlv(ENUMERATED, b"\0")),
+            *(zero, zero, _tlv(BOOLEAN, b"\0"), _tlv(FILTER_PRESENT, b"objectClass")),
+            _tlv(SEQUENCE, _tlv(OCTET_STRING, b"1.1")),  # no attributes
+        )
+        writer.write(_encode_request(2, _tlv(SEARCH_REQUEST, *search)))
+        while (tag := (reply := await _read_response(reader))[0]) == SEARCH_REFERENCE:
             pass
-        writer.write(_asked(3, b"\x42\0"))  # unbind
-    if kind == ENTRY:
-        return found(check, _taken(reply[1])[1])
-    status = int.from_bytes(_taken(reply[1])[1], "big")
+        writer.write(_encode_request(3, b"\x42\0"))  # unbind
+    if tag == SEARCH_ENTRY:
+        return evaluate_body(check, _split_tlv(reply[1])[1])
+    status = int.from_bytes(_split_tlv(reply[1])[1], "big")
     if status in (0, NO_SUCH_OBJECT):
-        raise Failure("server-empty")
-    raise Failure("server-status", status=status, reason="(LDAP)")
+        raise CheckFailedError("server-empty")
+    raise CheckFailedError("server-status", status=status, reason="(LDAP)")
 
 
-def _part(tag: int, *parts: bytes) -> bytes:
+def _tlv(tag: int, *parts: bytes) -> bytes:
     body = b"".join(parts)
     size = len(body).to_bytes(4, "big")
     return bytes([tag]) + (size[3:] if len(body) < 128 else b"\x84" + size) + body
 
 
-def _asked(number: int, operation: bytes) -> bytes:
-    return _part(SEQUENCE, _part(INTEGER, bytes([number])), operation)
+def _encode_request(message_id: int, operation: bytes) -> bytes:
+    return _tlv(SEQUENCE, _tlv(INTEGER, bytes([message_id])), operation)
 
 
-async def _reply(reader: asyncio.StreamReader) -> tuple[int, bytes]:
+async def _read_response(reader: asyncio.StreamReader) -> tuple[int, bytes]:
     """What kind of answer it is, and its parts."""
-    head = await reader.readexactly(2)
-    if head[1] & 0x80:
-        head += await reader.readexactly(head[1] & 0x7F)
-    size = int.from_bytes(head[2:], "big") if head[1] & 0x80 else head[1]
-    if head[0] != SEQUENCE or size > MAX_BODY:
-        raise ValueError(head)
-    _, _, operation = _taken(await reader.readexactly(size))
-    kind, body, _ = _taken(operation)
-    return kind, body
+    header = await reader.readexactly(2)
+    if header[1] & 0x80:
+        header += await reader.readexactly(header[1] & 0x7F)
+    size = int.from_bytes(header[2:], "big") if header[1] & 0x80 else header[1]
+    if header[0] != SEQUENCE or size > MAX_BODY_BYTES:
+        raise ValueError(header)
+    _, _, operation = _split_tlv(await reader.readexactly(size))
+    tag, body, _ = _split_tlv(operation)
+    return tag, body
 
 
-def _taken(data: bytes) -> tuple[int, bytes, bytes]:
+def _split_tlv(data: bytes) -> tuple[int, bytes, bytes]:
     """Tag and body of the first part, and what follows it."""
     start = 2 + (data[1] & 0x7F if data[1] & 0x80 else 0)
     size = int.from_bytes(data[2:start], "big") if data[1] & 0x80 else data[1]

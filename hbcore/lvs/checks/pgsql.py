@@ -13,26 +13,26 @@ import struct
 from collections.abc import Callable
 from typing import Any
 
-from hbcore.lvs.checks.base import Answer, Check, Failure, answer, quoted
-from hbcore.lvs.checks.stream import MAX_STREAM, opened, unverified
+from hbcore.lvs.checks.base import CheckFailedError, CheckResult, HealthCheck, make_result, sanitize_reply
+from hbcore.lvs.checks.stream import MAX_STREAM_BYTES, open_stream, unverified_tls_context
 
 # PostgreSQL manual, "Message Formats"
 SSL_REQUEST = struct.pack("!II", 8, 80877103)
 MESSAGE_HEADER = struct.Struct("!cI")  # type, and length including the length field
 SASL_CONTINUE = struct.pack("!I", 11)
-MAX_ROUNDS = 100_000  # of a hash, as the server says; 4096 are usual, and these take 30 ms
+MAX_SCRAM_ITERATIONS = 100_000  # of a hash, as the server says; 4096 are usual, and these take 30 ms
 
 
-async def pgsql(check: Check) -> Answer:
+async def check_pgsql(check: HealthCheck) -> CheckResult:
     """Log in, with TLS if the server offers it, and run `check.request`."""
     import asyncpg
 
-    async with opened(check) as (reader, writer):
+    async with open_stream(check) as (reader, writer):
         # Negotiated here so that the limits apply to the decrypted stream, and PGSSL* and ~/.postgresql are ignored.
         writer.write(SSL_REQUEST)
         reply = await reader.readexactly(1)
         if reply == b"S":
-            await writer.start_tls(unverified())
+            await writer.start_tls(unverified_tls_context())
         elif reply != b"N":
             raise ValueError("invalid reply to SSLRequest")
         loop = GuardedLoop(reader, writer.transport)
@@ -43,14 +43,14 @@ async def pgsql(check: Check) -> Answer:
             reported = error.__cause__ if isinstance(error, asyncpg.ConnectionDoesNotExistError) else error
             if isinstance(reported, asyncpg.PostgresError):
                 text = str(reported.args[0])
-                raise Failure("server-said", said=quoted(_without_password(text, check))) from None
+                raise CheckFailedError("server-said", said=sanitize_reply(_without_password(text, check))) from None
             raise loop.error or error from None
         finally:
             loop.disconnect()
-    return answer(has_row, "server-well" if has_row else "server-empty")
+    return make_result(has_row, "server-well" if has_row else "server-empty")
 
 
-async def _query_has_row(check: Check, loop: GuardedLoop) -> bool:
+async def _query_has_row(check: HealthCheck, loop: GuardedLoop) -> bool:
     import asyncpg
 
     try:
@@ -69,7 +69,7 @@ async def _query_has_row(check: Check, loop: GuardedLoop) -> bool:
             loop=loop,
         )
     except asyncpg.InterfaceError:  # unsupported authentication method, or a wrong SCRAM signature
-        raise Failure("server-login") from None
+        raise CheckFailedError("server-login") from None
     try:
         return await connection.fetchrow(check.request) is not None
     except asyncpg.PostgresSyntaxError:
@@ -80,7 +80,7 @@ async def _query_has_row(check: Check, loop: GuardedLoop) -> bool:
         connection.terminate()
 
 
-def _without_password(text: str, check: Check) -> str:
+def _without_password(text: str, check: HealthCheck) -> str:
     """Mask the password, which a server that receives it in clear text could repeat in its error."""
     return text.replace(check.passwd, "***") if check.passwd else text
 
@@ -124,13 +124,13 @@ class GuardedLoop:
             while True:
                 header = await self._reader.readexactly(MESSAGE_HEADER.size)
                 kind, length = MESSAGE_HEADER.unpack(header)
-                if length > MAX_STREAM:
-                    raise Failure("server-endless")
+                if length > MAX_STREAM_BYTES:
+                    raise CheckFailedError("server-endless")
                 body = await self._reader.readexactly(length - 4)  # ValueError if negative
                 if kind == b"R" and body.startswith(SASL_CONTINUE):
                     # RFC 5802, section 5: there is one challenge, and `i` is its iteration count.
-                    if challenged or any(int(count) > MAX_ROUNDS for count in re.findall(rb"i=(\d+)", body)):
-                        raise Failure("server-login")
+                    if challenged or any(int(count) > MAX_SCRAM_ITERATIONS for count in re.findall(rb"i=(\d+)", body)):
+                        raise CheckFailedError("server-login")
                     challenged = True
                 protocol.data_received(header + body)
         except Exception as error:

@@ -8,16 +8,16 @@ import itertools
 from hbcore.host import clock
 from hbcore.links.ping import Pinger
 from hbcore.links.sockets import LinkError
-from hbcore.lvs.checks.base import Answer, Check, Failure, answer
+from hbcore.lvs.checks.base import CheckFailedError, CheckResult, HealthCheck, make_result
 
 
-class Ping:
+class PingChecker:
     """One socket of each family for all servers, opened for the first of them; `close` it."""
 
     def __init__(self) -> None:
-        self._pingers = {six: Pinger(clock, ipv6=six) for six in (False, True)}
-        self._numbers = itertools.count()
-        self._waiting: dict[str, asyncio.Future[None]] = {}
+        self._pingers = {ipv6: Pinger(clock, ipv6=ipv6) for ipv6 in (False, True)}
+        self._request_ids = itertools.count()
+        self._pending: dict[str, asyncio.Future[None]] = {}
 
     def close(self) -> None:
         for pinger in self._pingers.values():
@@ -25,29 +25,29 @@ class Ping:
                 asyncio.get_running_loop().remove_reader(pinger.fileno())
                 pinger.close()
 
-    async def ask(self, check: Check) -> Answer:
+    async def run(self, check: HealthCheck) -> CheckResult:
         """`checkcount` questions at most, spread over the time that there is."""
         pinger = self._pingers[":" in check.ip]
         if pinger.closed:
             try:
                 pinger.open()
             except LinkError as error:
-                raise Failure(error.code, **error.details) from None
-            asyncio.get_running_loop().add_reader(pinger.fileno(), self._read, pinger)
-        number = str(next(self._numbers))
-        answered = self._waiting[number] = asyncio.get_running_loop().create_future()
+                raise CheckFailedError(error.code, **error.details) from None
+            asyncio.get_running_loop().add_reader(pinger.fileno(), self._read_replies, pinger)
+        request_id = str(next(self._request_ids))
+        replied = self._pending[request_id] = asyncio.get_running_loop().create_future()
         try:
             for _ in range(check.tries):
-                self._read(pinger)  # so that the answers to a thousand questions at once find room
-                pinger.send(check.ip, clock.now_ns(), number)
-                if (await asyncio.wait([answered], timeout=check.timeout / check.tries))[0]:
-                    return answer(True, "server-pinged")
+                self._read_replies(pinger)  # so that the answers to a thousand questions at once find room
+                pinger.send(check.ip, clock.now_ns(), request_id)
+                if (await asyncio.wait([replied], timeout=check.timeout / check.tries))[0]:
+                    return make_result(True, "server-pinged")
         finally:
-            del self._waiting[number]
+            del self._pending[request_id]
         raise TimeoutError
 
-    def _read(self, pinger: Pinger) -> None:
+    def _read_replies(self, pinger: Pinger) -> None:
         for reply in pinger.drain():
-            waiting = self._waiting.get(reply.target)
-            if waiting and not waiting.done():
-                waiting.set_result(None)
+            future = self._pending.get(reply.target)
+            if future and not future.done():
+                future.set_result(None)

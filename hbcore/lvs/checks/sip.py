@@ -5,50 +5,50 @@ from __future__ import annotations
 import os
 import socket
 
-from hbcore.lvs.checks.base import Answer, Check, Failure, answer, quoted
-from hbcore.lvs.checks.datagram import replied
-from hbcore.lvs.checks.line_protocols import heard
-from hbcore.lvs.checks.stream import opened
+from hbcore.lvs.checks.base import CheckFailedError, CheckResult, HealthCheck, make_result, sanitize_reply
+from hbcore.lvs.checks.datagram import query_udp
+from hbcore.lvs.checks.line_protocols import expect_line
+from hbcore.lvs.checks.stream import open_stream
 
-GOOD, PROVISIONAL = "SIP/2.0 200", "SIP/2.0 1"
+STATUS_OK, STATUS_PROVISIONAL = "SIP/2.0 200", "SIP/2.0 1"
 
 
-async def sip(check: Check) -> Answer:
+async def check_sip(check: HealthCheck) -> CheckResult:
     """RFC 3261, 11. By the protocol that is balanced."""
     if check.protocol == "udp":
-        question = _options(check, "UDP", _own_ip(check))
-        reply = await replied(check, question, lambda reply: not reply.startswith(PROVISIONAL.encode()))
-        if not reply.startswith(GOOD.encode()):
-            raise Failure("server-said", said=quoted(reply.partition(b"\n")[0]))
-        return answer(True, "server-well")
-    async with opened(check) as (reader, writer):
-        writer.write(_options(check, "TCP", writer.get_extra_info("sockname")[0]))
-        await heard(reader, GOOD, rf"{PROVISIONAL}|(?!SIP/)")
-    return answer(True, "server-well")
+        request = _build_options(check, "UDP", _find_source_ip(check))
+        reply = await query_udp(check, request, lambda reply: not reply.startswith(STATUS_PROVISIONAL.encode()))
+        if not reply.startswith(STATUS_OK.encode()):
+            raise CheckFailedError("server-said", said=sanitize_reply(reply.partition(b"\n")[0]))
+        return make_result(True, "server-well")
+    async with open_stream(check) as (reader, writer):
+        writer.write(_build_options(check, "TCP", writer.get_extra_info("sockname")[0]))
+        await expect_line(reader, STATUS_OK, rf"{STATUS_PROVISIONAL}|(?!SIP/)")
+    return make_result(True, "server-well")
 
 
-def _own_ip(check: Check) -> str:
+def _find_source_ip(check: HealthCheck) -> str:
     """From which this machine speaks to the server."""
     with socket.socket(socket.AF_INET6 if ":" in check.ip else socket.AF_INET, socket.SOCK_DGRAM) as sock:
         sock.connect((check.ip, check.port))
         return str(sock.getsockname()[0])
 
 
-def _options(check: Check, transport: str, own: str) -> bytes:
+def _build_options(check: HealthCheck, transport: str, local: str) -> bytes:
     """`rport`: the answer comes to the port that asked (RFC 3581)."""
-    own, there = (f"[{ip}]" if ":" in ip else ip for ip in (own, check.ip))
-    whom = f"sip:{check.login or f'{there}:{check.port}'}"
-    mark = os.urandom(8).hex()
+    local, remote = (f"[{ip}]" if ":" in ip else ip for ip in (local, check.ip))
+    uri = f"sip:{check.login or f'{remote}:{check.port}'}"
+    tag = os.urandom(8).hex()
     return "\r\n".join(
         [
-            f"OPTIONS {whom} SIP/2.0",
-            f"Via: SIP/2.0/{transport} {own};branch=z9hG4bK{mark};rport",
+            f"OPTIONS {uri} SIP/2.0",
+            f"Via: SIP/2.0/{transport} {local};branch=z9hG4bK{tag};rport",
             "Max-Forwards: 70",
-            f"From: <sip:hbcored@{own}>;tag={mark}",
-            f"To: <{whom}>",
-            f"Call-ID: {mark}@{own}",
+            f"From: <sip:hbcored@{local}>;tag={tag}",
+            f"To: <{uri}>",
+            f"Call-ID: {tag}@{local}",
             "CSeq: 1 OPTIONS",
-            f"Contact: <sip:hbcored@{own}>",
+            f"Contact: <sip:hbcored@{local}>",
             "Accept: application/sdp",
             "Content-Length: 0",
             "\r\n",

@@ -13,27 +13,27 @@ from contextlib import asynccontextmanager
 from functools import cache
 from typing import Any, Protocol
 
-from hbcore.lvs.checks.base import MAX_BODY, Answer, Check, Failure, answer
+from hbcore.lvs.checks.base import MAX_BODY_BYTES, CheckFailedError, CheckResult, HealthCheck, make_result
 
-MAX_LINE = 8 * 1024
-MAX_STREAM = 4 * MAX_BODY
+MAX_LINE_BYTES = 8 * 1024
+MAX_STREAM_BYTES = 4 * MAX_BODY_BYTES
 
 
-class Bounded(asyncio.StreamReader):
+class BoundedReader(asyncio.StreamReader):
     """Fails after MAX_STREAM bytes."""
 
-    _left = MAX_STREAM
+    _remaining = MAX_STREAM_BYTES
 
     def feed_data(self, data: Any) -> None:
-        self._left -= len(data)
-        if self._left < 0:
-            self.set_exception(Failure("server-endless"))
+        self._remaining -= len(data)
+        if self._remaining < 0:
+            self.set_exception(CheckFailedError("server-endless"))
         else:
             super().feed_data(data)
 
 
 @cache
-def unverified() -> ssl.SSLContext:
+def unverified_tls_context() -> ssl.SSLContext:
     """The servers have names of the service, or none, so that a certificate proves nothing."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
@@ -45,24 +45,24 @@ class _Readable(Protocol):
     async def read(self, n: int, /) -> bytes: ...
 
 
-async def body_of(reader: _Readable) -> bytes:
+async def read_body(reader: _Readable) -> bytes:
     """All that comes until the end, and at most MAX_BODY bytes."""
     body = b""
-    while len(body) < MAX_BODY and (more := await reader.read(MAX_BODY - len(body))):
-        body += more
+    while len(body) < MAX_BODY_BYTES and (chunk := await reader.read(MAX_BODY_BYTES - len(body))):
+        body += chunk
     return body
 
 
 @asynccontextmanager
-async def opened(
-    check: Check, *, port: int = 0, tls: bool = False
-) -> AsyncIterator[tuple[Bounded, asyncio.StreamWriter]]:
+async def open_stream(
+    check: HealthCheck, *, port: int = 0, tls: bool = False
+) -> AsyncIterator[tuple[BoundedReader, asyncio.StreamWriter]]:
     """`port`: instead of the check's own."""
     loop = asyncio.get_running_loop()
-    reader = Bounded(limit=MAX_LINE)
+    reader = BoundedReader(limit=MAX_LINE_BYTES)
     protocol = asyncio.StreamReaderProtocol(reader)
     transport, _ = await loop.create_connection(
-        lambda: protocol, check.ip, port or check.port, ssl=unverified() if tls else None
+        lambda: protocol, check.ip, port or check.port, ssl=unverified_tls_context() if tls else None
     )
     writer = asyncio.StreamWriter(transport, protocol, reader, loop)
     try:
@@ -73,8 +73,8 @@ async def opened(
             writer.transport.abort()  # with TLS, close() keeps the socket for up to 30 s to await the server's reply
 
 
-async def connect(check: Check) -> Answer:
+async def check_connect(check: HealthCheck) -> CheckResult:
     with socket.socket(socket.AF_INET6 if ":" in check.ip else socket.AF_INET) as sock:
         sock.setblocking(False)
         await asyncio.get_running_loop().sock_connect(sock, (check.ip, check.port))
-    return answer(True, "server-connected")
+    return make_result(True, "server-connected")

@@ -14,19 +14,19 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.host.netlink.ipvs import IpvsServiceKey
-from hbcore.lvs.checks.base import Check, Failure, answer, found
-from hbcore.lvs.checks.runner import Asker, Unasked
-from hbcore.lvs.config_watcher import Source
-from hbcore.lvs.health_monitor import SLACK_S, Health, Watch
-from hbcore.lvs.ipvs_sync import Ours
+from hbcore.lvs.checks.base import CheckFailedError, HealthCheck, evaluate_body, make_result
+from hbcore.lvs.checks.runner import CheckNotRunError, CheckRunner
+from hbcore.lvs.config_watcher import LvsConfigWatcher
+from hbcore.lvs.health_monitor import TIMEOUT_SLACK_S, HealthMonitor, ServerHealth
+from hbcore.lvs.ipvs_sync import ManagedServices
 from tests.support.lvs.servers import listening
 
 GOOD = b"HTTP/1.1 200 OK\r\nConnection: close\r\n\r\nTest Page"
 GOOD_FILE = "virtual=10.0.0.100:80\n\treal=10.0.0.1:80 gate\n"
 
 
-def check(port: int, kind: str = "http", *, timeout: int = 60, failures: int = 1, successes: int = 1) -> Check:
-    return Check("127.0.0.1", port, kind, 0, 1, timeout, 1, failures, "/", "Test Page", successes=successes)
+def check(port: int, kind: str = "http", *, timeout: int = 60, failures: int = 1, successes: int = 1) -> HealthCheck:
+    return HealthCheck("127.0.0.1", port, kind, 0, 1, timeout, 1, failures, "/", "Test Page", successes=successes)
 
 
 @asynccontextmanager
@@ -52,9 +52,9 @@ async def test_a_server_that_hangs_delays_no_other() -> None:
         asked.put_nowait(None)
         return GOOD
 
-    async with server(healthy) as good, server(lambda: b"") as hung, Asker() as asker:
-        watch = Watch(asker, lambda *_: None)
-        watch.follow([check(hung), check(good)])
+    async with server(healthy) as good, server(lambda: b"") as hung, CheckRunner() as asker:
+        watch = HealthMonitor(asker, lambda *_: None)
+        watch.set_checks([check(hung), check(good)])
         for _ in range(3):
             await asked.get()
         assert watch.health[check(hung)].up is None  # its first question is still open
@@ -65,13 +65,13 @@ async def test_a_server_that_hangs_delays_no_other() -> None:
 async def test_who_comes_and_goes_is_told_at_once() -> None:
     replies = [GOOD]
     told = asyncio.Queue[bool | None]()
-    async with server(lambda: replies[-1]) as port, Asker() as asker:
-        watch = Watch(asker, lambda _, health, __: told.put_nowait(health.up))
-        watch.follow([check(port)])
+    async with server(lambda: replies[-1]) as port, CheckRunner() as asker:
+        watch = HealthMonitor(asker, lambda _, health, __: told.put_nowait(health.up))
+        watch.set_checks([check(port)])
         assert await told.get() is True
         replies.append(GOOD.replace(b"Test", b"Other"))
         assert await told.get() is False
-        said = watch.health[check(port)].last
+        said = watch.health[check(port)].last_result
         assert said is not None and said.code == "server-other-text"
         replies.append(GOOD)
         assert await told.get() is True
@@ -79,53 +79,53 @@ async def test_who_comes_and_goes_is_told_at_once() -> None:
 
 
 async def test_what_the_kernel_has_already_counts_as_healthy_until_it_is_asked() -> None:
-    async with server(lambda: b"") as port, Asker() as asker:
-        watch = Watch(asker, lambda *_: None)
-        watch.follow([check(port)], up=[check(port)])
+    async with server(lambda: b"") as port, CheckRunner() as asker:
+        watch = HealthMonitor(asker, lambda *_: None)
+        watch.set_checks([check(port)], assumed_up=[check(port)])
         assert watch.healthy == {check(port)}
         await watch.close()
 
 
 async def test_a_machine_that_stood_still_does_not_blame_the_servers() -> None:
-    async with server(lambda: GOOD) as port, Asker() as asker:
+    async with server(lambda: GOOD) as port, CheckRunner() as asker:
         told = asyncio.Queue[bool | None]()
-        watch = Watch(asker, lambda _, health, __: told.put_nowait(health.up))
-        watch.follow([check(port, timeout=1)], up=[check(port, timeout=1)])
+        watch = HealthMonitor(asker, lambda _, health, __: told.put_nowait(health.up))
+        watch.set_checks([check(port, timeout=1)], assumed_up=[check(port, timeout=1)])
         await asyncio.sleep(0)  # the question is on its way
-        time.sleep(1 + 2 * SLACK_S)  # noqa: ASYNC251 - nothing here goes on
-        await watch.asked()
+        time.sleep(1 + 2 * TIMEOUT_SLACK_S)  # noqa: ASYNC251 - nothing here goes on
+        await watch.wait_until_checked()
         assert watch.healthy and told.empty()
         await watch.close()
 
 
 async def test_trouble_of_this_machine_says_nothing_about_a_server() -> None:
-    async with server(lambda: GOOD) as port, Asker() as asker:
+    async with server(lambda: GOOD) as port, CheckRunner() as asker:
         soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
         resource.setrlimit(resource.RLIMIT_NOFILE, (3, hard))
         try:
-            with pytest.raises(Unasked, match="Too many open files"):
-                await asker.ask(check(port, "connect"))
+            with pytest.raises(CheckNotRunError, match="Too many open files"):
+                await asker.run(check(port, "connect"))
         finally:
             resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
 
 
 def test_a_text_that_is_hard_to_search_holds_nobody_up() -> None:
     """Python's own `re` searches this one for half a minute."""
-    with pytest.raises(Failure) as told:
-        found(replace(check(1), receive="Test.*Page"), b"Test" * 65536)
-    assert told.value.answer.code == "server-hard-text"
+    with pytest.raises(CheckFailedError) as told:
+        evaluate_body(replace(check(1), receive="Test.*Page"), b"Test" * 65536)
+    assert told.value.result.code == "server-hard-text"
 
 
 def test_whatever_a_server_says_can_be_told() -> None:
-    assert b"\\udc" not in msgspec.json.encode(answer(False, "server-said", said="\udcff\x1b[2J"))
+    assert b"\\udc" not in msgspec.json.encode(make_result(False, "server-said", said="\udcff\x1b[2J"))
 
 
 def test_our_services_are_known_after_a_kill(tmp_path: Path) -> None:
     web, dns = IpvsServiceKey("10.0.0.1", 80, 6), IpvsServiceKey("10.0.0.1", 53, 17)
-    Ours(tmp_path / "a.ours").put({web, dns})
-    assert Ours(tmp_path / "a.ours").services == {web, dns}
+    ManagedServices(tmp_path / "a.ours").save({web, dns})
+    assert ManagedServices(tmp_path / "a.ours").services == {web, dns}
     (tmp_path / "a.ours").write_text("{")
-    assert Ours(tmp_path / "a.ours").services == set()
+    assert ManagedServices(tmp_path / "a.ours").services == set()
 
 
 @pytest.mark.parametrize(
@@ -142,23 +142,23 @@ def test_our_services_are_known_after_a_kill(tmp_path: Path) -> None:
     ],
 )
 def test_a_server_goes_and_comes_after_so_many_answers(answers: str, failures: int, successes: int, up: bool) -> None:
-    health = Health()
+    health = ServerHealth()
     for one in answers:
-        health.note(answer(one == "+", "server-well"), check(1, failures=failures, successes=successes), 0.0)
+        health.record(make_result(one == "+", "server-well"), check(1, failures=failures, successes=successes), 0.0)
     assert health.up is up
 
 
 def test_a_bad_new_file_changes_nothing_and_it_is_said_what_is_wrong(tmp_path: Path) -> None:
     """With ldirectord 4.12 no server was looked after any more, and nobody heard of it."""
     file = tmp_path / "ldirectord.cf"
-    source = Source(file)
-    assert not source.look(now=True) and "no such file" in source.troubles[0].text
+    source = LvsConfigWatcher(file)
+    assert not source.poll(force=True) and "no such file" in source.errors[0].text
     file.write_text(GOOD_FILE)
-    assert source.look(now=True) and not source.troubles
-    good = source.director
+    assert source.poll(force=True) and not source.errors
+    good = source.config
     file.write_text(GOOD_FILE.replace("gate", "gaet"))
-    assert not source.look(now=True) and source.director is good
-    assert source.troubles[0].text.startswith(f"{file}:2: gaet is no way to reach a server")
+    assert not source.poll(force=True) and source.config is good
+    assert source.errors[0].text.startswith(f"{file}:2: gaet is no way to reach a server")
     file.write_text(GOOD_FILE + "\tscheduler=rr\n")
-    assert not source.look()  # somebody may still be writing it
-    assert source.look() and not source.look() and not source.troubles
+    assert not source.poll()  # somebody may still be writing it
+    assert source.poll() and not source.poll() and not source.errors

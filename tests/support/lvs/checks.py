@@ -6,23 +6,23 @@ from msgspec.structs import replace
 
 from hbcore.admin.check.preflight import failed, render
 from hbcore.config.lvs.ldirectord import parse
-from hbcore.lvs.checks.base import Answer, Check
-from hbcore.lvs.checks.runner import Asker
-from hbcore.lvs.desired_table import check_of
+from hbcore.lvs.checks.base import CheckResult, HealthCheck
+from hbcore.lvs.checks.runner import CheckRunner
+from hbcore.lvs.desired_table import build_check
 from hbcore.messages import CATALOG, format_message
 
 
-def check(text: str, port: int = 0, timeout: int = 60) -> Check:
+def check(text: str, port: int = 0, timeout: int = 60) -> HealthCheck:
     """That of the first server, which has to be told without a problem."""
     director, problems = parse(f"virtual=10.0.0.100:{port or 80}\n real=127.0.0.1:{port or 80} masq\n {text}\n")
     assert not failed(problems), render(problems)
     (virtual,) = director.services
-    return replace(check_of(virtual, virtual.real_servers[0]), timeout=timeout)
+    return replace(build_check(virtual, virtual.real_servers[0]), timeout=timeout)
 
 
-async def ask(asked: Check) -> Answer:
-    async with Asker() as asker:
-        answer = await asker.ask(asked)
+async def ask(asked: HealthCheck) -> CheckResult:
+    async with CheckRunner() as asker:
+        answer = await asker.run(asked)
     assert answer.code in CATALOG
     assert "hunter2" not in format_message(answer.code, **dict(answer.args))
     return answer

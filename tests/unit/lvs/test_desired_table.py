@@ -16,7 +16,14 @@ from hbcore.host.netlink.ipvs import (
     IpvsTable,
 )
 from hbcore.lvs import desired_table
-from hbcore.lvs.desired_table import changes, check_of, located, manner_of, servers_of, service_of
+from hbcore.lvs.desired_table import (
+    build_check,
+    build_service_options,
+    diff,
+    resolve_virtual,
+    select_servers,
+    to_service,
+)
 
 HEAD = "fallback=127.0.0.1:80\nvirtual=10.0.0.100:80\n"
 WEB = HEAD + "\treal=10.0.0.1:80 gate 3\n\treal=10.0.0.2:80 gate\n"
@@ -30,15 +37,15 @@ def virtual(text: str, addresses: Mapping[str, Collection[str]] | None = None) -
         [found.endpoint] if found.endpoint else []
     )
     known = {**{place.host: (place.host,) for place in places}, **(addresses or {})}
-    (whole,) = [located(found, known)]
+    (whole,) = [resolve_virtual(found, known)]
     assert whole is not None
     return whole
 
 
 def servers(one: VirtualServiceConfig, *up: int, maintained: Collection[LvsEndpoint] = ()) -> dict[IpvsServerKey, int]:
     """Weights, where the servers at these places are healthy."""
-    healthy = {check_of(one, one.real_servers[place]) for place in up}
-    return {server: way.weight for server, way in servers_of(one, healthy, maintained).items()}
+    healthy = {build_check(one, one.real_servers[place]) for place in up}
+    return {server: way.weight for server, way in select_servers(one, healthy, maintained).items()}
 
 
 def test_only_healthy_servers_get_connections_and_the_fallback_stands_in_for_all() -> None:
@@ -70,14 +77,14 @@ def test_a_server_in_maintenance_keeps_the_connections_that_it_has() -> None:
 def test_a_firewall_mark_has_the_fallback_of_the_whole_file() -> None:
     """ldirectord 4.12 asked ipvsadm for nonsense there."""
     marked = virtual("fallback=127.0.0.1\nvirtual=7\n\treal=10.0.0.1 gate\n\tcheckport=80\n\tservice=http\n")
-    assert service_of(marked) == IpvsServiceKey(fwmark=7)
+    assert to_service(marked) == IpvsServiceKey(fwmark=7)
     assert servers(marked) == {IpvsServerKey("127.0.0.1", 0): 1}
 
 
 def test_only_where_packets_are_rewritten_can_the_port_be_another_one() -> None:
     web = virtual(HEAD + "\treal=10.0.0.1:8080 masq\n\treal=10.0.0.2:8080 gate\n")
     assert set(servers(web, 0, 1)) == {IpvsServerKey("10.0.0.1", 8080), TWO}
-    assert [check_of(web, real).port for real in web.real_servers] == [8080, 8080]
+    assert [build_check(web, real).port for real in web.real_servers] == [8080, 8080]
 
 
 def test_a_name_takes_the_address_of_its_services_kind() -> None:
@@ -94,17 +101,17 @@ def test_a_name_takes_the_address_of_its_services_kind() -> None:
 def test_the_programs_of_external_checks_hear_of_service_and_server() -> None:
     """With arguments of their own, which ldirectord 4.12 took for a part of the program's name."""
     web = virtual(WEB + "\tchecktype=external\n\tcheckcommand=/bin/look -v\n")
-    check = check_of(web, web.real_servers[0])
+    check = build_check(web, web.real_servers[0])
     assert (check.command, check.arguments) == ("/bin/look -v", ("10.0.0.100", "80", "10.0.0.1", "80"))
 
 
 def test_services_that_ask_a_server_the_same_share_the_answer() -> None:
     first, second = (virtual(WEB.replace("10.0.0.100", ip)) for ip in ("10.0.0.100", "10.0.0.101"))
-    assert check_of(first, first.real_servers[0]) == check_of(second, second.real_servers[0])
+    assert build_check(first, first.real_servers[0]) == build_check(second, second.real_servers[0])
 
 
 def test_one_change_touches_one_entry_and_nothing_that_is_not_ours() -> None:
-    web = service_of(virtual(WEB))
+    web = to_service(virtual(WEB))
     manner = IpvsServiceOptions("wrr")
     before: IpvsTable = {
         web: IpvsEntry(manner, {ONE: IpvsServerOptions(), TWO: IpvsServerOptions()}),
@@ -112,7 +119,7 @@ def test_one_change_touches_one_entry_and_nothing_that_is_not_ours() -> None:
     }
 
     def made(wanted: IpvsTable) -> list[tuple[str, IpvsServerKey | None]]:
-        return [(change.verb, change.server) for change in changes(before, wanted, {web})]
+        return [(change.verb, change.server) for change in diff(before, wanted, {web})]
 
     assert made({web: before[web]}) == []
     assert made({web: IpvsEntry(manner, {ONE: IpvsServerOptions(weight=0), TWO: IpvsServerOptions()})}) == [
@@ -127,12 +134,12 @@ def test_one_change_touches_one_entry_and_nothing_that_is_not_ours() -> None:
 
 
 def test_persistence_counts_so_many_bits_of_a_clients_address() -> None:
-    assert manner_of(virtual(WEB + "\tpersistent=600\n\tnetmask=255.255.255.0\n"), six=False) == IpvsServiceOptions(
-        "wrr", PERSISTENT, 600, 24
-    )
+    assert build_service_options(
+        virtual(WEB + "\tpersistent=600\n\tnetmask=255.255.255.0\n"), ipv6=False
+    ) == IpvsServiceOptions("wrr", PERSISTENT, 600, 24)
 
 
 def test_people_read_a_service_as_they_wrote_it() -> None:
-    assert desired_table.called(IpvsServiceKey("10.0.0.1", 80, 6)) == "10.0.0.1:80"
-    assert desired_table.called(IpvsServiceKey("2001:db8::1", 80, 6, ipv6=True)) == "[2001:db8::1]:80"
-    assert desired_table.called(IpvsServiceKey(fwmark=7)) == "mark 7"
+    assert desired_table.format_service(IpvsServiceKey("10.0.0.1", 80, 6)) == "10.0.0.1:80"
+    assert desired_table.format_service(IpvsServiceKey("2001:db8::1", 80, 6, ipv6=True)) == "[2001:db8::1]:80"
+    assert desired_table.format_service(IpvsServiceKey(fwmark=7)) == "mark 7"

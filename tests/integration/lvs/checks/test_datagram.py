@@ -14,8 +14,8 @@ import dns.rcode
 import dns.rrset
 import pytest
 
-from hbcore.lvs.checks.base import Check
-from hbcore.lvs.checks.runner import Asker
+from hbcore.lvs.checks.base import HealthCheck
+from hbcore.lvs.checks.runner import CheckRunner
 from tests.support.lvs.checks import ask, check
 from tests.support.lvs.servers import listening
 from tests.support.net.netns import in_namespace, ip, two_nodes
@@ -149,9 +149,9 @@ def test_a_machine_is_healthy_while_it_answers_a_ping() -> None:
 
         def up(*ips: str, timeout: int, kind: str = "ping") -> set[str]:
             async def asked() -> list[bool]:
-                async with Asker() as asker:
-                    checks = [Check(ip, 0, kind, 0, 1, timeout, 3, 1, protocol="udp") for ip in ips]
-                    return [answer.ok for answer in await asyncio.gather(*map(asker.ask, checks))]
+                async with CheckRunner() as asker:
+                    checks = [HealthCheck(ip, 0, kind, 0, 1, timeout, 3, 1, protocol="udp") for ip in ips]
+                    return [answer.ok for answer in await asyncio.gather(*map(asker.run, checks))]
 
             return {ip for ip, ok in zip(ips, asyncio.run(asked()), strict=True) if ok}
 

@@ -10,7 +10,7 @@ import pytest
 
 from hbcore.config.lvs.ldirectord import CHECK_TYPES, UNSUPPORTED_SERVICES
 from hbcore.config.syntax.values import SERVICE_BY_PORT
-from hbcore.lvs.checks.runner import Asker
+from hbcore.lvs.checks.runner import CheckRunner
 from hbcore.messages import CATALOG, format_message
 from tests.support.lvs.checks import ask, check
 from tests.support.lvs.servers import Manner, flooding, leaving, listening, saying, silent
@@ -34,11 +34,11 @@ MANNERS: dict[str, Manner] = {
 @pytest.mark.parametrize("manner", MANNERS)
 async def test_whatever_a_server_does_becomes_an_answer_in_time(manner: str) -> None:
     """Of ldirectord 4.12's checks some had no end, died, or took a dead server for healthy."""
-    async with Asker() as asker, listening(MANNERS[manner]) as port:
+    async with CheckRunner() as asker, listening(MANNERS[manner]) as port:
         texts = [
             f"service={service}\n protocol={protocol}\n {WORDS}" for service in ASKED for protocol in ("tcp", "udp")
         ]
-        answers = await asyncio.gather(*(asker.ask(check(text, port, timeout=1)) for text in texts))
+        answers = await asyncio.gather(*(asker.run(check(text, port, timeout=1)) for text in texts))
     for text, answer in zip(texts, answers, strict=True):
         assert not answer.ok, text
         assert answer.code in CATALOG, (text, answer)
@@ -47,20 +47,20 @@ async def test_whatever_a_server_does_becomes_an_answer_in_time(manner: str) -> 
 
 @pytest.mark.parametrize("kind", CHECK_TYPES)
 async def test_what_the_parser_lets_through_is_known(kind: str) -> None:
-    async with Asker() as asker:
+    async with CheckRunner() as asker:
         for service in (*ASKED, "none"):
             async with listening(leaving) as port:
-                answer = await asker.ask(check(f"checktype={kind}\n service={service}\n {WORDS}", port))
+                answer = await asker.run(check(f"checktype={kind}\n service={service}\n {WORDS}", port))
             assert answer.code in CATALOG
 
 
 async def test_servers_that_hang_hold_up_no_other() -> None:
     """With five hung servers ldirectord 4.12 asked the others ten times as seldom."""
-    async with Asker() as asker, listening(silent) as hung, listening(saying(b"OK")) as well:
+    async with CheckRunner() as asker, listening(silent) as hung, listening(saying(b"OK")) as well:
         texts = [f"service={service}\n {WORDS}" for service in ASKED for _ in range(20)]
-        waiting = [asyncio.create_task(asker.ask(check(text, hung, timeout=60))) for text in texts]
+        waiting = [asyncio.create_task(asker.run(check(text, hung, timeout=60))) for text in texts]
         await asyncio.sleep(0)  # all have begun
-        assert (await asker.ask(check("service=simpletcp\n receive=OK\n request=x", well, timeout=60))).ok
+        assert (await asker.run(check("service=simpletcp\n receive=OK\n request=x", well, timeout=60))).ok
         assert not any(task.done() for task in waiting)
         for task in waiting:
             task.cancel()
