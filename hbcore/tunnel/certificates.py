@@ -19,13 +19,13 @@ from msgspec import Struct
 
 from hbcore.model.keys import AuthKey, Keyring
 
-PURPOSE = b"hbcore channel 1"
+HKDF_INFO = b"hbcore channel 1"
 # The clocks of nodes may be wrong: their certificates are valid at any time.
-_BEGIN = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
-_END = datetime.datetime(9999, 12, 31, tzinfo=datetime.UTC)
+_NOT_BEFORE = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
+_NOT_AFTER = datetime.datetime(9999, 12, 31, tzinfo=datetime.UTC)
 
 
-class Authority(Struct, frozen=True):
+class CertificateAuthority(Struct, frozen=True):
     """`certificate`: DER, the same bytes on every node."""
 
     name: str
@@ -33,28 +33,40 @@ class Authority(Struct, frozen=True):
     certificate: bytes
 
 
-def authority(key: AuthKey, cluster: bytes) -> Authority:
+def derive_authority(key: AuthKey, cluster_id: bytes) -> CertificateAuthority:
     """`cluster`: ClusterConfig.cluster_id, so that two clusters with one key stay apart."""
-    seed = HKDF(SHA256(), 32, cluster, PURPOSE).derive(key.secret)
-    private = Ed25519PrivateKey.from_private_bytes(seed)
+    seed = HKDF(SHA256(), 32, cluster_id, HKDF_INFO).derive(key.secret)
+    private_key = Ed25519PrivateKey.from_private_bytes(seed)
     name = hashlib.sha256(b"name" + seed).hexdigest()[:16]  # OpenSSL finds an issuer by its name
-    return Authority(name, private, _signed(name, name, private, private, ca=True).public_bytes(Encoding.DER))
+    return CertificateAuthority(
+        name, private_key, _sign_certificate(name, name, private_key, private_key, ca=True).public_bytes(Encoding.DER)
+    )
 
 
-def issued(node: str, cluster: bytes, keys: Keyring) -> tuple[bytes, tuple[bytes, ...]]:
+def issue_certificate(node: str, cluster_id: bytes, keys: Keyring) -> tuple[bytes, tuple[bytes, ...]]:
     """This node's new private key and certificate (PEM), and the certificates of all whom it trusts (DER). `keys` has a
     signer that is not crc.
     """
-    signer = authority(keys.signing_key, cluster)
-    private = Ed25519PrivateKey.generate()
-    secret = private.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
-    own = secret + _signed(node, signer.name, private, signer.key, ca=False).public_bytes(Encoding.PEM)
-    return own, tuple(authority(key, cluster).certificate for key in keys.keys if key.secret)
+    signer = derive_authority(keys.signing_key, cluster_id)
+    private_key = Ed25519PrivateKey.generate()
+    key_pem = private_key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+    node_pem = key_pem + _sign_certificate(node, signer.name, private_key, signer.key, ca=False).public_bytes(
+        Encoding.PEM
+    )
+    return node_pem, tuple(derive_authority(key, cluster_id).certificate for key in keys.keys if key.secret)
 
 
-def _signed(subject: str, issuer: str, key: Ed25519PrivateKey, by: Ed25519PrivateKey, *, ca: bool) -> x509.Certificate:
-    of, from_ = (x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, name)]) for name in (subject, issuer))
-    made = x509.CertificateBuilder().subject_name(of).issuer_name(from_).public_key(key.public_key())
-    made = made.serial_number(1 if ca else x509.random_serial_number()).not_valid_before(_BEGIN).not_valid_after(_END)
-    made = made.add_extension(x509.BasicConstraints(ca, 0 if ca else None), critical=True)
-    return made.sign(by, None)
+def _sign_certificate(
+    subject: str, issuer: str, key: Ed25519PrivateKey, issuer_key: Ed25519PrivateKey, *, ca: bool
+) -> x509.Certificate:
+    subject_name, issuer_name = (
+        x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, name)]) for name in (subject, issuer)
+    )
+    builder = x509.CertificateBuilder().subject_name(subject_name).issuer_name(issuer_name).public_key(key.public_key())
+    builder = (
+        builder.serial_number(1 if ca else x509.random_serial_number())
+        .not_valid_before(_NOT_BEFORE)
+        .not_valid_after(_NOT_AFTER)
+    )
+    builder = builder.add_extension(x509.BasicConstraints(ca, 0 if ca else None), critical=True)
+    return builder.sign(issuer_key, None)

@@ -11,7 +11,7 @@ from pathlib import Path
 import msgspec
 
 
-class Secret(msgspec.Struct, frozen=True):
+class TunnelKey(msgspec.Struct, frozen=True):
     """A line of authkeys. `id`: its number."""
 
     id: int
@@ -19,42 +19,47 @@ class Secret(msgspec.Struct, frozen=True):
     secret: bytes
 
 
-class Listener(msgspec.Struct, frozen=True):
+class ListenEndpoint(msgspec.Struct, frozen=True, rename={"interface": "device", "ipv6": "six"}):
     """Where to listen: the network device of a link, and the port of its heartbeats. `six`: IPv6."""
 
-    device: str
+    interface: str
     port: int
-    six: bool
+    ipv6: bool
 
 
-class Setup(msgspec.Struct, frozen=True, kw_only=True):
+class TunnelSetup(
+    msgspec.Struct,
+    frozen=True,
+    kw_only=True,
+    rename={"peers": "others", "cluster_id": "cluster", "signing_key_id": "sign", "runtime_dir": "runtime"},
+):
     """`others`: names of the other nodes. `sign`: id of the key that signs. `runtime`: the folder of the control
     socket. `role`: what the other nodes may do here, and this one there.
     """
 
     node: str
-    others: list[str]
-    cluster: bytes
-    keys: list[Secret]
-    sign: int
-    runtime: str
+    peers: list[str]
+    cluster_id: bytes
+    keys: list[TunnelKey]
+    signing_key_id: int
+    runtime_dir: str
     role: str
-    listeners: list[Listener]
+    listeners: list[ListenEndpoint]
 
 
-class Addresses(msgspec.Struct, frozen=True):
+class PeerAddresses(msgspec.Struct, frozen=True):
     """By node: addresses and ports where its heartbeats came from, the best first."""
 
     addresses: dict[str, list[tuple[str, int]]]
 
 
-class Trouble(msgspec.Struct, frozen=True):
+class TunnelProblem(msgspec.Struct, frozen=True):
     """For people: a code of words, and its arguments."""
 
     code: str
     args: dict[str, str]
 
 
-def path_to(runtime: Path, node: str) -> Path:
+def node_socket_path(runtime_dir: Path, node: str) -> Path:
     """The local socket that leads to the control socket of `node`."""
-    return runtime / "nodes" / node
+    return runtime_dir / "nodes" / node

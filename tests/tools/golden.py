@@ -52,7 +52,7 @@ from hbcore.model.heartbeat import (
 )
 from hbcore.model.keys import AuthKey, AuthMethod
 from hbcore.model.tcp_flows import Flow
-from hbcore.tunnel.protocol import Addresses, Setup, Trouble
+from hbcore.tunnel.protocol import PeerAddresses, TunnelProblem, TunnelSetup
 from tests.support.paths import ROOT
 
 FOLDER = ROOT / "tests/data/golden"
@@ -229,9 +229,9 @@ def schema() -> Iterator[str]:
         "config-version": config_versions.StoredVersion,
         **by_tag(protocol.Message | Event | Effect),
         "checkpoint": Checkpoint,
-        "tunnel-setup": Setup,
-        "tunnel-addresses": Addresses,
-        "tunnel-error": Trouble,
+        "tunnel-setup": TunnelSetup,
+        "tunnel-addresses": PeerAddresses,
+        "tunnel-error": TunnelProblem,
         "director-command": control_socket.DirectorRequest,
         "director-event": control_socket.DirectorLogEntry,
     }

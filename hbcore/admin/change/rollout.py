@@ -29,7 +29,7 @@ from hbcore.api.schema import (
 from hbcore.cli.operate import restart
 from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.messages.coded_text import join_sentences
-from hbcore.tunnel.protocol import path_to
+from hbcore.tunnel.protocol import node_socket_path
 
 SETTLED_S = 300.0  # a database may take minutes to stop
 REACH_S = 10.0  # for a channel that begins anew just now
@@ -221,7 +221,9 @@ class Cluster:
 
         async def of(node: str) -> list[NodeInventory]:
             with contextlib.suppress(ControlError):
-                async with connect(ConnectionTarget(socket=path_to(self._runtime, node)), tool="hbctl") as client:
+                async with connect(
+                    ConnectionTarget(socket=node_socket_path(self._runtime, node)), tool="hbctl"
+                ) as client:
                     return await client.get_inventory(local_only=True)
             return []
 
@@ -297,7 +299,7 @@ class Cluster:
         """
 
         async def asked() -> T:
-            async with connect(ConnectionTarget(socket=path_to(self._runtime, node)), tool="hbctl") as client:
+            async with connect(ConnectionTarget(socket=node_socket_path(self._runtime, node)), tool="hbctl") as client:
                 if client.hello.role != "admin":
                     raise ControlError("change-looks-only", node=node)
                 return await question(client)

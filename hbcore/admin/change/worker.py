@@ -53,7 +53,7 @@ from hbcore.host.storage.config_versions import (
     VersionStore,
 )
 from hbcore.messages.coded_text import coded, ref_of
-from hbcore.tunnel.protocol import path_to
+from hbcore.tunnel.protocol import node_socket_path
 
 
 def main() -> int:
@@ -216,7 +216,7 @@ async def catch_up(folder: Path, runtime: Path, node: str) -> CatchUpResult:
     kept = VersionStore(folder)
     kept.complete_pending()
     try:
-        async with connect(ConnectionTarget(socket=path_to(runtime, node)), tool="hbcored") as client:
+        async with connect(ConnectionTarget(socket=node_socket_path(runtime, node)), tool="hbcored") as client:
             if client.hello.role != "admin":
                 return CatchUpResult()  # a weak key: the alarm that the files differ says what to do
             theirs = await client.list_config_versions()

@@ -24,7 +24,7 @@ from hbcore.cli.operate.restart import UNIT
 from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.host.process import instance_lock
 from hbcore.messages import format_message
-from hbcore.tunnel.protocol import path_to
+from hbcore.tunnel.protocol import node_socket_path
 
 POLL_S = 0.05  # interval of checks for hbcored's exit
 PEER_POLL_S = 0.2  # interval of requests to another node
@@ -128,7 +128,7 @@ async def _connect_peer(stack: contextlib.AsyncExitStack, runtime: Path, status:
             while nodes:
                 for node in nodes:
                     with contextlib.suppress(ControlError):
-                        target = ConnectionTarget(socket=path_to(runtime, node))
+                        target = ConnectionTarget(socket=node_socket_path(runtime, node))
                         return await stack.enter_async_context(connect(target, tool="hbctl"))
                 await asyncio.sleep(PEER_POLL_S)
     return None

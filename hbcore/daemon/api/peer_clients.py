@@ -33,7 +33,14 @@ from hbcore.daemon.state_writer import Told
 from hbcore.host.process.run import kill_process
 from hbcore.model.config import ClusterConfig, Media
 from hbcore.model.keys import MIN_STRONG_KEY_BITS, Keyring
-from hbcore.tunnel.protocol import Addresses, Listener, Secret, Setup, Trouble, path_to
+from hbcore.tunnel.protocol import (
+    ListenEndpoint,
+    PeerAddresses,
+    TunnelKey,
+    TunnelProblem,
+    TunnelSetup,
+    node_socket_path,
+)
 
 AGAIN_S = 5.0  # after the process ended by itself
 LONG_S = 60.0  # a life that counts as a good one
@@ -175,7 +182,7 @@ class OtherNodes:
             self._writer = writer
             self._tell_addresses()
             while line := await reader.readline():
-                trouble = msgspec.json.decode(line, type=Trouble)
+                trouble = msgspec.json.decode(line, type=TunnelProblem)
                 self._told(trouble.code, trouble.args, "warning")
         finally:
             self._end()
@@ -186,24 +193,24 @@ class OtherNodes:
             kill_process(process)
             return await process.wait()
 
-    def _setup(self) -> Setup:
+    def _setup(self) -> TunnelSetup:
         listeners = [
-            Listener(link.device, link.port, link.media in SIX) for link in self._config.links if link.is_network
+            ListenEndpoint(link.device, link.port, link.media in SIX) for link in self._config.links if link.is_network
         ]
-        return Setup(
+        return TunnelSetup(
             node=self._node,
-            others=self._nodes,
-            cluster=self._config.cluster_id,
-            keys=[Secret(key.id, key.method, key.secret) for key in self._keys.keys],
-            sign=self._keys.signing_key_id,
-            runtime=str(self._runtime),
+            peers=self._nodes,
+            cluster_id=self._config.cluster_id,
+            keys=[TunnelKey(key.id, key.method, key.secret) for key in self._keys.keys],
+            signing_key_id=self._keys.signing_key_id,
+            runtime_dir=str(self._runtime),
             role="admin" if self._keys.weakest_bits >= MIN_STRONG_KEY_BITS else "viewer",
             listeners=list(dict.fromkeys(listeners)),
         )
 
     def _tell_addresses(self) -> None:
         if self._writer is not None:
-            self._writer.write(msgspec.json.encode(Addresses(self._addresses)) + b"\n")
+            self._writer.write(msgspec.json.encode(PeerAddresses(self._addresses)) + b"\n")
 
     def _end(self) -> None:
         """The process ends with its connection."""
@@ -213,7 +220,7 @@ class OtherNodes:
 
     async def _follow(self, node: str) -> None:
         session = self._sessions[node] = ClientSession(
-            ConnectionTarget(socket=path_to(self._runtime, node)), tool="hbcored", backoff_s=BACKOFF_S
+            ConnectionTarget(socket=node_socket_path(self._runtime, node)), tool="hbcored", backoff_s=BACKOFF_S
         )
         async for item in session.stream_updates():
             match item:

@@ -9,14 +9,14 @@ import threading
 import pytest
 
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
-from hbcore.tunnel.tls import Trust, node_of
+from hbcore.tunnel.tls import TlsContexts, get_common_name
 
 CLUSTER = b"12345678"
 FIRST, SECOND, OTHER = (AuthKey(n, AuthMethod.SHA256, letter * 40) for n, letter in ((1, b"a"), (2, b"b"), (1, b"c")))
 CRC = AuthKey(3, AuthMethod.CRC)
 
 
-def _meet(server: Trust, client: Trust) -> tuple[str, str]:
+def _meet(server: TlsContexts, client: TlsContexts) -> tuple[str, str]:
     """Whom the server sees, and whom the client. "" where it refused."""
     a, b = socket.socketpair()
     seen = ["", ""]
@@ -27,7 +27,7 @@ def _meet(server: Trust, client: Trust) -> tuple[str, str]:
                 certificate = wrapped.getpeercert()
                 wrapped.sendall(b"!")
                 if wrapped.recv(1):  # with TLS 1.3 a client learns after the handshake that it was refused
-                    seen[place] = node_of(certificate)
+                    seen[place] = get_common_name(certificate)
         except OSError:
             sock.close()
 
@@ -50,5 +50,5 @@ def _meet(server: Trust, client: Trust) -> tuple[str, str]:
     ],
 )
 def test_who_has_a_listed_key_gets_in(keys: Keyring, theirs: Keyring, cluster: bytes, met: bool) -> None:
-    server, client = Trust("node1", CLUSTER, keys), Trust("node2", cluster, theirs)
+    server, client = TlsContexts("node1", CLUSTER, keys), TlsContexts("node2", cluster, theirs)
     assert _meet(server, client) == (("node2", "node1") if met else ("", ""))
