@@ -26,7 +26,7 @@ from hbcore.host.process import async_writer, instance_lock
 from hbcore.host.sd_notify import SystemdNotifier
 from hbcore.host.storage import atomic_file, node_state
 from hbcore.host.storage.config_versions import VersionStore
-from hbcore.ipc.protocol import Told, left_behind
+from hbcore.ipc.protocol import PulseLogEvent, read_hello_memfd
 from hbcore.links.sockets import LinkError
 from hbcore.links.udp import UdpLinks
 from hbcore.messages import format_message
@@ -181,7 +181,7 @@ def _remembered(folder: Path) -> int:
 
 def _resumed(options: argparse.Namespace) -> Start:
     """From what the former pulse ran with: what lies on disk now is taken at a real start only."""
-    hello = left_behind(int(os.environ.pop(RESUME)))
+    hello = read_hello_memfd(int(os.environ.pop(RESUME)))
     instance_lock.update_pid(options.runtime)
     return Start(
         hello.node, hello.config, hello.keys, options.config, options.state, options.runtime,
@@ -209,21 +209,23 @@ def build() -> argparse.ArgumentParser:
     return parser
 
 
-def _rereader(start: Start) -> Callable[[], tuple[Keyring | None, list[Told]]]:
-    def reread() -> tuple[Keyring | None, list[Told]]:
+def _rereader(start: Start) -> Callable[[], tuple[Keyring | None, list[PulseLogEvent]]]:
+    def reread() -> tuple[Keyring | None, list[PulseLogEvent]]:
         """SIGHUP: new keys where authkeys is right; other files are compared, not taken."""
         loaded = load_config(start.config_dir, start.node)
         wrong = [p for p in loaded.problems if p.location.file == "authkeys" and p.severity is Severity.ERROR]
         notes = []
         if loaded.keys is None:
             line = render(wrong)[0] if wrong else "authkeys"
-            notes.append(Told("keys-kept", (("problem", line),), "error", "config"))
+            notes.append(PulseLogEvent("keys-kept", (("problem", line),), "error", "config"))
         else:
             sign = loaded.keys.signing_key
-            notes.append(Told("keys-taken", (("id", str(sign.id)), ("method", sign.method.value)), "info", "config"))
+            notes.append(
+                PulseLogEvent("keys-taken", (("id", str(sign.id)), ("method", sign.method.value)), "info", "config")
+            )
         was, now = start.config, loaded.config
         if now is None or (now.digest(), now.respawn) != (was.digest(), was.respawn):
-            notes.append(Told("files-changed", (), "warning", "config"))
+            notes.append(PulseLogEvent("files-changed", (), "warning", "config"))
         return loaded.keys, notes
 
     return reread

@@ -14,7 +14,7 @@ from hbcore.daemon.state_writer import Disk
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.policy.reconfiguration import check_membership_change, find_lost_exclusion, find_orphaned_resources
-from hbcore.ipc.protocol import Retire
+from hbcore.ipc.protocol import HandoverRequest
 from hbcore.model.config import SECOND
 from hbcore.model.effects import LogEvent
 
@@ -27,12 +27,12 @@ class HandOver:
     """
 
     def __init__(self, engine: Engine, disk: Disk, note: Callable[[LogEvent], object]) -> None:
-        self.wanted: Retire | None = None
+        self.wanted: HandoverRequest | None = None
         self.ready_digest = 0
         self._until_ns = 0  # so long the other nodes are waited for
         self._engine, self._disk, self._note = engine, disk, note
 
-    def due(self, now_ns: int) -> tuple[Retire, LogEvent | None] | None:
+    def due(self, now_ns: int) -> tuple[HandoverRequest, LogEvent | None] | None:
         """What the one that waits has, where it is to be answered now, and why it is refused, if it is. It is answered
         once. Nodes with different lists do not hear each other, so one with another list waits until all are ready.
         """
@@ -51,7 +51,7 @@ class HandOver:
         self.wanted = None
         return wanted, refused
 
-    def _unsafe(self, wanted: Retire, now_ns: int) -> LogEvent | None:
+    def _unsafe(self, wanted: HandoverRequest, now_ns: int) -> LogEvent | None:
         """Why this node may not go on with that list. It is judged once: afterwards others may have the new one
         already, and are not heard.
         """
@@ -64,7 +64,7 @@ class HandOver:
             self.ready_digest, self._until_ns = wanted.digest, now_ns + TOGETHER_NS
         return None
 
-    def _awaited(self, wanted: Retire, now_ns: int) -> list[str]:
+    def _awaited(self, wanted: HandoverRequest, now_ns: int) -> list[str]:
         """The nodes that are heard, and not ready yet."""
         if self.ready_digest != wanted.digest:
             return []
@@ -74,13 +74,15 @@ class HandOver:
             if name in wanted.voters.nodes and peer.report.config_digest != wanted.digest and not peer.is_late(now_ns)
         ]  # fmt: skip
 
-    def _gone(self, wanted: Retire) -> set[str]:
+    def _gone(self, wanted: HandoverRequest) -> set[str]:
         """Groups that run here, and are not in the new files."""
         return set(dict(find_orphaned_resources(self._engine.state.groups.values(), wanted.groups))) - {
             g.name for g in wanted.groups
         }
 
-    async def agreed(self, wanted: Retire, acting: Callable[[], int], refused: LogEvent | None = None) -> bool | None:
+    async def agreed(
+        self, wanted: HandoverRequest, acting: Callable[[], int], refused: LogEvent | None = None
+    ) -> bool | None:
         """Whether this daemon ends now. None: something was begun meanwhile, so ask again when that is done."""
         if refused is not None:
             self._note(refused)
@@ -89,7 +91,7 @@ class HandOver:
             self.ready_digest = 0
         return agreed
 
-    async def _judged(self, wanted: Retire, acting: Callable[[], int]) -> bool | None:
+    async def _judged(self, wanted: HandoverRequest, acting: Callable[[], int]) -> bool | None:
         """Where only some of a group is not in the new files, the new one goes on by the former ones until the group's
         next start; a group that is gone from them has to be stopped first.
         """

@@ -75,9 +75,9 @@ class Manager:
     """One daemon. `status`: exit status once it ended."""
 
     def __init__(
-        self, sock: socket.socket, hello: protocol.Hello, arguments: dict[str, str], restart: list[str]
+        self, sock: socket.socket, hello: protocol.PulseHello, arguments: dict[str, str], restart: list[str]
     ) -> None:
-        self._pipe = protocol.Pipe(sock)
+        self._pipe = protocol.IpcChannel(sock)
         self._hello = hello
         folder = Path(arguments["state"])
         self._runtime = Path(arguments["runtime"])
@@ -100,13 +100,13 @@ class Manager:
             hello.node,
             stored,
             now,
-            pulse_started_ns=hello.born_ns,
-            peer_heard_ns=hello.heard_ns,
-            ping_sent_ns=hello.asked_ns,
+            pulse_started_ns=hello.started_ns,
+            peer_heard_ns=hello.silent_since_ns,
+            ping_sent_ns=hello.ping_answered_ns,
             resumed=hello.resumed,
             version=__version__,
             votes=hello.votes,
-            peer_liveness=hello.heard_of,
+            peer_liveness=hello.peer_silence,
             incarnation=hello.incarnation,
             last_heartbeat_ns=hello.last_heartbeat_ns,
         )
@@ -180,11 +180,11 @@ class Manager:
             )
         await self._network.lift_stale()
         await self._disk_lock.begin()
-        released = [GroupsAbandoned(tuple(self._hello.released.items()))] if self._hello.released else []
+        released = [GroupsAbandoned(tuple(self._hello.released_epochs.items()))] if self._hello.released_epochs else []
         await self._lookout.refresh(*released, events.AlarmsChanged(int(AlarmFlag.UNVERIFIED)))
         await self._server.start()
         self._loop.add_reader(self._pipe.fileno(), self._readable)
-        self._pipe.send(protocol.Ready(protocol.VERSION))
+        self._pipe.send(protocol.DaemonReady(protocol.VERSION))
         self._journal.write(LogEvent("daemon-resumed" if self._hello.resumed else "daemon-started",
                                  (("version", __version__),), kind="node", about=self._hello.node))  # fmt: skip
         for kept in self._extra.lost:
@@ -299,7 +299,7 @@ class Manager:
         told: list[events.Event] = []
         for message in self._pipe.drain():
             match message:
-                case protocol.Counts(datagrams, troubles, own, realtime, refused, namesake, beside, beats_from):
+                case protocol.LinkStatistics(datagrams, troubles, own, realtime, refused, namesake, beside, beats_from):
                     self._extra.counters, self._extra.troubles, self._extra.own = datagrams, troubles, own
                     self._extra.refused = refused
                     self._note_late(realtime)
@@ -307,17 +307,17 @@ class Manager:
                     self._others.beat_from(beats_from)
                     if any(code == "link-foreign-cluster" for code, _ in refused.values()):
                         told.append(events.NodeListMismatch(clock.now_ns()))
-                case protocol.Clients(flows):
+                case protocol.ClientFlows(flows):
                     self._network.clients.heard(flows)
-                case protocol.Keys(keys):
+                case protocol.KeysReloaded(keys):
                     self._hello = replace(self._hello, keys=keys)
                     self._extra.key_bits = keys.weakest_bits
                     self._others.use(keys)
-                case protocol.Told(code, args, severity, kind):
+                case protocol.PulseLogEvent(code, args, severity, kind):
                     self._journal.write(LogEvent(code, args, severity, kind, self._hello.node))
-                case protocol.Asked("leave"):
+                case protocol.SignalReceived("leave"):
                     told.append(events.ShutdownRequested())
-                case protocol.Retire():
+                case protocol.HandoverRequest():
                     self._hand_over.wanted = message
                 case events.GuardStatus(trouble):
                     self._network.gates.told(trouble)
@@ -372,7 +372,7 @@ class Manager:
         if self._engine.state.membership.refused:
             self._jobs.end(1)
             return
-        os.environ["HBCORE_RESUME"] = str(protocol.leave_behind(self._hello))
+        os.environ["HBCORE_RESUME"] = str(protocol.write_hello_memfd(self._hello))
         realtime.enable_scheduling()  # nobody beats until the next one does
         closed = self._disk.close(TURN_S) and self._chronicle.close(TURN_S) and async_writer.flush_all(TURN_S)
         if closed and self._recorder.is_idle():
@@ -422,7 +422,7 @@ class Manager:
         if clean:
             self._disk_lock.leave()
         self._journal.leave_to_next(self._runtime / EVENTS)
-        self._pipe.send(protocol.Quit(clean))
+        self._pipe.send(protocol.DaemonExiting(clean))
         await asyncio.sleep(0.2)
         self._jobs.end(0 if clean else 1)
 
@@ -436,13 +436,13 @@ class Manager:
         if due is not None:
             self._jobs.spawn(self._rest(*due))
 
-    async def _rest(self, wanted: protocol.Retire, refused: LogEvent | None) -> None:
+    async def _rest(self, wanted: protocol.HandoverRequest, refused: LogEvent | None) -> None:
         agreed = await self._hand_over.agreed(wanted, lambda: self._hands.acting, refused)
         if agreed is None:
             return
         if agreed:
             self._journal.leave_to_next(self._runtime / EVENTS)
-        self._pipe.send(protocol.Retired(not agreed, wanted.successor))
+        self._pipe.send(protocol.HandoverReply(not agreed, wanted.successor_pid))
         if agreed:
             self._jobs.end(0)
 

@@ -25,12 +25,12 @@ SWITCH_S = 0.0002  # for threads that ask the kernel or the disk, at each answer
 async def _main(sock: socket.socket, argv: list[str]) -> int:
     sock.setblocking(False)
     loop = asyncio.get_running_loop()
-    await loop.sock_sendall(sock, protocol.LIFE_SIGN)
-    packet = await loop.sock_recv(sock, protocol.MAX_PACKET)
+    await loop.sock_sendall(sock, protocol.ALIVE_PACKET)
+    packet = await loop.sock_recv(sock, protocol.MAX_PACKET_BYTES)
     if not packet:
         return 0  # of a successor that is not needed
     hello = protocol.decode(packet)
-    assert isinstance(hello, protocol.Hello) and hello.version == protocol.VERSION, "pulse speaks another version"
+    assert isinstance(hello, protocol.PulseHello) and hello.version == protocol.VERSION, "pulse speaks another version"
     arguments = {name: argv[argv.index(f"--{name}") + 1] for name in ("state", "runtime")}
     restart = python_argv(
         "hbcore.cli.hbcored", "--config", hello.config_dir, "--state", arguments["state"], "--runtime",

@@ -38,13 +38,24 @@ from hbcore.model.keys import Keyring
 from hbcore.model.tcp_flows import FlowsByAddress
 
 VERSION = 1
-MAX_PACKET = 1 << 20  # the files of 2,000 resources; it has to fit into half of what a socket holds
-REPORTS_KEPT = 64  # the last one of each node, and some more
-BUFFER = 4 << 20  # holds what pulse tells a daemon that hangs for 5 s, and more
-LIFE_SIGN = b"\x00alive"  # the daemon's first packet, sent before it imports anything, and again after that
+MAX_PACKET_BYTES = 1 << 20  # the files of 2,000 resources; it has to fit into half of what a socket holds
+REPORT_CACHE_SIZE = 64  # the last one of each node, and some more
+SOCKET_BUFFER_BYTES = 4 << 20  # holds what pulse tells a daemon that hangs for 5 s, and more
+ALIVE_PACKET = b"\x00alive"  # the daemon's first packet, sent before it imports anything, and again after that
 
 
-class Hello(Struct, frozen=True, tag="hello"):
+class PulseHello(
+    Struct,
+    frozen=True,
+    tag="hello",
+    rename={
+        "started_ns": "born_ns",
+        "silent_since_ns": "heard_ns",
+        "ping_answered_ns": "asked_ns",
+        "released_epochs": "released",
+        "peer_silence": "heard_of",
+    },
+):
     """Pulse's first message: all a daemon needs to begin or to go on. Times: ns of CLOCK_BOOTTIME.
 
     `heard_ns`: since when the peer's silence counts, 0 = never heard (PulseCore.silence_ns); `asked_ns`: of the ping
@@ -56,26 +67,26 @@ class Hello(Struct, frozen=True, tag="hello"):
     node: str
     config: ClusterConfig
     config_dir: str
-    born_ns: int
-    heard_ns: int
-    asked_ns: dict[str, int]
+    started_ns: int
+    silent_since_ns: int
+    ping_answered_ns: dict[str, int]
     resumed: bool
     incarnation: int
     generation: int
     keys: Keyring
-    released: dict[str, int]
+    released_epochs: dict[str, int]
     votes: dict[int, int] = field(default_factory=dict)  # by group, as this node's heartbeats say them now
-    heard_of: dict[int, tuple[int, bool]] = field(default_factory=dict)  # PulseCore.heard_of
+    peer_silence: dict[int, tuple[int, bool]] = field(default_factory=dict)  # PulseCore.heard_of
     last_heartbeat_ns: int = 0  # PulseCore.last_heard_ns
 
 
-class Ready(Struct, frozen=True, tag="daemon-ready"):
+class DaemonReady(Struct, frozen=True, tag="daemon-ready"):
     """The daemon's first real message."""
 
     version: int
 
 
-class Place(Struct, frozen=True):
+class AddressBinding(Struct, frozen=True, rename={"arp_only": "neighbours", "valid_lifetime_s": "valid_s"}):
     """Where pulse finds an address it may have to take off. `gated`: the guard has it; `neighbours`: its ARP alone.
 
     `valid_s`: how long the kernel keeps it unless it is refreshed, 0 = for ever.
@@ -86,69 +97,71 @@ class Place(Struct, frozen=True):
     ip: str
     prefix: int
     gated: bool = False
-    neighbours: bool = False
-    valid_s: int = 0
+    arp_only: bool = False
+    valid_lifetime_s: int = 0
 
 
-class Places(Struct, frozen=True, tag="set-addresses"):
-    places: tuple[Place, ...]
+class SetAddresses(Struct, frozen=True, tag="set-addresses", rename={"bindings": "places"}):
+    bindings: tuple[AddressBinding, ...]
 
 
-class Lifted(Struct, frozen=True, tag="gates-removed"):
+class GatesRemoved(Struct, frozen=True, tag="gates-removed", rename={"restored": "back"}):
     """These addresses are off the host, and the daemon lifts their gates now. `back`: they are put on after all by the
     right that there is, and the daemon has gated them again.
     """
 
     ips: tuple[str, ...]
-    back: bool = False
+    restored: bool = False
 
 
-class Watch(Struct, frozen=True, tag="add-ping-targets"):
+class AddPingTargets(Struct, frozen=True, tag="add-ping-targets", rename={"targets": "pings"}):
     """More addresses to ping: gateways that vouch for a group's network."""
 
-    pings: tuple[str, ...]
+    targets: tuple[str, ...]
 
 
-class Clients(Struct, frozen=True, tag="client-connections"):
+class ClientFlows(Struct, frozen=True, tag="client-connections"):
     """Connections of clients: this node's on their way to the other, or the other's as it told them."""
 
     flows: FlowsByAddress
 
 
-class Quit(Struct, frozen=True, tag="daemon-exiting"):
+class DaemonExiting(Struct, frozen=True, tag="daemon-exiting"):
     """The daemon is done; `clean`: everything was stopped and released."""
 
     clean: bool
 
 
-class Asked(Struct, frozen=True, tag="signal-received"):
+class SignalReceived(Struct, frozen=True, tag="signal-received", rename={"action": "what"}):
     """SIGTERM came to pulse: "leave"."""
 
-    what: str
+    action: str
 
 
-class Retire(Struct, frozen=True, tag="handover-request"):
+class HandoverRequest(Struct, frozen=True, tag="handover-request", rename={"successor_pid": "successor"}):
     """There is a successor, whose files have these groups: end, as soon as no start or stop is under way. `successor`:
     its process, which comes back with the answer: that may be about one that died meanwhile. `voters`, `digest`: of its
     files.
     """
 
     groups: tuple[GroupDef, ...]
-    successor: int
+    successor_pid: int
     voters: Voters
     digest: int
 
 
-class Retired(Struct, frozen=True, tag="handover-reply"):
+class HandoverReply(
+    Struct, frozen=True, tag="handover-reply", rename={"refused": "lacking", "successor_pid": "successor"}
+):
     """The answer to Retire: the daemon ends now. Where `lacking`, it does not: the new files lack what runs here.
     `successor`: as in Retire.
     """
 
-    lacking: bool
-    successor: int
+    refused: bool
+    successor_pid: int
 
 
-class Successor(Struct, frozen=True, tag="successor-ready"):
+class SuccessorReady(Struct, frozen=True, tag="successor-ready"):
     """A pulse that is about to go on in the place of the one that started it: read its files, which have these groups,
     and is ready. `cluster`: the cluster's name; `digest`: ClusterConfig.digest().
     """
@@ -161,22 +174,33 @@ class Successor(Struct, frozen=True, tag="successor-ready"):
     digest: int
 
 
-class FormerPulse(Struct, frozen=True, tag="handover-state"):
+class HandoverState(
+    Struct,
+    frozen=True,
+    tag="handover-state",
+    rename={
+        "bindings": "places",
+        "installed_gates": "installed",
+        "removed_gates": "lifted",
+        "started_ns": "born_ns",
+        "service_restart": "managed",
+    },
+):
     """What it gets, once the former daemon is gone: from now on it beats, and the former pulse does not. `managed`: the
     service manager stops the former just now in order to start it again, and learns of the successor then. `voters`:
     whom the numbers in `state` mean.
     """
 
     state: PulseState
-    places: tuple[Place, ...]
-    installed: tuple[str, ...]
-    lifted: tuple[str, ...]
-    born_ns: int
-    managed: bool
+    bindings: tuple[AddressBinding, ...]
+    installed_gates: tuple[str, ...]
+    removed_gates: tuple[str, ...]
+    started_ns: int
+    service_restart: bool
     voters: Voters
 
 
-class Told(Struct, frozen=True, tag="pulse-log-event"):
+class PulseLogEvent(Struct, frozen=True, tag="pulse-log-event"):
     """Something pulse has to say to a person: a code for words, as hbcore.model.effects.LogEvent."""
 
     code: str
@@ -185,13 +209,25 @@ class Told(Struct, frozen=True, tag="pulse-log-event"):
     kind: str = "other"
 
 
-class Keys(Struct, frozen=True, tag="keys-reloaded"):
+class KeysReloaded(Struct, frozen=True, tag="keys-reloaded"):
     """New keys are in force."""
 
     keys: Keyring
 
 
-class Counts(Struct, frozen=True, tag="link-statistics"):
+class LinkStatistics(
+    Struct,
+    frozen=True,
+    tag="link-statistics",
+    rename={
+        "link_errors": "troubles",
+        "self_links": "own",
+        "rejected": "refused",
+        "duplicate_macs": "namesake",
+        "peer_duplicate_macs": "beside",
+        "heartbeat_sources": "beats_from",
+    },
+):
     """Once a second: datagrams by class, and what is wrong with each link ("" = nothing).
 
     `own`: ucast lines that name an address of this machine, harmless and no path to anybody. `refused`: by link, what
@@ -201,17 +237,17 @@ class Counts(Struct, frozen=True, tag="link-statistics"):
     """
 
     datagrams: dict[str, int]
-    troubles: dict[str, tuple[str, dict[str, str]]]
-    own: tuple[str, ...]
+    link_errors: dict[str, tuple[str, dict[str, str]]]
+    self_links: tuple[str, ...]
     realtime: str
-    refused: dict[str, tuple[str, dict[str, str]]]
-    namesake: tuple[bytes, ...] = ()
-    beside: tuple[bytes, ...] = ()
-    beats_from: dict[str, dict[str, str]] = field(default_factory=dict)
+    rejected: dict[str, tuple[str, dict[str, str]]]
+    duplicate_macs: tuple[bytes, ...] = ()
+    peer_duplicate_macs: tuple[bytes, ...] = ()
+    heartbeat_sources: dict[str, dict[str, str]] = field(default_factory=dict)
 
 
 FromPulse = (
-    Hello
+    PulseHello
     | HeartbeatReceived
     | PingReplied
     | LeaseExpired
@@ -221,29 +257,40 @@ FromPulse = (
     | GuardStatus
     | ReceiveQueueDrained
     | DuplicateNodeName
-    | Asked
-    | Retire
-    | Told
-    | Keys
-    | Counts
-    | Clients
+    | SignalReceived
+    | HandoverRequest
+    | PulseLogEvent
+    | KeysReloaded
+    | LinkStatistics
+    | ClientFlows
     | WatchdogStatus
     | SteadyStateBegan
     | SteadyStateEnded
 )
-FromDaemon = Ready | PublishReport | SetLeases | ReportEvidence | Places | Lifted | Watch | Clients | Retired | Quit
-Message = FromPulse | FromDaemon | Successor | FormerPulse
+FromDaemon = (
+    DaemonReady
+    | PublishReport
+    | SetLeases
+    | ReportEvidence
+    | SetAddresses
+    | GatesRemoved
+    | AddPingTargets
+    | ClientFlows
+    | HandoverReply
+    | DaemonExiting
+)
+IpcMessage = FromPulse | FromDaemon | SuccessorReady | HandoverState
 
 
-class _Tagged(Struct, frozen=True):
+class _MessageTag(Struct, frozen=True):
     """The tag of a message. Decoding this skips all other fields."""
 
     type: str
 
 
 _encoder = msgspec.msgpack.Encoder()
-_report = msgspec.msgpack.Decoder(NodeReport)
-_tag = msgspec.msgpack.Decoder(_Tagged)
+_report_decoder = msgspec.msgpack.Decoder(NodeReport)
+_tag_decoder = msgspec.msgpack.Decoder(_MessageTag)
 _decoders: dict[str, msgspec.msgpack.Decoder[Any]] = {}  # built on first use, to keep pulse's start fast
 
 
@@ -264,93 +311,95 @@ class _RawHeartbeatReceived(Struct, frozen=True, tag=HeartbeatReceived.__struct_
     rtt_ns: int = 0
 
 
-_TYPES = {
-    kind.__struct_config__.tag: _RawHeartbeatReceived if kind is HeartbeatReceived else kind
-    for kind in get_args(Message)
+_TYPES_BY_TAG = {
+    message_type.__struct_config__.tag: _RawHeartbeatReceived if message_type is HeartbeatReceived else message_type
+    for message_type in get_args(IpcMessage)
 }
 
 
-@lru_cache(REPORTS_KEPT)
-def _report_out(report: NodeReport) -> msgspec.Raw:
+@lru_cache(REPORT_CACHE_SIZE)
+def _encode_report(report: NodeReport) -> msgspec.Raw:
     return msgspec.Raw(_encoder.encode(report))
 
 
-@lru_cache(REPORTS_KEPT)
-def _report_in(data: bytes) -> NodeReport:
-    return _report.decode(data)
+@lru_cache(REPORT_CACHE_SIZE)
+def _decode_report(data: bytes) -> NodeReport:
+    return _report_decoder.decode(data)
 
 
-def _heard_out(event: HeartbeatReceived) -> _RawHeartbeatReceived:
-    beat = event.heartbeat
-    told = _RawHeartbeat(beat.header, _report_out(beat.report), beat.ping_ages_ms)
-    return _RawHeartbeatReceived(event.link, event.at_ns, told, event.echo_sent_ns, event.duplicate, event.rtt_ns)
+def _to_raw_event(event: HeartbeatReceived) -> _RawHeartbeatReceived:
+    heartbeat = event.heartbeat
+    raw = _RawHeartbeat(heartbeat.header, _encode_report(heartbeat.report), heartbeat.ping_ages_ms)
+    return _RawHeartbeatReceived(event.link, event.at_ns, raw, event.echo_sent_ns, event.duplicate, event.rtt_ns)
 
 
-def _heard_in(told: _RawHeartbeatReceived) -> HeartbeatReceived:
-    beat = Heartbeat(told.heartbeat.header, _report_in(bytes(told.heartbeat.report)), told.heartbeat.ping_ages_ms)
-    return HeartbeatReceived(told.link, told.at_ns, beat, told.echo_sent_ns, told.duplicate, told.rtt_ns)
+def _from_raw_event(raw: _RawHeartbeatReceived) -> HeartbeatReceived:
+    heartbeat = Heartbeat(raw.heartbeat.header, _decode_report(bytes(raw.heartbeat.report)), raw.heartbeat.ping_ages_ms)
+    return HeartbeatReceived(raw.link, raw.at_ns, heartbeat, raw.echo_sent_ns, raw.duplicate, raw.rtt_ns)
 
 
-def encode(message: Message) -> bytes:
+def encode(message: IpcMessage) -> bytes:
     """Encode a message as one packet."""
-    return _encoder.encode(_heard_out(message) if isinstance(message, HeartbeatReceived) else message)
+    return _encoder.encode(_to_raw_event(message) if isinstance(message, HeartbeatReceived) else message)
 
 
-def decode(packet: bytes) -> Message:
+def decode(packet: bytes) -> IpcMessage:
     """Decode one packet. Raises ValueError if it is malformed or has an unknown tag."""
-    tag = _tag.decode(packet).type
+    tag = _tag_decoder.decode(packet).type
     decoder = _decoders.get(tag)
     if decoder is None:
-        if tag not in _TYPES:
+        if tag not in _TYPES_BY_TAG:
             raise ValueError(f"unknown message type {tag!r}")
-        decoder = _decoders[tag] = msgspec.msgpack.Decoder(_TYPES[tag])
-    message: Message | _RawHeartbeatReceived = decoder.decode(packet)
-    return _heard_in(message) if isinstance(message, _RawHeartbeatReceived) else message
+        decoder = _decoders[tag] = msgspec.msgpack.Decoder(_TYPES_BY_TAG[tag])
+    message: IpcMessage | _RawHeartbeatReceived = decoder.decode(packet)
+    return _from_raw_event(message) if isinstance(message, _RawHeartbeatReceived) else message
 
 
-class Pipe:
+class IpcChannel:
     """One end. `lost`: messages that found no room; `alive`: the other side gave its sign; `closed`: it is gone."""
 
     def __init__(self, sock: socket.socket) -> None:
         self.sock = sock
-        self.lost = 0
+        self.dropped = 0
         self.alive = self.closed = False
-        self._room = bytearray(MAX_PACKET)  # once: in pulse, whose memory is locked, a new one costs more than a beat
+        self._receive_buffer = bytearray(
+            MAX_PACKET_BYTES
+        )  # once: in pulse, whose memory is locked, a new one costs more than a beat
         sock.setblocking(False)
-        for forced, plain in ((32, socket.SO_SNDBUF), (33, socket.SO_RCVBUF)):  # SO_SNDBUFFORCE, SO_RCVBUFFORCE
+        for force_option, option in ((32, socket.SO_SNDBUF), (33, socket.SO_RCVBUF)):  # SO_SNDBUFFORCE, SO_RCVBUFFORCE
             try:
-                sock.setsockopt(socket.SOL_SOCKET, forced, BUFFER)
+                sock.setsockopt(socket.SOL_SOCKET, force_option, SOCKET_BUFFER_BYTES)
             except PermissionError:
-                sock.setsockopt(socket.SOL_SOCKET, plain, BUFFER)
+                sock.setsockopt(socket.SOL_SOCKET, option, SOCKET_BUFFER_BYTES)
 
     def fileno(self) -> int:
         return self.sock.fileno()
 
-    def send(self, message: Message) -> None:
+    def send(self, message: IpcMessage) -> None:
         try:
             self.sock.send(encode(message))
         except BlockingIOError:
-            self.lost += 1
+            self.dropped += 1
         except OSError:
             self.closed = True
 
-    def drain(self) -> list[Message]:
+    def drain(self) -> list[IpcMessage]:
         """All queued messages; a life sign is none, it sets `alive`."""
-        out: list[Message] = []
+        messages: list[IpcMessage] = []
         while not self.closed:
             try:
-                packet = bytes(memoryview(self._room)[: self.sock.recv_into(self._room)])
+                packet = bytes(memoryview(self._receive_buffer)[: self.sock.recv_into(self._receive_buffer)])
             except BlockingIOError:
                 break
             except OSError:
                 packet = b""
             if not packet:
                 self.closed = True
-            elif packet == LIFE_SIGN:
+            elif packet == ALIVE_PACKET:
                 self.alive = True
             else:
-                out.append(decode(packet))
-        return out
+                messages.append(decode(packet))
+        return messages
 
     def close(self) -> None:
         with contextlib.suppress(OSError):
@@ -358,7 +407,7 @@ class Pipe:
         self.closed = True
 
 
-def leave_behind(hello: Hello) -> int:
+def write_hello_memfd(hello: PulseHello) -> int:
     """A descriptor of a nameless file with this message, for the program that this process turns into: no secret
     touches a disk, a command line or the environment. Inheritable; the reader closes it."""
     fd = os.memfd_create("hbcore", 0)
@@ -367,14 +416,14 @@ def leave_behind(hello: Hello) -> int:
     return fd
 
 
-def left_behind(fd: int) -> Hello:
+def read_hello_memfd(fd: int) -> PulseHello:
     """What `leave_behind` wrote before. Raises OSError, ValueError."""
     with os.fdopen(fd, "rb") as file:
-        message = decode(file.read(MAX_PACKET))
-    if not isinstance(message, Hello) or message.version != VERSION:
+        message = decode(file.read(MAX_PACKET_BYTES))
+    if not isinstance(message, PulseHello) or message.version != VERSION:
         raise ValueError("hello")
     return message
 
 
-def pair() -> tuple[socket.socket, socket.socket]:
+def create_socket_pair() -> tuple[socket.socket, socket.socket]:
     return socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)

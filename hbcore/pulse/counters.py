@@ -28,13 +28,13 @@ class Counts:
         """A heartbeat of `node` came by `link` from the address `source`."""
         self._sources.setdefault(node, {})[link] = source
 
-    def told(self, links: LinkSet, realtime: str, core: PulseCore, now_ns: int) -> protocol.Counts:
+    def told(self, links: LinkSet, realtime: str, core: PulseCore, now_ns: int) -> protocol.LinkStatistics:
         troubles = {name: (h.error_code, dict(h.details)) for name, h in links.stats.items()}
         own = tuple(name for name, h in links.stats.items() if h.is_local)
         name = core.duplicate_detector
         named = name.last_duplicate[1] if name.refused else self._recent(name.last_duplicate, now_ns)
         beside = self._recent(max(other.last_duplicate for other in core.peers.values()), now_ns)
-        return protocol.Counts(
+        return protocol.LinkStatistics(
             dict(self._classes), troubles, own, realtime, links.recent_rejections, named, beside, dict(self._sources)
         )
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from hbcore.engine.pulse.core import PulseCore
 from hbcore.engine.pulse.flow_reassembly import FlowReassembler
 from hbcore.engine.pulse.peer_session import HeartbeatClass
-from hbcore.ipc.protocol import Clients, Pipe
+from hbcore.ipc.protocol import ClientFlows, IpcChannel
 from hbcore.links.link_set import LinkSet
 from hbcore.model.keys import AuthKey
 from hbcore.model.tcp_flows import FlowPage, FlowsByAddress
@@ -23,10 +23,10 @@ class Lists:
         self._gathering = FlowReassembler()
         self._peers: FlowsByAddress = ()
 
-    def send(self, clients: Clients, key: AuthKey) -> None:
+    def send(self, clients: ClientFlows, key: AuthKey) -> None:
         self._links.send_flows(self._me, self._core.incarnation_key, clients.flows, key)
 
-    def hear(self, page: FlowPage, daemon: Pipe | None) -> HeartbeatClass:
+    def hear(self, page: FlowPage, daemon: IpcChannel | None) -> HeartbeatClass:
         """What it counts as; a list that it completes is told."""
         kind = self._core.classify_flow_page(page)
         if kind is HeartbeatClass.FLOW_PAGE:
@@ -36,6 +36,6 @@ class Lists:
             self.tell(daemon)
         return kind
 
-    def tell(self, daemon: Pipe | None) -> None:
+    def tell(self, daemon: IpcChannel | None) -> None:
         if daemon is not None and self._peers:
-            daemon.send(Clients(self._peers))
+            daemon.send(ClientFlows(self._peers))

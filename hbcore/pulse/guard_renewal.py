@@ -16,7 +16,7 @@ from hbcore.host import clock
 from hbcore.host.firewall.guard import Gate, Guard, LeasedAddresses
 from hbcore.host.netlink import rtnetlink
 from hbcore.host.process.worker_thread import Job
-from hbcore.ipc.protocol import Place
+from hbcore.ipc.protocol import AddressBinding
 from hbcore.model.config import MS, NEVER
 
 LOOK_NS = 105 * MS  # nobody tells that the guard was flushed (decision 4)
@@ -34,37 +34,37 @@ class Gates:
         self._refreshing: socket.socket = rtnetlink.open_socket()
         self._netlink: socket.socket = rtnetlink.open_socket()
         self._beside = beside
-        self._places: dict[str, list[Place]] = {}
+        self._places: dict[str, list[AddressBinding]] = {}
         self._leases: dict[str, LeasedAddresses] = {}  # by group, until its places or what was lifted changes
         self._renewed: dict[LeaseRenewal, LeasedAddresses] = {}  # what the last renewals were of
         self._looked_ns = 0
         self._installed: set[str] = set()  # addresses whose gates this process looks after
         self._lifted: set[str] = set()  # ... whose gates the daemon took away, until there is a new right to them
 
-    def export(self) -> tuple[tuple[Place, ...], tuple[str, ...], tuple[str, ...]]:
+    def export(self) -> tuple[tuple[AddressBinding, ...], tuple[str, ...], tuple[str, ...]]:
         """For the successor: places, and which of their gates are installed, which lifted."""
         places = tuple(place for group in self._places.values() for place in group)
         return places, tuple(self._installed), tuple(self._lifted)
 
-    def adopt(self, places: tuple[Place, ...], installed: Iterable[str], lifted: Iterable[str]) -> None:
+    def adopt(self, places: tuple[AddressBinding, ...], installed: Iterable[str], lifted: Iterable[str]) -> None:
         """What stands open stays open: a gate that is there is not installed anew."""
         self.put(places)
         self._lifted = set(lifted)
         standing = set(installed)
         self._install(place for place in places if place.ip in standing)
 
-    def put(self, places: Iterable[Place]) -> None:
+    def put(self, places: Iterable[AddressBinding]) -> None:
         """Where the groups' addresses belong now."""
         self._places, self._leases = {}, {}
         for place in places:
             self._places.setdefault(place.group, []).append(place)
 
-    def _install(self, places: Iterable[Place]) -> None:
-        gates = [Gate(place.ip, place.neighbours) for place in places]
+    def _install(self, places: Iterable[AddressBinding]) -> None:
+        gates = [Gate(place.ip, place.arp_only) for place in places]
         if gates and not self._guard.install_gates(gates):
             self._installed.update(gate.ip for gate in gates)
 
-    def _gated(self, group: str) -> list[Place]:
+    def _gated(self, group: str) -> list[AddressBinding]:
         return [p for p in self._places.get(group, ()) if p.gated and p.ip not in self._lifted]
 
     def _lease(self, group: str) -> LeasedAddresses:
@@ -117,8 +117,8 @@ class Gates:
     def refresh(self, groups: Iterable[str]) -> None:
         """Their addresses live on for a while; one that is not there is not put on."""
         places = [place for group in groups for place in self._places.get(group, ())]
-        times = {place.valid_s for place in places} - {0}  # one cluster has one
-        wanted = {valid_s: [_where(p) for p in places if p.valid_s == valid_s] for valid_s in times}
+        times = {place.valid_lifetime_s for place in places} - {0}  # one cluster has one
+        wanted = {valid_s: [_where(p) for p in places if p.valid_lifetime_s == valid_s] for valid_s in times}
         self._beside("refresh", lambda: self._refresh(wanted))
 
     def _refresh(self, wanted: dict[int, list[rtnetlink.InterfaceAddress]]) -> None:
@@ -178,5 +178,5 @@ class Gates:
             )
 
 
-def _where(place: Place) -> rtnetlink.InterfaceAddress:
+def _where(place: AddressBinding) -> rtnetlink.InterfaceAddress:
     return rtnetlink.InterfaceAddress(place.ifindex, place.ip, place.prefix)

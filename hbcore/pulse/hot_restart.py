@@ -29,7 +29,7 @@ class Succession:
 
     def __init__(self, arguments: list[str], *, managed: bool) -> None:
         """Starts the successor. `managed`: as FormerPulse's. Raises OSError."""
-        ours, theirs = protocol.pair()
+        ours, theirs = protocol.create_socket_pair()
         os.set_inheritable(theirs.fileno(), True)
         argv = python_argv("hbcore.cli.hbcored", *arguments)
         environment = {**os.environ, SUCCESSOR: str(theirs.fileno())}
@@ -37,8 +37,8 @@ class Succession:
             self.pid = spawn(argv, environment)
         finally:
             theirs.close()
-        self.pipe = protocol.Pipe(ours)
-        self.ready: protocol.Successor | None = None
+        self.pipe = protocol.IpcChannel(ours)
+        self.ready: protocol.SuccessorReady | None = None
         self.agreed = False
         self.managed = managed
 
@@ -50,7 +50,7 @@ class Succession:
             return "successor-version"
         for message in messages:
             match message:
-                case protocol.Successor():
+                case protocol.SuccessorReady():
                     if message.version != protocol.VERSION:
                         return "successor-version"
                     if message.cluster != config.cluster or message.node != node:
@@ -60,33 +60,35 @@ class Succession:
                     return "successor-failed"
         return "successor-failed" if self.pipe.closed else ""
 
-    def hand_over(self, former: protocol.FormerPulse) -> bool:
+    def hand_over(self, former: protocol.HandoverState) -> bool:
         """Whether it has it; then this process only ends. The service manager believes the process that it watches, and
         no other in the unit: services run there, too.
         """
         self.pipe.send(former)
-        if self.pipe.closed or self.pipe.lost:
+        if self.pipe.closed or self.pipe.dropped:
             return False
         if not self.managed:
             SystemdNotifier().notify_main_pid(self.pid)
         return True
 
 
-def adopt(fd: int, config: ClusterConfig, node: str, runtime: Path) -> protocol.FormerPulse | None:
+def adopt(fd: int, config: ClusterConfig, node: str, runtime: Path) -> protocol.HandoverState | None:
     """The successor's side: says that it is ready, and waits. None where the former pulse goes on, or is gone.
 
     `fd`: the descriptor that SUCCESSOR names. Raises ValueError for an undecodable message.
     """
     realtime.minimize_latency()  # once the former is gone nothing may hold this process up
     with socket.socket(fileno=fd) as sock:
-        former = protocol.Pipe(sock)
+        former = protocol.IpcChannel(sock)
         former.send(
-            protocol.Successor(protocol.VERSION, config.cluster, node, config.groups, config.voters, config.digest())
+            protocol.SuccessorReady(
+                protocol.VERSION, config.cluster, node, config.groups, config.voters, config.digest()
+            )
         )
         sock.setblocking(True)
-        packet = sock.recv(protocol.MAX_PACKET)
+        packet = sock.recv(protocol.MAX_PACKET_BYTES)
         message = protocol.decode(packet) if packet else None
-        if not isinstance(message, protocol.FormerPulse):
+        if not isinstance(message, protocol.HandoverState):
             return None
         instance_lock.update_pid(runtime)
         return message

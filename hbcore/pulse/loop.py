@@ -69,7 +69,7 @@ SWITCH_S = 0.0002  # a renewal gets the interpreter back from a thread that read
 GIVE_UP_LEAVING_NS = 300 * SECOND
 
 
-Found = tuple[Keyring | None, list[protocol.Told]]  # new keys or None, and what to tell
+Found = tuple[Keyring | None, list[protocol.PulseLogEvent]]  # new keys or None, and what to tell
 Reread = Callable[[], Found]  # from the disk, in a thread
 
 
@@ -93,7 +93,7 @@ class Pulse:
     """`run()` returns the exit status."""
 
     def __init__(
-        self, start: Start, reread: Reread, former: protocol.FormerPulse | None = None, child: Child | None = None
+        self, start: Start, reread: Reread, former: protocol.HandoverState | None = None, child: Child | None = None
     ) -> None:
         """`former`: of a pulse that ended for this one, which brings a daemon that waits for its first message."""
         self._start = start
@@ -139,7 +139,7 @@ class Pulse:
         self._realtime = ""
         self._service_manager = SystemdNotifier(
             successor=start.generation > 0 or former is not None,
-            silent=former is not None and former.managed,
+            silent=former is not None and former.service_restart,
         )
         self._watchdog = Watchdog(config.watchdog)
         self._watched = ""  # what the daemon was told of it
@@ -229,7 +229,7 @@ class Pulse:
         self._daemon_seen_ns = now
         start = self._start
         child.send(
-            protocol.Hello(
+            protocol.PulseHello(
                 protocol.VERSION,
                 start.node,
                 start.config,
@@ -255,7 +255,7 @@ class Pulse:
             child.send(DuplicateNodeName(now, refused=True))
         self._lists.tell(child)
         if self._leaving_ns:
-            child.send(protocol.Asked("leave"))
+            child.send(protocol.SignalReceived("leave"))
         if self._succession is not None:  # beside it a daemon died, perhaps for want of memory, and had not agreed
             self._tell_person("successor-dropped", "error")
             self._forget_successor(self._succession)
@@ -295,7 +295,7 @@ class Pulse:
             self._tell_person("successor-failed-managed" if succession.managed else code, "error")
             self._forget_successor(succession)
         elif (ready := succession.ready) and not was and self._child.pipe is not None:
-            self._child.pipe.send(protocol.Retire(ready.groups, succession.pid, ready.voters, ready.digest))
+            self._child.pipe.send(protocol.HandoverRequest(ready.groups, succession.pid, ready.voters, ready.digest))
 
     def _forget_successor(self, succession: Succession) -> None:
         self._poll.unregister(succession.pipe.fileno())
@@ -307,7 +307,7 @@ class Pulse:
         self._links.close()
         places, installed, lifted = self._gates.export()
         state = self._core.export_state()
-        former = protocol.FormerPulse(
+        former = protocol.HandoverState(
             state, places, installed, lifted, self._born_ns, succession.managed, self._start.config.voters
         )
         if succession.hand_over(former):
@@ -316,18 +316,18 @@ class Pulse:
         self._forget_successor(succession)
         self._links.open()
 
-    def _go_on_from(self, former: protocol.FormerPulse, now: int) -> None:
-        self._gates.adopt(former.places, former.installed, former.lifted)
+    def _go_on_from(self, former: protocol.HandoverState, now: int) -> None:
+        self._gates.adopt(former.bindings, former.installed_gates, former.removed_gates)
         config = self._start.config
         state = renumber_state(former.state, self._start.node, former.voters, config.voters)
         self._core.restore_state(state, now)
         self._start = replace(self._start, incarnation=state.incarnation, generation=state.generation)
-        self._born_ns = former.born_ns
+        self._born_ns = former.started_ns
         self._resumed = True
 
     def _tell_person(self, code: str, severity: str, **args: str) -> None:
         if self._child.pipe is not None:
-            self._child.pipe.send(protocol.Told(code, tuple(args.items()), severity, "node"))
+            self._child.pipe.send(protocol.PulseLogEvent(code, tuple(args.items()), severity, "node"))
 
     # -- reading -------------------------------------------------------------------------------------------------------
 
@@ -365,7 +365,7 @@ class Pulse:
                 self._tell(ForwardEvent(ProcessStalled(begun, now)))
                 break
 
-    def _obey(self, child: protocol.Pipe) -> None:
+    def _obey(self, child: protocol.IpcChannel) -> None:
         messages = child.drain()
         if child.alive:
             child.alive = False
@@ -374,27 +374,29 @@ class Pulse:
             now = clock.now_ns()
             self._daemon_seen_ns = now
             match message:
-                case protocol.Ready():
+                case protocol.DaemonReady():
                     self._core.on_daemon_changed(now)
                     self._ready = True
                     self._service_manager.notify_ready()
                 case PublishReport() | SetLeases() | ReportEvidence():
                     self._carry_out(self._core.handle_daemon_message(now, message))
-                case protocol.Places(places):
+                case protocol.SetAddresses(places):
                     self._gates.put(places)
-                case protocol.Lifted(ips, back=True):
+                case protocol.GatesRemoved(ips, restored=True):
                     self._core.leases.mark_for_reopen(self._gates.back(ips))
-                case protocol.Lifted(ips):
+                case protocol.GatesRemoved(ips):
                     self._gates.lifted(ips)
-                case protocol.Watch(pings):
+                case protocol.AddPingTargets(pings):
                     self._core.pings.set_discovered_targets(pings, now)
-                case protocol.Clients():
+                case protocol.ClientFlows():
                     self._lists.send(message, self._keys.signing_key)
-                case protocol.Retired(lacking, pid) if self._succession is not None and pid == self._succession.pid:
+                case protocol.HandoverReply(lacking, pid) if (
+                    self._succession is not None and pid == self._succession.pid
+                ):
                     self._succession.agreed = not lacking
                     if lacking:
                         self._forget_successor(self._succession)
-                case protocol.Quit(clean):
+                case protocol.DaemonExiting(clean):
                     if clean:
                         self._watchdog.stop()
                     self._bye()
@@ -495,7 +497,7 @@ class Pulse:
         if pending & {signal.SIGTERM, signal.SIGINT}:
             self._service_manager.notify_stopping()
             if not self._leaving_ns and self._child.pipe is not None:
-                self._child.pipe.send(protocol.Asked("leave"))
+                self._child.pipe.send(protocol.SignalReceived("leave"))
             self._leaving_ns = self._leaving_ns or now
 
     def _reload(self) -> None:
@@ -519,13 +521,13 @@ class Pulse:
         with contextlib.suppress(BlockingIOError):  # full: it wakes anyway
             os.write(self._wake, b"\0")
 
-    def _take(self, keys: Keyring | None, notes: list[protocol.Told]) -> None:
+    def _take(self, keys: Keyring | None, notes: list[protocol.PulseLogEvent]) -> None:
         """New keys are taken when the file is right; a bad one leaves the old keys in force."""
         self._found, self._reading = None, False
         if keys is not None:
             self._keys = keys
         if self._child.pipe is not None:
-            self._child.pipe.send(protocol.Keys(self._keys))
+            self._child.pipe.send(protocol.KeysReloaded(self._keys))
             for note in notes:
                 self._child.pipe.send(note)
         self._service_manager.notify_ready()
@@ -533,7 +535,9 @@ class Pulse:
 
 def _unread(error: Exception) -> Found:
     """The files could not be read: what is in force stays so."""
-    return None, [protocol.Told("keys-kept", (("problem", f"{type(error).__name__}: {error}"),), "error", "config")]
+    return None, [
+        protocol.PulseLogEvent("keys-kept", (("problem", f"{type(error).__name__}: {error}"),), "error", "config")
+    ]
 
 
 def successors_arguments(start: Start) -> list[str]:

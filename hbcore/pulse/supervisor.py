@@ -13,7 +13,7 @@ import signal
 from hbcore import python_argv
 from hbcore.engine.pulse.daemon_liveness import RestartThrottle
 from hbcore.host.process.spawn import spawn
-from hbcore.ipc.protocol import LIFE_SIGN, Pipe, pair
+from hbcore.ipc.protocol import ALIVE_PACKET, IpcChannel, create_socket_pair
 
 AWAKEN_S = 60.0
 
@@ -25,12 +25,12 @@ class Child:
         self._arguments = arguments
         self._lives = RestartThrottle()
         self.pid = 0
-        self.pipe: Pipe | None = None
+        self.pipe: IpcChannel | None = None
         self.due_ns = 0
 
-    def start(self, now_ns: int) -> Pipe:
+    def start(self, now_ns: int) -> IpcChannel:
         """Raises OSError where there is no room for another process."""
-        ours, theirs = pair()
+        ours, theirs = create_socket_pair()
         os.set_inheritable(theirs.fileno(), True)
         argv = python_argv("hbcore.daemon", "--fd", str(theirs.fileno()), *self._arguments)
         try:
@@ -41,7 +41,7 @@ class Child:
         finally:
             theirs.close()
         self._lives.record_start(now_ns)
-        self.pipe = Pipe(ours)
+        self.pipe = IpcChannel(ours)
         return self.pipe
 
     def awaken(self) -> bool:
@@ -53,7 +53,7 @@ class Child:
         except OSError:
             return False
         self.pipe.sock.setblocking(False)
-        return signs == [LIFE_SIGN] * 2
+        return signs == [ALIVE_PACKET] * 2
 
     def ended(self, now_ns: int) -> None:
         """It is gone: reap it, and say when the next one may come."""

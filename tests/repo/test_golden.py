@@ -48,7 +48,7 @@ def test_format_matches_golden_file(name: str) -> None:
 
 
 def test_every_message_has_its_own_explicit_tag() -> None:
-    kinds = get_args(protocol.Message | Event | Effect)
+    kinds = get_args(protocol.IpcMessage | Event | Effect)
     tags = [kind.__struct_config__.tag for kind in kinds]
     assert all(isinstance(tag, str) and tag.islower() for tag in tags), "tag=True would use the class name"
     assert len(set(tags)) == len(kinds)
@@ -62,7 +62,7 @@ def test_golden_heartbeat_decodes() -> None:
 
 
 def test_golden_ipc_messages_decode() -> None:
-    for tag, kind in by_tag(protocol.Message).items():
+    for tag, kind in by_tag(protocol.IpcMessage).items():
         assert protocol.decode(golden_bytes("ipc.txt", tag)) == example(kind)
 
 

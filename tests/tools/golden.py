@@ -196,8 +196,8 @@ def digests() -> Iterator[str]:
 def ipc() -> Iterator[str]:
     """Yield one packet of each message between pulse, the daemon and a successor, in hex."""
     yield f"version {protocol.VERSION}"
-    yield f"life-sign {protocol.LIFE_SIGN.hex()}"
-    for tag, kind in by_tag(protocol.Message).items():
+    yield f"life-sign {protocol.ALIVE_PACKET.hex()}"
+    for tag, kind in by_tag(protocol.IpcMessage).items():
         yield f"{tag} {protocol.encode(example(kind)).hex()}"
 
 
@@ -227,7 +227,7 @@ def schema() -> Iterator[str]:
         "state-envelope": atomic_file.FileEnvelope,
         "state-lost": atomic_file.QuarantinedFile,
         "config-version": config_versions.StoredVersion,
-        **by_tag(protocol.Message | Event | Effect),
+        **by_tag(protocol.IpcMessage | Event | Effect),
         "checkpoint": Checkpoint,
         "tunnel-setup": TunnelSetup,
         "tunnel-addresses": PeerAddresses,

@@ -19,7 +19,7 @@ from hbcore.host import clock
 from hbcore.host.net import tcp_tickle
 from hbcore.host.process import threads
 from hbcore.host.timer_alignment import seconds_until_tick
-from hbcore.ipc.protocol import Clients
+from hbcore.ipc.protocol import ClientFlows
 from hbcore.model.config import SECOND
 from hbcore.model.tcp_flows import Flow, FlowsByAddress, FlowTracker
 
@@ -49,7 +49,7 @@ class OldConnections:
         self,
         vips: Iterable[str],
         held: Callable[[], set[str]],
-        send: Callable[[Clients], None],
+        send: Callable[[ClientFlows], None],
         tell: Told,
         has: Callable[[Mapping[str, str]], Awaitable[set[str]]],
         silenced: Callable[[str], bool],
@@ -106,7 +106,7 @@ class OldConnections:
             return BLIND_S
         now = clock.now_ns()
         if self._roll.update(seen, now):
-            self._send(Clients(self._roll.flows))
+            self._send(ClientFlows(self._roll.flows))
         return min(SELDOM_S, max(EVERY_S, SHARE * (now - begun) / SECOND))
 
     async def _connections(self, ips: set[str]) -> dict[str, list[Flow]]:

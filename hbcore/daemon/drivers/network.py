@@ -23,15 +23,15 @@ class Network:
     """`send`: to pulse; `seen`: what others say of our addresses; `tell`: a person."""
 
     def __init__(
-        self, engine: Engine, send: Callable[[protocol.Lifted | protocol.Clients], None],
+        self, engine: Engine, send: Callable[[protocol.GatesRemoved | protocol.ClientFlows], None],
         seen: Callable[[list[AddressObserved]], None], tell: Told,
     ) -> None:  # fmt: skip
         config, groups = engine.state.config, engine.state.groups.values()
         self._netlink = NetlinkClient()
         self._vips = [address for group in groups for d in group.definitions for address in d.addresses]
         self.gates = Gatekeeper(
-            config.timing, lambda: engine.definitions, lambda ips: send(protocol.Lifted(ips)),
-            lambda ips: send(protocol.Lifted(ips, back=True)),
+            config.timing, lambda: engine.definitions, lambda ips: send(protocol.GatesRemoved(ips)),
+            lambda ips: send(protocol.GatesRemoved(ips, restored=True)),
         )  # fmt: skip
         self.addresses = VipManager(self._netlink, [address.ip for address in self._vips], gates=self.gates)
         mark = config.cluster_id[: len(UNMARKED)]

@@ -19,7 +19,7 @@ from hbcore.engine.groups.blockers import DISK_LOCKED, SCRIPT_MISSING
 from hbcore.host.net import vip
 from hbcore.host.net.interface_table import InterfaceTable
 from hbcore.host.net.vip_placement import HostAddress, VipPlacement, parse_network
-from hbcore.ipc.protocol import Place
+from hbcore.ipc.protocol import AddressBinding
 from hbcore.model.config import ClusterConfig, GroupDef, Weight
 from hbcore.model.events import GroupEnvironment, InterfacesRead
 from hbcore.model.timing import address_lifetime_s, compute_lease_timing
@@ -32,7 +32,7 @@ class Look(Struct, frozen=True):
     """
 
     facts: InterfacesRead
-    places: tuple[Place, ...]
+    places: tuple[AddressBinding, ...]
     own: dict[str, tuple[str, ...]]
     awaited: dict[str, tuple[str, ...]]
 
@@ -83,9 +83,9 @@ def _group(
     config_dir: Path,
     own: dict[str, tuple[str, ...]],
     gateway: Callable[[str], str],
-) -> tuple[GroupEnvironment, list[Place]]:
+) -> tuple[GroupEnvironment, list[AddressBinding]]:
     problem = ""
-    places: list[Place] = []
+    places: list[AddressBinding] = []
     first: VipPlacement | None = None
     devices: dict[str, str] = {}
     ends = address_lifetime_s(compute_lease_timing(config.timing)) if group.can_be_gated else 0
@@ -95,7 +95,7 @@ def _group(
         if isinstance(place, VipPlacement):
             first = first or place
             devices[wanted.ip] = place.device
-            places.append(Place(group.name, place.ifindex, place.ip, place.prefix, gated, director, ends))
+            places.append(AddressBinding(group.name, place.ifindex, place.ip, place.prefix, gated, director, ends))
         else:
             problem = problem or place.code
     for resource in group.resources:

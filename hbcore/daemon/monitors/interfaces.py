@@ -33,7 +33,7 @@ class Lookout:
 
     def __init__(
         self, config: ClusterConfig, config_dir: Path, engine: Engine, addresses: VipManager, arp: NeighborService, *,
-        step: Step, send: Callable[[protocol.Places | protocol.Watch], None], note: Callable[[LogEvent], object],
+        step: Step, send: Callable[[protocol.SetAddresses | protocol.AddPingTargets], None], note: Callable[[LogEvent], object],
         locked: Callable[[], bool],
     ) -> None:  # fmt: skip
         self.own: dict[str, tuple[str, ...]] = {}
@@ -41,7 +41,7 @@ class Lookout:
         self._config, self._config_dir = config, config_dir
         self._engine, self._addresses, self._arp = engine, addresses, arp
         self._step, self._send, self._note, self._locked = step, send, note, locked
-        self._places: tuple[protocol.Place, ...] = ()
+        self._places: tuple[protocol.AddressBinding, ...] = ()
         self._looked: tuple[GroupDef, ...] = ()  # what the groups ran by then, () = not yet, or a look is on its way
         self._deaf: dict[str, str] = {}
         self._devices: frozenset[str] = frozenset()  # those of links and of groups' addresses
@@ -78,11 +78,11 @@ class Lookout:
         self._hearing(self._arp.watch(watched))
         if look.places != self._places:
             self._places = look.places
-            self._send(protocol.Places(look.places))  # before the engine may hold anything there
+            self._send(protocol.SetAddresses(look.places))  # before the engine may hold anything there
         self._tell_awaited(look.awaited)
         self._step(events.WallClockRead(clock.unix_ns()), *before, found)
         gateways = {g.ping_target for g in found.groups if g.ping_target} - set(self._config.pings)
-        self._send(protocol.Watch(tuple(sorted(gateways))))
+        self._send(protocol.AddPingTargets(tuple(sorted(gateways))))
 
     def _tell_awaited(self, awaited: dict[str, tuple[str, ...]]) -> None:
         """Tell once which network device is waited for, and once that it came."""

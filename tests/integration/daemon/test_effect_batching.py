@@ -62,7 +62,7 @@ def test_the_answers_to_many_are_one_step() -> None:
             super()._judge(*facts)
 
     async def lives_and_leaves(folder: str) -> None:
-        ours, theirs = protocol.pair()
+        ours, theirs = protocol.create_socket_pair()
         with ours, theirs:
             words = hello(replace(config(), groups=()), folder)
             manager = Told(theirs, words, {"state": folder, "runtime": folder}, [])
@@ -70,7 +70,7 @@ def test_the_answers_to_many_are_one_step() -> None:
             manager._carry_out([run(op) for op in range(1, 101)])
             dones = await asyncio.wait_for(steps.get(), 60)
             assert [(done.op, done.outcome) for done in dones] == [(op, OperationOutcome.OK) for op in range(1, 101)]
-            protocol.Pipe(ours).send(protocol.Asked("leave"))
+            protocol.IpcChannel(ours).send(protocol.SignalReceived("leave"))
             assert await asyncio.wait_for(daemon, 60) == 0
 
     with tempfile.TemporaryDirectory() as folder:

@@ -12,14 +12,14 @@ from hbcore.daemon.hot_restart import TOGETHER_NS, HandOver
 from hbcore.daemon.state_writer import Disk
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.resource_state import ResourcePhase
-from hbcore.ipc.protocol import Retire
+from hbcore.ipc.protocol import HandoverRequest
 from hbcore.model.config import SECOND, GroupDef, Weight
 from hbcore.model.effects import LogEvent, StoredState
 from hbcore.model.heartbeat import NodeReport
 from tests.support.engine.two_nodes import NAMES, config
 
-ALL = Retire(config().groups, 7, config().voters, config().digest())
-NONE = replace(ALL, groups=(), successor=8)
+ALL = HandoverRequest(config().groups, 7, config().voters, config().digest())
+NONE = replace(ALL, groups=(), successor_pid=8)
 
 
 class Old:
@@ -90,7 +90,7 @@ async def test_running_resource_may_not_move_from_an_exclusive_to_a_non_exclusiv
 
 async def test_one_with_another_list_waits_for_the_other_node_and_not_for_ever(old: Old) -> None:
     state, agreeing = old.engine.state, replace(config(), majority=True)
-    wanted = Retire(agreeing.groups, 9, agreeing.voters, agreeing.digest())
+    wanted = HandoverRequest(agreeing.groups, 9, agreeing.voters, agreeing.digest())
     state.peer.heard_ns = now = 9 * SECOND
     state.peer.two_way_since_ns, state.peer.report = 1, NodeReport(config_digest=state.config_sync.digest)
     old.hand_over.wanted = wanted

@@ -29,14 +29,14 @@ from tests.support.net.netns import in_namespace, ip
 
 
 def first_words(cluster: ClusterConfig) -> NodeReport:
-    ours, theirs = protocol.pair()
+    ours, theirs = protocol.create_socket_pair()
     with tempfile.TemporaryDirectory() as folder:
         places = ["--state", folder, "--runtime", folder]
         argv = [sys.executable, "-m", "hbcore.daemon", "--fd", str(theirs.fileno()), *places]
         daemon = subprocess.Popen(argv, pass_fds=[theirs.fileno()])
         theirs.close()
         try:
-            end = protocol.Pipe(ours)
+            end = protocol.IpcChannel(ours)
             end.send(hello(cluster, folder))
             while True:
                 assert select.select([end], [], [], 120)[0], "it says nothing"
@@ -74,19 +74,19 @@ def test_one_that_starts_slowly_calls_nobody_lost() -> None:
     ip("link add eth0 type veth peer name eth1")
     beat = Heartbeat(HeartbeatHeader(config().cluster_id, 1, 1, 0, 1, 9), NodeReport())
 
-    async def lives_and_leaves(sock: socket.socket, pulse: protocol.Pipe, folder: str) -> None:
+    async def lives_and_leaves(sock: socket.socket, pulse: protocol.IpcChannel, folder: str) -> None:
         now, deadtime = clock.now_ns(), 60 * SECOND  # after which it would rightly call it lost
         cluster = replace(config(), groups=(), logfile=f"{folder}/log", timing=Timing(deadtime_ns=deadtime))
-        words = replace(hello(cluster, folder), born_ns=now - deadtime, heard_ns=now - deadtime + 50 * MS)
+        words = replace(hello(cluster, folder), started_ns=now - deadtime, silent_since_ns=now - deadtime + 50 * MS)
         manager = Manager(sock, words, {"state": folder, "runtime": folder}, [])
         time.sleep(0.1)  # noqa: ASYNC251 -- the deadtime passes
         pulse.send(HeartbeatReceived("eth0", clock.now_ns(), beat))
-        pulse.send(protocol.Asked("leave"))
+        pulse.send(protocol.SignalReceived("leave"))
         assert await asyncio.wait_for(manager.run(), 60) == 0
 
-    ours, theirs = protocol.pair()
+    ours, theirs = protocol.create_socket_pair()
     with tempfile.TemporaryDirectory() as folder, ours, theirs:
-        asyncio.run(lives_and_leaves(theirs, protocol.Pipe(ours), folder))
+        asyncio.run(lives_and_leaves(theirs, protocol.IpcChannel(ours), folder))
         assert async_writer.flush_all()
         said = Path(folder, "log").read_text()
         assert "daemon-started" in said and "is lost" not in said, said
@@ -97,13 +97,13 @@ def test_no_job_outlives_the_sockets_that_it_uses() -> None:
     """A probe that went on while the daemon ended met a closed socket, and left a traceback in the log."""
     ip("link add eth0 type veth peer name eth1")
 
-    async def lives_and_leaves(sock: socket.socket, pulse: protocol.Pipe, folder: str) -> None:
+    async def lives_and_leaves(sock: socket.socket, pulse: protocol.IpcChannel, folder: str) -> None:
         words = hello(replace(config(), groups=()), folder)
         daemon = asyncio.create_task(Manager(sock, words, {"state": folder, "runtime": folder}, []).run())
-        pulse.send(protocol.Asked("leave"))
+        pulse.send(protocol.SignalReceived("leave"))
         assert await asyncio.wait_for(daemon, 60) == 0
         assert asyncio.all_tasks() == {asyncio.current_task()}
 
-    ours, theirs = protocol.pair()
+    ours, theirs = protocol.create_socket_pair()
     with tempfile.TemporaryDirectory() as folder, ours, theirs:
-        asyncio.run(lives_and_leaves(theirs, protocol.Pipe(ours), folder))
+        asyncio.run(lives_and_leaves(theirs, protocol.IpcChannel(ours), folder))

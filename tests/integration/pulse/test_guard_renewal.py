@@ -11,7 +11,7 @@ from hbcore.engine.pulse.effects import LeaseRenewal, RenewLeases
 from hbcore.engine.pulse.leases import LeaseTable, RenewalResult
 from hbcore.host import clock
 from hbcore.host.firewall.guard import MS, Guard, LeasedAddresses
-from hbcore.ipc.protocol import Place
+from hbcore.ipc.protocol import AddressBinding
 from hbcore.links.udp import run_inline
 from hbcore.model.config import Address, Resource, Timing
 from hbcore.model.config import GuardMode as Wanted
@@ -66,7 +66,7 @@ def test_an_address_that_is_lifted_in_the_middle_of_a_renewal_makes_the_rest_no_
 def test_groups_are_renewed_together_and_each_has_its_own_answer() -> None:
     """One has no address here, one lapsed."""
     pulse, daemon = Gates(run_inline), Guard()
-    pulse.put([Place(group, 1, ip, 24, gated=True) for group, ip in (("web", V4), ("db", OTHER4))])
+    pulse.put([AddressBinding(group, 1, ip, 24, gated=True) for group, ip in (("web", V4), ("db", OTHER4))])
     until_ns = clock.now_ns() + 60_000 * MS
     first = [LeaseRenewal(group, until_ns, open_gate=True) for group in ("web", "db", "away")]
     assert list(pulse.renew(first, W).values()) == [RenewalResult.DONE, RenewalResult.DONE, RenewalResult.FAILED]

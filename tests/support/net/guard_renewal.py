@@ -6,7 +6,7 @@ from hbcore.engine.pulse.effects import LeaseRenewal
 from hbcore.engine.pulse.leases import RenewalResult
 from hbcore.host import clock
 from hbcore.host.firewall.guard import MS
-from hbcore.ipc.protocol import Place
+from hbcore.ipc.protocol import AddressBinding
 from hbcore.links.udp import run_inline
 from hbcore.model.config import Address, GroupDef, Resource, Weight
 from hbcore.pulse.guard_renewal import Gates
@@ -18,7 +18,7 @@ WEB = GroupDef("web", ("a", "b"), (Resource(V4, "address", "IPaddr2", (), Addres
 
 def gates() -> Gates:
     made = Gates(run_inline)
-    made.put([Place("web", 1, ip, 24, gated=True) for ip in (V4, OTHER4)])
+    made.put([AddressBinding("web", 1, ip, 24, gated=True) for ip in (V4, OTHER4)])
     return made
 
 

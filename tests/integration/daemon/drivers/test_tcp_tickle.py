@@ -21,7 +21,7 @@ from hbcore.daemon.drivers.connection_reset import OldConnections
 from hbcore.daemon.drivers.guard import Gatekeeper
 from hbcore.host.firewall.guard import Guard
 from hbcore.host.net import tcp_tickle
-from hbcore.ipc.protocol import Clients
+from hbcore.ipc.protocol import ClientFlows
 from hbcore.messages import format_message
 from hbcore.model.config import MS, Address, GroupDef, Resource, Timing, Weight
 from hbcore.model.tcp_flows import Flow, FlowsByAddress
@@ -45,7 +45,7 @@ class Host:
             [FOUR, SIX], lambda: self.held, self._send, lambda *note: self.told.append(note), self._has, silenced
         )
 
-    def _send(self, message: Clients) -> None:
+    def _send(self, message: ClientFlows) -> None:
         self.sent.append(message.flows)
 
     async def _has(self, ips: Mapping[str, str]) -> set[str]:

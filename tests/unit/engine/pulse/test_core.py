@@ -728,9 +728,9 @@ def test_a_successor_is_the_same_life_and_keeps_what_was_proved() -> None:
     sent = [e.heartbeat.header.seq for _, e in run(old, START, START + 250 * MS) if isinstance(e, SendHeartbeat)]
     now = START + 260 * MS
     message = protocol.decode(
-        protocol.encode(protocol.FormerPulse(old.export_state(), (), (), (), 0, False, Voters(("a", "b"), False)))
+        protocol.encode(protocol.HandoverState(old.export_state(), (), (), (), 0, False, Voters(("a", "b"), False)))
     )
-    assert isinstance(message, protocol.FormerPulse)
+    assert isinstance(message, protocol.HandoverState)
     successor = PulseCore(
         node_index=0,
         cluster=ID,
