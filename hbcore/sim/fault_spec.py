@@ -7,7 +7,7 @@ from __future__ import annotations
 from msgspec import Struct
 
 
-class Fault(Struct, frozen=True):
+class FaultSpec(Struct, frozen=True):
     """`at_ns`: after the begin. `for_ns`: how long it lasts (0: until all is healed). `node`: whom it strikes (0, 1).
 
     `device`: which segment. `detail`: what else there is to say, by kind. `amount`: of the kind's own unit.
@@ -17,6 +17,6 @@ class Fault(Struct, frozen=True):
     kind: str
     node: int = 0
     device: str = ""
-    for_ns: int = 0
+    duration_ns: int = 0
     amount: int = 0
     detail: str = ""

@@ -15,263 +15,265 @@ from hbcore.model.config import MS, SECOND
 from hbcore.model.effects import StoredState
 from hbcore.model.events import WallClockRead
 from hbcore.sim import network_faults
-from hbcore.sim.cluster.daemon import UNIX, Agent, Edge
-from hbcore.sim.cluster.machine import Machine
-from hbcore.sim.cluster.world import World
-from hbcore.sim.fault_spec import Fault
+from hbcore.sim.cluster.daemon import UNIX_OFFSET_NS, AgentBehavior, CrashPoint
+from hbcore.sim.cluster.machine import SimMachine
+from hbcore.sim.cluster.world import SimWorld
+from hbcore.sim.fault_spec import FaultSpec
 from hbcore.sim.network_faults import Undo
 
-VARIED = frozenset({"beats", "card", "noise", "power", "disk", "agent", "ping"})
+KINDS_WITH_VARIANTS = frozenset({"beats", "card", "noise", "power", "disk", "agent", "ping"})
 
 
-def code(fault: Fault) -> str:
+def message_code(fault: FaultSpec) -> str:
     """For words: kinds with variants are told by their variant."""
-    variant = fault.detail.split()[0] if fault.detail and fault.kind in VARIED else ""
+    variant = fault.detail.split()[0] if fault.detail and fault.kind in KINDS_WITH_VARIANTS else ""
     return f"fault-{fault.kind}-{variant}" if variant else f"fault-{fault.kind}"
 
 
-def args(world: World, fault: Fault) -> tuple[tuple[str, str], ...]:
+def message_args(world: SimWorld, fault: FaultSpec) -> tuple[tuple[str, str], ...]:
     return (
         ("node", world.machines[fault.node].name), ("device", fault.device), ("detail", fault.detail),
         ("ms", str(fault.amount)), ("permille", str(fault.amount)),
     )  # fmt: skip
 
 
-def strike(world: World, fault: Fault) -> None:
+def inject(world: SimWorld, fault: FaultSpec) -> None:
     """Put it in force now, and plan its end."""
     machine = world.machines[fault.node]
-    world.tell("", code(fault), "warning", *args(world, fault))
-    world.judge.count(f"fault {fault.kind}")
-    undo = KINDS[fault.kind](world, machine, fault)
-    world.judge.look()
-    if undo is not None and fault.for_ns:
-        world.later(fault.for_ns, partial(_end, world, fault, undo))
+    world.log_event("", message_code(fault), "warning", *message_args(world, fault))
+    world.checker.count(f"fault {fault.kind}")
+    undo = INJECTORS[fault.kind](world, machine, fault)
+    world.checker.observe()
+    if undo is not None and fault.duration_ns:
+        world.schedule(fault.duration_ns, partial(_revert, world, fault, undo))
 
 
-def _end(world: World, fault: Fault, undo: Undo) -> None:
-    world.judge.look()
-    world.tell("", "fault-ends", "info", ("what", code(fault)), *args(world, fault))
+def _revert(world: SimWorld, fault: FaultSpec, undo: Undo) -> None:
+    world.checker.observe()
+    world.log_event("", "fault-ends", "info", ("what", message_code(fault)), *message_args(world, fault))
     undo()
-    world.judge.look()
+    world.checker.observe()
 
 
-def heal(world: World) -> None:
+def repair_all(world: SimWorld) -> None:
     """Everything that can be mended is: nets, disks, agents, power, stopped processes."""
-    world.judge.look()
-    world.tell("", "sim-healed")
+    world.checker.observe()
+    world.log_event("", "sim-healed")
     network = world.network
-    for device in dict.fromkeys((*network.links, network.service)):
+    for device in dict.fromkeys((*network.link_interfaces, network.service_interface)):
         for machine in world.machines:
-            network_faults.card_up(world, machine, device)
+            network_faults.restore_interface(world, machine, device)
     network.heal()
     del world.noises[1:]
     world.noises[0].loss = min(world.noises[0].loss, 0.01)
     for machine in world.machines:
-        machine.edge, machine.disk_ns, machine.disk_full = None, MS, False
+        machine.crash_point, machine.disk_latency_ns, machine.disk_full = None, MS, False
         for key, agent in machine.agents.items():
-            machine.agents[key] = replace(agent, fails=frozenset(), hangs=frozenset())
+            machine.agents[key] = replace(agent, failing=frozenset(), hanging=frozenset())
         if machine.paused:
             machine.resume()
-        if machine.hung:
-            machine.unhang()
-        if machine.still:
-            machine.walk()
+        if machine.daemon_hung:
+            machine.resume_daemon()
+        if machine.pulse_suspended:
+            machine.resume_pulse()
         if machine.frozen:
             machine.thaw()
         if not machine.powered:
             machine.boot()
-        elif machine.leaving or (machine.heart is None and not machine.returning):
-            _again(world, machine)
-    world.judge.look()
+        elif machine.leaving or (machine.pulse_core is None and not machine.restart_pending):
+            _restart_hbcored(world, machine)
+    world.checker.observe()
 
 
 # -- time: in a machine that its hypervisor paused nobody stops or kills anything --------------------------------------
 
 
-def _freeze(world: World, machine: Machine, fault: Fault) -> Undo | None:
+def _freeze_hbcored(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo | None:
     if machine.paused:
         return None
     machine.freeze()
     return lambda: machine.thaw() if machine.frozen else None
 
 
-def _hang(world: World, machine: Machine, fault: Fault) -> Undo | None:
+def _hang_daemon(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo | None:
     if machine.paused:
         return None
-    machine.hang()
-    return machine.unhang
+    machine.hang_daemon()
+    return machine.resume_daemon
 
 
-def _still(world: World, machine: Machine, fault: Fault) -> Undo | None:
+def _suspend_pulse(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo | None:
     if machine.pulse is None or machine.paused:
         return None
-    machine.stand()
-    return lambda: machine.walk() if machine.still else None
+    machine.suspend_pulse()
+    return lambda: machine.resume_pulse() if machine.pulse_suspended else None
 
 
-def _pause(world: World, machine: Machine, fault: Fault) -> Undo | None:
+def _pause_machine(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo | None:
     if not machine.powered:
         return None
     machine.pause()
     return lambda: machine.resume() if machine.paused else None
 
 
-def _renew_pause(world: World, machine: Machine, fault: Fault) -> None:
+def _pause_renewal(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> None:
     """The next renewal of a gate stops for `amount` ms between its ticket and its swap."""
     if machine.pulse is not None:
-        machine.pulse.pause_ns = fault.amount * MS
+        machine.pulse.renewal_pause_ns = fault.amount * MS
 
 
-def _wall(world: World, machine: Machine, fault: Fault) -> None:
+def _step_wall_clock(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> None:
     """The wall clock jumps by `amount` s."""
-    machine.tell(WallClockRead(UNIX + machine.now + fault.amount * SECOND))
+    machine.send_event(WallClockRead(UNIX_OFFSET_NS + machine.now + fault.amount * SECOND))
 
 
 # -- machines ----------------------------------------------------------------------------------------------------------
 
 
-def _power(world: World, machine: Machine, fault: Fault) -> Undo:
+def _cut_power(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
     """detail "wiped" | "stale": what the disk has when it comes back."""
-    old = machine.kernel.stored
+    stored = machine.kernel.stored
     if machine.powered:
         machine.power_off()
 
-    def on() -> None:
+    def power_on() -> None:
         if machine.powered:
             return
         if fault.detail == "wiped":
             machine.kernel.stored, machine.kernel.incarnation = StoredState(), 0
         elif fault.detail == "stale":
-            machine.kernel.stored = world.first_stored.get(machine.number, old)
+            machine.kernel.stored = world.first_stored.get(machine.index, stored)
         machine.boot()
 
-    return on
+    return power_on
 
 
-def _daemon(world: World, machine: Machine, fault: Fault) -> None:
+def _kill_daemon(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> None:
     if not machine.paused:
         machine.kill_daemon()
 
 
-def _pulse(world: World, machine: Machine, fault: Fault) -> None:
-    if machine.heart is not None and not machine.paused:
+def _kill_pulse(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> None:
+    if machine.pulse_core is not None and not machine.paused:
         machine.kill_pulse()
 
 
-def _ours(world: World, machine: Machine, fault: Fault) -> Undo | None:
+def _kill_hbcored(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo | None:
     """All of ours killed; what runs goes on without us, until hbcored is started again."""
     if machine.paused:
         return None
-    machine.end_ours()
-    return partial(_again, world, machine)
+    machine.kill_hbcored()
+    return partial(_restart_hbcored, world, machine)
 
 
-def _leave(world: World, machine: Machine, fault: Fault) -> Undo:
+def _shut_down_hbcored(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
     """SIGTERM, and later a new start."""
-    machine.leave()
-    return partial(_again, world, machine)
+    machine.request_shutdown()
+    return partial(_restart_hbcored, world, machine)
 
 
-def _again(world: World, machine: Machine) -> None:
+def _restart_hbcored(world: SimWorld, machine: SimMachine) -> None:
     """hbcored is started, once the machine runs and the one before has left."""
-    if machine.powered and (machine.paused or (machine.leaving and machine.heart is not None)):
-        world.later(SECOND, partial(_again, world, machine))
-    elif machine.powered and machine.heart is None:
-        machine.start_ours()
+    if machine.powered and (machine.paused or (machine.leaving and machine.pulse_core is not None)):
+        world.schedule(SECOND, partial(_restart_hbcored, world, machine))
+    elif machine.powered and machine.pulse_core is None:
+        machine.start_hbcored()
 
 
-def _edge(world: World, machine: Machine, fault: Fault) -> Undo:
+def _set_crash_point(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
     """A crash or a stop between two effects: detail "WHAT EFFECT EFFECT ...", after `amount` of them."""
-    what, *kinds = fault.detail.split()
-    machine.edge = Edge(what, frozenset(kinds), fault.amount)
+    action, *effect_tags = fault.detail.split()
+    machine.crash_point = CrashPoint(action, frozenset(effect_tags), fault.amount)
 
-    def on() -> None:
-        machine.edge = None
+    def undo() -> None:
+        machine.crash_point = None
         if not machine.powered:
             machine.boot()
-        elif machine.frozen and what == "freeze":
+        elif machine.frozen and action == "freeze":
             machine.thaw()
-        elif machine.hung and what == "hang":
-            machine.unhang()
+        elif machine.daemon_hung and action == "hang":
+            machine.resume_daemon()
 
-    return on
+    return undo
 
 
 # -- disks, kernels, scripts -------------------------------------------------------------------------------------------
 
 
-def _disk(world: World, machine: Machine, fault: Fault) -> Undo:
+def _degrade_disk(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
     """detail "slow": `amount` ms a write; "full": nothing is written."""
     if fault.detail == "full":
         machine.disk_full = True
     else:
-        machine.disk_ns = fault.amount * MS
+        machine.disk_latency_ns = fault.amount * MS
 
-    def mended() -> None:
-        machine.disk_full, machine.disk_ns = False, MS
+    def undo() -> None:
+        machine.disk_full, machine.disk_latency_ns = False, MS
 
-    return mended
+    return undo
 
 
-def _flush(world: World, machine: Machine, fault: Fault) -> None:
+def _flush_ruleset(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> None:
     if machine.powered:
         machine.flush_guard()
 
 
-def _address(world: World, machine: Machine, fault: Fault) -> None:
+def _remove_addresses(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> None:
     for ip in sorted(machine.kernel.addresses):
         machine.remove_address(ip)
 
 
-def _service(world: World, machine: Machine, fault: Fault) -> None:
-    machine.services_die()
+def _kill_services(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> None:
+    machine.kill_services()
 
 
-def _agent(world: World, machine: Machine, fault: Fault) -> Undo:
+def _break_agents(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
     """detail "fails OPERATION" | "hangs OPERATION": every script of this node."""
-    way, operation = fault.detail.split()
+    mode, operation = fault.detail.split()
     for group in world.config.groups:
         for resource in group.resources:
             key = (group.name, resource.name)
-            agent = machine.agents.get(key) or Agent()
-            struck = frozenset({operation})
-            machine.agents[key] = replace(agent, fails=struck) if way == "fails" else replace(agent, hangs=struck)
+            agent = machine.agents.get(key) or AgentBehavior()
+            operations = frozenset({operation})
+            machine.agents[key] = (
+                replace(agent, failing=operations) if mode == "fails" else replace(agent, hanging=operations)
+            )
 
-    def mended() -> None:
+    def undo() -> None:
         for key, agent in machine.agents.items():
-            machine.agents[key] = replace(agent, fails=frozenset(), hangs=frozenset())
+            machine.agents[key] = replace(agent, failing=frozenset(), hanging=frozenset())
 
-    return mended
+    return undo
 
 
-def _order(world: World, machine: Machine, fault: Fault) -> None:
+def _run_command(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> None:
     """An operator on this node: detail "VERB [GROUP]". Of a machine that is on he does not say that it is off."""
     verb, _, group = fault.detail.partition(" ")
-    if verb == "fence" and machine.other.powered:
+    if verb == "fence" and machine.peer.powered:
         return
-    node = {"standby": machine.name, "online": machine.name, "fence": machine.other.name}.get(verb, "")
-    refused = machine.order(verb, node, group)
-    world.judge.count("orders refused" if refused else f"order {verb}")
+    node = {"standby": machine.name, "online": machine.name, "fence": machine.peer.name}.get(verb, "")
+    refused = machine.run_command(verb, node, group)
+    world.checker.count("orders refused" if refused else f"order {verb}")
 
 
-KINDS: dict[str, Callable[[World, Machine, Fault], Undo | None]] = {
-    **network_faults.KINDS,
-    "freeze": _freeze,
-    "hang": _hang,
-    "still": _still,
-    "pause": _pause,
-    "renew-pause": _renew_pause,
-    "wall": _wall,
-    "power": _power,
-    "daemon": _daemon,
-    "pulse": _pulse,
-    "ours": _ours,
-    "leave": _leave,
-    "edge": _edge,
-    "disk": _disk,
-    "flush": _flush,
-    "address": _address,
-    "service": _service,
-    "agent": _agent,
-    "order": _order,
+INJECTORS: dict[str, Callable[[SimWorld, SimMachine, FaultSpec], Undo | None]] = {
+    **network_faults.INJECTORS,
+    "freeze": _freeze_hbcored,
+    "hang": _hang_daemon,
+    "still": _suspend_pulse,
+    "pause": _pause_machine,
+    "renew-pause": _pause_renewal,
+    "wall": _step_wall_clock,
+    "power": _cut_power,
+    "daemon": _kill_daemon,
+    "pulse": _kill_pulse,
+    "ours": _kill_hbcored,
+    "leave": _shut_down_hbcored,
+    "edge": _set_crash_point,
+    "disk": _degrade_disk,
+    "flush": _flush_ruleset,
+    "address": _remove_addresses,
+    "service": _kill_services,
+    "agent": _break_agents,
+    "order": _run_command,
 }

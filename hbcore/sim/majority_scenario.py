@@ -30,297 +30,313 @@ from hbcore.model.config import (
     Timing,
     Weight,
 )
-from hbcore.sim.cluster.daemon import Agent
-from hbcore.sim.cluster.machine import Machine
-from hbcore.sim.cluster.world import Happened, Noise, World
-from hbcore.sim.invariants.checker import Broken, Overlap
-from hbcore.sim.invariants.majority import Majority
-from hbcore.sim.invariants.outages import Outage
-from hbcore.sim.rng import Stream
-from hbcore.sim.scenario import PING
+from hbcore.sim.cluster.daemon import AgentBehavior
+from hbcore.sim.cluster.machine import SimMachine
+from hbcore.sim.cluster.world import NetworkNoise, SimLogEntry, SimWorld
+from hbcore.sim.invariants.checker import OwnerOverlap, Violation
+from hbcore.sim.invariants.majority import MajorityChecker
+from hbcore.sim.invariants.outages import SimOutage
+from hbcore.sim.rng import RandomStream
+from hbcore.sim.scenario import PING_NODE_IP
 
-FAULTS_NS, SETTLE_NS = 15 * SECOND, 8 * SECOND
-LOOK_S = 0.01
+FAULT_PHASE_NS, SETTLE_NS = 15 * SECOND, 8 * SECOND
+MEASURE_INTERVAL_S = 0.01
 DEVICE = "eth0"
 
 
-class Played(Struct):
+class MajorityRunResult(Struct):
     """`happened` where it broke something: else nobody will read it. `rest_ns`: so long after all was mended each
     group had to run again.
     """
 
     seed: int
     nodes: int
-    broken: list[Broken]
+    violations: list[Violation]
     counts: Counter[str]
-    outages: list[Outage]
-    happened: list[Happened]
-    length_ns: int
-    heal_ns: int
-    rest_ns: int = SETTLE_NS
-    overlaps: tuple[Overlap, ...] = ()
+    outages: list[SimOutage]
+    log: list[SimLogEntry]
+    duration_ns: int
+    repair_ns: int
+    settle_ns: int = SETTLE_NS
+    overlaps: tuple[OwnerOverlap, ...] = ()
 
 
-def cluster(nodes: int, groups: int = 1, witnesses: int = 0, heavy: int = 0) -> ClusterConfig:
+def build_cluster(nodes: int, groups: int = 1, witnesses: int = 0, heavy: int = 0) -> ClusterConfig:
     """The last `witnesses` nodes only vote; the last `heavy` groups must never run twice."""
     names = tuple(f"node{number}" for number in range(1, nodes + 1))
-    runners, witness = names[: nodes - witnesses], names[nodes - witnesses :]
-    made = []
+    servers, witness_names = names[: nodes - witnesses], names[nodes - witnesses :]
+    definitions = []
     for number in range(groups):
         ip = f"192.168.100.{100 + number}"
         vip = Resource(ip, "address", ip, (), Address(ip, 24, DEVICE))
-        prefer = runners[number % len(runners) :] + runners[: number % len(runners)]
+        prefer = servers[number % len(servers) :] + servers[: number % len(servers)]
         light = number < groups - heavy
         script, weight = ("httpd", Weight.LIGHT) if light else ("mysqld", Weight.HEAVY)
-        made.append(GroupDef(f"{script}{number}", prefer, (vip, Resource(script, "script", script)), weight))
+        definitions.append(GroupDef(f"{script}{number}", prefer, (vip, Resource(script, "script", script)), weight))
     link = LinkConfig(DEVICE, Media.MCAST, DEVICE, "225.100.0.1", 694)
-    return ClusterConfig("sim", names, (link,), (), tuple(made), Timing(), True, witnesses=witness)
+    return ClusterConfig("sim", names, (link,), (), tuple(definitions), Timing(), True, witnesses=witness_names)
 
 
-def controlled(config: ClusterConfig) -> ClusterConfig:
+def with_ping_node(config: ClusterConfig) -> ClusterConfig:
     """The same, and there is a ping node."""
-    return replace(config, pings=(PING,))
+    return replace(config, pings=(PING_NODE_IP,))
 
 
-def waiting(config: ClusterConfig, takeover_ns: int = MANUAL_TAKEOVER) -> ClusterConfig:
+def with_takeover_delay(config: ClusterConfig, delay_ns: int = MANUAL_TAKEOVER) -> ClusterConfig:
     """The same, and each group waits for its lost owner."""
-    return replace(config, groups=tuple(replace(group, takeover_delay_ns=takeover_ns) for group in config.groups))
+    return replace(config, groups=tuple(replace(group, takeover_delay_ns=delay_ns) for group in config.groups))
 
 
-def watched(config: ClusterConfig) -> ClusterConfig:
+def with_watchdog(config: ClusterConfig) -> ClusterConfig:
     """The same, and each machine has a watchdog."""
     return replace(config, watchdog="/dev/watchdog")
 
 
-def fenceable(config: ClusterConfig) -> ClusterConfig:
+def with_fence_devices(config: ClusterConfig) -> ClusterConfig:
     """The same, and each node can be switched off."""
     return replace(config, fencing=tuple(FenceDevice(node, "fence_lab") for node in config.nodes))
 
 
-def related(config: ClusterConfig, kind: str) -> ClusterConfig:
+def with_constraint(config: ClusterConfig, kind: str) -> ClusterConfig:
     """The same, and each group says this of the one before."""
     groups = [
-        replace(group, **{kind: (before.name,)}) for before, group in itertools.pairwise(config.groups)
+        replace(group, **{kind: (previous.name,)}) for previous, group in itertools.pairwise(config.groups)
     ]  # fmt: skip
     return replace(config, groups=(config.groups[0], *groups))
 
 
-def play(seed: int, watch: Callable[[World], None] | None = None) -> Played:
+def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> MajorityRunResult:
     """A run of a cluster that is drawn, too."""
-    s = Stream(seed, "many")
-    nodes = int(s.between(3, 8))
-    groups = int(s.between(1, 4))
-    config = cluster(nodes, groups, 1 if s.chance(0.3) else 0, 1 if s.chance(0.4) else 0)
-    if Stream(seed, "takeover").chance(0.1):
-        config = waiting(config)
-    proof = Stream(seed, "proof")  # that a silent machine runs no heavy group any more
-    if proof.chance(0.7):
-        config = proof.pick([fenceable, watched])(config)
-    if Stream(seed, "ping").chance(0.6):
-        config = controlled(config)
-    relations = Stream(seed, "relations")
-    if relations.chance(0.3):
-        config = related(config, relations.pick(list(RELATIONS)))
-    return trial(config, seed, watch)
+    rng = RandomStream(seed, "many")
+    nodes = int(rng.uniform(3, 8))
+    groups = int(rng.uniform(1, 4))
+    config = build_cluster(nodes, groups, 1 if rng.chance(0.3) else 0, 1 if rng.chance(0.4) else 0)
+    if RandomStream(seed, "takeover").chance(0.1):
+        config = with_takeover_delay(config)
+    fencing_rng = RandomStream(seed, "proof")  # that a silent machine runs no heavy group any more
+    if fencing_rng.chance(0.7):
+        config = fencing_rng.choice([with_fence_devices, with_watchdog])(config)
+    if RandomStream(seed, "ping").chance(0.6):
+        config = with_ping_node(config)
+    constraint_rng = RandomStream(seed, "relations")
+    if constraint_rng.chance(0.3):
+        config = with_constraint(config, constraint_rng.choice(list(RELATIONS)))
+    return run_cluster(config, seed, on_start)
 
 
-def trial(config: ClusterConfig, seed: int, watch: Callable[[World], None] | None = None) -> Played:
+def run_cluster(
+    config: ClusterConfig, seed: int, on_start: Callable[[SimWorld], None] | None = None
+) -> MajorityRunResult:
     """One run of this cluster: who boots when, clocks that drift, up to eight faults, then all mended."""
-    pace = max(1.0, config.timing.deadtime_ns / Timing().deadtime_ns)
-    s = Stream(seed, "trial", pace)
-    judge = Majority()
-    ppm = tuple(s.between(-500, 500) for _ in config.nodes)
-    world = World(config, judge, seed=seed, ppm=ppm, offset_ns=tuple(s.ns(0, 3_600_000) for _ in config.nodes))
-    if s.chance(0.4):
-        world.noises[0] = Noise(s.between(0, 0.05), s.between(0, 0.05), s.between(0, 5))
-    if watch is not None:
-        watch(world)
+    time_scale = max(1.0, config.timing.deadtime_ns / Timing().deadtime_ns)
+    rng = RandomStream(seed, "trial", time_scale)
+    checker = MajorityChecker()
+    ppm = tuple(rng.uniform(-500, 500) for _ in config.nodes)
+    world = SimWorld(
+        config, checker, seed=seed, ppm=ppm, offset_ns=tuple(rng.duration_ns(0, 3_600_000) for _ in config.nodes)
+    )
+    if rng.chance(0.4):
+        world.noises[0] = NetworkNoise(rng.uniform(0, 0.05), rng.uniform(0, 0.05), rng.uniform(0, 5))
+    if on_start is not None:
+        on_start(world)
     for machine in world.machines:
-        world.later(s.ns(0, 300 if s.chance(0.8) else 5_000), machine.boot)
-    for number in range(int(s.between(0, 9))):
-        own = Stream(seed, f"fault {number}", pace)
-        world.later(int(2 * SECOND * pace) + own.ns(0, 12_000), partial(strike, world, own))
-    on(world, int(FAULTS_NS * pace))
-    return mended(world, judge, seed, int(SETTLE_NS * pace))
+        world.schedule(rng.duration_ns(0, 300 if rng.chance(0.8) else 5_000), machine.boot)
+    for number in range(int(rng.uniform(0, 9))):
+        fault_rng = RandomStream(seed, f"fault {number}", time_scale)
+        world.schedule(
+            int(2 * SECOND * time_scale) + fault_rng.duration_ns(0, 12_000),
+            partial(inject_random_fault, world, fault_rng),
+        )
+    run_measured(world, int(FAULT_PHASE_NS * time_scale))
+    return repair_and_verify(world, checker, seed, int(SETTLE_NS * time_scale))
 
 
-def mended(world: World, judge: Majority, seed: int, rest_ns: int, nodes: Container[str] | None = None) -> Played:
+def repair_and_verify(
+    world: SimWorld, checker: MajorityChecker, seed: int, settle_ns: int, nodes: Container[str] | None = None
+) -> MajorityRunResult:
     """All is mended, and `rest_ns` later each group has one owner again. `nodes`: those that are to run, None: all."""
-    heal_ns = world.now - world.begun
-    judge.outages.before_healing(world)
-    heal(world, nodes)
-    on(world, rest_ns)
+    repair_ns = world.now - world.started_ns
+    checker.outages.close_unresolved(world)
+    repair_all(world, nodes)
+    run_measured(world, settle_ns)
     for group in world.config.groups:
-        if len(world.owners(group.name)) != 1:
-            judge._break("L1", group.name, f"owners {world.owners(group.name)} after all was mended: {judge.why()}")
-    happened = world.happened if judge.broken else []
-    return Played(
-        seed, len(world.machines), judge.broken, judge.counts, judge.outages.found, happened, world.now - world.begun,
-        heal_ns, rest_ns,
+        if len(world.active_nodes(group.name)) != 1:
+            checker._record_violation(
+                "L1",
+                group.name,
+                f"owners {world.active_nodes(group.name)} after all was mended: {checker.describe_state()}",
+            )
+    log = world.log if checker.violations else []
+    return MajorityRunResult(
+        seed, len(world.machines), checker.violations, checker.counts, checker.outages.recorded, log, world.now - world.started_ns,
+        repair_ns, settle_ns,
     )  # fmt: skip
 
 
-def on(world: World, for_ns: int) -> None:
-    end = world.now + for_ns
-    while world.now < end:
-        world.run(LOOK_S)
-        world.judge.measure()
+def run_measured(world: SimWorld, duration_ns: int) -> None:
+    end_ns = world.now + duration_ns
+    while world.now < end_ns:
+        world.run(MEASURE_INTERVAL_S)
+        world.checker.measure_outages()
 
 
-def strike(world: World, s: Stream) -> None:
-    machine = s.pick(world.machines)
-    kind = s.weighted(list(FAULTS.items()))
-    world.judge.count(f"fault {kind.__name__[1:]}")
-    kind(world, machine, s)
+def inject_random_fault(world: SimWorld, rng: RandomStream) -> None:
+    machine = rng.choice(world.machines)
+    inject = rng.weighted_choice(list(FAULTS.items()))
+    world.checker.count(f"fault {inject.__name__[1:]}")
+    inject(world, machine, rng)
 
 
-def _power(world: World, machine: Machine, s: Stream) -> None:
+def _power(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
     if machine.powered:
         machine.power_off()
-        world.later(s.ns(50, 6_000), lambda: None if machine.powered else machine.boot())
+        world.schedule(rng.duration_ns(50, 6_000), lambda: None if machine.powered else machine.boot())
 
 
-def _cut(world: World, machine: Machine, s: Stream) -> None:
+def _cut(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
     """Some ways between it and others, in one direction or both."""
-    cut = world.network.beats_cut
-    ways = set[tuple[str, int, int]]()
-    for other in machine.others:
-        if s.chance(0.6):
-            ways |= _ways(world, machine, other) if s.chance(0.7) else set()
-            ways |= _ways(world, other, machine) if s.chance(0.7) else set()
-    cut |= ways
-    world.later(s.ns(50, 6_000), lambda: cut.difference_update(ways))
+    cut = world.network.heartbeats_cut
+    paths = set[tuple[str, int, int]]()
+    for other in machine.peers:
+        if rng.chance(0.6):
+            paths |= _heartbeat_paths(world, machine, other) if rng.chance(0.7) else set()
+            paths |= _heartbeat_paths(world, other, machine) if rng.chance(0.7) else set()
+    cut |= paths
+    world.schedule(rng.duration_ns(50, 6_000), lambda: cut.difference_update(paths))
 
 
-def _ways(world: World, source: Machine, target: Machine) -> set[tuple[str, int, int]]:
-    return {(device, source.number, target.number) for device in world.network.links}
+def _heartbeat_paths(world: SimWorld, source: SimMachine, target: SimMachine) -> set[tuple[str, int, int]]:
+    return {(device, source.index, target.index) for device in world.network.link_interfaces}
 
 
-def _part(world: World, machine: Machine, s: Stream) -> None:
+def _part(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
     """The cluster falls into two parts."""
-    cut = world.network.beats_cut
-    side = {m.number for m in world.machines if s.chance(0.5)}
-    ways = {
-        way for a in world.machines for b in a.others if (a.number in side) != (b.number in side)
-        for way in _ways(world, a, b)
+    cut = world.network.heartbeats_cut
+    side = {node.index for node in world.machines if rng.chance(0.5)}
+    paths = {
+        path for source in world.machines for target in source.peers if (source.index in side) != (target.index in side)
+        for path in _heartbeat_paths(world, source, target)
     }  # fmt: skip
-    cut |= ways
-    world.later(s.ns(50, 6_000), lambda: cut.difference_update(ways))
+    cut |= paths
+    world.schedule(rng.duration_ns(50, 6_000), lambda: cut.difference_update(paths))
 
 
-def _ping(world: World, machine: Machine, s: Stream) -> None:
+def _ping(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
     """The ping node answers this machine no more, or nobody."""
-    cut = set(range(len(world.machines))) if s.chance(0.3) else {machine.number}
+    cut = set(range(len(world.machines))) if rng.chance(0.3) else {machine.index}
     world.network.pings_cut |= cut
-    world.later(s.ns(50, 6_000), lambda: world.network.pings_cut.difference_update(cut))
+    world.schedule(rng.duration_ns(50, 6_000), lambda: world.network.pings_cut.difference_update(cut))
 
 
-def _freeze(world: World, machine: Machine, s: Stream) -> None:
+def _freeze(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
     if machine.awake:
         machine.freeze()
-        world.later(s.ns(10, 4_000), lambda: machine.thaw() if machine.frozen else None)
+        world.schedule(rng.duration_ns(10, 4_000), lambda: machine.thaw() if machine.frozen else None)
 
 
-def _pause(world: World, machine: Machine, s: Stream) -> None:
+def _pause(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
     if machine.powered and not machine.paused and not world.config.watchdog:  # which stands still, too
         machine.pause()
-        world.later(s.ns(10, 3_000), lambda: machine.resume() if machine.paused else None)
+        world.schedule(rng.duration_ns(10, 3_000), lambda: machine.resume() if machine.paused else None)
 
 
-def _hang(world: World, machine: Machine, s: Stream) -> None:
+def _hang(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
     """The daemon alone; after 5 s pulse gives its light groups away."""
-    if machine.awake and not machine.hung:
-        machine.hang()
-        world.later(s.ns(500, 8_000), lambda: machine.unhang() if machine.hung else None)
+    if machine.awake and not machine.daemon_hung:
+        machine.hang_daemon()
+        world.schedule(rng.duration_ns(500, 8_000), lambda: machine.resume_daemon() if machine.daemon_hung else None)
 
 
-def _daemon(world: World, machine: Machine, s: Stream) -> None:
+def _daemon(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
     if machine.awake:
         machine.kill_daemon()
 
 
-def _pulse(world: World, machine: Machine, s: Stream) -> None:
+def _pulse(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
     if machine.awake and machine.pulse is not None:
         machine.kill_pulse()
 
 
-def _leave(world: World, machine: Machine, s: Stream) -> None:
+def _leave(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
     """hbcored is stopped, and started again later."""
     if machine.awake and machine.pulse is not None:
-        machine.leave()
-        world.later(s.ns(500, 5_000), lambda: _start(machine))
+        machine.request_shutdown()
+        world.schedule(rng.duration_ns(500, 5_000), lambda: _start_if_stopped(machine))
 
 
-def _start(machine: Machine) -> None:
-    if machine.awake and machine.pulse is None and not machine.returning:
-        machine.start_ours()
+def _start_if_stopped(machine: SimMachine) -> None:
+    if machine.awake and machine.pulse is None and not machine.restart_pending:
+        machine.start_hbcored()
 
 
-def _unplug(world: World, machine: Machine, s: Stream) -> None:
+def _unplug(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
     """The machine's switch port fails, possibly for longer than the grace period."""
-    port = machine.number, world.network.service
-    world.network.cards[port] = "silent"
-    world.later(s.ns(500, 12_000), partial(_plug, world, port))
+    port = machine.index, world.network.service_interface
+    world.network.interface_faults[port] = "silent"
+    world.schedule(rng.duration_ns(500, 12_000), partial(_restore_port, world, port))
 
 
-def _plug(world: World, port: tuple[int, str]) -> None:
-    world.network.cards.pop(port, None)
+def _restore_port(world: SimWorld, port: tuple[int, str]) -> None:
+    world.network.interface_faults.pop(port, None)
 
 
-def _firewall(world: World, machine: Machine, s: Stream) -> None:
+def _firewall(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
     """The machine sends, but drops all IP input."""
-    world.network.firewalled.add(machine.number)
-    world.later(s.ns(500, 12_000), lambda: world.network.firewalled.discard(machine.number))
+    world.network.firewalled.add(machine.index)
+    world.schedule(rng.duration_ns(500, 12_000), lambda: world.network.firewalled.discard(machine.index))
 
 
-def _disk(world: World, machine: Machine, s: Stream) -> None:
+def _disk(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
     """The state disk becomes slow or refuses writes."""
-    machine.disk_ns, machine.disk_full = s.ns(20, 400), s.chance(0.3)
+    machine.disk_latency_ns, machine.disk_full = rng.duration_ns(20, 400), rng.chance(0.3)
 
 
-def _slow_stop(world: World, machine: Machine, s: Stream) -> None:
+def _slow_stop(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
     """Services take seconds to stop."""
     for group in world.config.groups:
         for resource in group.resources:
-            machine.agents[group.name, resource.name] = Agent(stop_ns=s.ns(500, 3_000))
+            machine.agents[group.name, resource.name] = AgentBehavior(stop_ns=rng.duration_ns(500, 3_000))
 
 
-FAULTS: dict[Callable[[World, Machine, Stream], None], float] = {
+FAULTS: dict[Callable[[SimWorld, SimMachine, RandomStream], None], float] = {
     _power: 3.0, _cut: 3.0, _part: 1.5, _freeze: 2.0, _hang: 1.0, _pause: 0.5, _daemon: 1.0, _pulse: 1.0, _leave: 1.0,
     _ping: 1.5, _unplug: 2.0, _firewall: 1.5, _disk: 1.0, _slow_stop: 1.0,
 }  # fmt: skip
 
 
-def heal(world: World, nodes: Container[str] | None = None) -> None:
+def repair_all(world: SimWorld, nodes: Container[str] | None = None) -> None:
     """All is mended. `nodes`: those that are to run, None: all."""
     world.network.heal()
-    world.noises[0] = Noise()
+    world.noises[0] = NetworkNoise()
     for machine in world.machines:
         if nodes is not None and machine.name not in nodes:
             continue
-        machine.disk_ns, machine.disk_full = MS, False
+        machine.disk_latency_ns, machine.disk_full = MS, False
         machine.agents.clear()
         if machine.paused:
             machine.resume()
         if machine.frozen:
             machine.thaw()
-        if machine.hung:
-            machine.unhang()
+        if machine.daemon_hung:
+            machine.resume_daemon()
         if not machine.powered:
             machine.boot()
-        elif machine.pulse is None and not machine.returning:
-            machine.start_ours()
+        elif machine.pulse is None and not machine.restart_pending:
+            machine.start_hbcored()
 
 
-def tell(play: Callable[[int, Callable[[World], None]], Played]) -> None:
+def print_run(run_scenario: Callable[[int, Callable[[SimWorld], None]], MajorityRunResult]) -> None:
     """The run that the command line names: what happened, and what broke."""
-    worlds: list[World] = []
-    played = play(int(sys.argv[1]), worlds.append)
-    for one in worlds[0].happened:
-        print(f"{(one.at_ns - worlds[0].begun) / SECOND:8.4f} {one.who:6} {one.code} {dict(one.args)}")
-    broken = [f"{(b.at_ns - worlds[0].begun) / SECOND:.4f} {b.invariant} {b.group}: {b.text}" for b in played.broken]
-    print(played.nodes, "nodes:", *(broken or ["nothing broke"]), sep="\n")
+    worlds: list[SimWorld] = []
+    result = run_scenario(int(sys.argv[1]), worlds.append)
+    for entry in worlds[0].log:
+        print(f"{(entry.at_ns - worlds[0].started_ns) / SECOND:8.4f} {entry.node:6} {entry.code} {dict(entry.args)}")
+    violations = [
+        f"{(violation.at_ns - worlds[0].started_ns) / SECOND:.4f} {violation.invariant} {violation.group}: {violation.text}"
+        for violation in result.violations
+    ]
+    print(result.nodes, "nodes:", *(violations or ["nothing broke"]), sep="\n")
 
 
 if __name__ == "__main__":
-    tell(play)
+    print_run(run_seed)

@@ -13,150 +13,165 @@ from functools import partial
 from msgspec.structs import replace
 
 from hbcore.model.config import MS, SECOND, ClusterConfig
-from hbcore.sim.cluster.machine import Machine
-from hbcore.sim.cluster.world import World
-from hbcore.sim.invariants.majority import Majority
-from hbcore.sim.majority_scenario import Played, cluster, heal, mended, on, strike, tell
-from hbcore.sim.rng import Stream
+from hbcore.sim.cluster.machine import SimMachine
+from hbcore.sim.cluster.world import SimWorld
+from hbcore.sim.invariants.majority import MajorityChecker
+from hbcore.sim.majority_scenario import (
+    MajorityRunResult,
+    build_cluster,
+    inject_random_fault,
+    print_run,
+    repair_all,
+    repair_and_verify,
+    run_measured,
+)
+from hbcore.sim.rng import RandomStream
 
-STEPS = 3
+NODE_CHANGES = 3
 STEP_NS, SETTLE_NS = 6 * SECOND, 10 * SECOND
-AGAIN_NS = 100 * MS  # a node that may not go on with the new list yet
-PATIENCE = 50  # so often it tries; then somebody stops and starts it
+RETRY_INTERVAL_NS = 100 * MS  # a node that may not go on with the new list yet
+MAX_RELOAD_ATTEMPTS = 50  # so often it tries; then somebody stops and starts it
 
 
-def among(config: ClusterConfig, nodes: Sequence[str], *, majority: bool = False) -> ClusterConfig:
+def with_nodes(config: ClusterConfig, nodes: Sequence[str], *, majority: bool = False) -> ClusterConfig:
     """The same cluster with these nodes alone."""
     groups = tuple(
         replace(group, prefer=tuple(node for node in group.prefer if node in nodes)) for group in config.groups
     )
-    witness = tuple(node for node in config.witnesses if node in nodes)
-    return replace(config, nodes=tuple(nodes), groups=groups, witnesses=witness, majority=majority)
+    witnesses = tuple(node for node in config.witnesses if node in nodes)
+    return replace(config, nodes=tuple(nodes), groups=groups, witnesses=witnesses, majority=majority)
 
 
-def way(s: Stream, nodes: Sequence[str], runners: Sequence[str]) -> list[tuple[tuple[str, ...], bool]]:
+def draw_node_lists(
+    rng: RandomStream, nodes: Sequence[str], servers: Sequence[str]
+) -> list[tuple[tuple[str, ...], bool]]:
     """Lists of nodes, each the neighbour of the one before, and whether two nodes need a majority there. Two of the
     nodes that may run groups always stay.
     """
-    now = list(runners[:2]) if s.chance(0.5) else list(nodes[: int(s.between(3, len(nodes) + 1))])
-    steps = [(tuple(now), False)]
-    for _ in range(STEPS):
-        free = [node for node in nodes if node not in now]
-        spare = now[2:]
-        add = bool(free) and (not spare or s.chance(0.6))
-        if len(now) == 2 and add:
-            steps.append((tuple(now), True))
+    members = list(servers[:2]) if rng.chance(0.5) else list(nodes[: int(rng.uniform(3, len(nodes) + 1))])
+    steps = [(tuple(members), False)]
+    for _ in range(NODE_CHANGES):
+        addable = [node for node in nodes if node not in members]
+        removable = members[2:]
+        add = bool(addable) and (not removable or rng.chance(0.6))
+        if len(members) == 2 and add:
+            steps.append((tuple(members), True))
         if add:
-            now.append(s.pick(free))
-        elif spare:
-            now.remove(s.pick(spare))
-        steps.append((tuple(now), len(now) == 2))
-        if len(now) == 2 and s.chance(0.5):
-            steps.append((tuple(now), False))
+            members.append(rng.choice(addable))
+        elif removable:
+            members.remove(rng.choice(removable))
+        steps.append((tuple(members), len(members) == 2))
+        if len(members) == 2 and rng.chance(0.5):
+            steps.append((tuple(members), False))
     return steps
 
 
-class Change:
+class MembershipRollout:
     """One list after the other."""
 
-    def __init__(self, world: World, s: Stream, steps: Sequence[ClusterConfig]) -> None:
-        self.world, self.steps, self._s = world, steps, s
-        self.at = 0
+    def __init__(self, world: SimWorld, rng: RandomStream, steps: Sequence[ClusterConfig]) -> None:
+        self.world, self.steps, self._rng = world, steps, rng
+        self.step_index = 0
 
     @property
     def config(self) -> ClusterConfig:
-        return self.steps[self.at]
+        return self.steps[self.step_index]
 
-    def begin(self) -> None:
+    def advance(self) -> None:
         """The next list, where every node has the present one, and each goes on with it in its own time."""
-        if self.at + 1 == len(self.steps) or not self._settled():
-            self.world.later(AGAIN_NS, self.begin)
+        if self.step_index + 1 == len(self.steps) or not self._is_settled():
+            self.world.schedule(RETRY_INTERVAL_NS, self.advance)
             return
-        old, self.at = set(self.config.nodes), self.at + 1
+        old, self.step_index = set(self.config.nodes), self.step_index + 1
         new = set(self.config.nodes)
         for machine in self.world.machines:
             if machine.name in old - new:
-                self._send_away(machine, self.config)
+                self._shut_down_removed(machine, self.config)
             elif machine.name in new - old:
                 machine.config = self.config
                 if not machine.powered:
                     machine.boot()
                 elif machine.pulse is None:
-                    machine.start_ours()
+                    machine.start_hbcored()
             elif machine.name in new:
-                late = self._s.ns(0, 60) if self._s.chance(0.7) else self._s.ns(0, 3_000)
-                self.world.later(late, partial(self._go_on, machine, self.config))
-        self.world.later(AGAIN_NS, self.begin)
+                delay_ns = self._rng.duration_ns(0, 60) if self._rng.chance(0.7) else self._rng.duration_ns(0, 3_000)
+                self.world.schedule(delay_ns, partial(self._reload, machine, self.config))
+        self.world.schedule(RETRY_INTERVAL_NS, self.advance)
 
-    def _send_away(self, machine: Machine, config: ClusterConfig) -> None:
+    def _shut_down_removed(self, machine: SimMachine, config: ClusterConfig) -> None:
         """Nobody takes a node out of the list that runs on: one that hangs is told to leave until it has, and one that
         starts again with its machine is told again.
         """
         if config is self.config:
             if machine.pulse is not None:
-                machine.leave()
-            self.world.later(AGAIN_NS, partial(self._send_away, machine, config))
+                machine.request_shutdown()
+            self.world.schedule(RETRY_INTERVAL_NS, partial(self._shut_down_removed, machine, config))
 
-    def _settled(self) -> bool:
+    def _is_settled(self) -> bool:
         """Every node but a removed one runs by the present list."""
-        listed = [machine for machine in self.world.machines if machine.name in self.config.nodes]
-        return all(machine.config is self.config and machine.engine is not None for machine in listed)
+        members = [machine for machine in self.world.machines if machine.name in self.config.nodes]
+        return all(machine.config is self.config and machine.engine is not None for machine in members)
 
-    def _go_on(self, machine: Machine, config: ClusterConfig, tried: int = 0) -> None:
+    def _reload(self, machine: SimMachine, config: ClusterConfig, attempts: int = 0) -> None:
         if machine.config is config or config is not self.config:
             return
-        gone = all(m.pulse is None or m.name in config.nodes for m in self.world.machines)
-        if tried % PATIENCE == PATIENCE - 1 and gone:
-            self.world.judge.count("stopped and started")
-            machine.leave()
+        removed_stopped = all(node.pulse is None or node.name in config.nodes for node in self.world.machines)
+        if attempts % MAX_RELOAD_ATTEMPTS == MAX_RELOAD_ATTEMPTS - 1 and removed_stopped:
+            self.world.checker.count("stopped and started")
+            machine.request_shutdown()
         if not config.uses_majority and not any(
-            m.config.uses_majority for m in machine.others if m.name in config.nodes
+            node.config.uses_majority for node in machine.peers if node.name in config.nodes
         ):
             self.world.network.heal()  # without votes or a ping node, a partition is protection gap H3
-        if machine.pulse is None and not machine.returning:
+        if machine.pulse is None and not machine.restart_pending:
             machine.config = config  # it reads its files when it starts
             if machine.awake:
-                machine.start_ours()
+                machine.start_hbcored()
             return
-        elif code := machine.succeed(config):
-            self.world.judge.count(f"refused {code}")
+        elif code := machine.hot_restart(config):
+            self.world.checker.count(f"refused {code}")
         else:
-            self.world.judge.count("went on")
-        self.world.later(AGAIN_NS, partial(self._go_on, machine, config, tried + 1))
+            self.world.checker.count("went on")
+        self.world.schedule(RETRY_INTERVAL_NS, partial(self._reload, machine, config, attempts + 1))
 
 
-def play(seed: int, watch: Callable[[World], None] | None = None) -> Played:
+def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> MajorityRunResult:
     """One run: up to seven lists, and faults while a majority decides."""
-    s = Stream(seed, "changes")
-    count = int(s.between(3, 7))
-    whole = cluster(count, int(s.between(1, 3)), 1 if s.chance(0.4) else 0, 1 if s.chance(0.4) else 0)
-    steps = [among(whole, nodes, majority=strict) for nodes, strict in way(s, whole.nodes, whole.resource_nodes)]
-    judge = Majority()
-    ppm = tuple(s.between(-500, 500) for _ in whole.nodes)
-    world = World(whole, judge, seed=seed, ppm=ppm, configs=(steps[0],) * count)
-    if watch is not None:
-        watch(world)
+    rng = RandomStream(seed, "changes")
+    count = int(rng.uniform(3, 7))
+    full_config = build_cluster(count, int(rng.uniform(1, 3)), 1 if rng.chance(0.4) else 0, 1 if rng.chance(0.4) else 0)
+    steps = [
+        with_nodes(full_config, nodes, majority=majority)
+        for nodes, majority in draw_node_lists(rng, full_config.nodes, full_config.resource_nodes)
+    ]
+    checker = MajorityChecker()
+    ppm = tuple(rng.uniform(-500, 500) for _ in full_config.nodes)
+    world = SimWorld(full_config, checker, seed=seed, ppm=ppm, configs=(steps[0],) * count)
+    if on_start is not None:
+        on_start(world)
     for machine in world.machines:
         if machine.name in steps[0].nodes:
-            world.later(s.ns(0, 300), machine.boot)
-    change = Change(world, s, steps)
-    world.later(3 * SECOND, change.begin)
-    for number in range(int(s.between(0, 7))):
-        own = Stream(seed, f"fault {number}")
-        world.later(4 * SECOND + own.ns(0, 14_000), partial(_strike, change, own))
-    on(world, STEP_NS * STEPS)
-    heal(world, change.config.nodes)
-    on(world, SETTLE_NS)
-    judge.count(f"lists {change.at} of {len(steps) - 1}")
-    return mended(world, judge, seed, SETTLE_NS, change.config.nodes)
+            world.schedule(rng.duration_ns(0, 300), machine.boot)
+    rollout = MembershipRollout(world, rng, steps)
+    world.schedule(3 * SECOND, rollout.advance)
+    for number in range(int(rng.uniform(0, 7))):
+        fault_rng = RandomStream(seed, f"fault {number}")
+        world.schedule(4 * SECOND + fault_rng.duration_ns(0, 14_000), partial(_inject_fault, rollout, fault_rng))
+    run_measured(world, STEP_NS * NODE_CHANGES)
+    repair_all(world, rollout.config.nodes)
+    run_measured(world, SETTLE_NS)
+    checker.count(f"lists {rollout.step_index} of {len(steps) - 1}")
+    return repair_and_verify(world, checker, seed, SETTLE_NS, rollout.config.nodes)
 
 
-def _strike(change: Change, s: Stream) -> None:
+def _inject_fault(rollout: MembershipRollout, rng: RandomStream) -> None:
     """Two nodes alone go by presumption, and have their own plays."""
-    classic = [m for m in change.world.machines if m.pulse is not None and not m.config.uses_majority]
-    if len(classic) < 2:
-        strike(change.world, s)
+    in_two_node_mode = [
+        machine for machine in rollout.world.machines if machine.pulse is not None and not machine.config.uses_majority
+    ]
+    if len(in_two_node_mode) < 2:
+        inject_random_fault(rollout.world, rng)
 
 
 if __name__ == "__main__":
-    tell(play)
+    print_run(run_seed)

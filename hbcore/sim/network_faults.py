@@ -15,141 +15,143 @@ from msgspec.structs import replace
 from hbcore.model.config import MS
 from hbcore.model.events import CarrierChanged
 from hbcore.model.heartbeat import Echo
-from hbcore.sim.cluster.machine import Machine
-from hbcore.sim.cluster.world import Noise, World
+from hbcore.sim.cluster.machine import SimMachine
+from hbcore.sim.cluster.world import NetworkNoise, SimWorld
 
 if TYPE_CHECKING:
-    from hbcore.sim.fault_spec import Fault
+    from hbcore.sim.fault_spec import FaultSpec
 
 Undo = Callable[[], None]
 
 
-def _beats(world: World, machine: Machine, fault: Fault) -> Undo:
+def _cut_heartbeats(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
     """detail "to" | "from": beats of this node, or to it; "both"."""
-    way = (fault.device, machine.number, 1 - machine.number)
-    back = (fault.device, 1 - machine.number, machine.number)
-    ways = {"to": {way}, "from": {back}}.get(fault.detail, {way, back})
-    world.network.beats_cut |= ways
-    return lambda: world.network.beats_cut.difference_update(ways)
+    outbound = (fault.device, machine.index, 1 - machine.index)
+    inbound = (fault.device, 1 - machine.index, machine.index)
+    paths = {"to": {outbound}, "from": {inbound}}.get(fault.detail, {outbound, inbound})
+    world.network.heartbeats_cut |= paths
+    return lambda: world.network.heartbeats_cut.difference_update(paths)
 
 
-def _all_beats(world: World, machine: Machine, fault: Fault) -> Undo:
-    ways = {(d, a, 1 - a) for d in world.network.links for a in (0, 1)}
-    world.network.beats_cut |= ways
-    return lambda: world.network.beats_cut.difference_update(ways)
+def _cut_all_heartbeats(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
+    paths = {(device, source, 1 - source) for device in world.network.link_interfaces for source in (0, 1)}
+    world.network.heartbeats_cut |= paths
+    return lambda: world.network.heartbeats_cut.difference_update(paths)
 
 
-def _card(world: World, machine: Machine, fault: Fault) -> Undo:
+def _fail_interface(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
     """detail: down | silent | no-tx | no-rx."""
-    world.network.cards[machine.number, fault.device] = fault.detail
+    world.network.interface_faults[machine.index, fault.device] = fault.detail
     if fault.detail == "down":
         report_carrier(machine, fault.device)
-    return lambda: card_up(world, machine, fault.device)
+    return lambda: restore_interface(world, machine, fault.device)
 
 
-def card_up(world: World, machine: Machine, device: str) -> None:
-    was = world.network.cards.pop((machine.number, device), "")
-    if was == "down":
+def restore_interface(world: SimWorld, machine: SimMachine, device: str) -> None:
+    previous_fault = world.network.interface_faults.pop((machine.index, device), "")
+    if previous_fault == "down":
         report_carrier(machine, device)
 
 
-def report_carrier(machine: Machine, device: str) -> None:
+def report_carrier(machine: SimMachine, device: str) -> None:
     """Notify the daemon that the interface's carrier has changed. It then reads the interfaces again."""
-    machine.tell(CarrierChanged(device, machine.world.network.carrier(machine.number, device)))
+    machine.send_event(CarrierChanged(device, machine.world.network.has_carrier(machine.index, device)))
     if machine.daemon is not None:
         machine.daemon.inspect_host()
 
 
-def _flap(world: World, machine: Machine, fault: Fault) -> Undo:
+def _flap_interface(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
     """The card goes down and up, `amount` ms each."""
-    on = [True]
+    active = [True]
 
-    def turn(down: bool) -> None:
-        if not on[0]:
+    def toggle(down: bool) -> None:
+        if not active[0]:
             return
         if down:
-            _card(world, machine, replace(fault, detail="down"))
+            _fail_interface(world, machine, replace(fault, detail="down"))
         else:
-            card_up(world, machine, fault.device)
-        world.judge.look()
-        world.later(fault.amount * MS, partial(turn, not down))
+            restore_interface(world, machine, fault.device)
+        world.checker.observe()
+        world.schedule(fault.amount * MS, partial(toggle, not down))
 
     def stop() -> None:
-        on[0] = False
-        card_up(world, machine, fault.device)
+        active[0] = False
+        restore_interface(world, machine, fault.device)
 
-    turn(True)
+    toggle(True)
     return stop
 
 
-def _switch(world: World, machine: Machine, fault: Fault) -> Undo:
+def _fail_switch(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
     world.network.switches_down.add(fault.device)
     return lambda: world.network.switches_down.discard(fault.device)
 
 
-def _pair(world: World, machine: Machine, fault: Fault) -> Undo:
+def _separate_nodes(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
     world.network.pairs_cut.add(fault.device)
     return lambda: world.network.pairs_cut.discard(fault.device)
 
 
-def _ping(world: World, machine: Machine, fault: Fault) -> Undo:
+def _fail_ping_node(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
     """detail "" : it is gone; "one": this node alone does not reach it."""
     network = world.network
     if fault.detail == "one":
-        network.pings_cut.add(machine.number)
-        return lambda: network.pings_cut.discard(machine.number)
+        network.pings_cut.add(machine.index)
+        return lambda: network.pings_cut.discard(machine.index)
     network.ping_down = True
 
-    def up() -> None:
+    def undo() -> None:
         network.ping_down = False
 
-    return up
+    return undo
 
 
-def _foreign(world: World, machine: Machine, fault: Fault) -> Undo:
+def _add_address_conflict(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
     """A machine that is none of ours says that it has an address of the first group that has one."""
-    world.network.foreign = next((ip for ips in world.ips.values() for ip in sorted(ips)), "")
+    world.network.foreign_ip = next((ip for ips in world.ips.values() for ip in sorted(ips)), "")
 
-    def gone() -> None:
-        world.network.foreign = ""
+    def undo() -> None:
+        world.network.foreign_ip = ""
 
-    return gone
+    return undo
 
 
-def _noise(world: World, machine: Machine, fault: Fault) -> Undo:
+def _add_noise(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
     """detail "loss": `amount` permille; "slow": `amount` ms on every beat."""
-    one = Noise(loss=fault.amount / 1000) if fault.detail == "loss" else Noise(slow_ms=float(fault.amount))
-    world.noises.append(one)
+    added = (
+        NetworkNoise(loss=fault.amount / 1000) if fault.detail == "loss" else NetworkNoise(delay_ms=float(fault.amount))
+    )
+    world.noises.append(added)
 
-    def over() -> None:
-        world.noises = [noise for noise in world.noises if noise is not one]
+    def undo() -> None:
+        world.noises = [noise for noise in world.noises if noise is not added]
 
-    return over
+    return undo
 
 
-def _replay(world: World, machine: Machine, fault: Fault) -> None:
+def _replay_heartbeats(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> None:
     """Somebody sends beats again that were taken before, and forged ones without this node's nonce (S8)."""
     pulse = machine.pulse
     if pulse is None or not machine.awake:
         return
-    for link, beat in list(pulse.taken):
-        echo = Echo(machine.number, pulse.heart.nonce ^ 1, 1)
-        stranger = replace(beat, header=replace(beat.header, seq=1 << 40, echoes=(echo,), nonce=1))
-        for one in (beat, stranger):
-            _, tell = pulse.heart.receive_heartbeat(link, machine.now, one)
-            world.judge.replayed(machine, tell is not None)
-    pulse.timer()
+    for link, original in list(pulse.accepted_heartbeats):
+        echo = Echo(machine.index, pulse.core.nonce ^ 1, 1)
+        forged = replace(original, header=replace(original.header, seq=1 << 40, echoes=(echo,), nonce=1))
+        for heartbeat in (original, forged):
+            _, forward = pulse.core.receive_heartbeat(link, machine.now, heartbeat)
+            world.checker.on_replay(machine, forward is not None)
+    pulse.on_timer()
 
 
-KINDS: dict[str, Callable[[World, Machine, Fault], Undo | None]] = {
-    "beats": _beats,
-    "all-beats": _all_beats,
-    "card": _card,
-    "flap": _flap,
-    "switch": _switch,
-    "pair": _pair,
-    "ping": _ping,
-    "foreign": _foreign,
-    "noise": _noise,
-    "replay": _replay,
+INJECTORS: dict[str, Callable[[SimWorld, SimMachine, FaultSpec], Undo | None]] = {
+    "beats": _cut_heartbeats,
+    "all-beats": _cut_all_heartbeats,
+    "card": _fail_interface,
+    "flap": _flap_interface,
+    "switch": _fail_switch,
+    "pair": _separate_nodes,
+    "ping": _fail_ping_node,
+    "foreign": _add_address_conflict,
+    "noise": _add_noise,
+    "replay": _replay_heartbeats,
 }

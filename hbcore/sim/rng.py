@@ -12,42 +12,42 @@ from typing import TypeVar
 
 T = TypeVar("T")
 _MASK = (1 << 64) - 1
-_GOLDEN = 0x9E3779B97F4A7C15  # splitmix64 (Steele, Lea, Flood 2014)
+_GOLDEN_GAMMA = 0x9E3779B97F4A7C15  # splitmix64 (Steele, Lea, Flood 2014)
 
 
-class Stream:
+class RandomStream:
     """One stream of draws in [0, 1). `pace`: its times are so many times as long."""
 
-    __slots__ = ("_key", "_n", "_pace")
+    __slots__ = ("_draws", "_key", "_time_scale")
 
-    def __init__(self, seed: int, name: str, pace: float = 1.0) -> None:
-        self._pace = pace
-        self._key = (seed * 0xD1342543DE82EF95 + zlib.crc32(name.encode()) * _GOLDEN) & _MASK
-        self._n = 0
+    def __init__(self, seed: int, name: str, time_scale: float = 1.0) -> None:
+        self._time_scale = time_scale
+        self._key = (seed * 0xD1342543DE82EF95 + zlib.crc32(name.encode()) * _GOLDEN_GAMMA) & _MASK
+        self._draws = 0
 
-    def u01(self) -> float:
-        self._n += 1
-        z = (self._key + self._n * _GOLDEN) & _MASK
+    def random(self) -> float:
+        self._draws += 1
+        z = (self._key + self._draws * _GOLDEN_GAMMA) & _MASK
         z = ((z ^ (z >> 30)) * 0xBF58476D1CE4E5B9) & _MASK
         z = ((z ^ (z >> 27)) * 0x94D049BB133111EB) & _MASK
         return ((z ^ (z >> 31)) >> 11) / (1 << 53)
 
-    def chance(self, share: float) -> bool:
-        return self.u01() < share
+    def chance(self, probability: float) -> bool:
+        return self.random() < probability
 
-    def between(self, low: float, high: float) -> float:
-        return low + (high - low) * self.u01()
+    def uniform(self, low: float, high: float) -> float:
+        return low + (high - low) * self.random()
 
-    def ns(self, low_ms: float, high_ms: float) -> int:
-        return int(self.between(low_ms, high_ms) * 1_000_000 * self._pace)
+    def duration_ns(self, low_ms: float, high_ms: float) -> int:
+        return int(self.uniform(low_ms, high_ms) * 1_000_000 * self._time_scale)
 
-    def pick(self, choices: Sequence[T]) -> T:
-        return choices[int(self.u01() * len(choices))]
+    def choice(self, choices: Sequence[T]) -> T:
+        return choices[int(self.random() * len(choices))]
 
-    def weighted(self, choices: Sequence[tuple[T, float]]) -> T:
-        left = self.u01() * sum(weight for _, weight in choices)
+    def weighted_choice(self, choices: Sequence[tuple[T, float]]) -> T:
+        remaining = self.random() * sum(weight for _, weight in choices)
         for choice, weight in choices:
-            left -= weight
-            if left < 0:
+            remaining -= weight
+            if remaining < 0:
                 return choice
         return choices[-1][0]

@@ -16,108 +16,122 @@ from msgspec.structs import replace
 from hbcore.model.config import SECOND
 from hbcore.model.timing import compute_lease_timing, unfenced_takeover_ns
 from hbcore.sim import faults
-from hbcore.sim.cluster.world import Happened, World
-from hbcore.sim.invariants.checker import AFTERMATH_NS, Broken, Judge, Overlap
-from hbcore.sim.invariants.outages import Outage
-from hbcore.sim.scenario import Plan
+from hbcore.sim.cluster.world import SimLogEntry, SimWorld
+from hbcore.sim.invariants.checker import GAP_AFTERMATH_NS, InvariantChecker, OwnerOverlap, Violation
+from hbcore.sim.invariants.outages import SimOutage
+from hbcore.sim.scenario import RunPlan
 
-SAMPLE_S, MEASURE_S = 0.5, 0.01
-QUIET_NS = 5 * SECOND  # at least, of a cluster that is well again
-CONFIRM_NS = 3 * SECOND  # after the healing an operator takes all orders back
+SAMPLE_INTERVAL_S, MEASURE_INTERVAL_S = 0.5, 0.01
+MIN_STABLE_NS = 5 * SECOND  # at least, of a cluster that is well again
+OPERATOR_DELAY_NS = 3 * SECOND  # after the healing an operator takes all orders back
 
 
-class Result(Struct):
+class TwoNodeRunResult(Struct):
     """`outages` where the run was measured. `happened` where it broke something: else nobody will read it.
 
     `length_ns`: how long it was.
     """
 
-    plan: Plan
-    broken: list[Broken]
-    overlaps: list[Overlap]
+    plan: RunPlan
+    violations: list[Violation]
+    overlaps: list[OwnerOverlap]
     counts: Counter[str]
-    happened: list[Happened]
-    outages: list[Outage]
-    length_ns: int
+    log: list[SimLogEntry]
+    outages: list[SimOutage]
+    duration_ns: int
 
     @property
-    def good(self) -> bool:
-        return not self.broken
+    def passed(self) -> bool:
+        return not self.violations
 
     @property
     def seed(self) -> int:
         return self.plan.seed
 
     @property
-    def heal_ns(self) -> int:
+    def repair_ns(self) -> int:
         """When all was mended."""
-        return self.plan.heal_ns
+        return self.plan.repair_ns
 
     @property
-    def rest_ns(self) -> int:
+    def settle_ns(self) -> int:
         """How long it had to come to rest after that."""
-        return bound_ns(self.plan)
+        return settle_limit_ns(self.plan)
 
 
-def run(
-    plan: Plan, *, watch: Callable[[World], None] | None = None, to_first: bool = False, measured: bool = False
-) -> Result:
+def run_plan(
+    plan: RunPlan,
+    *,
+    on_start: Callable[[SimWorld], None] | None = None,
+    fail_fast: bool = False,
+    measure_outages: bool = False,
+) -> TwoNodeRunResult:
     """Play it. `watch` is given the world before it begins. `to_first`: no further than the first invariant broken.
 
     `measured`: look every 10 ms who serves, for the lengths of outages.
     """
-    judge = Judge(accurate=plan.accurate, aftermath_ns=int(AFTERMATH_NS * plan.pace))
-    world = build(plan, judge)
-    if watch is not None:
-        watch(world)
-    begun = world.now
-    for number, at in enumerate(plan.boots_ns):
-        world.later(at, partial(boot, world, number))
+    checker = InvariantChecker(check_accuracy=plan.check_accuracy, aftermath_ns=int(GAP_AFTERMATH_NS * plan.time_scale))
+    world = build_world(plan, checker)
+    if on_start is not None:
+        on_start(world)
+    started_ns = world.now
+    for index, boot_ns in enumerate(plan.boot_times_ns):
+        world.schedule(boot_ns, partial(boot_machine, world, index))
     for fault in plan.faults:
-        world.later(fault.at_ns, partial(faults.strike, world, fault))
-    judge.serve_ns = serve_ns(plan)
-    while world.now < begun + plan.heal_ns and not (to_first and judge.broken):
-        _on(world, SAMPLE_S, MEASURE_S * plan.pace if measured else SAMPLE_S)
-        judge.sample()
-    if to_first and judge.broken:
-        return _result(plan, judge, world, begun)
-    judge.bounds()
-    judge.outages.before_healing(world)
-    faults.heal(world)
-    for _ in range(round(CONFIRM_NS / SECOND / SAMPLE_S)):
-        world.run(SAMPLE_S)
-        judge.look()
-    settled = _settle(world, bound_ns(plan))
+        world.schedule(fault.at_ns, partial(faults.inject, world, fault))
+    checker.takeover_limit_ns = takeover_limit_ns(plan)
+    while world.now < started_ns + plan.repair_ns and not (fail_fast and checker.violations):
+        _run_measured(
+            world, SAMPLE_INTERVAL_S, MEASURE_INTERVAL_S * plan.time_scale if measure_outages else SAMPLE_INTERVAL_S
+        )
+        checker.check_liveness()
+    if fail_fast and checker.violations:
+        return _build_result(plan, checker, world, started_ns)
+    checker.check_memory_bounds()
+    checker.outages.close_unresolved(world)
+    faults.repair_all(world)
+    for _ in range(round(OPERATOR_DELAY_NS / SECOND / SAMPLE_INTERVAL_S)):
+        world.run(SAMPLE_INTERVAL_S)
+        checker.observe()
+    settled = _settle(world, settle_limit_ns(plan))
     if settled:
-        judge.quiet_since_ns = world.now
-    world.run_to(max(begun + plan.length_ns, world.now + QUIET_NS))
-    judge.look()
-    judge.bounds()
-    return _result(plan, judge, world, begun)
+        checker.stable_since_ns = world.now
+    world.run_until(max(started_ns + plan.duration_ns, world.now + MIN_STABLE_NS))
+    checker.observe()
+    checker.check_memory_bounds()
+    return _build_result(plan, checker, world, started_ns)
 
 
-def _result(plan: Plan, judge: Judge, world: World, begun_ns: int) -> Result:
-    happened = world.happened if judge.broken else []
-    return Result(plan, judge.broken, judge.overlaps, judge.counts, happened, judge.outages.found, world.now - begun_ns)
+def _build_result(plan: RunPlan, checker: InvariantChecker, world: SimWorld, started_ns: int) -> TwoNodeRunResult:
+    log = world.log if checker.violations else []
+    return TwoNodeRunResult(
+        plan,
+        checker.violations,
+        checker.overlaps,
+        checker.counts,
+        log,
+        checker.outages.recorded,
+        world.now - started_ns,
+    )
 
 
-def _on(world: World, seconds: float, measure_s: float) -> None:
+def _run_measured(world: SimWorld, seconds: float, interval_s: float) -> None:
     """Measured at each step, where that is shorter than all of it."""
-    if measure_s >= seconds:
+    if interval_s >= seconds:
         world.run(seconds)
         return
-    for _ in range(round(seconds / measure_s)):
-        world.run(measure_s)
-        world.judge.measure()
+    for _ in range(round(seconds / interval_s)):
+        world.run(interval_s)
+        world.checker.measure_outages()
 
 
-def build(plan: Plan, judge: Judge) -> World:
-    world = World(plan.config, judge, seed=plan.seed, ppm=plan.ppm, offset_ns=plan.offset_ns)
+def build_world(plan: RunPlan, checker: InvariantChecker) -> SimWorld:
+    world = SimWorld(plan.config, checker, seed=plan.seed, ppm=plan.ppm, offset_ns=plan.offset_ns)
     world.noises[0] = replace(plan.noise)
-    world.network.neighbours = plan.neighbours
+    world.network.has_neighbors = plan.has_neighbors
     for machine in world.machines:
-        machine.kernel.capable = plan.capable[machine.number]
-        machine.disk_ns = plan.disk_ns[machine.number]
+        machine.kernel.supports_guard = plan.supports_guard[machine.index]
+        machine.disk_latency_ns = plan.disk_latency_ns[machine.index]
         for group in plan.config.groups:
             for resource in group.resources:
                 if resource.agent != "address":
@@ -125,44 +139,44 @@ def build(plan: Plan, judge: Judge) -> World:
     return world
 
 
-def boot(world: World, number: int) -> None:
-    if not world.machines[number].powered:
-        world.machines[number].boot()
+def boot_machine(world: SimWorld, index: int) -> None:
+    if not world.machines[index].powered:
+        world.machines[index].boot()
 
 
-def serve_ns(plan: Plan) -> int:
+def takeover_limit_ns(plan: RunPlan) -> int:
     """D + claim + start and stop; a D more for the less preferred, and one for an address that must be silent."""
     timing = plan.config.timing
-    scripts = sum(len(g.resources) for g in plan.config.groups)
-    agents = 2 * scripts * (plan.agent.start_ns + plan.agent.stop_ns)
+    resource_count = sum(len(group.resources) for group in plan.config.groups)
+    agent_time_ns = 2 * resource_count * (plan.agent.start_ns + plan.agent.stop_ns)
     lease = compute_lease_timing(timing)
     presumed = any(map(plan.config.presumes_stop, plan.config.groups))
     wait_ns = unfenced_takeover_ns(lease, lease.grace_ns, timing.stop_allowance_ns) if presumed else 0
-    return 6 * timing.deadtime_ns + 4 * timing.keepalive_ns + agents + 4 * SECOND + wait_ns
+    return 6 * timing.deadtime_ns + 4 * timing.keepalive_ns + agent_time_ns + 4 * SECOND + wait_ns
 
 
-def bound_ns(plan: Plan) -> int:
+def settle_limit_ns(plan: RunPlan) -> int:
     """L1's T: initdead + D + claim + start and stop timeouts (those of the plan's agents)."""
-    return plan.config.timing.initdead_ns + serve_ns(plan)
+    return plan.config.timing.initdead_ns + takeover_limit_ns(plan)
 
 
-def _settle(world: World, bound: int) -> bool:
+def _settle(world: SimWorld, limit_ns: int) -> bool:
     """Take all standing orders back, then wait for one owner each; L1 where it does not come in time."""
-    end = world.now + bound
-    ordered = 0
-    while world.now < end:
-        if ordered < 3:
-            ordered += 1
+    end_ns = world.now + limit_ns
+    command_rounds = 0
+    while world.now < end_ns:
+        if command_rounds < 3:
+            command_rounds += 1
             for machine in world.machines:
-                machine.order("online", machine.name)
+                machine.run_command("online", machine.name)
                 for group in world.config.groups:
-                    machine.order("group-start", "", group.name)
-                    machine.order("group-clear", "", group.name)
-        world.run(SAMPLE_S)
-        world.judge.look()
-        if ordered >= 3 and world.judge.converged():
+                    machine.run_command("group-start", "", group.name)
+                    machine.run_command("group-clear", "", group.name)
+        world.run(SAMPLE_INTERVAL_S)
+        world.checker.observe()
+        if command_rounds >= 3 and world.checker.has_converged():
             world.run(2 * world.config.timing.deadtime_ns / SECOND + 2)
-            if world.judge.converged():
+            if world.checker.has_converged():
                 return True
-    world.judge.late()
+    world.checker.fail_convergence()
     return False

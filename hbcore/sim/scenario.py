@@ -22,22 +22,22 @@ from hbcore.model.config import (
     Weight,
 )
 from hbcore.model.timing import PROFILES
-from hbcore.sim.cluster.daemon import Agent
-from hbcore.sim.cluster.network import service_of
-from hbcore.sim.cluster.world import Noise
-from hbcore.sim.fault_spec import Fault
-from hbcore.sim.rng import Stream
+from hbcore.sim.cluster.daemon import AgentBehavior
+from hbcore.sim.cluster.network import find_service_interface
+from hbcore.sim.cluster.world import NetworkNoise
+from hbcore.sim.fault_spec import FaultSpec
+from hbcore.sim.rng import RandomStream
 
-NAMES = ("node1", "node2")
-PING = "192.168.100.254"
-LENGTH_NS = 120 * SECOND  # or longer, where it takes longer until all must be well again
-HEAL_NS = 75 * SECOND
-FAULTS_END_NS = HEAL_NS - SECOND
-SLOW = PROFILES["vm"]  # up to these times a run is as long as that; a slower cluster's is longer
-SERVICE, WIRE = "eth0", "eth1"
+NODE_NAMES = ("node1", "node2")
+PING_NODE_IP = "192.168.100.254"
+RUN_DURATION_NS = 120 * SECOND  # or longer, where it takes longer until all must be well again
+REPAIR_AT_NS = 75 * SECOND
+FAULTS_END_NS = REPAIR_AT_NS - SECOND
+SLOWEST_UNSCALED_TIMING = PROFILES["vm"]  # up to these times a run is as long as that; a slower cluster's is longer
+SERVICE_INTERFACE, HEARTBEAT_INTERFACE = "eth0", "eth1"
 
 
-class Plan(Struct, frozen=True):
+class RunPlan(Struct, frozen=True):
     """All that a run is made of. `boots_ns`: when each machine is switched on. `capable`: kernels that can guard.
 
     `pace`: so many times as long it takes, since its cluster is so much slower.
@@ -47,109 +47,130 @@ class Plan(Struct, frozen=True):
     config: ClusterConfig
     ppm: tuple[float, float] = (0.0, 0.0)
     offset_ns: tuple[int, int] = (0, 0)
-    noise: Noise = field(default_factory=Noise)
-    neighbours: bool = False
-    capable: tuple[bool, bool] = (True, True)
-    boots_ns: tuple[int, int] = (0, 0)
-    disk_ns: tuple[int, int] = (MS, MS)
-    agent: Agent = field(default_factory=Agent)
-    faults: tuple[Fault, ...] = ()
-    accurate: bool = False
-    pace: float = 1.0
+    noise: NetworkNoise = field(default_factory=NetworkNoise)
+    has_neighbors: bool = False
+    supports_guard: tuple[bool, bool] = (True, True)
+    boot_times_ns: tuple[int, int] = (0, 0)
+    disk_latency_ns: tuple[int, int] = (MS, MS)
+    agent: AgentBehavior = field(default_factory=AgentBehavior)
+    faults: tuple[FaultSpec, ...] = ()
+    check_accuracy: bool = False
+    time_scale: float = 1.0
 
     @property
-    def length_ns(self) -> int:
-        return int(LENGTH_NS * self.pace)
+    def duration_ns(self) -> int:
+        return int(RUN_DURATION_NS * self.time_scale)
 
     @property
-    def heal_ns(self) -> int:
+    def repair_ns(self) -> int:
         """When everything is mended."""
-        return int(HEAL_NS * self.pace)
+        return int(REPAIR_AT_NS * self.time_scale)
 
 
-class Target(Struct, frozen=True):
+class FaultTarget(Struct, frozen=True):
     """What faults may strike: the segments, and kinds of faults with their weights. `pace`: as Plan's."""
 
     config: ClusterConfig
     devices: tuple[str, ...]
-    kinds: dict[str, float]
-    pace: float
+    fault_weights: dict[str, float]
+    time_scale: float
 
-    def ns(self, s: Stream, low_ms: float, high_ms: float) -> int:
-        return int(s.ns(low_ms, high_ms) * self.pace)
+    def draw_duration_ns(self, rng: RandomStream, low_ms: float, high_ms: float) -> int:
+        return int(rng.duration_ns(low_ms, high_ms) * self.time_scale)
 
 
-def plan(seed: int, config: ClusterConfig | None = None, capable: tuple[bool, bool] = (True, True)) -> Plan:
+def draw_plan(
+    seed: int, config: ClusterConfig | None = None, supports_guard: tuple[bool, bool] = (True, True)
+) -> RunPlan:
     """The run of this seed, of a cluster that is drawn, too; or of `config`, a cluster with at least one group, whose
     kernels can guard as `capable` says.
     """
-    s = Stream(seed, "plan")
-    given = config is not None  # then only what is not the cluster's own is drawn
-    config = config or _config(Stream(seed, "config"))
-    service, kinds = (service_of(config), _felt(config, capable)) if given else (SERVICE, _WEIGHTS)
+    rng = RandomStream(seed, "plan")
+    has_config = config is not None  # then only what is not the cluster's own is drawn
+    config = config or _draw_config(RandomStream(seed, "config"))
+    service_interface, fault_weights = (
+        (find_service_interface(config), _applicable_fault_weights(config, supports_guard))
+        if has_config
+        else (SERVICE_INTERFACE, _FAULT_WEIGHTS)
+    )
     timing = config.timing
-    pace = max(1.0, timing.deadtime_ns / SLOW.deadtime_ns, timing.initdead_ns / SLOW.initdead_ns)
-    target = Target(config, tuple(dict.fromkeys([*(link.device for link in config.links), service])), kinds, pace)
-    accurate, noisy = s.chance(0.12), s.chance(0.4)
-    loss = s.between(0, 0.004 if accurate else 0.05)  # four in a row are a deadtime: L3 asks for less
-    noise = Noise(loss, s.between(0, 0.05), s.between(0, 5)) if noisy else Noise()
-    late = target.ns(s, 200, 30_000) if s.chance(0.3) and not accurate else s.ns(0, 300)
-    boots = (0, late) if s.chance(0.5) else (late, 0)
-    steady = s.chance(0.1)
-    return Plan(
+    time_scale = max(
+        1.0,
+        timing.deadtime_ns / SLOWEST_UNSCALED_TIMING.deadtime_ns,
+        timing.initdead_ns / SLOWEST_UNSCALED_TIMING.initdead_ns,
+    )
+    target = FaultTarget(
+        config,
+        tuple(dict.fromkeys([*(link.device for link in config.links), service_interface])),
+        fault_weights,
+        time_scale,
+    )
+    check_accuracy, noisy = rng.chance(0.12), rng.chance(0.4)
+    loss = rng.uniform(0, 0.004 if check_accuracy else 0.05)  # four in a row are a deadtime: L3 asks for less
+    noise = NetworkNoise(loss, rng.uniform(0, 0.05), rng.uniform(0, 5)) if noisy else NetworkNoise()
+    boot_delay_ns = (
+        target.draw_duration_ns(rng, 200, 30_000) if rng.chance(0.3) and not check_accuracy else rng.duration_ns(0, 300)
+    )
+    boot_times_ns = (0, boot_delay_ns) if rng.chance(0.5) else (boot_delay_ns, 0)
+    no_drift = rng.chance(0.1)
+    return RunPlan(
         seed=seed,
         config=config,
-        ppm=(0.0, 0.0) if steady else (s.between(-500, 500), s.between(-500, 500)),
-        offset_ns=(s.ns(0, 3_600_000), s.ns(0, 3_600_000)),
+        ppm=(0.0, 0.0) if no_drift else (rng.uniform(-500, 500), rng.uniform(-500, 500)),
+        offset_ns=(rng.duration_ns(0, 3_600_000), rng.duration_ns(0, 3_600_000)),
         noise=noise,
-        neighbours=s.chance(0.5),
-        capable=(s.chance(0.96), s.chance(0.96)) if not given else capable,
-        boots_ns=boots,
-        disk_ns=(s.ns(0.2, 20), s.ns(0.2, 20)),
-        agent=Agent(s.ns(5, 900), s.ns(5, 900)),
-        faults=_faults(seed, target, accurate=accurate),
-        accurate=accurate,
-        pace=pace,
+        has_neighbors=rng.chance(0.5),
+        supports_guard=(rng.chance(0.96), rng.chance(0.96)) if not has_config else supports_guard,
+        boot_times_ns=boot_times_ns,
+        disk_latency_ns=(rng.duration_ns(0.2, 20), rng.duration_ns(0.2, 20)),
+        agent=AgentBehavior(rng.duration_ns(5, 900), rng.duration_ns(5, 900)),
+        faults=_draw_faults(seed, target, check_accuracy=check_accuracy),
+        check_accuracy=check_accuracy,
+        time_scale=time_scale,
     )
 
 
-def _config(s: Stream) -> ClusterConfig:
-    kinds = s.weighted([(("light",), 5.0), (("heavy",), 2.5), (("light", "light"), 1.0), (("light", "heavy"), 1.0),
+def _draw_config(rng: RandomStream) -> ClusterConfig:
+    kinds = rng.weighted_choice([(("light",), 5.0), (("heavy",), 2.5), (("light", "light"), 1.0), (("light", "heavy"), 1.0),
                         (("bare",), 0.8), (("plain",), 0.4)])  # fmt: skip
-    groups = tuple(group(n, kind, tuple(s.pick((NAMES, NAMES[::-1])))) for n, kind in enumerate(kinds))
-    wires = s.weighted([((SERVICE,), 3.5), ((SERVICE, WIRE), 4.5), ((WIRE,), 2.0)])
-    links = tuple(LinkConfig(device, Media.MCAST, device, "225.100.0.1", 694) for device in wires)
-    timing = s.weighted(
+    groups = tuple(
+        build_group(index, kind, tuple(rng.choice((NODE_NAMES, NODE_NAMES[::-1])))) for index, kind in enumerate(kinds)
+    )
+    devices = rng.weighted_choice(
+        [((SERVICE_INTERFACE,), 3.5), ((SERVICE_INTERFACE, HEARTBEAT_INTERFACE), 4.5), ((HEARTBEAT_INTERFACE,), 2.0)]
+    )
+    links = tuple(LinkConfig(device, Media.MCAST, device, "225.100.0.1", 694) for device in devices)
+    timing = rng.weighted_choice(
         [(PROFILES["standard"], 7.5), (PROFILES["vm"], 1.5),
          (Timing(50 * MS, 150 * MS, 400 * MS, 5 * SECOND, 400 * MS), 1.0)]
     )  # fmt: skip
-    pings = (PING,) if s.chance(0.85) else ()
-    return ClusterConfig("sim", NAMES, links, pings, groups, timing, s.chance(0.75))
+    pings = (PING_NODE_IP,) if rng.chance(0.85) else ()
+    return ClusterConfig("sim", NODE_NAMES, links, pings, groups, timing, rng.chance(0.75))
 
 
-def group(number: int, kind: str, prefer: tuple[str, ...]) -> GroupDef:
+def build_group(index: int, kind: str, prefer: tuple[str, ...]) -> GroupDef:
     """light | heavy: an address and a service; plain (light) | bare (heavy): a service alone."""
-    ip, light = f"192.168.100.{100 + number}", kind in ("light", "plain")
+    ip, light = f"192.168.100.{100 + index}", kind in ("light", "plain")
     script = "httpd" if light else "mysqld"
     service = Resource(script, "script", script)
-    vip = Resource(ip, "address", "IPaddr", (), Address(ip, 24, SERVICE))
+    vip = Resource(ip, "address", "IPaddr", (), Address(ip, 24, SERVICE_INTERFACE))
     weight = Weight.LIGHT if light else Weight.HEAVY
-    return GroupDef(f"{kind}{number}", prefer, (service,) if kind in ("bare", "plain") else (vip, service), weight)
+    return GroupDef(f"{kind}{index}", prefer, (service,) if kind in ("bare", "plain") else (vip, service), weight)
 
 
 # kind -> weight; a run draws some kinds only, and of these each as often as it comes
-_WEIGHTS = {
+_FAULT_WEIGHTS = {
     "beats": 3.0, "all-beats": 1.5, "card": 3.0, "flap": 0.8, "switch": 1.2, "pair": 1.2, "ping": 1.5, "noise": 0.8,
     "foreign": 0.8,
     "replay": 0.5, "freeze": 2.5, "hang": 1.0, "pause": 0.8, "renew-pause": 1.0, "wall": 0.3, "power": 3.0,
     "daemon": 1.6, "pulse": 1.0, "ours": 1.2, "leave": 1.0, "edge": 1.5, "disk": 0.8, "flush": 0.8, "address": 0.6,
     "service": 0.8, "agent": 0.8, "order": 2.0,
 }  # fmt: skip
-_COMPANIONS = {  # kind -> how often it has one, of these kinds
+_FOLLOW_UP_FAULTS = {  # kind -> how often it has one, of these kinds
     "foreign": (0.7, ("power", "ours")), "agent": (0.7, ("power", "leave")), "disk": (0.7, ("power",)),
     "flush": (0.7, ("freeze",)), "ping": (0.7, ("power",)), "order": (0.7, ("power",)), "power": (0.4, ("fence",)),
 }  # fmt: skip
-_GENTLE = (
+_BENIGN_FAULTS = (
     "ping",
     "replay",
     "renew-pause",
@@ -163,7 +184,7 @@ _GENTLE = (
     "hang",
     "freeze",
 )
-_EFFECTS = (
+_CRASH_POINT_EFFECTS = (
     "publish-report",
     "set-leases",
     "persist-state",
@@ -173,95 +194,108 @@ _EFFECTS = (
 )
 
 
-def _felt(config: ClusterConfig, capable: tuple[bool, bool]) -> dict[str, float]:
+def _applicable_fault_weights(config: ClusterConfig, supports_guard: tuple[bool, bool]) -> dict[str, float]:
     """Without the kinds that nothing in this cluster would notice: they would count as tried."""
-    addressed = any(g.addresses for g in config.groups)
-    gated = any(g.is_gated for g in config.groups) and any(capable)
-    scripts = any(r.agent == "script" for g in config.groups for r in g.resources)
-    there = {
-        "ping": bool(config.pings), "foreign": addressed, "address": addressed, "agent": scripts, "service": scripts,
+    has_addresses = any(group.addresses for group in config.groups)
+    gated = any(group.is_gated for group in config.groups) and any(supports_guard)
+    has_scripts = any(resource.agent == "script" for group in config.groups for resource in group.resources)
+    applicable = {
+        "ping": bool(config.pings), "foreign": has_addresses, "address": has_addresses, "agent": has_scripts, "service": has_scripts,
         "flush": gated, "renew-pause": gated,
     }  # fmt: skip
-    return {kind: weight for kind, weight in _WEIGHTS.items() if there.get(kind, True)}
+    return {kind: weight for kind, weight in _FAULT_WEIGHTS.items() if applicable.get(kind, True)}
 
 
-def _faults(seed: int, target: Target, *, accurate: bool) -> tuple[Fault, ...]:
-    s = Stream(seed, "faults")
-    names = [k for k in (_GENTLE if accurate else _WEIGHTS) if k in target.kinds]
-    kinds = [(k, target.kinds[k]) for k in names if s.chance(0.45)] or [("power", 1.0)]
-    if accurate and kinds == [("power", 1.0)]:
+def _draw_faults(seed: int, target: FaultTarget, *, check_accuracy: bool) -> tuple[FaultSpec, ...]:
+    rng = RandomStream(seed, "faults")
+    names = [kind for kind in (_BENIGN_FAULTS if check_accuracy else _FAULT_WEIGHTS) if kind in target.fault_weights]
+    kinds = [(kind, target.fault_weights[kind]) for kind in names if rng.chance(0.45)] or [("power", 1.0)]
+    if check_accuracy and kinds == [("power", 1.0)]:
         kinds = [("order", 1.0)]
-    count = int(s.between(1, 9))
-    begun = target.ns(s, 1_000, 20_000)
-    burst = s.chance(0.5)  # close together, so that one meets the other's consequences
+    count = int(rng.uniform(1, 9))
+    start_ns = target.draw_duration_ns(rng, 1_000, 20_000)
+    burst = rng.chance(0.5)  # close together, so that one meets the other's consequences
     faults = []
     for number in range(count):
-        at = begun + (target.ns(s, 0, 4_000) if burst else target.ns(s, 0, 50_000))
-        own = Stream(seed, f"fault {number}")
-        fault = _fault(own, at, s.weighted(kinds), target, accurate=accurate)
+        at_ns = start_ns + (
+            target.draw_duration_ns(rng, 0, 4_000) if burst else target.draw_duration_ns(rng, 0, 50_000)
+        )
+        fault_rng = RandomStream(seed, f"fault {number}")
+        fault = _draw_fault(fault_rng, at_ns, rng.weighted_choice(kinds), target, check_accuracy=check_accuracy)
         faults.append(fault)
-        often, companions = _COMPANIONS.get(fault.kind, (0.0, ()))
-        if companions and not accurate and own.chance(often):
-            faults.append(_companion(own, fault, own.pick(companions), target))
-    return tuple(sorted(faults, key=lambda f: f.at_ns))
+        probability, follow_ups = _FOLLOW_UP_FAULTS.get(fault.kind, (0.0, ()))
+        if follow_ups and not check_accuracy and fault_rng.chance(probability):
+            faults.append(_draw_follow_up(fault_rng, fault, fault_rng.choice(follow_ups), target))
+    return tuple(sorted(faults, key=lambda drawn: drawn.at_ns))
 
 
-def _companion(s: Stream, fault: Fault, kind: str, target: Target) -> Fault:
+def _draw_follow_up(rng: RandomStream, fault: FaultSpec, kind: str, target: FaultTarget) -> FaultSpec:
     """What brings the first one's consequences to light: a script that cannot start is noticed by who has to.
 
     "fence": the operator's word, given on the other node.
     """
-    after = fault.at_ns + target.ns(s, 50, 3_000)
-    one = _fault(s, after, "order" if kind == "fence" else kind, target, accurate=False)
+    earliest_ns = fault.at_ns + target.draw_duration_ns(rng, 50, 3_000)
+    follow_up = _draw_fault(rng, earliest_ns, "order" if kind == "fence" else kind, target, check_accuracy=False)
     if kind == "fence":
-        one = replace(one, detail=kind)
-    return replace(one, at_ns=max(after, one.at_ns), node=1 - fault.node if kind != "freeze" else fault.node)
+        follow_up = replace(follow_up, detail=kind)
+    return replace(
+        follow_up, at_ns=max(earliest_ns, follow_up.at_ns), node=1 - fault.node if kind != "freeze" else fault.node
+    )
 
 
-def _fault(s: Stream, at_ns: int, kind: str, target: Target, *, accurate: bool) -> Fault:
+def _draw_fault(rng: RandomStream, at_ns: int, kind: str, target: FaultTarget, *, check_accuracy: bool) -> FaultSpec:
     config = target.config
-    node, device = int(s.u01() * 2), s.pick(target.devices)
-    lengths = target.ns(s, 20, 900), target.ns(s, 600, 4_000), target.ns(s, 3_000, 25_000), 0
-    lasts = s.weighted(list(zip(lengths, (2.0, 3.0, 3.0, 1.0), strict=True)))
-    lasts = min(lasts, max(0, int(FAULTS_END_NS * target.pace) - at_ns))
+    node, device = int(rng.random() * 2), rng.choice(target.devices)
+    durations = (
+        target.draw_duration_ns(rng, 20, 900),
+        target.draw_duration_ns(rng, 600, 4_000),
+        target.draw_duration_ns(rng, 3_000, 25_000),
+        0,
+    )
+    duration_ns = rng.weighted_choice(list(zip(durations, (2.0, 3.0, 3.0, 1.0), strict=True)))
+    duration_ns = min(duration_ns, max(0, int(FAULTS_END_NS * target.time_scale) - at_ns))
     detail, amount = "", 0
     match kind:
         case "beats":
-            device, detail = s.pick([link.device for link in config.links]), s.pick(("to", "from", "both"))
+            device, detail = rng.choice([link.device for link in config.links]), rng.choice(("to", "from", "both"))
         case "card":
-            detail = s.pick(("down", "silent", "no-tx", "no-rx"))
+            detail = rng.choice(("down", "silent", "no-tx", "no-rx"))
         case "flap":
-            amount, lasts = int(s.between(30, 900)), lasts or 5 * SECOND
+            amount, duration_ns = int(rng.uniform(30, 900)), duration_ns or 5 * SECOND
         case "noise":
-            detail = s.pick(("loss", "slow"))
-            amount = int(s.between(50, 500)) if detail == "loss" else int(s.between(20, 900))
+            detail = rng.choice(("loss", "slow"))
+            amount = int(rng.uniform(50, 500)) if detail == "loss" else int(rng.uniform(20, 900))
         case "foreign":
-            lasts = max(lasts, s.ns(4_000, 15_000))
+            duration_ns = max(duration_ns, rng.duration_ns(4_000, 15_000))
         case "ping":
-            detail = s.weighted([("", 3.0), ("one", 1.0)])
+            detail = rng.weighted_choice([("", 3.0), ("one", 1.0)])
         case "renew-pause":
-            amount = int(s.between(5, 120) if accurate or s.chance(0.6) else s.between(40, 9_000))
+            amount = int(rng.uniform(5, 120) if check_accuracy or rng.chance(0.6) else rng.uniform(40, 9_000))
         case "wall":
-            amount = int(s.between(-7200, 7200))
-        case "freeze" if accurate:
-            lasts = min(config.timing.deadtime_ns * 2 // 5, max(lasts, 5 * MS))
-        case "hang" if accurate:
-            lasts = s.ns(100, 4_000)
+            amount = int(rng.uniform(-7200, 7200))
+        case "freeze" if check_accuracy:
+            duration_ns = min(config.timing.deadtime_ns * 2 // 5, max(duration_ns, 5 * MS))
+        case "hang" if check_accuracy:
+            duration_ns = rng.duration_ns(100, 4_000)
         case "power":
-            detail = s.weighted([("", 8.0), ("wiped", 1.0), ("stale", 1.0)])
+            detail = rng.weighted_choice([("", 8.0), ("wiped", 1.0), ("stale", 1.0)])
         case "edge":
-            what = s.weighted([("power", 3.0), ("daemon", 3.0), ("pulse", 3.0), ("freeze", 2.0), ("hang", 1.0)])
-            detail, amount = f"{what} {s.pick(_EFFECTS)}", int(s.between(0, 12))
-            lasts = lasts or 10 * SECOND
+            action = rng.weighted_choice(
+                [("power", 3.0), ("daemon", 3.0), ("pulse", 3.0), ("freeze", 2.0), ("hang", 1.0)]
+            )
+            detail, amount = f"{action} {rng.choice(_CRASH_POINT_EFFECTS)}", int(rng.uniform(0, 12))
+            duration_ns = duration_ns or 10 * SECOND
         case "disk":
-            detail, amount = s.pick(("slow", "full")), int(s.between(50, 3_000))
+            detail, amount = rng.choice(("slow", "full")), int(rng.uniform(50, 3_000))
         case "agent":
-            detail = f"{s.weighted([('fails', 5.0), ('hangs', 1.0)])} {s.pick(('start', 'stop', 'status'))}"
-            lasts = max(lasts, s.ns(5_000, 20_000))
+            detail = (
+                f"{rng.weighted_choice([('fails', 5.0), ('hangs', 1.0)])} {rng.choice(('start', 'stop', 'status'))}"
+            )
+            duration_ns = max(duration_ns, rng.duration_ns(5_000, 20_000))
             if detail.startswith("hangs"):
-                at_ns, lasts = min(at_ns, 9 * SECOND), s.ns(100, 3_000)
+                at_ns, duration_ns = min(at_ns, 9 * SECOND), rng.duration_ns(100, 3_000)
         case "order":
-            name = s.pick(config.groups).name
-            detail = s.pick(("standby", "online", "takeover", "fence", f"group-stop {name}", f"group-start {name}",
+            name = rng.choice(config.groups).name
+            detail = rng.choice(("standby", "online", "takeover", "fence", f"group-stop {name}", f"group-start {name}",
                              f"group-move {name}", f"group-clear {name}"))  # fmt: skip
-    return Fault(at_ns, kind, node, device, lasts, amount, detail)
+    return FaultSpec(at_ns, kind, node, device, duration_ns, amount, detail)

@@ -23,25 +23,25 @@ from msgspec.structs import replace
 
 from hbcore.model.config import MS, SECOND, ClusterConfig, LinkConfig, Media, Timing
 from hbcore.sim import faults, scenario
-from hbcore.sim.cluster.daemon import Agent
-from hbcore.sim.cluster.world import Happened, World
-from hbcore.sim.fault_spec import Fault
-from hbcore.sim.invariants.checker import Judge
-from hbcore.sim.run import boot, build
-from hbcore.sim.scenario import NAMES, SERVICE, Plan
+from hbcore.sim.cluster.daemon import AgentBehavior
+from hbcore.sim.cluster.world import SimLogEntry, SimWorld
+from hbcore.sim.fault_spec import FaultSpec
+from hbcore.sim.invariants.checker import InvariantChecker
+from hbcore.sim.run import boot_machine, build_world
+from hbcore.sim.scenario import NODE_NAMES, SERVICE_INTERFACE, RunPlan
 
 
-class Unreadable(ValueError):
+class ScenarioSyntaxError(ValueError):
     """A line that is none of a story: (line number, the line)."""
 
 
-def parse(text: str) -> tuple[Plan, float]:
+def parse_scenario(text: str) -> tuple[RunPlan, float]:
     """The plan of a scenario, and its length in seconds. Raises Unreadable."""
-    kinds, devices, without, end = ["light"], [SERVICE], set[str](), 30.0
-    neighbours, agent, disk_ns = False, Agent(), MS
-    struck: list[Fault] = []
-    boots = [0, 0]
-    for number, line in enumerate(text.splitlines(), 1):
+    kinds, devices, disabled, duration_s = ["light"], [SERVICE_INTERFACE], set[str](), 30.0
+    has_neighbors, agent, disk_latency_ns = False, AgentBehavior(), MS
+    fault_specs: list[FaultSpec] = []
+    boot_times_ns = [0, 0]
+    for line_number, line in enumerate(text.splitlines(), 1):
         words = line.split("#")[0].split()
         try:
             match words:
@@ -51,47 +51,47 @@ def parse(text: str) -> tuple[Plan, float]:
                     pass
                 case ["links", *devices]:
                     pass
-                case ["without", *gone]:
-                    without.update(gone)
+                case ["without", *features]:
+                    disabled.update(features)
                 case ["with", "neighbours"]:
-                    neighbours = True
+                    has_neighbors = True
                 case ["scripts", ms]:
-                    agent = Agent(int(ms) * MS, int(ms) * MS)
+                    agent = AgentBehavior(int(ms) * MS, int(ms) * MS)
                 case ["disk", ms]:
-                    disk_ns = int(ms) * MS
+                    disk_latency_ns = int(ms) * MS
                 case ["ends", seconds]:
-                    end = float(seconds)
-                case [at, "boot", node]:
-                    boots[NAMES.index(node)] = int(float(at) * SECOND)
-                case [at, kind, *rest]:
-                    struck.append(_fault(int(float(at) * SECOND), kind, rest))
-        except (ValueError, KeyError, IndexError) as wrong:
-            raise Unreadable(number, line) from wrong
-    groups = tuple(scenario.group(n, kind, NAMES) for n, kind in enumerate(kinds))
+                    duration_s = float(seconds)
+                case [at_s, "boot", node]:
+                    boot_times_ns[NODE_NAMES.index(node)] = int(float(at_s) * SECOND)
+                case [at_s, kind, *rest]:
+                    fault_specs.append(_parse_fault(int(float(at_s) * SECOND), kind, rest))
+        except (ValueError, KeyError, IndexError) as error:
+            raise ScenarioSyntaxError(line_number, line) from error
+    groups = tuple(scenario.build_group(index, kind, NODE_NAMES) for index, kind in enumerate(kinds))
     links = tuple(LinkConfig(device, Media.MCAST, device, "225.100.0.1", 694) for device in devices)
-    pings = () if "ping" in without else (scenario.PING,)
-    config = ClusterConfig("story", NAMES, links, pings, groups, Timing(), "failback" not in without)
-    guards = ("guard" not in without,) * 2
-    plan = Plan(
-        0, config, neighbours=neighbours, capable=guards, boots_ns=(boots[0], boots[1]), disk_ns=(disk_ns, disk_ns),
-        agent=agent, faults=tuple(struck),
+    pings = () if "ping" in disabled else (scenario.PING_NODE_IP,)
+    config = ClusterConfig("story", NODE_NAMES, links, pings, groups, Timing(), "failback" not in disabled)
+    supports_guard = ("guard" not in disabled,) * 2
+    plan = RunPlan(
+        0, config, has_neighbors=has_neighbors, supports_guard=supports_guard, boot_times_ns=(boot_times_ns[0], boot_times_ns[1]), disk_latency_ns=(disk_latency_ns, disk_latency_ns),
+        agent=agent, faults=tuple(fault_specs),
     )  # fmt: skip
-    return plan, end
+    return plan, duration_s
 
 
-def _fault(at_ns: int, kind: str, words: list[str]) -> Fault:
-    fault = Fault(at_ns, kind, device=SERVICE)
-    if kind not in faults.KINDS:
+def _parse_fault(at_ns: int, kind: str, words: list[str]) -> FaultSpec:
+    fault = FaultSpec(at_ns, kind, device=SERVICE_INTERFACE)
+    if kind not in faults.INJECTORS:
         raise KeyError(kind)
     detail: list[str] = []
     rest = iter(words)
     for word in rest:
-        if word in NAMES:
-            fault = replace(fault, node=NAMES.index(word))
-        elif word in (scenario.SERVICE, scenario.WIRE):
+        if word in NODE_NAMES:
+            fault = replace(fault, node=NODE_NAMES.index(word))
+        elif word in (scenario.SERVICE_INTERFACE, scenario.HEARTBEAT_INTERFACE):
             fault = replace(fault, device=word)
         elif word == "for":
-            fault = replace(fault, for_ns=int(float(next(rest)) * SECOND))
+            fault = replace(fault, duration_ns=int(float(next(rest)) * SECOND))
         elif word == "ms":
             fault = replace(fault, amount=int(next(rest)))
         else:
@@ -99,33 +99,35 @@ def _fault(at_ns: int, kind: str, words: list[str]) -> Fault:
     return replace(fault, detail=" ".join(detail))
 
 
-def play(plan: Plan, seconds: float, *, watch: Callable[[World], None] = lambda _: None) -> tuple[World, Judge]:
+def run_scenario(
+    plan: RunPlan, seconds: float, *, on_start: Callable[[SimWorld], None] = lambda _: None
+) -> tuple[SimWorld, InvariantChecker]:
     """The world after `seconds`, with what happened in it: nodes' events, faults, and who answered for what."""
-    judge = Judge(accurate=False)
-    world = build(plan, judge)
-    watch(world)
-    for number, at in enumerate(plan.boots_ns):
-        world.later(at, partial(boot, world, number))
+    checker = InvariantChecker(check_accuracy=False)
+    world = build_world(plan, checker)
+    on_start(world)
+    for index, boot_ns in enumerate(plan.boot_times_ns):
+        world.schedule(boot_ns, partial(boot_machine, world, index))
     for fault in plan.faults:
-        world.later(fault.at_ns, partial(faults.strike, world, fault))
-    end = world.now + int(seconds * SECOND)
-    owners: dict[str, list[int]] = {g.name: [] for g in plan.config.groups}
-    while world.advance(end):
-        judge.measure()
-        for group, before in owners.items():
-            now = world.owners(group)
-            for number in (0, 1):
-                if (number in now) is not (number in before):
-                    code = "sim-answers" if number in now else "sim-silent"
-                    world.tell("", code, "info", ("node", world.machines[number].name), ("group", group))
-            owners[group] = now
-    judge.look()
-    return world, judge
+        world.schedule(fault.at_ns, partial(faults.inject, world, fault))
+    end_ns = world.now + int(seconds * SECOND)
+    owners: dict[str, list[int]] = {definition.name: [] for definition in plan.config.groups}
+    while world.advance(end_ns):
+        checker.measure_outages()
+        for group, previous in owners.items():
+            current = world.active_nodes(group)
+            for index in (0, 1):
+                if (index in current) is not (index in previous):
+                    code = "sim-answers" if index in current else "sim-silent"
+                    world.log_event("", code, "info", ("node", world.machines[index].name), ("group", group))
+            owners[group] = current
+    checker.observe()
+    return world, checker
 
 
-def tale(world: World) -> list[Happened]:
+def notable_events(world: SimWorld) -> list[SimLogEntry]:
     """What happened, without what a reader need not know."""
-    return [one for one in world.happened if one.code not in DULL]
+    return [entry for entry in world.log if entry.code not in ROUTINE_LOG_CODES]
 
 
-DULL = frozenset({"rules-changed", "daemon-started"})
+ROUTINE_LOG_CODES = frozenset({"rules-changed", "daemon-started"})

@@ -10,74 +10,77 @@ from collections.abc import Callable, Iterator
 from msgspec.structs import replace
 
 from hbcore.model.config import MS
-from hbcore.sim.cluster.world import Noise
-from hbcore.sim.fault_spec import Fault
-from hbcore.sim.run import run
-from hbcore.sim.scenario import Plan
+from hbcore.sim.cluster.world import NetworkNoise
+from hbcore.sim.fault_spec import FaultSpec
+from hbcore.sim.run import run_plan
+from hbcore.sim.scenario import RunPlan
 
-ROUND_NS = (1000 * MS, 100 * MS, 10 * MS)
-MOST = 400  # runs at most
+ROUNDING_UNITS_NS = (1000 * MS, 100 * MS, 10 * MS)
+MAX_SHRINK_RUNS = 400  # runs at most
 
 
-def signature(plan: Plan) -> str:
+def first_violation(plan: RunPlan) -> str:
     """What broke first, "" = nothing."""
-    result = run(plan, to_first=True)
-    return result.broken[0].invariant if result.broken else ""
+    result = run_plan(plan, fail_fast=True)
+    return result.violations[0].invariant if result.violations else ""
 
 
-def shrink(
-    plan: Plan, *, fails: Callable[[Plan], bool] | None = None, told: Callable[[int], None] = lambda _: None
-) -> Plan:
+def shrink_plan(
+    plan: RunPlan,
+    *,
+    fails: Callable[[RunPlan], bool] | None = None,
+    on_progress: Callable[[int], None] = lambda _: None,
+) -> RunPlan:
     """The smallest plan found that fails the same way; the plan itself where it fails no more. `told`: how many runs
     were tried.
     """
     if fails is None:
-        wanted = signature(plan)
-        if not wanted:
+        invariant = first_violation(plan)
+        if not invariant:
             return plan
-        fails = lambda one: signature(one) == wanted  # noqa: E731
-    left = MOST
+        fails = lambda candidate: first_violation(candidate) == invariant  # noqa: E731
+    runs_left = MAX_SHRINK_RUNS
 
-    def better(one: Plan) -> bool:
-        nonlocal left
-        if not left:
+    def try_candidate(candidate: RunPlan) -> bool:
+        nonlocal runs_left
+        if not runs_left:
             return False
-        left -= 1
-        told(MOST - left)
-        return fails(one)
+        runs_left -= 1
+        on_progress(MAX_SHRINK_RUNS - runs_left)
+        return fails(candidate)
 
-    again = True
-    while again and left:
-        again = False
-        for smaller in _smaller(plan):
-            if better(smaller):
-                plan, again = smaller, True
+    improved = True
+    while improved and runs_left:
+        improved = False
+        for smaller in _simpler_plans(plan):
+            if try_candidate(smaller):
+                plan, improved = smaller, True
                 break
     return plan
 
 
-def _smaller(plan: Plan) -> Iterator[Plan]:
+def _simpler_plans(plan: RunPlan) -> Iterator[RunPlan]:
     count = len(plan.faults)
     size = count // 2 or count
     while size:  # ddmin's complements (Zeller 2002): first halves, then ever smaller pieces
         for start in range(0, count, size):
             yield replace(plan, faults=plan.faults[:start] + plan.faults[start + size :])
         size //= 2
-    if plan.noise != Noise():
-        yield replace(plan, noise=Noise())
-    for plain in (
-        replace(plan, ppm=(0.0, 0.0)), replace(plan, offset_ns=(0, 0)), replace(plan, boots_ns=(0, 0)),
-        replace(plan, capable=(True, True)), replace(plan, disk_ns=(MS, MS)), replace(plan, neighbours=False),
+    if plan.noise != NetworkNoise():
+        yield replace(plan, noise=NetworkNoise())
+    for simplified in (
+        replace(plan, ppm=(0.0, 0.0)), replace(plan, offset_ns=(0, 0)), replace(plan, boot_times_ns=(0, 0)),
+        replace(plan, supports_guard=(True, True)), replace(plan, disk_latency_ns=(MS, MS)), replace(plan, has_neighbors=False),
     ):  # fmt: skip
-        if plain != plan:
-            yield plain
-    for number, fault in enumerate(plan.faults):
-        for rounder in _rounder(fault):
-            yield replace(plan, faults=(*plan.faults[:number], rounder, *plan.faults[number + 1 :]))
+        if simplified != plan:
+            yield simplified
+    for index, fault in enumerate(plan.faults):
+        for rounded in _rounded_faults(fault):
+            yield replace(plan, faults=(*plan.faults[:index], rounded, *plan.faults[index + 1 :]))
 
 
-def _rounder(fault: Fault) -> Iterator[Fault]:
-    for unit in ROUND_NS:
-        at, lasts = fault.at_ns // unit * unit, -(-fault.for_ns // unit) * unit
-        if (at, lasts) != (fault.at_ns, fault.for_ns):
-            yield replace(fault, at_ns=at, for_ns=lasts)
+def _rounded_faults(fault: FaultSpec) -> Iterator[FaultSpec]:
+    for unit_ns in ROUNDING_UNITS_NS:
+        at_ns, duration_ns = fault.at_ns // unit_ns * unit_ns, -(-fault.duration_ns // unit_ns) * unit_ns
+        if (at_ns, duration_ns) != (fault.at_ns, fault.duration_ns):
+            yield replace(fault, at_ns=at_ns, duration_ns=duration_ns)

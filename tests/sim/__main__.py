@@ -11,10 +11,10 @@ from __future__ import annotations
 import argparse
 
 from hbcore.admin.explain import drill_transcript
-from hbcore.sim.cluster.world import Happened, World
-from hbcore.sim.run import run
-from hbcore.sim.scenario import plan
-from hbcore.sim.shrink import shrink
+from hbcore.sim.cluster.world import SimLogEntry, SimWorld
+from hbcore.sim.run import run_plan
+from hbcore.sim.scenario import draw_plan
+from hbcore.sim.shrink import shrink_plan
 
 
 def main() -> int:
@@ -23,22 +23,24 @@ def main() -> int:
     parser.add_argument("--shrink", action="store_true")
     parser.add_argument("--all", action="store_true")
     options = parser.parse_args()
-    one = plan(options.seed)
+    one = draw_plan(options.seed)
     if options.shrink:
-        one = shrink(one)
-    worlds: list[World] = []
-    result = run(one, watch=worlds.append)
+        one = shrink_plan(one)
+    worlds: list[SimWorld] = []
+    result = run_plan(one, on_start=worlds.append)
     config = one.config
     print(f"groups {[(g.name, g.prefer) for g in config.groups]} links {[link.device for link in config.links]}")
     print(f"ping {config.pings} deadtime {config.timing.deadtime_ns // 10**6} ms, failback {config.auto_failback}")
-    print(f"boots {one.boots_ns} ppm {one.ppm} noise {one.noise} neighbours {one.neighbours} capable {one.capable}")
+    print(
+        f"boots {one.boot_times_ns} ppm {one.ppm} noise {one.noise} neighbours {one.has_neighbors} capable {one.supports_guard}"
+    )
     print(*drill_transcript.faults(one), sep="\n")
-    happened: list[Happened] = worlds[0].happened
-    if result.broken and not options.all:
-        happened = [h for h in happened if h.at_ns <= result.broken[0].at_ns][-60:]
-    print(*drill_transcript.lines(happened if result.broken or options.all else []), sep="\n")
-    print("BROKEN" if result.broken else "held", [(b.invariant, b.text) for b in result.broken[:3]])
-    return 1 if result.broken else 0
+    happened: list[SimLogEntry] = worlds[0].log
+    if result.violations and not options.all:
+        happened = [h for h in happened if h.at_ns <= result.violations[0].at_ns][-60:]
+    print(*drill_transcript.lines(happened if result.violations or options.all else []), sep="\n")
+    print("BROKEN" if result.violations else "held", [(b.invariant, b.text) for b in result.violations[:3]])
+    return 1 if result.violations else 0
 
 
 if __name__ == "__main__":

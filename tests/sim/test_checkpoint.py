@@ -16,9 +16,9 @@ from hbcore.history.recorder import split_by_file
 from hbcore.history.recording_format import RecordedStep, RecordingEncoder, RecordingHeader
 from hbcore.model.effects import Effect
 from hbcore.model.events import Event
-from hbcore.sim.majority_scenario import cluster, fenceable, trial
-from hbcore.sim.run import run
-from hbcore.sim.scenario import plan
+from hbcore.sim.majority_scenario import build_cluster, run_cluster, with_fence_devices
+from hbcore.sim.run import run_plan
+from hbcore.sim.scenario import draw_plan
 
 pytestmark = pytest.mark.system
 
@@ -58,9 +58,11 @@ def assert_the_same(happens: Callable[[], object], path: Path) -> None:
 
 @pytest.mark.parametrize("seed", range(3))
 def test_two_nodes(seed: int, tmp_path: Path) -> None:
-    assert_the_same(lambda: run(plan(seed)), tmp_path / "it.gz")
+    assert_the_same(lambda: run_plan(draw_plan(seed)), tmp_path / "it.gz")
 
 
 @pytest.mark.parametrize("nodes", (3, 5))
 def test_a_majority(nodes: int, tmp_path: Path) -> None:
-    assert_the_same(lambda: trial(fenceable(cluster(nodes, groups=2, heavy=1)), nodes), tmp_path / "it.gz")
+    assert_the_same(
+        lambda: run_cluster(with_fence_devices(build_cluster(nodes, groups=2, heavy=1)), nodes), tmp_path / "it.gz"
+    )

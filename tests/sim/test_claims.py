@@ -21,7 +21,7 @@ def test_a_dead_card_is_no_silent_address(profile: str) -> None:
     for tenth in range(7, 11):
         dies_s = CUT_S + timing.deadtime_ns * tenth / 10**10
         text = f"links eth1\n{CUT_S} all-beats\n{dies_s} card node2 eth0 silent\nends {CUT_S + 15}\n"
-        plan, seconds = scenario_file.parse(text)
-        world, judge = scenario_file.play(replace(plan, config=replace(plan.config, timing=timing)), seconds)
+        plan, seconds = scenario_file.parse_scenario(text)
+        world, judge = scenario_file.run_scenario(replace(plan, config=replace(plan.config, timing=timing)), seconds)
         assert not judge.overlaps, tenth
-        assert world.owners("light0") == [0]
+        assert world.active_nodes("light0") == [0]

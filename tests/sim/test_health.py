@@ -10,31 +10,33 @@ from hbcore.alerts.incidents import Incident
 from hbcore.api.analysis.health import GROUP_DOWN, ClusterHealth, evaluate_health
 from hbcore.model.config import SECOND, ClusterConfig
 from hbcore.sim import majority_scenario, scenario
-from hbcore.sim.cluster.daemon import Agent
-from hbcore.sim.cluster.world import World
-from hbcore.sim.invariants.majority import Majority
-from hbcore.sim.majority_scenario import cluster, controlled, fenceable
-from hbcore.sim.run import run
+from hbcore.sim.cluster.daemon import AgentBehavior
+from hbcore.sim.cluster.world import SimWorld
+from hbcore.sim.invariants.majority import MajorityChecker
+from hbcore.sim.majority_scenario import build_cluster, with_fence_devices, with_ping_node
+from hbcore.sim.run import run_plan
 from tests.support.daemon.incidents import Watch
 from tests.support.sim.health_observer import HealthObserver, status_of
 
 
-def booted(config: ClusterConfig) -> World:
-    world = World(config, Majority(), seed=1, ppm=(0.0,) * len(config.nodes), offset_ns=(0,) * len(config.nodes))
+def booted(config: ClusterConfig) -> SimWorld:
+    world = SimWorld(
+        config, MajorityChecker(), seed=1, ppm=(0.0,) * len(config.nodes), offset_ns=(0,) * len(config.nodes)
+    )
     HealthObserver(world)
     for machine in world.machines:
         machine.boot()
     return world
 
 
-def settled(config: ClusterConfig) -> World:
+def settled(config: ClusterConfig) -> SimWorld:
     world = booted(config)
     world.run(5)
     assert [result.state for result in results(world)] == ["ok"] * len(config.nodes)
     return world
 
 
-def results(world: World) -> list[ClusterHealth]:
+def results(world: SimWorld) -> list[ClusterHealth]:
     return [evaluate_health(status) for machine in world.machines if (status := status_of(machine))]
 
 
@@ -42,7 +44,7 @@ def codes(result: ClusterHealth) -> set[tuple[str, str]]:
     return {(problem.code, problem.about) for problem in result.problems}
 
 
-def alerts(world: World, seconds: int, planned: tuple[str, ...] = (), sender: int = 0) -> list[Incident]:
+def alerts(world: SimWorld, seconds: int, planned: tuple[str, ...] = (), sender: int = 0) -> list[Incident]:
     """Run the cluster, and return the alerts that machine number `sender` sends meanwhile."""
     watch, sent = Watch(planned), list[Incident]()
     for _ in range(seconds):
@@ -53,7 +55,7 @@ def alerts(world: World, seconds: int, planned: tuple[str, ...] = (), sender: in
 
 
 def test_failed_witness_disk_is_a_warning_on_every_node() -> None:
-    world = settled(fenceable(cluster(3, witnesses=1, heavy=1)))
+    world = settled(with_fence_devices(build_cluster(3, witnesses=1, heavy=1)))
     world.machines[2].disk_full = True
     world.run(2)
     assert [(r.state, codes(r)) for r in results(world)] == [("warning", {("alarm-disk", "node3")})] * 3
@@ -64,7 +66,7 @@ def test_failed_witness_disk_is_a_warning_on_every_node() -> None:
 
 
 def test_lost_standby_is_a_warning_and_lost_owner_is_critical() -> None:
-    world = settled(cluster(3, witnesses=1, heavy=1))
+    world = settled(build_cluster(3, witnesses=1, heavy=1))
     assert results(world)[0].manual_failover == ["mysqld0"], "without fencing, an operator confirms a takeover"
     world.machines[1].power_off()
     world.run(2)
@@ -78,7 +80,7 @@ def test_lost_standby_is_a_warning_and_lost_owner_is_critical() -> None:
 
 
 def test_witness_ignores_ping_nodes() -> None:
-    world = settled(controlled(cluster(3, witnesses=1)))
+    world = settled(with_ping_node(build_cluster(3, witnesses=1)))
     world.network.pings_cut.add(2)
     world.run(world.config.timing.deadping_ns / SECOND + 2)
     assert [result.state for result in results(world)] == ["ok"] * 3
@@ -88,23 +90,23 @@ def test_witness_ignores_ping_nodes() -> None:
 
 
 def test_group_that_runs_nowhere_sends_an_alert_without_any_alarm() -> None:
-    world = settled(cluster(3, witnesses=1, heavy=1))
-    assert world.machines[0].order("standby", "node2") == ""
+    world = settled(build_cluster(3, witnesses=1, heavy=1))
+    assert world.machines[0].run_command("standby", "node2") == ""
     world.run(1)
-    world.machines[0].leave()
+    world.machines[0].request_shutdown()
     (incident,) = alerts(world, 30, planned=("node2",), sender=1)
-    assert world.owners("mysqld0") == []
+    assert world.active_nodes("mysqld0") == []
     assert (incident.subject, [alarm.code for alarm in incident.alarms]) == ("mysqld0", [GROUP_DOWN])
 
 
 @pytest.mark.system
 def test_slow_start_and_planned_move_send_no_alert() -> None:
-    world = booted(majority_scenario.related(cluster(3, groups=2, heavy=2), "after"))
+    world = booted(majority_scenario.with_constraint(build_cluster(3, groups=2, heavy=2), "after"))
     for machine in world.machines:
-        machine.agents["mysqld0", "mysqld"] = Agent(start_ns=25 * SECOND)
-    assert alerts(world, 32) == [] and world.owners("mysqld1")
-    world.machines[0].order("group-move", "node3", "mysqld0")
-    assert alerts(world, 32) == [] and world.owners("mysqld0") == [2]
+        machine.agents["mysqld0", "mysqld"] = AgentBehavior(start_ns=25 * SECOND)
+    assert alerts(world, 32) == [] and world.active_nodes("mysqld1")
+    world.machines[0].run_command("group-move", "node3", "mysqld0")
+    assert alerts(world, 32) == [] and world.active_nodes("mysqld0") == [2]
 
 
 @pytest.mark.timeout(1800)
@@ -113,14 +115,14 @@ def test_slow_start_and_planned_move_send_no_alert() -> None:
 def test_health_is_not_ok_while_a_service_is_down_or_duplicated(mode: str, runs: int) -> None:
     observers: list[HealthObserver] = []
 
-    def watch(world: World) -> None:
+    def watch(world: SimWorld) -> None:
         observers.append(HealthObserver(world))
 
     for seed in range(runs):
         if mode == "majority":
-            majority_scenario.play(seed, watch)
+            majority_scenario.run_seed(seed, watch)
         else:
-            run(scenario.plan(seed), watch=watch)
+            run_plan(scenario.draw_plan(seed), on_start=watch)
     assert [(seed, observer.violations) for seed, observer in enumerate(observers) if observer.violations] == []
     counts = sum((observer.counts for observer in observers), Counter[str]())
     assert counts["ok"] and counts["faulty"], counts

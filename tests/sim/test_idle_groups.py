@@ -6,9 +6,9 @@ import pytest
 
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.group import Group
-from hbcore.sim.cluster.world import World
-from hbcore.sim.run import run
-from hbcore.sim.scenario import plan
+from hbcore.sim.cluster.world import SimWorld
+from hbcore.sim.run import run_plan
+from hbcore.sim.scenario import draw_plan
 
 pytestmark = pytest.mark.system
 
@@ -16,9 +16,9 @@ SEEDS = [pytest.param(seed, marks=pytest.mark.system if seed >= 3 else ()) for s
 
 
 def _happened(seed: int) -> list[object]:
-    worlds: list[World] = []
-    run(plan(seed), watch=worlds.append)
-    return list(worlds[0].happened)
+    worlds: list[SimWorld] = []
+    run_plan(draw_plan(seed), on_start=worlds.append)
+    return list(worlds[0].log)
 
 
 @pytest.mark.parametrize("seed", SEEDS)

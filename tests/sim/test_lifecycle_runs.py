@@ -10,10 +10,12 @@ from hbcore.sim import lifecycle_scenario
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize("runs", [pytest.param(6, marks=pytest.mark.system), pytest.param(200, marks=pytest.mark.slow)])
 def test_database_never_runs_twice_and_the_cluster_converges(runs: int) -> None:
-    broken = {seed: played.broken[0] for seed in range(runs) if (played := lifecycle_scenario.play(seed)).broken}
+    broken = {
+        seed: played.violations[0] for seed in range(runs) if (played := lifecycle_scenario.run_seed(seed)).violations
+    }
     assert broken == {}
 
 
 @pytest.mark.system
 def test_cluster_converges_after_the_fencer_has_lost_its_result() -> None:
-    assert lifecycle_scenario.play(536).broken == []
+    assert lifecycle_scenario.run_seed(536).violations == []

@@ -10,25 +10,25 @@ from concurrent.futures import ProcessPoolExecutor
 import pytest
 
 from hbcore.sim import majority_scenario, membership_scenario
-from hbcore.sim.majority_scenario import FAULTS, Played
+from hbcore.sim.majority_scenario import FAULTS, MajorityRunResult
 
 
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize(
     "runs", [2, pytest.param(24, marks=pytest.mark.system), pytest.param(200, marks=pytest.mark.slow)]
 )
-@pytest.mark.parametrize("play", [majority_scenario.play, membership_scenario.play], ids=["many", "changes"])
-def test_one_owner_whatever_breaks(play: Callable[[int], Played], runs: int) -> None:
+@pytest.mark.parametrize("play", [majority_scenario.run_seed, membership_scenario.run_seed], ids=["many", "changes"])
+def test_one_owner_whatever_breaks(play: Callable[[int], MajorityRunResult], runs: int) -> None:
     """`python -m hbcore.sim.majority_scenario SEED` replays one run. `changes`: the node list changes too."""
     counts = Counter[str]()
     broken = list[str]()
     with ProcessPoolExecutor(len(os.sched_getaffinity(0)) if runs > 100 else 1) as pool:
         for played in pool.map(play, range(runs), chunksize=4):
             counts += played.counts
-            broken += [f"seed {played.seed}, {played.nodes} nodes: {one}" for one in played.broken[:1]]
+            broken += [f"seed {played.seed}, {played.nodes} nodes: {one}" for one in played.violations[:1]]
     assert broken == []
-    assert play is majority_scenario.play or counts["went on"] > 10 * counts["stopped and started"] > -1, counts
+    assert play is majority_scenario.run_seed or counts["went on"] > 10 * counts["stopped and started"] > -1, counts
     struck = [kind.__name__[1:] for kind in FAULTS]
     assert runs < 100 or all(
-        counts[f"fault {kind}"] >= runs / (40 if play is membership_scenario.play else 20) for kind in struck
+        counts[f"fault {kind}"] >= runs / (40 if play is membership_scenario.run_seed else 20) for kind in struck
     ), counts

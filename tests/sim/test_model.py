@@ -19,7 +19,7 @@ from hbcore.engine.pulse import leases
 from hbcore.model.heartbeat import Echo, GroupRunState, Heartbeat, OwnershipState
 from hbcore.model.timing import LeaseEvidence, compute_lease_timing
 from hbcore.sim import scenario_file
-from hbcore.sim.cluster.kernel import Kernel
+from hbcore.sim.cluster.kernel import SimKernel
 from tests.sim.model import pair as pairs
 from tests.sim.model.fields import NOW, OLD, unknown_fields
 from tests.sim.model.node import TICK, TIMING, Node, Running
@@ -123,7 +123,7 @@ def lease_without_end(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def gate_always_open(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(Kernel, "answers", lambda kernel, group, ip, now_ns: ip in kernel.addresses)
+    monkeypatch.setattr(SimKernel, "is_answering", lambda kernel, group, ip, now_ns: ip in kernel.addresses)
 
 
 MENDED = CUTS | {"heal wire A>B", "heal wire B>A"}
@@ -251,22 +251,22 @@ def test_a_path_to_each_hole_splits_the_simulated_cluster(run: Run, holes: set[s
 def _overlaps(run: Run, finding: Finding, early: int, tenth: int) -> bool:
     *before, (tick, event) = finding.path
     _, judge = replay(run, [*before, (tick - early, event)], offset_ns=tenth * TICK // 10, seconds=6)
-    return bool(judge.overlaps) and not judge.broken
+    return bool(judge.overlaps) and not judge.violations
 
 
 def test_who_has_the_key_can_forge_a_release_and_that_is_h7() -> None:
     """The nonces can be heard on the wire, so a key that can be broken is no protection: for a moment both run it."""
-    world, judge = scenario_file.play(*scenario_file.parse("cluster heavy\nlinks eth1\nends 10\n"))
+    world, judge = scenario_file.run_scenario(*scenario_file.parse_scenario("cluster heavy\nlinks eth1\nends 10\n"))
     owner, victim = (machine.pulse for machine in world.machines)
-    assert world.owners("heavy0") == [0] and owner is not None and victim is not None
-    link, last = victim.taken[-1]
+    assert world.active_nodes("heavy0") == [0] and owner is not None and victim is not None
+    link, last = victim.accepted_heartbeats[-1]
     words = tuple(
         replace(w, ownership=OwnershipState.RELEASED, epoch=w.epoch + 1, state=GroupRunState.STOPPED, ready=False)
         for w in last.report.groups
     )
-    frame = replace(last.header, seq=owner.heart.export_state().seq + 3)  # hides the next real heartbeats
-    victim.arrive(link, replace(last, header=frame, report=replace(last.report, groups=words)))
+    frame = replace(last.header, seq=owner.core.export_state().seq + 3)  # hides the next real heartbeats
+    victim.receive_heartbeat(link, replace(last, header=frame, report=replace(last.report, groups=words)))
     world.run(3)
-    judge.look()
+    judge.observe()
     assert [o.group for o in judge.overlaps] == ["heavy0"] and judge.overlaps[0].until_ns
-    assert len(world.owners("heavy0")) == 1
+    assert len(world.active_nodes("heavy0")) == 1

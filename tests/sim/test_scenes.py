@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 from _pytest.mark import ParameterSet
 
-from hbcore.sim.run import run
-from hbcore.sim.scenario_file import parse
+from hbcore.sim.run import run_plan
+from hbcore.sim.scenario_file import parse_scenario
 from tests.support.safety_rules import GUARDS, case
 
 # a name, then a scenario as hbcore.sim.scenario_file reads it
@@ -27,10 +27,10 @@ def scenes(*, guarding: bool) -> list[ParameterSet]:
 @pytest.mark.system
 @pytest.mark.parametrize("scenario", scenes(guarding=True))
 def test_nothing_breaks_in_a_scene_of_a_rule(scenario: str) -> None:
-    assert run(parse(scenario)[0]).broken == []
+    assert run_plan(parse_scenario(scenario)[0]).violations == []
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("scenario", scenes(guarding=False))
 def test_nothing_breaks_in_a_scene(scenario: str) -> None:
-    assert run(parse(scenario)[0]).broken == []
+    assert run_plan(parse_scenario(scenario)[0]).violations == []

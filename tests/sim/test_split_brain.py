@@ -12,12 +12,12 @@ from msgspec import Struct
 
 from hbcore.model.config import SECOND
 from hbcore.sim import majority_scenario, scenario_file
-from hbcore.sim.cluster.machine import Machine
-from hbcore.sim.cluster.world import World
-from hbcore.sim.invariants.checker import Judge
-from hbcore.sim.invariants.majority import Majority
-from hbcore.sim.rng import Stream
-from hbcore.sim.run import boot, build
+from hbcore.sim.cluster.machine import SimMachine
+from hbcore.sim.cluster.world import SimWorld
+from hbcore.sim.invariants.checker import InvariantChecker
+from hbcore.sim.invariants.majority import MajorityChecker
+from hbcore.sim.rng import RandomStream
+from hbcore.sim.run import boot_machine, build_world
 from tests.support.sim.status_observer import LATE_NS, Window
 
 pytestmark = pytest.mark.system
@@ -33,66 +33,66 @@ class Course(Struct):
     sure: list[str]
 
 
-def _takeover(world: World, s: Stream, owner: Machine, other: Machine) -> None:
+def _takeover(world: SimWorld, s: RandomStream, owner: SimMachine, other: SimMachine) -> None:
     group = world.config.groups[0].name
-    other.order("takeover", other.name)
-    world.run(s.between(3, 6))
-    other.order("group-clear", "", group)
+    other.run_command("takeover", other.name)
+    world.run(s.uniform(3, 6))
+    other.run_command("group-clear", "", group)
 
 
-def _standby(world: World, s: Stream, owner: Machine, other: Machine) -> None:
-    owner.order("standby", owner.name)
-    world.run(s.between(3, 6))
-    owner.order("online", owner.name)
+def _standby(world: SimWorld, s: RandomStream, owner: SimMachine, other: SimMachine) -> None:
+    owner.run_command("standby", owner.name)
+    world.run(s.uniform(3, 6))
+    owner.run_command("online", owner.name)
 
 
-def _power(world: World, s: Stream, owner: Machine, other: Machine) -> None:
+def _power(world: SimWorld, s: RandomStream, owner: SimMachine, other: SimMachine) -> None:
     owner.power_off()
-    world.run(s.between(1, 6))
+    world.run(s.uniform(1, 6))
     owner.boot()
 
 
-def _freeze(world: World, s: Stream, owner: Machine, other: Machine) -> None:
+def _freeze(world: SimWorld, s: RandomStream, owner: SimMachine, other: SimMachine) -> None:
     owner.freeze()
-    world.run(s.between(0.3, 5))
+    world.run(s.uniform(0.3, 5))
     owner.thaw()
 
 
-def _leave(world: World, s: Stream, owner: Machine, other: Machine) -> None:
-    owner.leave()
-    world.run(s.between(3, 6))
+def _leave(world: SimWorld, s: RandomStream, owner: SimMachine, other: SimMachine) -> None:
+    owner.request_shutdown()
+    world.run(s.uniform(3, 6))
     if owner.pulse is None:
-        owner.start_ours()
+        owner.start_hbcored()
 
 
-def _daemon(world: World, s: Stream, owner: Machine, other: Machine) -> None:
+def _daemon(world: SimWorld, s: RandomStream, owner: SimMachine, other: SimMachine) -> None:
     owner.kill_daemon()
 
 
-CAUSES: list[tuple[Callable[[World, Stream, Machine, Machine], None], float]] = [
+CAUSES: list[tuple[Callable[[SimWorld, RandomStream, SimMachine, SimMachine], None], float]] = [
     (_takeover, 3.0), (_standby, 3.0), (_power, 3.0), (_freeze, 2.0), (_leave, 1.0), (_daemon, 0.5),
 ]  # fmt: skip
 
 
 def ordinary(seed: int) -> Course:
     """A cluster whose groups go to and fro, for all reasons but a cut of the network."""
-    s = Stream(seed, "ordinary")
-    kinds, script_ms = s.pick(("light", "heavy", "light heavy", "bare")), int(s.between(5, 900))
-    plan, _ = scenario_file.parse(f"cluster {kinds}\nlinks eth0 eth1\nscripts {script_ms}\n")
-    world = build(plan, Judge(accurate=False))
-    for number, at in enumerate(plan.boots_ns):
-        world.later(at, partial(boot, world, number))
+    s = RandomStream(seed, "ordinary")
+    kinds, script_ms = s.choice(("light", "heavy", "light heavy", "bare")), int(s.uniform(5, 900))
+    plan, _ = scenario_file.parse_scenario(f"cluster {kinds}\nlinks eth0 eth1\nscripts {script_ms}\n")
+    world = build_world(plan, InvariantChecker(check_accuracy=False))
+    for number, at in enumerate(plan.boot_times_ns):
+        world.schedule(at, partial(boot_machine, world, number))
     window = Window(world, seed)
     world.run(8)
     takeovers = 0
     group = plan.config.groups[0].name
     while takeovers < EACH:
-        owners = world.owners(group)
+        owners = world.active_nodes(group)
         owner = world.machines[owners[0] if owners else 0]
-        s.weighted(CAUSES)(world, s, owner, owner.other)
-        moved = world.owners(group)
-        world.run(s.between(2, 5))
-        takeovers += (moved != owners) + (world.owners(group) != moved)
+        s.weighted_choice(CAUSES)(world, s, owner, owner.peer)
+        moved = world.active_nodes(group)
+        world.run(s.uniform(2, 5))
+        takeovers += (moved != owners) + (world.active_nodes(group) != moved)
     return Course(takeovers, window.seen, [f"seed {seed}: {key}" for key in window.sure])
 
 
@@ -110,11 +110,11 @@ def test_ordinary_takeovers_raise_no_alarm(runs: int, soak: bool) -> None:
 @pytest.mark.parametrize("seed", range(5))
 def test_a_cut_is_told_in_time(seed: int) -> None:
     """Hole H2: every path between two nodes is cut, and both run the group then."""
-    plan, _ = scenario_file.parse("cluster light\nlinks eth0 eth1\n10.0 all-beats\n10.0 pair eth0\n")
+    plan, _ = scenario_file.parse_scenario("cluster light\nlinks eth0 eth1\n10.0 all-beats\n10.0 pair eth0\n")
     windows: list[Window] = []
-    world, _ = scenario_file.play(plan, 20, watch=lambda world: windows.append(Window(world, seed)))
+    world, _ = scenario_file.run_scenario(plan, 20, on_start=lambda world: windows.append(Window(world, seed)))
     (window,) = windows
-    cut_ns = world.begun + 10 * SECOND
+    cut_ns = world.started_ns + 10 * SECOND
     bound_ns = cut_ns + plan.config.timing.deadtime_ns + 2 * SECOND
     told = {kind: at for (kind, _, _), at in window.sure.items()}
     assert cut_ns < told["cut"] <= bound_ns
@@ -122,17 +122,19 @@ def test_a_cut_is_told_in_time(seed: int) -> None:
 
 
 def test_of_five_nodes_those_that_are_cut_off_are_one_side() -> None:
-    config = majority_scenario.cluster(5)
-    world = World(config, Majority(), seed=1)
+    config = majority_scenario.build_cluster(5)
+    world = SimWorld(config, MajorityChecker(), seed=1)
     window = Window(world, 1)
     for machine in world.machines:
         machine.boot()
     world.run(10)
     assert not window.sure
     for machine in world.machines:
-        for other in machine.others:
-            if (machine.number < 2) != (other.number < 2):
-                world.network.beats_cut |= {(device, machine.number, other.number) for device in world.network.links}
+        for other in machine.peers:
+            if (machine.index < 2) != (other.index < 2):
+                world.network.heartbeats_cut |= {
+                    (device, machine.index, other.index) for device in world.network.link_interfaces
+                }
     world.run(config.timing.deadtime_ns / SECOND + 2 + LATE_NS / SECOND)
     assert {nodes for kind, nodes, _ in window.sure if kind == "cut"} == {
         (f"node{one}", f"node{other}") for one in (1, 2) for other in (3, 4, 5)
@@ -143,5 +145,5 @@ def test_of_five_nodes_those_that_are_cut_off_are_one_side() -> None:
 def test_whatever_broke_nobody_contradicts_once_all_is_mended(seed: int) -> None:
     """Runs of three nodes and more with all kinds of faults."""
     windows: list[Window] = []
-    majority_scenario.play(seed, lambda world: windows.append(Window(world, seed)))
+    majority_scenario.run_seed(seed, lambda world: windows.append(Window(world, seed)))
     assert windows[0].views and [one for one in windows[0].found if one.confirmed] == []

@@ -19,7 +19,7 @@ from hbcore.api.errors import ControlError
 from hbcore.host.net.procfs_net import Subnets, list_connected_subnets
 from hbcore.messages import format_message
 from hbcore.model.config import ClusterConfig, GroupDef, GuardMode, Severity
-from hbcore.sim.cluster.network import service_of
+from hbcore.sim.cluster.network import find_service_interface
 
 Said = tuple[str, tuple[tuple[str, str], ...]]  # a code of words with its arguments
 
@@ -103,6 +103,6 @@ def _interface_subnets(group: GroupDef, subnets: Subnets) -> list[IPv4Network | 
 
 
 def _networks(config: ClusterConfig) -> tuple[Said, ...]:
-    service = service_of(config)
+    service = find_service_interface(config)
     named = dict.fromkeys(a.device for g in config.groups for a in g.addresses if a.device and a.device != service)
     return (("drill-one-network", (("service", service), ("others", ", ".join(named)))),) if named else ()

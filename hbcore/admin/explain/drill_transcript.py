@@ -9,19 +9,19 @@ from collections.abc import Iterable, Iterator
 
 from hbcore.messages import format_message
 from hbcore.model.config import SECOND
-from hbcore.sim.cluster.world import BEGUN_NS, Happened
-from hbcore.sim.scenario import Plan
+from hbcore.sim.cluster.world import START_TIME_NS, SimLogEntry
+from hbcore.sim.scenario import RunPlan
 
 
-def lines(happened: Iterable[Happened]) -> Iterator[str]:
+def lines(happened: Iterable[SimLogEntry]) -> Iterator[str]:
     """`seconds  who  sentence`."""
     listed = list(happened)
-    width = max((len(one.who) for one in listed), default=0)
+    width = max((len(one.node) for one in listed), default=0)
     for one in listed:
-        yield f"{(one.at_ns - BEGUN_NS) / SECOND:9.3f}  {one.who or '*':{max(6, width)}} {sentence(one)}"
+        yield f"{(one.at_ns - START_TIME_NS) / SECOND:9.3f}  {one.node or '*':{max(6, width)}} {sentence(one)}"
 
 
-def sentence(one: Happened) -> str:
+def sentence(one: SimLogEntry) -> str:
     named = dict(one.args)
     if "what" in named and one.code == "fault-ends":
         named["what"] = format_message(named["what"], **named)
@@ -31,11 +31,11 @@ def sentence(one: Happened) -> str:
     return format_message(one.code, **named)
 
 
-def faults(plan: Plan) -> Iterator[str]:
+def faults(plan: RunPlan) -> Iterator[str]:
     """Each fault of a plan, as its story would have it."""
     names = sorted(plan.config.nodes)  # as machines are numbered
     for fault in plan.faults:
         words = [f"{fault.at_ns / SECOND:.3f}", fault.kind, names[fault.node], fault.device, fault.detail]
         words += [f"ms {fault.amount}"] if fault.amount else []
-        words += [f"for {fault.for_ns / SECOND:.3f}"] if fault.for_ns else []
+        words += [f"for {fault.duration_ns / SECOND:.3f}"] if fault.duration_ns else []
         yield " ".join(word for word in words if word)

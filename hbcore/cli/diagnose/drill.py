@@ -30,11 +30,11 @@ from hbcore.lab.machines.syscalls import die_with_parent
 from hbcore.messages import format_message
 from hbcore.messages.text_width import display_width
 from hbcore.model.config import MS, SECOND
-from hbcore.sim.cluster.world import BEGUN_NS
-from hbcore.sim.majority_scenario import Played, trial
-from hbcore.sim.run import Result, run
-from hbcore.sim.scenario import plan
-from hbcore.sim.shrink import MOST, shrink
+from hbcore.sim.cluster.world import START_TIME_NS
+from hbcore.sim.majority_scenario import MajorityRunResult, run_cluster
+from hbcore.sim.run import TwoNodeRunResult, run_plan
+from hbcore.sim.scenario import draw_plan
+from hbcore.sim.shrink import MAX_SHRINK_RUNS, shrink_plan
 
 NICE = 19
 BROKEN_SHOWN = 3
@@ -55,24 +55,24 @@ class Sum(Struct):
     outages_ms: dict[str, list[float]] = field(default_factory=dict)
     open: Counter[str] = field(default_factory=Counter)
     holes: dict[str, list[float]] = field(default_factory=dict)
-    broken: list[Result | Played] = field(default_factory=list)
+    broken: list[TwoNodeRunResult | MajorityRunResult] = field(default_factory=list)
     bound_ns: int = 0
 
-    def add(self, result: Result | Played) -> None:
+    def add(self, result: TwoNodeRunResult | MajorityRunResult) -> None:
         self.runs += 1
-        self.simulated_ns += result.length_ns
-        self.heal_ns = result.heal_ns
+        self.simulated_ns += result.duration_ns
+        self.heal_ns = result.repair_ns
         self.counts += result.counts
-        self.bound_ns = max(self.bound_ns, result.rest_ns)
+        self.bound_ns = max(self.bound_ns, result.settle_ns)
         for outage in result.outages:
             if outage.unplanned:
-                self.outages_ms.setdefault(outage.group, []).append(outage.length_ns / MS)
-                self.open[outage.group] += outage.open
+                self.outages_ms.setdefault(outage.group, []).append(outage.duration_ns / MS)
+                self.open[outage.group] += outage.unresolved
         for overlap in result.overlaps:
-            if overlap.hole:
-                until_ns = overlap.until_ns or BEGUN_NS + result.length_ns
-                self.holes.setdefault(overlap.hole, []).append((until_ns - overlap.from_ns) / MS)
-        if result.broken:
+            if overlap.gap:
+                until_ns = overlap.until_ns or START_TIME_NS + result.duration_ns
+                self.holes.setdefault(overlap.gap, []).append((until_ns - overlap.from_ns) / MS)
+        if result.violations:
             self.broken.append(result)
             self.broken.sort(key=lambda one: one.seed)
 
@@ -87,7 +87,7 @@ def drill(args: argparse.Namespace) -> int:
     begun = time.monotonic()
     passed = 0.0
     total = Sum()
-    shown: list[Result | Played] = []
+    shown: list[TwoNodeRunResult | MajorityRunResult] = []
     ended = 0
     try:
         _show(_progress(total, args.seeds, passed))
@@ -109,7 +109,7 @@ def drill(args: argparse.Namespace) -> int:
     return 1 if total.broken else ended
 
 
-def _results(played: Scene, seeds: int) -> Iterator[Result | Played]:
+def _results(played: Scene, seeds: int) -> Iterator[TwoNodeRunResult | MajorityRunResult]:
     """Of all seeds, as they come. Raises ControlError where a process that plays them is gone."""
     fork = multiprocessing.get_context("fork")
     with ProcessPoolExecutor(len(os.sched_getaffinity(0)), fork, _worker) as pool:
@@ -129,21 +129,22 @@ def _worker() -> None:
     die_with_parent()
 
 
-def _one(seed: int, played: Scene) -> Result | Played:
+def _one(seed: int, played: Scene) -> TwoNodeRunResult | MajorityRunResult:
     if played.config.uses_majority:
-        return trial(played.config, seed)
-    return run(plan(seed, played.config, played.capable), measured=True)
+        return run_cluster(played.config, seed)
+    return run_plan(draw_plan(seed, played.config, played.capable), measure_outages=True)
 
 
-def _shorter(result: Result | Played) -> Result | Played:
+def _shorter(result: TwoNodeRunResult | MajorityRunResult) -> TwoNodeRunResult | MajorityRunResult:
     """The run with as few faults as still break the promise; the run itself where no shorter one is found."""
-    if isinstance(result, Played):
+    if isinstance(result, MajorityRunResult):
         return result
     seed = result.seed
-    short = shrink(
-        result.plan, told=lambda tried: _show(format_message("drill-shrinks", seed=seed, tried=tried, most=MOST))
+    short = shrink_plan(
+        result.plan,
+        on_progress=lambda tried: _show(format_message("drill-shrinks", seed=seed, tried=tried, most=MAX_SHRINK_RUNS)),
     )
-    return result if short == result.plan else run(short)
+    return result if short == result.plan else run_plan(short)
 
 
 def _progress(total: Sum, seeds: int, passed: float) -> str:
@@ -167,7 +168,9 @@ def _show(text: str) -> None:
 # -- telling -----------------------------------------------------------------------------------------------------------
 
 
-def _text(played: Scene, total: Sum, shown: Sequence[Result | Played], speed: float) -> Iterator[str]:
+def _text(
+    played: Scene, total: Sum, shown: Sequence[TwoNodeRunResult | MajorityRunResult], speed: float
+) -> Iterator[str]:
     config = played.config
     timing = config.timing
     groups = ", ".join(f"{g.name} ({g.weight.value})" for g in config.groups)
@@ -238,13 +241,13 @@ def _bars(lengths: Sequence[float]) -> Iterator[str]:
         low = int(high) if high != math.inf else low
 
 
-def _broken(one: Result | Played) -> Iterator[str]:
+def _broken(one: TwoNodeRunResult | MajorityRunResult) -> Iterator[str]:
     """The faults of a run, and the last events before a promise was broken."""
     yield ""
     yield format_message(
         "drill-seed", seed=one.seed, count=sum(n for name, n in one.counts.items() if name.startswith("fault "))
     )
-    happened = [h for h in one.happened if h.at_ns <= one.broken[0].at_ns and h.code != "rules-changed"]
+    happened = [h for h in one.log if h.at_ns <= one.violations[0].at_ns and h.code != "rules-changed"]
     late = happened[-TALE_LINES:]
     yield from drill_transcript.lines([h for h in happened[:-TALE_LINES] if h.code.startswith("fault-")] + late)
 
@@ -261,7 +264,9 @@ def _long(seconds: int) -> str:
     return f"{seconds / 60:.0f} min" if seconds < 3600 else f"{seconds / 3600:.1f} h"
 
 
-def _as_json(played: Scene, total: Sum, shown: Sequence[Result | Played], speed: float) -> dict[str, Any]:
+def _as_json(
+    played: Scene, total: Sum, shown: Sequence[TwoNodeRunResult | MajorityRunResult], speed: float
+) -> dict[str, Any]:
     return {
         "cluster": played.config.cluster,
         "assumed": [{"code": code, "text": format_message(code, **dict(args))} for code, args in played.assumed],
@@ -281,10 +286,10 @@ def _as_json(played: Scene, total: Sum, shown: Sequence[Result | Played], speed:
         "broken": [
             {"seed": result.seed, "invariant": b.invariant, "group": b.group, "text": b.text}
             for result in total.broken
-            for b in result.broken[:1]
+            for b in result.violations[:1]
         ],
         "shortest": [
-            {"seed": one.seed, "faults": list(drill_transcript.faults(one.plan)) if isinstance(one, Result) else []}
+            {"seed": one.seed, "faults": list(drill_transcript.faults(one.plan)) if isinstance(one, TwoNodeRunResult) else []}
             for one in shown
         ],
     }  # fmt: skip

@@ -49,185 +49,191 @@ from hbcore.model.events import (
     WatchdogStatus,
 )  # fmt: skip
 from hbcore.model.heartbeat import InterfaceInfo
-from hbcore.sim.cluster.pulse import Pulse
+from hbcore.sim.cluster.pulse import SimPulse
 
 if TYPE_CHECKING:
-    from hbcore.sim.cluster.machine import Machine
+    from hbcore.sim.cluster.machine import SimMachine
 
-UNIX = 1_700_000_000 * SECOND
+UNIX_OFFSET_NS = 1_700_000_000 * SECOND
 # of a probe round: between its questions, and after the last (hbcore.host.neighbor.service)
-GAP_NS, MARGIN_NS = 30 * MS, 5 * MS
-ADDRESS_NS = 2 * MS
-FOREIGN, FOREIGN_MAC = "a foreign machine", b"\x02\0\0\0\0\x66"
+PROBE_INTERVAL_NS, PROBE_MARGIN_NS = 30 * MS, 5 * MS
+ADDRESS_OPERATION_NS = 2 * MS
+FOREIGN_HOST_KEY, FOREIGN_MAC = "a foreign machine", b"\x02\0\0\0\0\x66"
 GATEWAY_MAC = b"\x02\0\0\0\0\xfe"
-STATUS_NS = MS
-LOOK_NS = 5 * MS  # another look at the host
-OFF_NS, ON_NS = 800 * MS, 2 * SECOND  # what a power switch takes
+STATUS_CHECK_NS = MS
+HOST_INSPECTION_NS = 5 * MS  # another look at the host
+POWER_OFF_DELAY_NS, POWER_ON_DELAY_NS = 800 * MS, 2 * SECOND  # what a power switch takes
 
 
-class Agent(Struct):
+class AgentBehavior(Struct):
     """How one resource behaves on one machine. `fails`: operations that fail; `hangs`: that end in their timeout."""
 
     start_ns: int = 20 * MS
     stop_ns: int = 20 * MS
-    fails: frozenset[str] = frozenset()
-    hangs: frozenset[str] = frozenset()
+    failing: frozenset[str] = frozenset()
+    hanging: frozenset[str] = frozenset()
 
 
-class Edge(Struct):
+class CrashPoint(Struct):
     """A crash or a stop between two effects: after `after` effects whose tag is in `kinds`.
 
     `what`: "power" | "daemon" | "pulse" | "freeze" | "hang".
     """
 
-    what: str
-    kinds: frozenset[str]
-    after: int
+    action: str
+    effect_tags: frozenset[str]
+    skip_count: int
 
 
-class Daemon:
+class SimDaemon:
     """`due`: when its timer goes (true time). `resumed`: the pulse above it has had a daemon before."""
 
-    def __init__(self, machine: Machine, pulse: Pulse, *, resumed: bool) -> None:
+    def __init__(self, machine: SimMachine, pulse: SimPulse, *, resumed: bool) -> None:
         self.machine = machine
-        self.due = NEVER
-        self.waiting: deque[Event] = deque()
-        self.said: deque[PublishReport | SetLeases | ReportEvidence] = deque()
-        self._ticket = 0
-        self._cancelled: set[str] = set()  # nodes whose fencing was cancelled
-        heart = pulse.heart
+        self.due_ns = NEVER
+        self.event_queue: deque[Event] = deque()
+        self.pulse_messages: deque[PublishReport | SetLeases | ReportEvidence] = deque()
+        self._command_id = 0
+        self._canceled_fences: set[str] = set()  # nodes whose fencing was cancelled
+        core = pulse.core
         self.engine = Engine(
             machine.config,
             machine.name,
             machine.kernel.stored,
             machine.now,
-            pulse_started_ns=pulse.born_ns,
-            peer_heard_ns=heart.silent_since_ns,
-            ping_sent_ns=dict(heart.pings.last_answered_ns),
+            pulse_started_ns=pulse.started_ns,
+            peer_heard_ns=core.silent_since_ns,
+            ping_sent_ns=dict(core.pings.last_answered_ns),
             resumed=resumed,
-            votes=heart.votes,
-            peer_liveness=heart.peer_silence,
-            incarnation=heart.incarnation_key[0],
-            last_heartbeat_ns=heart.last_heard_ns,
+            votes=core.votes,
+            peer_liveness=core.peer_silence,
+            incarnation=core.incarnation_key[0],
+            last_heartbeat_ns=core.last_heard_ns,
         )
-        self.waiting += (GuardStatus(heart.leases.guard_error), WallClockRead(UNIX + machine.now))
-        self.waiting.append(WatchdogStatus("" if machine.config.watchdog else "none"))
-        if heart.released_epochs:
-            self.waiting.append(GroupsAbandoned(tuple(heart.released_epochs.items())))
-        self._looked = self.engine.definitions
-        self.waiting.append(self._facts())
+        self.event_queue += (GuardStatus(core.leases.guard_error), WallClockRead(UNIX_OFFSET_NS + machine.now))
+        self.event_queue.append(WatchdogStatus("" if machine.config.watchdog else "none"))
+        if core.released_epochs:
+            self.event_queue.append(GroupsAbandoned(tuple(core.released_epochs.items())))
+        self._inspected_groups = self.engine.definitions
+        self.event_queue.append(self._read_interfaces())
 
     @property
     def alive(self) -> bool:
         return self.machine.daemon is self
 
-    def tell(self, *events: Event) -> None:
-        self.waiting += events
-        self.machine.pump()
+    def send_events(self, *events: Event) -> None:
+        self.event_queue += events
+        self.machine.deliver_messages()
 
-    def timer(self) -> None:
-        self.tell(Tick())
+    def on_timer(self) -> None:
+        self.send_events(Tick())
 
-    def order(self, command: Command) -> str:
+    def run_command(self, command: Command) -> str:
         plan = self.engine.plan(self.machine.now, command)
         if not plan.refused:
-            self._ticket += 1
-            self.tell(CommandReceived(self._ticket, plan, Actor(0, name="root")))
+            self._command_id += 1
+            self.send_events(CommandReceived(self._command_id, plan, Actor(0, name="root")))
         return plan.refused
 
     def step(self) -> None:
         """All that waits, then what the engine wants done."""
         machine = self.machine
-        events = tuple(self.waiting)
-        self.waiting.clear()
+        events = tuple(self.event_queue)
+        self.event_queue.clear()
         effects = self.engine.step(machine.now, *events)
-        machine.world.judge.stepped(machine, self.engine, effects)
-        before = _before(machine.edge, effects)
-        dispatch_effects(effects[:before], self)
-        if machine.edge is not None and before < len(effects):
-            what, machine.edge = machine.edge.what, None
-            machine.world.crash(machine, what)
+        machine.world.checker.on_step(machine, self.engine, effects)
+        crash_index = _find_crash_index(machine.crash_point, effects)
+        dispatch_effects(effects[:crash_index], self)
+        if machine.crash_point is not None and crash_index < len(effects):
+            action, machine.crash_point = machine.crash_point.action, None
+            machine.world.crash(machine, action)
             if not self.alive:
                 return
-            dispatch_effects(effects[before:], self)
-        self.due = machine.true(self.engine.next_deadline()) + 1
-        if self._looked != self.engine.definitions:
-            self._looked = self.engine.definitions
+            dispatch_effects(effects[crash_index:], self)
+        self.due_ns = machine.to_world_time(self.engine.next_deadline()) + 1
+        if self._inspected_groups != self.engine.definitions:
+            self._inspected_groups = self.engine.definitions
             self.inspect_host()
 
     def inspect_host(self) -> None:
-        self._later(LOOK_NS, lambda: self.tell(self._facts()))
+        self._schedule(HOST_INSPECTION_NS, lambda: self.send_events(self._read_interfaces()))
 
-    def _without_carrier(self, group: GroupDef) -> tuple[str, ...]:
+    def _interfaces_without_carrier(self, group: GroupDef) -> tuple[str, ...]:
         network = self.machine.world.network
-        devices = {address.device or network.service for address in group.addresses}
-        return tuple(sorted(device for device in devices if not network.carrier(self.machine.number, device)))
+        devices = {address.device or network.service_interface for address in group.addresses}
+        return tuple(sorted(device for device in devices if not network.has_carrier(self.machine.index, device)))
 
-    def _facts(self) -> InterfacesRead:
+    def _read_interfaces(self) -> InterfacesRead:
         machine = self.machine
-        device, pings = machine.world.network.service, machine.config.pings
+        device, pings = machine.world.network.service_interface, machine.config.pings
         groups = tuple(
             GroupEnvironment(
-                g.name,
+                group.name,
                 device,
-                machine.base,
+                machine.base_ip,
                 pings[0] if pings else "",
-                no_carrier=self._without_carrier(g),
-                has_address=any(address.ip in machine.kernel.addresses for address in g.addresses),
+                no_carrier=self._interfaces_without_carrier(group),
+                has_address=any(address.ip in machine.kernel.addresses for address in group.addresses),
             )
-            for g in self._looked
+            for group in self._inspected_groups
         )
-        return InterfacesRead((InterfaceInfo(machine.mac, machine.base),), groups)
+        return InterfacesRead((InterfaceInfo(machine.mac, machine.base_ip),), groups)
 
     # -- Effects (hbcore.engine.effect_dispatch.EffectHandler) ---------------------------------------------------------
 
     def send_to_pulse(self, message: PublishReport | SetLeases | ReportEvidence) -> None:
-        self.said.append(message)
+        self.pulse_messages.append(message)
 
     def fence(self, fence: FenceNode) -> None:
         """The machine is off after a while, and soon on again."""
         machine = self.machine
-        (target,) = [other for other in machine.others if other.name == fence.node]
+        (target,) = [other for other in machine.peers if other.name == fence.node]
         if fence.status_only:
             error = "it is on" if target.powered else ""
-            self._later(STATUS_NS, partial(self.tell, FenceFinished(fence.node, fence.incarnation, error)))
+            self._schedule(
+                STATUS_CHECK_NS, partial(self.send_events, FenceFinished(fence.node, fence.incarnation, error))
+            )
             return
 
-        self._cancelled.discard(fence.node)
+        self._canceled_fences.discard(fence.node)
 
-        def send() -> None:
-            if fence.node in self._cancelled or machine.world.fence_devices_fail:
-                self.tell(FenceFinished(fence.node, fence.incarnation, "not switched off"))
+        def send_command() -> None:
+            if fence.node in self._canceled_fences or machine.world.fence_devices_fail:
+                self.send_events(FenceFinished(fence.node, fence.incarnation, "not switched off"))
             else:
-                machine.later_kernel(OFF_NS, off)
+                machine.schedule_in_kernel(POWER_OFF_DELAY_NS, power_off)
 
-        def off() -> None:
-            machine.world.judge.count("switched off")
+        def power_off() -> None:
+            machine.world.checker.count("switched off")
             if target.powered:
                 target.power_off()
-                machine.world.later(ON_NS, lambda: None if target.powered or fence.keep_off else target.boot())
-            self._later(STATUS_NS, partial(self.tell, FenceFinished(fence.node, fence.incarnation)))
+                machine.world.schedule(
+                    POWER_ON_DELAY_NS, lambda: None if target.powered or fence.keep_off else target.boot()
+                )
+            self._schedule(STATUS_CHECK_NS, partial(self.send_events, FenceFinished(fence.node, fence.incarnation)))
 
-        self._later(next(device.delay_ns for device in machine.config.fencing if device.node == fence.node), send)
+        self._schedule(
+            next(device.delay_ns for device in machine.config.fencing if device.node == fence.node), send_command
+        )
 
     def cancel_fence(self, node: str) -> None:
-        self._cancelled.add(node)
+        self._canceled_fences.add(node)
 
     def announce(self, device: str, ips: Sequence[str]) -> None:
         """What is put on is announced there; nothing else hangs on it here."""
 
     def log_event(self, event: LogEvent) -> None:
-        self.machine.world.note(self.machine, event)
+        self.machine.world.log_node_event(self.machine, event)
 
     def shut_down(self, clean: bool) -> None:
         machine = self.machine
-        machine.left = clean
+        machine.clean_exit = clean
         if clean:
-            machine.kernel.fed_ns = 0
+            machine.kernel.watchdog_fed_ns = 0
         if machine.pulse is not None:
             for _ in range(3):
-                machine.pulse.do(machine.pulse.heart.send_goodbye(machine.now))
-        machine.later_ours(MS, machine.end_ours)
+                machine.pulse.execute_effects(machine.pulse.core.send_goodbye(machine.now))
+        machine.schedule_in_process(MS, machine.kill_hbcored)
 
     # -- the disk ------------------------------------------------------------------------------------------------------
 
@@ -235,18 +241,18 @@ class Daemon:
         """The write reaches the disk whole after a while; with the power it is lost, unless it was there already."""
         machine, kernel = self.machine, self.machine.kernel
         if machine.disk_full:
-            self._later(machine.disk_ns, partial(self.tell, StatePersisted(persist.seq, "ENOSPC")))
+            self._schedule(machine.disk_latency_ns, partial(self.send_events, StatePersisted(persist.seq, "ENOSPC")))
             return
 
-        def written() -> None:
-            machine.world.judge.persisted(machine, kernel.stored, persist.stored)
+        def complete_write() -> None:
+            machine.world.checker.on_persisted(machine, kernel.stored, persist.stored)
             kernel.stored = persist.stored
 
-        begun = max(machine.world.now, machine.disk_free_ns)  # writes reach the disk one after the other
-        machine.disk_free_ns = begun + machine.disk_ns
-        took = machine.disk_free_ns - machine.world.now
-        machine.later_kernel(took - machine.disk_ns // 10, written)
-        self._later(took, partial(self.tell, StatePersisted(persist.seq)))
+        start_ns = max(machine.world.now, machine.disk_idle_at_ns)  # writes reach the disk one after the other
+        machine.disk_idle_at_ns = start_ns + machine.disk_latency_ns
+        duration_ns = machine.disk_idle_at_ns - machine.world.now
+        machine.schedule_in_kernel(duration_ns - machine.disk_latency_ns // 10, complete_write)
+        self._schedule(duration_ns, partial(self.send_events, StatePersisted(persist.seq)))
 
     # -- agents --------------------------------------------------------------------------------------------------------
 
@@ -254,124 +260,135 @@ class Daemon:
         """All of one operation, and the engine hears of all in one step."""
         machine, kernel = self.machine, self.machine.kernel
         if runs[0].operation == "status":
-            there = {run.op: run.resource.name for run in runs if _ip(run) in kernel.addresses}
-            dones = [
+            present = {run.op: run.resource.name for run in runs if _resource_ip(run) in kernel.addresses}
+            results = [
                 OperationFinished(
-                    run.op, OperationOutcome.RUNNING if run.op in there else OperationOutcome.STOPPED, "", MS
+                    run.op, OperationOutcome.RUNNING if run.op in present else OperationOutcome.STOPPED, "", MS
                 )
                 for run in runs
             ]
-            self._later(STATUS_NS, lambda: self.tell(*dones))
+            self._schedule(STATUS_CHECK_NS, lambda: self.send_events(*results))
             return
-        ordered_ns = machine.now
+        requested_ns = machine.now
 
-        def act() -> None:
+        def execute() -> None:
             if self.alive:
-                self.tell(*[self._address(run, ordered_ns) for run in runs])
+                self.send_events(*[self._apply_address_operation(run, requested_ns) for run in runs])
 
-        machine.later_ours(ADDRESS_NS, act, still=lambda: machine.hung)
+        machine.schedule_in_process(ADDRESS_OPERATION_NS, execute, is_blocked=lambda: machine.daemon_hung)
 
-    def _address(self, run: RunOperation, ordered_ns: int) -> OperationFinished:
+    def _apply_address_operation(self, run: RunOperation, requested_ns: int) -> OperationFinished:
         """Put it on or take it off."""
-        machine, kernel, group, ip = self.machine, self.machine.kernel, run.group, _ip(run)
+        machine, kernel, group, ip = self.machine, self.machine.kernel, run.group, _resource_ip(run)
         if run.operation == "stop":
             kernel.addresses.discard(ip)
             if not kernel.addresses & machine.world.ips[group]:
-                kernel.lift(group)
+                kernel.remove_gate(group)
         elif run.not_after_ns and machine.now > run.not_after_ns:
             return OperationFinished(run.op, OperationOutcome.LATE)
         else:
-            machine.world.judge.order.begins(machine, run, ordered_ns)
-            if any(d.name == group and d.is_gated for d in self.engine.definitions):
-                kernel.install([group])
+            machine.world.checker.ordering.check_start_delay(machine, run, requested_ns)
+            if any(definition.name == group and definition.is_gated for definition in self.engine.definitions):
+                kernel.install_guard([group])
             kernel.addresses.add(ip)
-            machine.world.judge.answers(machine, group)
-            self._broadcast(ip, "announce")
-        return OperationFinished(run.op, OperationOutcome.OK, "", ADDRESS_NS)
+            machine.world.checker.check_single_owner(machine, group)
+            self._broadcast_arp(ip, "announce")
+        return OperationFinished(run.op, OperationOutcome.OK, "", ADDRESS_OPERATION_NS)
 
     def run_script(self, run: RunOperation) -> None:
         machine, kernel, key = self.machine, self.machine.kernel, (run.group, run.resource.name)
-        agent = machine.agents.get(key) or Agent()
+        agent = machine.agents.get(key) or AgentBehavior()
         key = machine.world.shared_services.get(run.resource.name, key)
-        if run.operation in agent.hangs:
-            self._done(run.timeout_ns, run, OperationOutcome.UNKNOWN)
-        elif run.operation in agent.fails:
-            self._done(STATUS_NS, run, OperationOutcome.FAILED)
+        if run.operation in agent.hanging:
+            self._schedule_result(run.timeout_ns, run, OperationOutcome.UNKNOWN)
+        elif run.operation in agent.failing:
+            self._schedule_result(STATUS_CHECK_NS, run, OperationOutcome.FAILED)
         elif run.operation == "status":
-            self._done(STATUS_NS, run, OperationOutcome.RUNNING if key in kernel.services else OperationOutcome.STOPPED)
+            self._schedule_result(
+                STATUS_CHECK_NS, run, OperationOutcome.RUNNING if key in kernel.services else OperationOutcome.STOPPED
+            )
         elif run.not_after_ns and machine.now > run.not_after_ns:
-            self._done(STATUS_NS, run, OperationOutcome.LATE)
+            self._schedule_result(STATUS_CHECK_NS, run, OperationOutcome.LATE)
         else:
-            took = agent.start_ns if run.operation == "start" else agent.stop_ns
-            machine.later_kernel(took, partial(machine.ran, run.operation == "start", key, machine.ups))
-            self._done(took + MS, run, OperationOutcome.OK, took)
+            duration_ns = agent.start_ns if run.operation == "start" else agent.stop_ns
+            machine.schedule_in_kernel(
+                duration_ns, partial(machine.finish_script, run.operation == "start", key, machine.daemon_starts)
+            )
+            self._schedule_result(duration_ns + MS, run, OperationOutcome.OK, duration_ns)
 
-    def _done(self, after_ns: int, run: RunOperation, outcome: OperationOutcome, took_ns: int = MS) -> None:
-        self._later(after_ns, partial(self.tell, OperationFinished(run.op, outcome, "", took_ns)))
+    def _schedule_result(
+        self, delay_ns: int, run: RunOperation, outcome: OperationOutcome, duration_ns: int = MS
+    ) -> None:
+        self._schedule(delay_ns, partial(self.send_events, OperationFinished(run.op, outcome, "", duration_ns)))
 
     # -- probes --------------------------------------------------------------------------------------------------------
 
     def probe(self, probes: Sequence[SendProbe]) -> None:
         for probe in probes:
-            self._probe(probe)
+            self._start_probe(probe)
 
-    def _probe(self, probe: SendProbe) -> None:
-        begun = self.machine.now
-        found: dict[str, bytes] = {}
-        self._ask(probe, found)
+    def _start_probe(self, probe: SendProbe) -> None:
+        started_ns = self.machine.now
+        macs_by_ip: dict[str, bytes] = {}
+        self._send_probe_requests(probe, macs_by_ip)
         if probe.attempts > 1:
-            self._later((probe.attempts - 1) * GAP_NS, partial(self._ask, probe, found))
-        self._later(probe.attempts * GAP_NS + MARGIN_NS, partial(self._probed, probe, begun, found))
+            self._schedule(
+                (probe.attempts - 1) * PROBE_INTERVAL_NS, partial(self._send_probe_requests, probe, macs_by_ip)
+            )
+        self._schedule(
+            probe.attempts * PROBE_INTERVAL_NS + PROBE_MARGIN_NS,
+            partial(self._finish_probe, probe, started_ns, macs_by_ip),
+        )
 
-    def _ask(self, probe: SendProbe, found: dict[str, bytes]) -> None:
+    def _send_probe_requests(self, probe: SendProbe, macs_by_ip: dict[str, bytes]) -> None:
         machine, world = self.machine, self.machine.world
         for ip in probe.targets:
-            self._broadcast(ip, "probe")
-        if world.network.foreign in probe.targets and world.network.on_lan(machine.number):
-            found[FOREIGN] = FOREIGN_MAC
-        if world.network.gateway_answers_arp(machine.number) and not world.frame_lost():
-            found |= {ip: GATEWAY_MAC for ip in probe.targets if ip in machine.config.pings}
-        for other in machine.others:
-            if not other.powered or other.paused or not world.network.lan(machine.number, other.number):
+            self._broadcast_arp(ip, "probe")
+        if world.network.foreign_ip in probe.targets and world.network.is_on_lan(machine.index):
+            macs_by_ip[FOREIGN_HOST_KEY] = FOREIGN_MAC
+        if world.network.gateway_answers_arp(machine.index) and not world.draw_frame_loss():
+            macs_by_ip |= {ip: GATEWAY_MAC for ip in probe.targets if ip in machine.config.pings}
+        for other in machine.peers:
+            if not other.powered or other.paused or not world.network.can_exchange_arp(machine.index, other.index):
                 continue
             for ip in probe.targets:
-                answers = ip == other.base or other.kernel.answers(world.group_of.get(ip, ""), ip, other.now)
-                if answers and not world.frame_lost():
-                    found[ip] = other.mac
+                answers = ip == other.base_ip or other.kernel.is_answering(world.group_of.get(ip, ""), ip, other.now)
+                if answers and not world.draw_frame_loss():
+                    macs_by_ip[ip] = other.mac
 
-    def _probed(self, probe: SendProbe, begun_ns: int, found: dict[str, bytes]) -> None:
+    def _finish_probe(self, probe: SendProbe, started_ns: int, macs_by_ip: dict[str, bytes]) -> None:
         machine, network = self.machine, self.machine.world.network
-        answers = tuple(ProbeReply(ip, found[ip], True) for ip in probe.targets if ip in found)
-        if FOREIGN in found:
-            answers = (*answers, ProbeReply(network.foreign, FOREIGN_MAC, False))
-        failed = not network.carrier(machine.number, network.service)
-        neighbours = probe.neighbours and network.any_neighbour(machine.number)
-        self.tell(ProbeFinished(probe.probe, begun_ns, machine.now, answers, neighbours, failed))
+        replies = tuple(ProbeReply(ip, macs_by_ip[ip], True) for ip in probe.targets if ip in macs_by_ip)
+        if FOREIGN_HOST_KEY in macs_by_ip:
+            replies = (*replies, ProbeReply(network.foreign_ip, FOREIGN_MAC, False))
+        failed = not network.has_carrier(machine.index, network.service_interface)
+        neighbor_replied = probe.neighbours and network.can_reach_neighbor(machine.index)
+        self.send_events(ProbeFinished(probe.probe, started_ns, machine.now, replies, neighbor_replied, failed))
 
-    def _broadcast(self, ip: str, kind: str) -> None:
+    def _broadcast_arp(self, ip: str, kind: str) -> None:
         """ARP about an address, heard by the other machines' daemons."""
         machine, network = self.machine, self.machine.world.network
-        for other in machine.others:
-            if ip in machine.world.group_of and network.asks(machine.number, other.number):
-                other.tell(AddressObserved(network.service, ip, machine.mac, kind, other.now))
+        for other in machine.peers:
+            if ip in machine.world.group_of and network.can_deliver_broadcast(machine.index, other.index):
+                other.send_event(AddressObserved(network.service_interface, ip, machine.mac, kind, other.now))
 
-    def _later(self, after_ns: int, call: Callable[[], None]) -> None:
+    def _schedule(self, delay_ns: int, callback: Callable[[], None]) -> None:
         """For this daemon alone; its queue takes it while it is stopped."""
-        self.machine.later_kernel(after_ns, lambda: call() if self.alive else None)
+        self.machine.schedule_in_kernel(delay_ns, lambda: callback() if self.alive else None)
 
 
-def _before(edge: Edge | None, effects: Sequence[Effect]) -> int:
+def _find_crash_index(crash_point: CrashPoint | None, effects: Sequence[Effect]) -> int:
     """How many effects are done before the edge; all of them where it is not reached."""
-    if edge is None:
+    if crash_point is None:
         return len(effects)
-    for number, effect in enumerate(effects):
-        if effect.__struct_config__.tag in edge.kinds:
-            if edge.after == 0:
-                return number
-            edge.after -= 1
+    for index, effect in enumerate(effects):
+        if effect.__struct_config__.tag in crash_point.effect_tags:
+            if crash_point.skip_count == 0:
+                return index
+            crash_point.skip_count -= 1
     return len(effects)
 
 
-def _ip(run: RunOperation) -> str:
+def _resource_ip(run: RunOperation) -> str:
     assert run.resource.address is not None
     return run.resource.address.ip

@@ -24,32 +24,32 @@ from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MS, SECOND, ClusterConfig
 from hbcore.model.events import AddressRemoved, Event, ShutdownRequested, Tick
 from hbcore.model.timing import DAEMON_GRACE_NS, WATCHDOG_NS, compute_lease_timing
-from hbcore.sim.cluster.daemon import UNIX, Agent, Daemon, Edge
-from hbcore.sim.cluster.kernel import Kernel
-from hbcore.sim.cluster.pulse import Pulse
+from hbcore.sim.cluster.daemon import UNIX_OFFSET_NS, AgentBehavior, CrashPoint, SimDaemon
+from hbcore.sim.cluster.kernel import SimKernel
+from hbcore.sim.cluster.pulse import SimPulse
 
 if TYPE_CHECKING:
-    from hbcore.sim.cluster.world import World
+    from hbcore.sim.cluster.world import SimWorld
 
-LIFE_SIGN_NS = 30 * MS  # from a daemon's start to its sign of life, before it imports anything
-IMPORTS_NS = 250 * MS
-EXEC_NS = 150 * MS  # a daemon that turns into the next pulse
-BOOT_NS = 3 * SECOND  # after the watchdog struck
-HANDOVER_NS = 20 * MS  # from a pulse to the one that goes on in its place
-RETRY_NS = 20 * MS  # how late a stopped process takes up what was due meanwhile
+FIRST_KEEPALIVE_NS = 30 * MS  # from a daemon's start to its sign of life, before it imports anything
+DAEMON_STARTUP_NS = 250 * MS
+PULSE_EXEC_NS = 150 * MS  # a daemon that turns into the next pulse
+REBOOT_NS = 3 * SECOND  # after the watchdog struck
+HOT_RESTART_NS = 20 * MS  # from a pulse to the one that goes on in its place
+STALLED_RETRY_NS = 20 * MS  # how late a stopped process takes up what was due meanwhile
 
 
-class Snapshot(Struct, frozen=True):
+class MachineSnapshot(Struct, frozen=True):
     """A virtual machine's snapshot, including its memory. `taken_ns` is on the machine's clock."""
 
     taken_ns: int
     config: ClusterConfig
-    kernel: Kernel
-    heart: PulseCore
+    kernel: SimKernel
+    pulse_core: PulseCore
     engine: Engine
 
 
-class Machine:
+class SimMachine:
     """`paused`: the whole machine, kernel and clock too; `frozen`: all of ours; `hung`: the daemon alone;
     `still`: pulse alone.
 
@@ -58,55 +58,57 @@ class Machine:
     """
 
     def __init__(
-        self, world: World, number: int, config: ClusterConfig, *, ppm: float = 0.0, offset_ns: int = 0
+        self, world: SimWorld, index: int, config: ClusterConfig, *, ppm: float = 0.0, offset_ns: int = 0
     ) -> None:
-        self.world, self.number, self.config = world, number, config
-        self.name = sorted(world.config.nodes)[number]
-        self.mac, self.base = bytes((2, 0, 0, 0, 0, number + 1)), f"base-{number}"
-        self.kernel = Kernel()
+        self.world, self.index, self.config = world, index, config
+        self.name = sorted(world.config.nodes)[index]
+        self.mac, self.base_ip = bytes((2, 0, 0, 0, 0, index + 1)), f"base-{index}"
+        self.kernel = SimKernel()
         self.lease = compute_lease_timing(config.timing)
-        self.agents: dict[tuple[str, str], Agent] = {}
-        self.disk_ns, self.disk_full, self.disk_free_ns = MS, False, 0
-        self.powered = self.paused = self.frozen = self.hung = self.still = self.returning = False
-        self.pulse: Pulse | None = None
-        self.daemon: Daemon | None = None
-        self.edge: Edge | None = None
+        self.agents: dict[tuple[str, str], AgentBehavior] = {}
+        self.disk_latency_ns, self.disk_full, self.disk_idle_at_ns = MS, False, 0
+        self.powered = self.paused = self.frozen = self.daemon_hung = self.pulse_suspended = self.restart_pending = (
+            False
+        )
+        self.pulse: SimPulse | None = None
+        self.daemon: SimDaemon | None = None
+        self.crash_point: CrashPoint | None = None
         self.leaving = False
-        self.left: bool | None = None  # it left, and whether cleanly
-        self.ups = 0  # how many daemons came up
-        self._starting = False
+        self.clean_exit: bool | None = None  # it left, and whether cleanly
+        self.daemon_starts = 0  # how many daemons came up
+        self._daemon_starting = False
         self._ppm, self._offset_ns, self._paused_ns = ppm, offset_ns, 0
-        self._stopped_ns = self.woke_ns = 0
-        self._lives = self._ours = self._birth = self._generation = self._nonces = 0
-        self._births = RestartThrottle()
-        self._died_ns = 0
-        self._pumping = False
+        self._frozen_ns = self.thawed_ns = 0
+        self._boot_id = self._hbcored_id = self._daemon_id = self._generation = self._nonce_count = 0
+        self._restart_throttle = RestartThrottle()
+        self._daemon_died_ns = 0
+        self._delivering = False
 
     # -- time and place ------------------------------------------------------------------------------------------------
 
     @property
     def now(self) -> int:
         """The machine's own clock."""
-        at = self.world.now
-        return at + int((at - self.world.begun) * self._ppm / 1e6) + self._offset_ns
+        world_ns = self.world.now
+        return world_ns + int((world_ns - self.world.started_ns) * self._ppm / 1e6) + self._offset_ns
 
-    def true(self, local_ns: int) -> int:
-        at = local_ns - self._offset_ns
-        return at - int((at - self.world.begun) * self._ppm / (1e6 + self._ppm))
+    def to_world_time(self, local_ns: int) -> int:
+        world_ns = local_ns - self._offset_ns
+        return world_ns - int((world_ns - self.world.started_ns) * self._ppm / (1e6 + self._ppm))
 
     @property
-    def other(self) -> Machine:
+    def peer(self) -> SimMachine:
         """Of a pair."""
-        (other,) = self.others
-        return other
+        (peer,) = self.peers
+        return peer
 
     @property
-    def others(self) -> list[Machine]:
+    def peers(self) -> list[SimMachine]:
         return [machine for machine in self.world.machines if machine is not self]
 
     @property
-    def heart(self) -> PulseCore | None:
-        return None if self.pulse is None else self.pulse.heart
+    def pulse_core(self) -> PulseCore | None:
+        return None if self.pulse is None else self.pulse.core
 
     @property
     def engine(self) -> Engine | None:
@@ -116,57 +118,57 @@ class Machine:
     def awake(self) -> bool:
         return self.powered and not self.paused and not self.frozen
 
-    def gated(self) -> list[str]:
-        return [g.name for g in self.config.groups if self.world.gated[g.name]]
+    def gated_groups(self) -> list[str]:
+        return [group.name for group in self.config.groups if self.world.is_gated[group.name]]
 
     # -- lives ---------------------------------------------------------------------------------------------------------
 
     def boot(self) -> None:
         """Power on, and hbcored is started."""
         self.powered, self.paused, self.frozen = True, False, False
-        self._lives += 1
-        self.start_ours()
+        self._boot_id += 1
+        self.start_hbcored()
 
     def power_off(self) -> None:
         self.powered = self.paused = False
-        self.disk_free_ns = 0
-        self._lives += 1
-        self.end_ours()
+        self.disk_idle_at_ns = 0
+        self._boot_id += 1
+        self.kill_hbcored()
         self.kernel.power_off()
-        self.world.judge.off(self)
+        self.world.checker.on_power_off(self)
 
-    def start_ours(self, *, resumed: bool = False) -> None:
+    def start_hbcored(self, *, resumed: bool = False) -> None:
         """hbcored begins: at boot, by its administrator, or (`resumed`) in place of a pulse that died."""
-        self._ours += 1
-        self._nonces += 1
-        self.frozen = self.returning = self.leaving = False
-        self.left = None
-        self._births = RestartThrottle()  # pulse counts them
-        self._died_ns = 0
+        self._hbcored_id += 1
+        self._nonce_count += 1
+        self.frozen = self.restart_pending = self.leaving = False
+        self.clean_exit = None
+        self._restart_throttle = RestartThrottle()  # pulse counts them
+        self._daemon_died_ns = 0
         if resumed:
             self._generation += 1
         else:
             self._generation = 0
-            self.kernel.incarnation = max(self.kernel.incarnation + 1, (UNIX + self.now) // SECOND)
-        nonce = (self.kernel.incarnation * 1000 + self._nonces) * 10 + self.number + 1
-        self.pulse = Pulse(self, nonce=nonce, generation=self._generation)
-        self.begin_daemon(resumed=resumed)
+            self.kernel.incarnation = max(self.kernel.incarnation + 1, (UNIX_OFFSET_NS + self.now) // SECOND)
+        nonce = (self.kernel.incarnation * 1000 + self._nonce_count) * 10 + self.index + 1
+        self.pulse = SimPulse(self, nonce=nonce, generation=self._generation)
+        self.start_daemon(resumed=resumed)
 
-    def end_ours(self) -> None:
+    def kill_hbcored(self) -> None:
         """All of ours is gone (killed, or left); the kernel and the services stay as they are."""
-        if self.powered and self.pulse is not None and self.kernel.fed_ns > self.pulse.born_ns:
-            self.feed()  # the kernel does that when the watchdog's device is closed
-        self._ours += 1
-        self.returning = self.still = False
+        if self.powered and self.pulse is not None and self.kernel.watchdog_fed_ns > self.pulse.started_ns:
+            self.feed_watchdog()  # the kernel does that when the watchdog's device is closed
+        self._hbcored_id += 1
+        self.restart_pending = self.pulse_suspended = False
         self.pulse = None
-        self._end_daemon()
+        self._discard_daemon()
 
-    def succeed(self, config: ClusterConfig) -> str:
+    def hot_restart(self, config: ClusterConfig) -> str:
         """Other files: a new pulse goes on in the place of this one (docs/decisions/0010). Code of why not, "" where it
         does.
         """
         pulse, engine = self.pulse, self.engine
-        if pulse is None or engine is None or not self.awake or self.hung or self.still:
+        if pulse is None or engine is None or not self.awake or self.daemon_hung or self.pulse_suspended:
             return "no-daemon"
         if any(group.lifecycle.busy for group in engine.state.groups.values()):
             return "busy"
@@ -175,21 +177,21 @@ class Machine:
         if code := check_membership_change(engine.state, config.voters, config.digest(), self.now)[0]:
             return code
         self._keep_running_definitions(engine, config)
-        state = renumber_state(pulse.heart.export_state(), self.name, self.config.voters, config.voters)
-        self.end_ours()
-        self.returning = True
+        state = renumber_state(pulse.core.export_state(), self.name, self.config.voters, config.voters)
+        self.kill_hbcored()
+        self.restart_pending = True
 
-        def go_on() -> None:
-            self.returning = False
+        def start_successor() -> None:
+            self.restart_pending = False
             self.config = config
-            self.pulse = Pulse(self, nonce=state.nonce, generation=state.generation)
-            self.pulse.born_ns = pulse.born_ns
-            self.pulse.heart.restore_state(state, self.now)
-            self._starting = True
-            self.later_ours(HANDOVER_NS, lambda: self._daemon_up(resumed=True))
-            self.pulse.timer()
+            self.pulse = SimPulse(self, nonce=state.nonce, generation=state.generation)
+            self.pulse.started_ns = pulse.started_ns
+            self.pulse.core.restore_state(state, self.now)
+            self._daemon_starting = True
+            self.schedule_in_process(HOT_RESTART_NS, lambda: self._on_daemon_ready(resumed=True))
+            self.pulse.on_timer()
 
-        self.later_ours(HANDOVER_NS, go_on)
+        self.schedule_in_process(HOT_RESTART_NS, start_successor)
         return ""
 
     def _keep_running_definitions(self, engine: Engine, config: ClusterConfig) -> None:
@@ -207,98 +209,106 @@ class Machine:
 
     def kill_pulse(self) -> None:
         """The daemon turns into the next pulse, which starts a daemon."""
-        successor, hung = self.daemon is not None or self._starting, self.hung
-        self.end_ours()
-        self.hung, self.returning = hung, True
-        if successor:
-            self.later_ours(EXEC_NS, partial(self.start_ours, resumed=True), still=lambda: self.hung)
+        has_daemon, hung = self.daemon is not None or self._daemon_starting, self.daemon_hung
+        self.kill_hbcored()
+        self.daemon_hung, self.restart_pending = hung, True
+        if has_daemon:
+            self.schedule_in_process(
+                PULSE_EXEC_NS, partial(self.start_hbcored, resumed=True), is_blocked=lambda: self.daemon_hung
+            )
         else:
-            self.later_ours(SECOND, self.start_ours)  # nobody is left but the init system
+            self.schedule_in_process(SECOND, self.start_hbcored)  # nobody is left but the init system
 
     def kill_daemon(self) -> None:
         """Pulse goes on, vouches for it, and starts the next one."""
-        if self.daemon is None and not self._starting:
+        if self.daemon is None and not self._daemon_starting:
             return
-        self.lose_daemon()
+        self.drop_daemon()
         if self.pulse is not None:
-            self._died_ns = self.now
-            self.later_ours(self._births.next_start_ns(self.now) - self.now, partial(self.begin_daemon, resumed=True))
+            self._daemon_died_ns = self.now
+            self.schedule_in_process(
+                self._restart_throttle.next_start_ns(self.now) - self.now, partial(self.start_daemon, resumed=True)
+            )
 
     @property
-    def speechless(self) -> bool:
+    def daemon_grace_expired(self) -> bool:
         """No daemon for longer than pulse vouches for one: it said so, and is silent by rule (safety.md 7)."""
-        return self.daemon is None and self._died_ns > 0 and self.now - self._died_ns > DAEMON_GRACE_NS
+        return self.daemon is None and self._daemon_died_ns > 0 and self.now - self._daemon_died_ns > DAEMON_GRACE_NS
 
-    def lose_daemon(self) -> None:
+    def drop_daemon(self) -> None:
         """It is dead, and for now none takes its place."""
-        self._end_daemon()
+        self._discard_daemon()
         if self.pulse is not None:
-            self.pulse.heart.on_daemon_changed(self.now)
-            self.pulse.timer()
+            self.pulse.core.on_daemon_changed(self.now)
+            self.pulse.on_timer()
 
-    def begin_daemon(self, *, resumed: bool) -> None:
+    def start_daemon(self, *, resumed: bool) -> None:
         assert self.pulse is not None
-        self._starting = True
-        self._births.record_start(self.now)
-        self._birth += 1
-        birth = self._birth
-        self.pulse.seen_ns = self.now
-        self.later_ours(LIFE_SIGN_NS, lambda: self._life_sign() if self._birth == birth else None)
-        self.later_ours(IMPORTS_NS, lambda: self._daemon_up(resumed) if self._birth == birth else None)
+        self._daemon_starting = True
+        self._restart_throttle.record_start(self.now)
+        self._daemon_id += 1
+        daemon_id = self._daemon_id
+        self.pulse.daemon_seen_ns = self.now
+        self.schedule_in_process(
+            FIRST_KEEPALIVE_NS, lambda: self._on_first_keepalive() if self._daemon_id == daemon_id else None
+        )
+        self.schedule_in_process(
+            DAEMON_STARTUP_NS, lambda: self._on_daemon_ready(resumed) if self._daemon_id == daemon_id else None
+        )
 
-    def _former(self) -> None:
+    def _take_over_from_predecessor(self) -> None:
         """A daemon that comes ends the scripts of the one before (agents.orphans), and is told what pulse was told."""
-        self.ups += 1
+        self.daemon_starts += 1
         if self.leaving:
-            self.tell(ShutdownRequested())
+            self.send_event(ShutdownRequested())
 
-    def _life_sign(self) -> None:
+    def _on_first_keepalive(self) -> None:
         assert self.pulse is not None
-        self.pulse.seen_ns = self.now
-        self.pulse.heart.on_daemon_changed(self.now)
-        self.pulse.timer()
+        self.pulse.daemon_seen_ns = self.now
+        self.pulse.core.on_daemon_changed(self.now)
+        self.pulse.on_timer()
 
-    def _daemon_up(self, resumed: bool) -> None:
+    def _on_daemon_ready(self, resumed: bool) -> None:
         assert self.pulse is not None
-        self._starting = False
-        self.pulse.seen_ns = self.now
-        self.pulse.heart.on_daemon_changed(self.now)
-        self.daemon = Daemon(self, self.pulse, resumed=resumed)
-        self.world.judge.daemon_began(self)
-        self._former()
-        self.pump()
+        self._daemon_starting = False
+        self.pulse.daemon_seen_ns = self.now
+        self.pulse.core.on_daemon_changed(self.now)
+        self.daemon = SimDaemon(self, self.pulse, resumed=resumed)
+        self.world.checker.on_daemon_started(self)
+        self._take_over_from_predecessor()
+        self.deliver_messages()
 
-    def _end_daemon(self) -> None:
-        self._birth += 1
-        self._starting = self.hung = False
+    def _discard_daemon(self) -> None:
+        self._daemon_id += 1
+        self._daemon_starting = self.daemon_hung = False
         self.daemon = None
 
-    def feed(self) -> None:
+    def feed_watchdog(self) -> None:
         """Pulse feeds the kernel's watchdog, once a second; who does not is restarted by it."""
         kernel = self.kernel
-        if kernel.fed_ns and self.now - kernel.fed_ns < SECOND:
+        if kernel.watchdog_fed_ns and self.now - kernel.watchdog_fed_ns < SECOND:
             return
-        kernel.fed_ns = self.now
+        kernel.watchdog_fed_ns = self.now
 
-        def due() -> None:
-            if kernel.fed_ns and self.now - kernel.fed_ns >= WATCHDOG_NS and self.powered:
-                self.world.judge.count("restarted by the watchdog")
+        def check_timeout() -> None:
+            if kernel.watchdog_fed_ns and self.now - kernel.watchdog_fed_ns >= WATCHDOG_NS and self.powered:
+                self.world.checker.count("restarted by the watchdog")
                 self.power_off()
-                self.world.later(BOOT_NS, lambda: None if self.powered else self.boot())
+                self.world.schedule(REBOOT_NS, lambda: None if self.powered else self.boot())
 
-        self.later_kernel(WATCHDOG_NS + MS, due)
+        self.schedule_in_kernel(WATCHDOG_NS + MS, check_timeout)
 
     # -- stops and goes ------------------------------------------------------------------------------------------------
 
     def freeze(self) -> None:
         """SIGSTOP for all of ours."""
-        self.frozen, self._stopped_ns = True, self.world.now
+        self.frozen, self._frozen_ns = True, self.world.now
 
     def thaw(self) -> None:
         self.frozen = False
-        if self.world.now - self._stopped_ns >= self.lease.deadtime_ns:
-            self.woke_ns = self.world.now
-        self._go_on()
+        if self.world.now - self._frozen_ns >= self.lease.deadtime_ns:
+            self.thawed_ns = self.world.now
+        self._wake_processes()
 
     def pause(self) -> None:
         """The hypervisor stops the machine: kernel timers and clock, too."""
@@ -308,124 +318,139 @@ class Machine:
         self.paused = False
         self._offset_ns -= self.world.now - self._paused_ns
         if self.pulse is not None:
-            self.pulse.lose_queue()
+            self.pulse.drop_queued_heartbeats()
         for group in self.config.groups:
-            self.world.judge.answers(self, group.name)
-        self._go_on()
+            self.world.checker.check_single_owner(self, group.name)
+        self._wake_processes()
 
-    def take_snapshot(self) -> Snapshot | None:
+    def take_snapshot(self) -> MachineSnapshot | None:
         """Copy the machine's disk and memory. Returns None while its daemon waits for a result, which is not copied."""
         pulse, engine = self.pulse, self.engine
-        if pulse is None or engine is None or not self.awake or self.hung or self.still or self.leaving:
+        if (
+            pulse is None
+            or engine is None
+            or not self.awake
+            or self.daemon_hung
+            or self.pulse_suspended
+            or self.leaving
+        ):
             return None
         state = engine.state
         if (
-            self.disk_free_ns > self.world.now
+            self.disk_idle_at_ns > self.world.now
             or any(group.lifecycle.busy for group in state.groups.values())
             or any(peer.fence_attempt.started_ns for peer in state.peers.values())
         ):
             return None
-        return Snapshot(self.now, self.config, *deepcopy((self.kernel, pulse.heart, engine)))
+        return MachineSnapshot(self.now, self.config, *deepcopy((self.kernel, pulse.core, engine)))
 
-    def restore_snapshot(self, snapshot: Snapshot) -> None:
+    def restore_snapshot(self, snapshot: MachineSnapshot) -> None:
         """Revert to a snapshot and continue from it. The monotonic clock returns to that moment too."""
         self.power_off()
-        self.kernel, heart, engine = deepcopy((snapshot.kernel, snapshot.heart, snapshot.engine))
-        self.config, self.powered, self.frozen, self.leaving, self.left = snapshot.config, True, False, False, None
+        self.kernel, core, engine = deepcopy((snapshot.kernel, snapshot.pulse_core, snapshot.engine))
+        self.config, self.powered, self.frozen, self.leaving, self.clean_exit = (
+            snapshot.config,
+            True,
+            False,
+            False,
+            None,
+        )
         self._offset_ns -= self.now - snapshot.taken_ns
-        self._births, self._died_ns, self._generation = RestartThrottle(), 0, heart.incarnation_key[1]
-        self.pulse = Pulse(self, nonce=heart.nonce, generation=self._generation)
-        self.pulse.heart = heart
-        self.daemon = Daemon(self, self.pulse, resumed=True)
+        self._restart_throttle, self._daemon_died_ns, self._generation = RestartThrottle(), 0, core.incarnation_key[1]
+        self.pulse = SimPulse(self, nonce=core.nonce, generation=self._generation)
+        self.pulse.core = core
+        self.daemon = SimDaemon(self, self.pulse, resumed=True)
         self.daemon.engine = engine
         self.pause()
         self.resume()
 
-    def hang(self) -> None:
+    def hang_daemon(self) -> None:
         """SIGSTOP for the daemon alone."""
-        self.hung = True
+        self.daemon_hung = True
 
-    def unhang(self) -> None:
-        self.hung = False
-        self.tell(Tick())
+    def resume_daemon(self) -> None:
+        self.daemon_hung = False
+        self.send_event(Tick())
 
-    def stand(self) -> None:
+    def suspend_pulse(self) -> None:
         """SIGSTOP for pulse alone."""
-        self.still = True
+        self.pulse_suspended = True
 
-    def walk(self) -> None:
-        self.still = False
+    def resume_pulse(self) -> None:
+        self.pulse_suspended = False
         if self.awake and self.pulse is not None:
-            self.pulse.go_on()
+            self.pulse.resume()
 
-    def _go_on(self) -> None:
+    def _wake_processes(self) -> None:
         """Which of the two wakes first is chance."""
         if not self.awake:
             return
-        if self.world.daemon_first() and self.daemon is not None:
-            self.tell(Tick())
-        if self.pulse is not None and not self.still:
-            self.pulse.go_on()
-        self.tell(Tick())
+        if self.world.draw_daemon_first() and self.daemon is not None:
+            self.send_event(Tick())
+        if self.pulse is not None and not self.pulse_suspended:
+            self.pulse.resume()
+        self.send_event(Tick())
 
     # -- between the two -----------------------------------------------------------------------------------------------
 
-    def tell(self, event: Event) -> None:
+    def send_event(self, event: Event) -> None:
         """A fact for the daemon; it waits while the daemon is stopped, and is lost where there is none."""
         if self.daemon is not None and not self.paused:
-            self.daemon.tell(event)
+            self.daemon.send_events(event)
 
-    def to_daemon(self, event: Event) -> None:
+    def queue_event(self, event: Event) -> None:
         """From pulse, over the pipe."""
         if self.daemon is not None:
-            self.daemon.waiting.append(event)
+            self.daemon.event_queue.append(event)
 
-    def order(self, verb: str, node: str = "", group: str = "", scope: str = "all", *, device: bool = False) -> str:
+    def run_command(
+        self, verb: str, node: str = "", group: str = "", scope: str = "all", *, device: bool = False
+    ) -> str:
         """An operator's order; "" where it was taken, else why it was refused."""
-        if self.daemon is None or not self.awake or self.hung:
+        if self.daemon is None or not self.awake or self.daemon_hung:
             return "no-daemon"
-        return self.daemon.order(Command(CommandVerb(verb), node, group, scope, device=device))
+        return self.daemon.run_command(Command(CommandVerb(verb), node, group, scope, device=device))
 
-    def pump(self) -> None:
+    def deliver_messages(self) -> None:
         """Carry messages until nothing waits, as two processes would that are never late."""
-        if self._pumping:
+        if self._delivering:
             return
-        self._pumping = True
+        self._delivering = True
         try:
             while self.awake and self.daemon is not None:
                 daemon, pulse = self.daemon, self.pulse
-                if daemon.said and not self.still:
-                    message = daemon.said.popleft()
-                    if pulse is not None and pulse.halted is None:
-                        pulse.obey(message)
-                        if not daemon.said and pulse.alive:
-                            pulse.timer()
-                elif daemon.waiting and not self.hung:
+                if daemon.pulse_messages and not self.pulse_suspended:
+                    message = daemon.pulse_messages.popleft()
+                    if pulse is not None and pulse.interrupted is None:
+                        pulse.handle_daemon_message(message)
+                        if not daemon.pulse_messages and pulse.alive:
+                            pulse.on_timer()
+                elif daemon.event_queue and not self.daemon_hung:
                     daemon.step()
                 else:
                     break
         finally:
-            self._pumping = False
+            self._delivering = False
 
-    def leave(self) -> None:
+    def request_shutdown(self) -> None:
         """SIGTERM to pulse."""
         if self.pulse is not None:
             self.leaving = True
-            self.tell(ShutdownRequested())
+            self.send_event(ShutdownRequested())
 
     # -- what the host does --------------------------------------------------------------------------------------------
 
-    def ran(self, started: bool, key: tuple[str, str], ups: int) -> None:
+    def finish_script(self, started: bool, key: tuple[str, str], daemon_starts: int) -> None:
         """A script came to its end, unless a daemon that came since has killed it."""
-        if self.ups != ups:
+        if self.daemon_starts != daemon_starts:
             return
         if started:
             self.kernel.services.add(key)
-            self.world.judge.answers(self, key[0])
+            self.world.checker.check_single_owner(self, key[0])
         else:
             self.kernel.services.discard(key)
 
-    def services_die(self) -> None:
+    def kill_services(self) -> None:
         """All that scripts started here, by itself; nobody tells."""
         self.kernel.services.clear()
 
@@ -433,43 +458,45 @@ class Machine:
         """Not by the daemon, which is told by the kernel."""
         if ip in self.kernel.addresses:
             self.kernel.addresses.discard(ip)
-            self.later_kernel(MS, lambda: self.tell(AddressRemoved(ip, self.now)))
+            self.schedule_in_kernel(MS, lambda: self.send_event(AddressRemoved(ip, self.now)))
 
     def flush_guard(self) -> None:
         """Somebody's `nft flush ruleset`; the kernel tells pulse, if pulse can hear."""
-        self.kernel.flush()
+        self.kernel.flush_ruleset()
         for group in self.config.groups:
-            self.world.judge.answers(self, group.name)
-        self.world.judge.order.flushed(self)
-        if self.awake and not self.still:  # else the next renewal will find out
-            self.later_ours(MS, lambda: self.pulse.guard_changed() if self.pulse is not None else None)
+            self.world.checker.check_single_owner(self, group.name)
+        self.world.checker.ordering.on_guard_flushed(self)
+        if self.awake and not self.pulse_suspended:  # else the next renewal will find out
+            self.schedule_in_process(MS, lambda: self.pulse.on_guard_changed() if self.pulse is not None else None)
 
     # -- later ---------------------------------------------------------------------------------------------------------
 
-    def later_ours(self, after_ns: int, call: Callable[[], None], still: Callable[[], bool] = lambda: False) -> None:
+    def schedule_in_process(
+        self, delay_ns: int, callback: Callable[[], None], is_blocked: Callable[[], bool] = lambda: False
+    ) -> None:
         """By a process of ours, which does nothing while it is stopped (`still`: for another reason than those)."""
-        life, ours = self._lives, self._ours
+        boot_id, hbcored_id = self._boot_id, self._hbcored_id
 
-        def due() -> None:
-            if (self._lives, self._ours) != (life, ours):
+        def fire() -> None:
+            if (self._boot_id, self._hbcored_id) != (boot_id, hbcored_id):
                 return
-            if self.paused or self.frozen or still():
-                self.world.later(RETRY_NS, due)
+            if self.paused or self.frozen or is_blocked():
+                self.world.schedule(STALLED_RETRY_NS, fire)
             else:
-                call()
+                callback()
 
-        self.world.later(after_ns, due)
+        self.world.schedule(delay_ns, fire)
 
-    def later_kernel(self, after_ns: int, call: Callable[[], None]) -> None:
+    def schedule_in_kernel(self, delay_ns: int, callback: Callable[[], None]) -> None:
         """By the machine, whatever our processes do."""
-        life = self._lives
+        boot_id = self._boot_id
 
-        def due() -> None:
-            if self._lives != life:
+        def fire() -> None:
+            if self._boot_id != boot_id:
                 return
             if self.paused:
-                self.world.later(RETRY_NS, due)
+                self.world.schedule(STALLED_RETRY_NS, fire)
             else:
-                call()
+                callback()
 
-        self.world.later(after_ns, due)
+        self.world.schedule(delay_ns, fire)

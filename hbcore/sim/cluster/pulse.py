@@ -40,32 +40,32 @@ from hbcore.model.events import PingReplied
 from hbcore.model.heartbeat import Heartbeat
 
 if TYPE_CHECKING:
-    from hbcore.sim.cluster.machine import Machine
+    from hbcore.sim.cluster.machine import SimMachine
 
-HANG_KILL_NS = 10 * SECOND  # pulse.loop
-INBOX = 4096  # datagrams a socket keeps
-REPLAYED = 64  # beats taken that somebody may send again
-Renewals = Generator[RenewalSteps, tuple[RenewalResults, int], RenewalResults]
+DAEMON_HANG_TIMEOUT_NS = 10 * SECOND  # pulse.loop
+MAX_QUEUED_DATAGRAMS = 4096  # datagrams a socket keeps
+MAX_REPLAYABLE_HEARTBEATS = 64  # beats taken that somebody may send again
+RenewalGenerator = Generator[RenewalSteps, tuple[RenewalResults, int], RenewalResults]
 
 
-class Halted(Struct):
+class InterruptedRenewal(Struct):
     """Renewals that were stopped between their tickets and their swaps (before their second step, whatever that is),
     and what was to follow them.
     """
 
-    renewals: Renewals
+    renewals: RenewalGenerator
     steps: RenewalSteps
-    rest: list[PulseEffect]
+    remaining_effects: list[PulseEffect]
 
 
-class Pulse:
+class SimPulse:
     """`due`: when its timer goes (true time). `seen_ns`: when the daemon last showed life (the machine's clock)."""
 
-    def __init__(self, machine: Machine, *, nonce: int, generation: int) -> None:
+    def __init__(self, machine: SimMachine, *, nonce: int, generation: int) -> None:
         self.machine = machine
         config, kernel = machine.config, machine.kernel
-        self.born_ns = machine.now
-        self.heart = PulseCore(
+        self.started_ns = machine.now
+        self.core = PulseCore(
             node_index=sorted(config.nodes).index(machine.name),
             cluster=config.cluster_id,
             incarnation=kernel.incarnation,
@@ -75,18 +75,18 @@ class Pulse:
             ping_targets=config.pings,
             now_ns=machine.now,
             resumed=generation > 0,
-            guard_error="" if kernel.capable else "EOPNOTSUPP",
+            guard_error="" if kernel.supports_guard else "EOPNOTSUPP",
             node_count=len(config.nodes),
             force_majority=config.majority,
             filter_steady_state=True,
         )
-        self.due = NEVER
-        self.seen_ns = machine.now
-        self.taken: deque[tuple[str, Heartbeat]] = deque(maxlen=REPLAYED)
-        self.pause_ns = 0  # the next renewal is stopped this long between its ticket and its swap
-        self.halted: Halted | None = None
-        self._beats: deque[tuple[str, int, Heartbeat]] = deque(maxlen=INBOX)
-        self._answers: deque[PingReplied] = deque(maxlen=INBOX)
+        self.due_ns = NEVER
+        self.daemon_seen_ns = machine.now
+        self.accepted_heartbeats: deque[tuple[str, Heartbeat]] = deque(maxlen=MAX_REPLAYABLE_HEARTBEATS)
+        self.renewal_pause_ns = 0  # the next renewal is stopped this long between its ticket and its swap
+        self.interrupted: InterruptedRenewal | None = None
+        self._heartbeat_queue: deque[tuple[str, int, Heartbeat]] = deque(maxlen=MAX_QUEUED_DATAGRAMS)
+        self._ping_replies: deque[PingReplied] = deque(maxlen=MAX_QUEUED_DATAGRAMS)
 
     @property
     def alive(self) -> bool:
@@ -95,150 +95,154 @@ class Pulse:
 
     # -- what comes in -------------------------------------------------------------------------------------------------
 
-    def arrive(self, link: str, beat: Heartbeat) -> None:
+    def receive_heartbeat(self, link: str, heartbeat: Heartbeat) -> None:
         """A datagram is in the socket's queue."""
-        self._beats.append((link, self.machine.now, beat))
+        self._heartbeat_queue.append((link, self.machine.now, heartbeat))
         self._wake()
 
-    def pinged(self, ping: str, sent_ns: int) -> None:
-        self._answers.append(PingReplied(ping, sent_ns, self.machine.now))
-        if not self.heart.can_defer_ping_replies(self.machine.now):
+    def receive_ping_reply(self, ping: str, sent_ns: int) -> None:
+        self._ping_replies.append(PingReplied(ping, sent_ns, self.machine.now))
+        if not self.core.can_defer_ping_replies(self.machine.now):
             self._wake()
 
     def _wake(self) -> None:
-        if self.machine.awake and not self.machine.still and self.halted is None:
-            self._read()
-            self.machine.pump()
-            self.timer()
+        if self.machine.awake and not self.machine.pulse_suspended and self.interrupted is None:
+            self._drain_queues()
+            self.machine.deliver_messages()
+            self.on_timer()
 
-    def _read(self) -> None:
-        answers = bool(self._beats) or not self.heart.can_defer_ping_replies(self.machine.now)
-        while self._beats:
-            link, at_ns, beat = self._beats.popleft()
-            kind, tell = self.heart.receive_heartbeat(link, at_ns, beat)
+    def _drain_queues(self) -> None:
+        read_pings = bool(self._heartbeat_queue) or not self.core.can_defer_ping_replies(self.machine.now)
+        while self._heartbeat_queue:
+            link, at_ns, heartbeat = self._heartbeat_queue.popleft()
+            kind, forward = self.core.receive_heartbeat(link, at_ns, heartbeat)
             if kind in (HeartbeatClass.ACCEPTED, HeartbeatClass.REPEAT):
-                self.taken.append((link, beat))
-            if tell is not None:
-                self._tell(tell)
-        while answers and self._answers:
-            if (tell := self.heart.on_ping_reply(self._answers.popleft())) is not None:
-                self._tell(tell)
+                self.accepted_heartbeats.append((link, heartbeat))
+            if forward is not None:
+                self._forward_event(forward)
+        while read_pings and self._ping_replies:
+            if (forward := self.core.on_ping_reply(self._ping_replies.popleft())) is not None:
+                self._forward_event(forward)
 
-    def _tell(self, tell: ForwardEvent) -> None:
-        if tell.preceded_by is not None:
-            self.machine.to_daemon(tell.preceded_by)
-        self.machine.to_daemon(tell.event)
+    def _forward_event(self, forward: ForwardEvent) -> None:
+        if forward.preceded_by is not None:
+            self.machine.queue_event(forward.preceded_by)
+        self.machine.queue_event(forward.event)
 
-    def obey(self, message: PublishReport | SetLeases | ReportEvidence) -> None:
-        self.seen_ns = self.machine.now
-        self.do(self.heart.handle_daemon_message(self.machine.now, message))
+    def handle_daemon_message(self, message: PublishReport | SetLeases | ReportEvidence) -> None:
+        self.daemon_seen_ns = self.machine.now
+        self.execute_effects(self.core.handle_daemon_message(self.machine.now, message))
 
-    def timer(self) -> None:
+    def on_timer(self) -> None:
         machine = self.machine
-        if not machine.awake or machine.still or self.halted is not None or not self.alive:
+        if not machine.awake or machine.pulse_suspended or self.interrupted is not None or not self.alive:
             return
-        if not self._beats:  # else `go_on` reads them
-            self._read()
+        if not self._heartbeat_queue:  # else `go_on` reads them
+            self._drain_queues()
         now = machine.now
-        self.do(self.heart.on_timer(now))
-        if machine.config.watchdog and self.heart.can_feed_watchdog(now):
-            machine.feed()
+        self.execute_effects(self.core.on_timer(now))
+        if machine.config.watchdog and self.core.can_feed_watchdog(now):
+            machine.feed_watchdog()
         if self.alive and machine.awake:
-            self.due = machine.true(self.heart.next_deadline(now)) + 1
-            if now - self.seen_ns > HANG_KILL_NS:
-                self.seen_ns = now
+            self.due_ns = machine.to_world_time(self.core.next_deadline(now)) + 1
+            if now - self.daemon_seen_ns > DAEMON_HANG_TIMEOUT_NS:
+                self.daemon_seen_ns = now
                 machine.kill_daemon()
-        machine.pump()
+        machine.deliver_messages()
 
-    def lose_queue(self) -> None:
+    def drop_queued_heartbeats(self) -> None:
         """The machine was paused: what came meanwhile is lost."""
-        self._beats.clear()
+        self._heartbeat_queue.clear()
 
-    def go_on(self) -> None:
+    def resume(self) -> None:
         """After a stop."""
-        if self.halted is not None:
-            halted, self.halted = self.halted, None
-            self._finish(halted.renewals, halted.steps)
-            self.do(halted.rest)
+        if self.interrupted is not None:
+            interrupted, self.interrupted = self.interrupted, None
+            self._finish_renewals(interrupted.renewals, interrupted.steps)
+            self.execute_effects(interrupted.remaining_effects)
         if self.alive:
             self._wake()
 
     # -- what it does --------------------------------------------------------------------------------------------------
 
-    def do(self, effects: list[PulseEffect]) -> None:
+    def execute_effects(self, effects: list[PulseEffect]) -> None:
         machine = self.machine
-        for at, effect in enumerate(effects):
+        for index, effect in enumerate(effects):
             if not self.alive:
                 return
             match effect:
-                case SendHeartbeat(beat):
-                    machine.world.send(machine, beat)
+                case SendHeartbeat(heartbeat):
+                    machine.world.send_heartbeat(machine, heartbeat)
                 case SendPing(name):
-                    machine.world.ping(machine, name)
+                    machine.world.send_ping(machine, name)
                 case ForwardEvent():
-                    self._tell(effect)
-                case RenewLeases(renews):
-                    if not self._renew(renews, effects[at + 1 :]):
+                    self._forward_event(effect)
+                case RenewLeases(renewals):
+                    if not self._renew_leases(renewals, effects[index + 1 :]):
                         return
                 case RebuildGuard():
-                    self.do(self.heart.leases.on_guard_rebuilt(machine.now, machine.kernel.install(machine.gated())))
+                    self.execute_effects(
+                        self.core.leases.on_guard_rebuilt(
+                            machine.now, machine.kernel.install_guard(machine.gated_groups())
+                        )
+                    )
                 case RefreshAddresses():
                     pass  # the slow second layer is not simulated: runs must be right without it
                 case CloseGates(groups):
                     for group in groups:
-                        machine.kernel.shut(group)
+                        machine.kernel.close_gate(group)
                 case RemoveAddresses(groups):
                     for group in groups:
-                        machine.kernel.shut(group)
+                        machine.kernel.close_gate(group)
                         for ip in sorted(machine.world.ips[group]):
                             machine.remove_address(ip)
 
-    def _renew(self, renews: tuple[LeaseRenewal, ...], rest: list[PulseEffect]) -> bool:
+    def _renew_leases(self, renewals: tuple[LeaseRenewal, ...], remaining_effects: list[PulseEffect]) -> bool:
         """False where this process was stopped in between."""
         machine = self.machine
-        if fresh := [renew.group for renew in renews if renew.open_gate]:
-            machine.kernel.install(fresh)
-        under_way = run_renewals(renews, machine.lease.token_ns)
-        steps = self._step(under_way, next(under_way))
-        if not steps or not self.pause_ns:
-            self._finish(under_way, steps)
+        if opening := [renewal.group for renewal in renewals if renewal.open_gate]:
+            machine.kernel.install_guard(opening)
+        generator = run_renewals(renewals, machine.lease.token_ns)
+        steps = self._run_renewal_steps(generator, next(generator))
+        if not steps or not self.renewal_pause_ns:
+            self._finish_renewals(generator, steps)
             return True
-        length_ns, self.pause_ns = self.pause_ns, 0
-        self.halted = Halted(under_way, steps, rest)
+        pause_ns, self.renewal_pause_ns = self.renewal_pause_ns, 0
+        self.interrupted = InterruptedRenewal(generator, steps, remaining_effects)
         machine.freeze()
-        machine.world.later(length_ns, lambda: machine.thaw() if machine.frozen and self.alive else None)
+        machine.world.schedule(pause_ns, lambda: machine.thaw() if machine.frozen and self.alive else None)
         return False
 
-    def _step(self, under_way: Renewals, steps: RenewalSteps) -> RenewalSteps:
+    def _run_renewal_steps(self, generator: RenewalGenerator, steps: RenewalSteps) -> RenewalSteps:
         """The kernel does these; the next, {} where the renewals are over."""
         machine, kernel = self.machine, self.machine.kernel
-        answers: RenewalResults = {}
-        for renew, step in steps.items():
+        results: RenewalResults = {}
+        for renewal, step in steps.items():
             match step:
                 case RenewalToken(timeout_ns):
-                    answers[renew] = kernel.ticket(renew.group, machine.now, timeout_ns)
-                case GateUpdate(remaining_ns, fresh):
-                    answers[renew] = kernel.swap(renew.group, machine.now, remaining_ns, fresh=fresh)
-                    if answers[renew] is RenewalResult.DONE:
-                        machine.world.judge.gate(machine, renew)
+                    results[renewal] = kernel.add_token(renewal.group, machine.now, timeout_ns)
+                case GateUpdate(remaining_ns, open_gate):
+                    results[renewal] = kernel.update_gate(renewal.group, machine.now, remaining_ns, open_gate=open_gate)
+                    if results[renewal] is RenewalResult.DONE:
+                        machine.world.checker.on_gate_updated(machine, renewal)
         try:
-            return under_way.send((answers, machine.now))
+            return generator.send((results, machine.now))
         except StopIteration as done:
-            self._renewed(done.value)
+            self._on_renewal_results(done.value)
             return {}
 
-    def _finish(self, under_way: Renewals, steps: RenewalSteps) -> None:
+    def _finish_renewals(self, generator: RenewalGenerator, steps: RenewalSteps) -> None:
         while steps:
-            steps = self._step(under_way, steps)
+            steps = self._run_renewal_steps(generator, steps)
 
-    def _renewed(self, answers: RenewalResults) -> None:
-        for answer in answers.values():
-            if answer is RenewalResult.EXPIRED:
-                self.machine.world.judge.count("renewals refused")
-        self.do(self.heart.on_renewal_results(self.machine.now, answers))
+    def _on_renewal_results(self, results: RenewalResults) -> None:
+        for result in results.values():
+            if result is RenewalResult.EXPIRED:
+                self.machine.world.checker.count("renewals refused")
+        self.execute_effects(self.core.on_renewal_results(self.machine.now, results))
 
-    def guard_changed(self) -> None:
+    def on_guard_changed(self) -> None:
         """The kernel says that somebody changed its rules."""
-        if not self.machine.kernel.guard:
-            self.do(self.heart.leases.on_guard_lost(self.machine.now))
-            self.machine.pump()
+        if not self.machine.kernel.guard_installed:
+            self.execute_effects(self.core.leases.on_guard_lost(self.machine.now))
+            self.machine.deliver_messages()

@@ -19,128 +19,155 @@ from hbcore.model.effects import Effect, PersistState, PublishReport, RunOperati
 from hbcore.model.heartbeat import OwnershipState
 
 if TYPE_CHECKING:
-    from hbcore.sim.cluster.machine import Machine
-    from hbcore.sim.cluster.world import World
-    from hbcore.sim.invariants.checker import Overlap
+    from hbcore.sim.cluster.machine import SimMachine
+    from hbcore.sim.cluster.world import SimWorld
+    from hbcore.sim.invariants.checker import OwnerOverlap
 
-GUARD_BACK_NS = 100 * MS  # safety.md 6
-SILENT_NS = 3 * SECOND  # so long a node that says it runs a group may be silent for clients
-UNASKED_NS = (
+GUARD_REBUILD_LIMIT_NS = 100 * MS  # safety.md 6
+MAX_UNSERVED_NS = 3 * SECOND  # so long a node that says it runs a group may be silent for clients
+MONITOR_DETECTION_NS = (
     DEFAULT_RESOURCE_POLICY.monitor_ns + DEFAULT_RESOURCE_POLICY.status_ns
 )  # ... one that serves by a script alone, which is asked now and then
-TAKEN = frozenset({"S3", "S5", "S8", "F1", "release", "bye"})  # licences whose right must be on the disk first
+PERSISTED_ACQUISITIONS = frozenset(
+    {"S3", "S5", "S8", "F1", "release", "bye"}
+)  # licences whose right must be on the disk first
 
-Key = tuple[int, str]
-Right = tuple[bool, int]  # mine, epoch
+NodeGroupKey = tuple[int, str]
+OwnershipRecord = tuple[bool, int]  # mine, epoch
 
 
-class Order:
+class OrderingChecker:
     """`broken`: (invariant, group, text)."""
 
-    def __init__(self, broken: Callable[[str, str, str], None]) -> None:
-        self._broken = broken
-        self._written: dict[Key, tuple[Right, int]] = {}  # what the disk was last asked to keep, and when
-        self._said: dict[Key, Right] = {}
-        self._silent: dict[Key, int] = {}
+    def __init__(self, record_violation: Callable[[str, str, str], None]) -> None:
+        self._record_violation = record_violation
+        self._requested_writes: dict[
+            NodeGroupKey, tuple[OwnershipRecord, int]
+        ] = {}  # what the disk was last asked to keep, and when
+        self._reported: dict[NodeGroupKey, OwnershipRecord] = {}
+        self._unserved_since_ns: dict[NodeGroupKey, int] = {}
 
     # -- the disk first (safety.md 8: for 200 ms) ----------------------------------------------------------------------
 
-    def stepped(self, machine: Machine, engine: Engine, effects: list[Effect]) -> None:
+    def on_step(self, machine: SimMachine, engine: Engine, effects: list[Effect]) -> None:
         for effect in effects:
             match effect:
                 case PersistState(_, stored):
-                    for kept in stored.groups:
-                        key, right = (machine.number, kept.name), (kept.assigned, kept.epoch)
-                        if key not in self._written or self._written[key][0] != right:
-                            self._written[key] = right, machine.now
+                    for stored_group in stored.groups:
+                        key, ownership = (machine.index, stored_group.name), (stored_group.assigned, stored_group.epoch)
+                        if key not in self._requested_writes or self._requested_writes[key][0] != ownership:
+                            self._requested_writes[key] = ownership, machine.now
                 case RunOperation(operation="start", group=name):
                     group = engine.state.groups[name]
                     if (
                         group.is_owner
-                        and group.ownership.acquired_by in TAKEN
-                        and not self._kept(machine, name, True, group.ownership.epoch)
+                        and group.ownership.acquired_by in PERSISTED_ACQUISITIONS
+                        and not self._is_persisted(machine, name, True, group.ownership.epoch)
                     ):
-                        self._broken("S6", name, f"{machine.name} starts by a right that is not on its disk")
-                case PublishReport(words):
-                    for word in words.groups:
-                        self._gave(machine, engine, word.group, word.ownership, word.epoch)
+                        self._record_violation("S6", name, f"{machine.name} starts by a right that is not on its disk")
+                case PublishReport(report):
+                    for group_report in report.groups:
+                        self._check_release(
+                            machine, engine, group_report.group, group_report.ownership, group_report.epoch
+                        )
 
-    def _gave(self, machine: Machine, engine: Engine, number: int, stand: OwnershipState, epoch: int) -> None:
-        name = next(g.name for g in engine.state.groups.values() if g.wire_id == number)
-        key, said = (machine.number, name), (stand is OwnershipState.RELEASED, epoch)
-        if self._said.get(key) == said:
+    def _check_release(
+        self, machine: SimMachine, engine: Engine, wire_id: int, ownership: OwnershipState, epoch: int
+    ) -> None:
+        name = next(group.name for group in engine.state.groups.values() if group.wire_id == wire_id)
+        key, reported = (machine.index, name), (ownership is OwnershipState.RELEASED, epoch)
+        if self._reported.get(key) == reported:
             return
-        self._said[key] = said
-        by_pulse = machine.heart is not None and name in machine.heart.released_epochs  # last words of a dead daemon
-        if said[0] and not by_pulse and not self._kept(machine, name, False, epoch):
-            self._broken("S6", name, f"{machine.name} says it released {name}, and its disk does not know")
+        self._reported[key] = reported
+        by_pulse = (
+            machine.pulse_core is not None and name in machine.pulse_core.released_epochs
+        )  # last words of a dead daemon
+        if reported[0] and not by_pulse and not self._is_persisted(machine, name, False, epoch):
+            self._record_violation("S6", name, f"{machine.name} says it released {name}, and its disk does not know")
 
-    def _kept(self, machine: Machine, name: str, mine: bool, epoch: int) -> bool:
+    def _is_persisted(self, machine: SimMachine, name: str, assigned: bool, epoch: int) -> bool:
         """On the disk, or asked of it for long enough."""
-        if any((g.name, g.assigned, g.epoch) == (name, mine, epoch) for g in machine.kernel.stored.groups):
+        if any(
+            (stored.name, stored.assigned, stored.epoch) == (name, assigned, epoch)
+            for stored in machine.kernel.stored.groups
+        ):
             return True
-        right, at_ns = self._written.get((machine.number, name), ((False, -1), 0))
-        return right == (mine, epoch) and (machine.disk_full or machine.now - at_ns >= DISK_WAIT_NS)
+        ownership, at_ns = self._requested_writes.get((machine.index, name), ((False, -1), 0))
+        return ownership == (assigned, epoch) and (machine.disk_full or machine.now - at_ns >= DISK_WAIT_NS)
 
     # -- in time -------------------------------------------------------------------------------------------------------
 
-    def begins(self, machine: Machine, run: RunOperation, ordered_ns: int) -> None:
+    def check_start_delay(self, machine: SimMachine, run: RunOperation, requested_ns: int) -> None:
         """A start is carried out now; it was ordered then."""
-        late_ns = machine.now - ordered_ns
-        if late_ns > machine.lease.lease_ns:
-            self._broken(
-                "S2", run.group, f"{machine.name} starts {run.resource.name} {late_ns // MS} ms after its order"
+        delay_ns = machine.now - requested_ns
+        if delay_ns > machine.lease.lease_ns:
+            self._record_violation(
+                "S2", run.group, f"{machine.name} starts {run.resource.name} {delay_ns // MS} ms after its order"
             )
 
-    def lost(self, machine: Machine) -> None:
+    def check_peer_lost(self, machine: SimMachine) -> None:
         """It called its peer lost."""
-        awake_ns = machine.world.now - machine.woke_ns
+        awake_ns = machine.world.now - machine.thawed_ns
         if awake_ns < machine.lease.deadtime_ns * 99 // 100:
-            self._broken("L3", "", f"{machine.name} calls its peer lost {awake_ns // MS} ms after a stop of its own")
+            self._record_violation(
+                "L3", "", f"{machine.name} calls its peer lost {awake_ns // MS} ms after a stop of its own"
+            )
 
-    def two(self, world: World, overlap: Overlap, bound_ns: int) -> None:
+    def check_overlap_ends(self, world: SimWorld, overlap: OwnerOverlap, limit_ns: int) -> None:
         """S1: who hears each other, by whatever hole they came to be two, is not two for long."""
-        well = all(m.awake and m.engine is not None and not m.hung and not m.still for m in world.machines)
-        if overlap.until_ns or not overlap.hole or not well or not all(world.network.heard(a, 1 - a) for a in (0, 1)):
-            overlap.calm_ns = 0
-        elif not overlap.calm_ns:
-            overlap.calm_ns = world.now
-        elif world.now - overlap.calm_ns > bound_ns:
-            self._broken("S1", overlap.group, f"both run {overlap.group}, long after {overlap.hole}")
-            overlap.hole = ""
+        healthy = all(
+            machine.awake and machine.engine is not None and not machine.daemon_hung and not machine.pulse_suspended
+            for machine in world.machines
+        )
+        if (
+            overlap.until_ns
+            or not overlap.gap
+            or not healthy
+            or not all(world.network.has_heartbeat_path(source, 1 - source) for source in (0, 1))
+        ):
+            overlap.reconnected_ns = 0
+        elif not overlap.reconnected_ns:
+            overlap.reconnected_ns = world.now
+        elif world.now - overlap.reconnected_ns > limit_ns:
+            self._record_violation("S1", overlap.group, f"both run {overlap.group}, long after {overlap.gap}")
+            overlap.gap = ""
 
     # -- the guard -----------------------------------------------------------------------------------------------------
 
-    def gate(self, machine: Machine, renew: LeaseRenewal) -> None:
+    def on_gate_updated(self, machine: SimMachine, renewal: LeaseRenewal) -> None:
         """A gate was set."""
-        beyond_ns = machine.kernel.gates[renew.group] - renew.until_ns
-        if beyond_ns > machine.lease.token_ns:
-            self._broken("G", renew.group, f"{machine.name}: the gate outlives its lease by {beyond_ns // MS} ms")
+        excess_ns = machine.kernel.gates[renewal.group] - renewal.until_ns
+        if excess_ns > machine.lease.token_ns:
+            self._record_violation(
+                "G", renewal.group, f"{machine.name}: the gate outlives its lease by {excess_ns // MS} ms"
+            )
 
-    def flushed(self, machine: Machine) -> None:
+    def on_guard_flushed(self, machine: SimMachine) -> None:
         """Somebody removed the guard."""
         world, pulse = machine.world, machine.pulse
-        held = pulse is not None and any(r.spec.gated for r in pulse.heart.leases.by_group.values())
-        if not held or not machine.awake or not machine.kernel.capable:
+        has_gated_lease = pulse is not None and any(lease.spec.gated for lease in pulse.core.leases.by_group.values())
+        if not has_gated_lease or not machine.awake or not machine.kernel.supports_guard:
             return
 
-        def back() -> None:
-            slept = not machine.awake or world.now - machine.woke_ns < GUARD_BACK_NS
-            if machine.pulse is pulse and not slept and not machine.kernel.guard:
-                self._broken("G", "", f"{machine.name}: the guard is not back after {GUARD_BACK_NS // MS} ms")
+        def check_rebuilt() -> None:
+            stalled = not machine.awake or world.now - machine.thawed_ns < GUARD_REBUILD_LIMIT_NS
+            if machine.pulse is pulse and not stalled and not machine.kernel.guard_installed:
+                self._record_violation(
+                    "G", "", f"{machine.name}: the guard is not back after {GUARD_REBUILD_LIMIT_NS // MS} ms"
+                )
 
-        world.later(GUARD_BACK_NS, back)
+        world.schedule(GUARD_REBUILD_LIMIT_NS, check_rebuilt)
 
-    def sample(self, machine: Machine) -> None:
+    def check_serving(self, machine: SimMachine) -> None:
         """L1: who says that it runs a group is there for its clients."""
         world, engine = machine.world, machine.engine
         for group in engine.state.groups.values() if engine is not None else ():
-            key = (machine.number, group.name)
-            runs = group.phase is GroupPhase.RUNNING and machine.awake and not machine.hung
-            if not runs or world.active(machine, group.name):
-                self._silent.pop(key, None)
-            elif world.now - self._silent.setdefault(key, world.now) > SILENT_NS + UNASKED_NS * (
-                not group.address_probe.ips
-            ):
-                self._broken("L1", group.name, f"{machine.name} runs {group.name}, and nobody is answered")
-                del self._silent[key]
+            key = (machine.index, group.name)
+            running = group.phase is GroupPhase.RUNNING and machine.awake and not machine.daemon_hung
+            if not running or world.is_active(machine, group.name):
+                self._unserved_since_ns.pop(key, None)
+            elif world.now - self._unserved_since_ns.setdefault(
+                key, world.now
+            ) > MAX_UNSERVED_NS + MONITOR_DETECTION_NS * (not group.address_probe.ips):
+                self._record_violation("L1", group.name, f"{machine.name} runs {group.name}, and nobody is answered")
+                del self._unserved_since_ns[key]

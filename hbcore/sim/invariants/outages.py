@@ -10,47 +10,52 @@ from typing import TYPE_CHECKING
 from msgspec import Struct, field
 
 if TYPE_CHECKING:
-    from hbcore.sim.cluster.world import World
+    from hbcore.sim.cluster.world import SimWorld
 
 
-class Outage(Struct, frozen=True):
+class SimOutage(Struct, frozen=True):
     """A group that had an owner had none for so long. `unplanned`: a machine, or its network, was in trouble.
 
     `open`: it had none yet when all was healed, so it may have lasted for ever.
     """
 
     group: str
-    length_ns: int
+    duration_ns: int
     unplanned: bool
-    open: bool = False
+    unresolved: bool = False
 
 
-class Outages(Struct):
+class OutageTracker(Struct):
     """`found`: those that ended, and at the end those that did not."""
 
-    found: list[Outage] = field(default_factory=list)
-    _gone: dict[str, tuple[int, bool]] = field(default_factory=dict)  # group: since when, and was there trouble
+    recorded: list[SimOutage] = field(default_factory=list)
+    _ongoing: dict[str, tuple[int, bool]] = field(default_factory=dict)  # group: since when, and was there trouble
     _served: set[str] = field(default_factory=set)
 
-    def measure(self, world: World) -> None:
+    def measure(self, world: SimWorld) -> None:
         """Called often."""
         for group in world.config.groups:
             name = group.name
-            if world.owners(name):
+            if world.active_nodes(name):
                 self._served.add(name)
-                if name in self._gone:
-                    since, unplanned = self._gone.pop(name)
-                    self.found.append(Outage(name, world.now - since, unplanned))
-            elif name in self._served and name not in self._gone:
-                self._gone[name] = (world.now, _trouble(world))
+                if name in self._ongoing:
+                    since_ns, unplanned = self._ongoing.pop(name)
+                    self.recorded.append(SimOutage(name, world.now - since_ns, unplanned))
+            elif name in self._served and name not in self._ongoing:
+                self._ongoing[name] = (world.now, _has_fault(world))
 
-    def before_healing(self, world: World) -> None:
+    def close_unresolved(self, world: SimWorld) -> None:
         """What is not over now was not ended by the nodes."""
-        self.found += [Outage(name, world.now - at, why, True) for name, (at, why) in self._gone.items()]
-        self._gone.clear()
+        self.recorded += [
+            SimOutage(name, world.now - since_ns, unplanned, True)
+            for name, (since_ns, unplanned) in self._ongoing.items()
+        ]
+        self._ongoing.clear()
 
 
-def _trouble(world: World) -> bool:
-    run = all(m.awake and not m.still and m.engine is not None for m in world.machines)
-    well = run and all(world.network.on_lan(m.number) for m in world.machines)
-    return not well or world.network.split
+def _has_fault(world: SimWorld) -> bool:
+    all_running = all(
+        machine.awake and not machine.pulse_suspended and machine.engine is not None for machine in world.machines
+    )
+    healthy = all_running and all(world.network.is_on_lan(machine.index) for machine in world.machines)
+    return not healthy or world.network.partitioned

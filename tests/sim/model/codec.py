@@ -209,18 +209,18 @@ class Codec:
         kernel, name = node.kernel, self.settings.group.name
         gate = kernel.gates.get(name, 0)
         return (
-            kernel.guard,
+            kernel.guard_installed,
             bool(kernel.addresses),
-            name in kernel.gated,
+            name in kernel.gated_groups,
             until(gate, node.now),
             bool(kernel.services),
         )
 
     def _get_kernel(self, code: Code, node: Node) -> None:
         kernel, name = node.kernel, self.settings.group.name
-        kernel.guard, address, gated, gate, services = code
+        kernel.guard_installed, address, gated, gate, services = code
         kernel.addresses = set(self.settings.ips) if address else set()
-        kernel.gated = {name} if gated else set()
+        kernel.gated_groups = {name} if gated else set()
         kernel.gates = {} if gate is None else {name: NOW + gate}
         kernel.services = {(name, "service")} if services else set()
 

@@ -79,7 +79,7 @@ from hbcore.model.events import (
 )
 from hbcore.model.heartbeat import Heartbeat, InterfaceInfo
 from hbcore.model.timing import compute_lease_timing
-from hbcore.sim.cluster.kernel import Kernel
+from hbcore.sim.cluster.kernel import SimKernel
 
 TICK = 100 * MS
 # Off the grid of ticks, so that < and <= mean the same.
@@ -190,7 +190,7 @@ class Node:
 
     def __init__(self, settings: Settings, number: int) -> None:
         self.settings, self.number, self.name = settings, number, NAMES[number]
-        self.kernel = Kernel()
+        self.kernel = SimKernel()
         self.heart: PulseCore | None = None
         self.engine: Engine | None = None
         self.run = Running.YES
@@ -239,7 +239,7 @@ class Node:
 
     @property
     def answers_vip(self) -> bool:
-        return any(self.kernel.answers(self.settings.group.name, ip, self.now) for ip in self.settings.ips)
+        return any(self.kernel.is_answering(self.settings.group.name, ip, self.now) for ip in self.settings.ips)
 
     @property
     def serves(self) -> bool:
@@ -328,14 +328,16 @@ class Node:
                     self._pulse(self.heart.on_renewal_results(self.now, self._renew(renew)))
                 case RebuildGuard():
                     self._pulse(
-                        self.heart.leases.on_guard_rebuilt(self.now, self.kernel.install([self.settings.group.name]))
+                        self.heart.leases.on_guard_rebuilt(
+                            self.now, self.kernel.install_guard([self.settings.group.name])
+                        )
                     )
                 case CloseGates(groups):
                     for group in groups:
-                        self.kernel.shut(group)
+                        self.kernel.close_gate(group)
                 case RemoveAddresses(groups):
                     for group in groups:
-                        self.kernel.shut(group)
+                        self.kernel.close_gate(group)
                     self.events += [AddressRemoved(ip, self.now) for ip in sorted(self.kernel.addresses)]
                     self.kernel.addresses.clear()
                 case RefreshAddresses():
@@ -343,15 +345,15 @@ class Node:
 
     def _renew(self, renew: LeaseRenewal) -> RenewalResults:
         if renew.open_gate:
-            self.kernel.install([renew.group])
+            self.kernel.install_guard([renew.group])
         under_way = run_renewals([renew], self.settings.lease.token_ns)
         step = next(under_way)[renew]
         while True:
             match step:
                 case RenewalToken(timeout):
-                    answer = self.kernel.ticket(renew.group, self.now, timeout)
+                    answer = self.kernel.add_token(renew.group, self.now, timeout)
                 case GateUpdate(remaining, fresh):
-                    answer = self.kernel.swap(renew.group, self.now, remaining, fresh=fresh)
+                    answer = self.kernel.update_gate(renew.group, self.now, remaining, open_gate=fresh)
             try:
                 step = under_way.send(({renew: answer}, self.now))[renew]
             except StopIteration as done:
@@ -420,12 +422,12 @@ class Node:
             outcome = OperationOutcome.OK
             if run.operation == "stop":
                 self.kernel.addresses.discard(run.resource.address.ip)
-                self.kernel.lift(run.group)
+                self.kernel.remove_gate(run.group)
             elif run.not_after_ns and self.now > run.not_after_ns:
                 outcome = OperationOutcome.LATE
             else:
                 if self.settings.gated:
-                    self.kernel.install([run.group])
+                    self.kernel.install_guard([run.group])
                 self.kernel.addresses.add(run.resource.address.ip)
             self.events.append(OperationFinished(run.op, outcome))
         self.runs.clear()

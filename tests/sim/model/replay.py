@@ -10,8 +10,8 @@ from functools import partial
 from typing import Any
 
 from hbcore.model.config import SECOND
-from hbcore.sim.cluster.world import World
-from hbcore.sim.invariants.checker import Judge
+from hbcore.sim.cluster.world import SimWorld
+from hbcore.sim.invariants.checker import InvariantChecker
 from tests.sim.model.node import TICK
 from tests.sim.model.runs import Run
 from tests.sim.model.topology import SERVICE, TOPOLOGIES
@@ -19,19 +19,21 @@ from tests.sim.model.topology import SERVICE, TOPOLOGIES
 SETTLED_NS = 20 * SECOND
 
 
-def replay(run: Run, path: Iterable[Sequence[Any]], *, offset_ns: int = 0, seconds: float = 10) -> tuple[World, Judge]:
+def replay(
+    run: Run, path: Iterable[Sequence[Any]], *, offset_ns: int = 0, seconds: float = 10
+) -> tuple[SimWorld, InvariantChecker]:
     """The world some seconds after the last event. `offset_ns`: how far after node 1's beats the events are."""
     topology = TOPOLOGIES[run.topology]
     settings = run.settings(topology.link)
-    judge = Judge(accurate=False)
-    world = World(settings.config, judge, service=SERVICE)
+    judge = InvariantChecker(check_accuracy=False)
+    world = SimWorld(settings.config, judge, service_interface=SERVICE)
     world.network = topology.network(0)
     for machine in world.machines:
         machine.boot()
     broken, last = [0], 0
 
     def strike(event: str) -> None:
-        judge.look()
+        judge.observe()
         what, _, which = event.partition(" ")
         if what in ("break", "heal"):
             broken[0] ^= 1 << topology.faults.index(which)
@@ -39,13 +41,13 @@ def replay(run: Run, path: Iterable[Sequence[Any]], *, offset_ns: int = 0, secon
         else:
             machine = world.machines["AB".index(which)]
             {"off": machine.power_off, "boot": machine.boot, "freeze": machine.freeze}.get(what, machine.thaw)()
-        judge.look()
+        judge.observe()
 
     for tick, event in path:
         last = SETTLED_NS + tick * TICK + offset_ns
-        world.later(last, partial(strike, event))
+        world.schedule(last, partial(strike, event))
     end = world.now + last + int(seconds * SECOND)
     while world.advance(end):
-        judge.measure()
-    judge.look()
+        judge.measure_outages()
+    judge.observe()
     return world, judge

@@ -10,7 +10,7 @@ from collections.abc import Callable
 
 from msgspec import Struct, field
 
-from hbcore.sim.cluster.network import Network
+from hbcore.sim.cluster.network import SimNetwork
 
 SERVICE, WIRE = "eth0", "eth1"  # WIRE: a cross-over cable in T1, the management switch in T3b
 Break = tuple[str, ...]
@@ -44,8 +44,8 @@ class Topology(Struct, frozen=True):
     def named(self, broken: int) -> tuple[str, ...]:
         return tuple(name for bit, name in enumerate(self.breaks) if broken >> bit & 1)
 
-    def network(self, broken: int) -> Network:
-        network = Network(SERVICE, (self.link,), controlled=self.controlled, neighbours=self.neighbours)
+    def network(self, broken: int) -> SimNetwork:
+        network = SimNetwork(SERVICE, (self.link,), has_ping_node=self.controlled, has_neighbors=self.neighbours)
         for name in self.named(broken):
             kind, *args = self.breaks[name]
             APPLY[kind](network, *args)
@@ -56,34 +56,34 @@ class Topology(Struct, frozen=True):
             return known
         net = self.network(broken)
         known = self._reach[broken] = Reach(
-            beat=(net.beat(self.link, 0, 1), net.beat(self.link, 1, 0)),
-            client=(net.on_lan(0), net.on_lan(1)),
-            control=(net.control(0), net.control(1)),
-            neighbour=(net.any_neighbour(0), net.any_neighbour(1)),
-            asks=(net.asks(0, 1), net.asks(1, 0)),
-            lan=net.lan(0, 1),
+            beat=(net.can_deliver_heartbeat(self.link, 0, 1), net.can_deliver_heartbeat(self.link, 1, 0)),
+            client=(net.is_on_lan(0), net.is_on_lan(1)),
+            control=(net.can_ping(0), net.can_ping(1)),
+            neighbour=(net.can_reach_neighbor(0), net.can_reach_neighbor(1)),
+            asks=(net.can_deliver_broadcast(0, 1), net.can_deliver_broadcast(1, 0)),
+            lan=net.can_exchange_arp(0, 1),
         )
         return known
 
 
-def _beats(network: Network, device: str, source: str, target: str) -> None:
-    network.beats_cut.add((device, int(source), int(target)))
+def _beats(network: SimNetwork, device: str, source: str, target: str) -> None:
+    network.heartbeats_cut.add((device, int(source), int(target)))
 
 
-def _card(network: Network, node: str, device: str, way: str) -> None:
+def _card(network: SimNetwork, node: str, device: str, way: str) -> None:
     key = (int(node), device)
-    network.cards[key] = way if network.cards.get(key, way) == way else "silent"
+    network.interface_faults[key] = way if network.interface_faults.get(key, way) == way else "silent"
 
 
-def _switch(network: Network, device: str) -> None:
+def _switch(network: SimNetwork, device: str) -> None:
     network.switches_down.add(device)
 
 
-def _pair(network: Network, device: str) -> None:
+def _pair(network: SimNetwork, device: str) -> None:
     network.pairs_cut.add(device)
 
 
-def _ping(network: Network) -> None:
+def _ping(network: SimNetwork) -> None:
     network.ping_down = True
 
 

@@ -25,11 +25,11 @@ def scenario(text: str) -> str:
 def told(text: str) -> str:
     """The scenario and its tale."""
     head = scenario(text)
-    plan, seconds = scenario_file.parse(head)
-    world, judge = scenario_file.play(plan, seconds)
-    lines = [line.rstrip() + "\n" for line in drill_transcript.lines(scenario_file.tale(world))]
+    plan, seconds = scenario_file.parse_scenario(head)
+    world, judge = scenario_file.run_scenario(plan, seconds)
+    lines = [line.rstrip() + "\n" for line in drill_transcript.lines(scenario_file.notable_events(world))]
     both = [
-        f"two owners of {o.group} for {((o.until_ns or world.now) - o.from_ns) // MS} ms: {o.hole or 'NO HOLE'}\n"
+        f"two owners of {o.group} for {((o.until_ns or world.now) - o.from_ns) // MS} ms: {o.gap or 'NO HOLE'}\n"
         for o in judge.overlaps
     ]
     return head + LINE + "".join(lines + both)

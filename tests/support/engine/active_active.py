@@ -74,5 +74,5 @@ def up(configuration: ClusterConfig | None = None) -> Duo:
 
 def once(duo: Duo) -> None:
     """No group ever ran on both."""
-    duo.judge.look()
+    duo.judge.observe()
     assert duo.judge.overlaps == [], duo.judge.overlaps

@@ -9,10 +9,10 @@ from msgspec.structs import replace
 from hbcore.model.config import ClusterConfig, Resource
 from hbcore.model.effects import StoredState
 from hbcore.model.heartbeat import GroupRunState
-from hbcore.sim.cluster.machine import Machine
-from hbcore.sim.cluster.world import World
-from hbcore.sim.invariants.majority import Majority
-from hbcore.sim.majority_scenario import DEVICE, cluster
+from hbcore.sim.cluster.machine import SimMachine
+from hbcore.sim.cluster.world import SimWorld
+from hbcore.sim.invariants.majority import MajorityChecker
+from hbcore.sim.majority_scenario import DEVICE, build_cluster
 
 DB, PROXY = ("mysqld0", "mysqld"), ("mysqld0", "proxy")
 
@@ -21,25 +21,25 @@ class Play:
     """All nodes are on, and have settled."""
 
     def __init__(self, config: ClusterConfig, prepare: Callable[[Play], object] = lambda _: None) -> None:
-        self.judge = Majority()
-        self.world = World(config, self.judge)
+        self.judge = MajorityChecker()
+        self.world = SimWorld(config, self.judge)
         prepare(self)
         for machine in self.world.machines:
             machine.boot()
         self.run(2)
-        self.judge.gaps.clear()
+        self.judge.downtimes.clear()
 
     def run(self, seconds: float) -> None:
         for _ in range(round(seconds * 100)):
             self.world.run(0.01)
-            self.judge.look()
-        assert self.judge.broken == []
+            self.judge.observe()
+        assert self.judge.violations == []
 
-    def node(self, number: int) -> Machine:
+    def node(self, number: int) -> SimMachine:
         return self.world.machines[number - 1]
 
     def owners(self, group: str = "httpd0") -> list[str]:
-        return [self.world.machines[n].name for n in self.world.owners(group)]
+        return [self.world.machines[n].name for n in self.world.active_nodes(group)]
 
     def votes(self, group: str = "httpd0") -> list[str]:
         return [m.engine.state.groups[group].election.vote if m.engine else "off" for m in self.world.machines]
@@ -48,14 +48,14 @@ class Play:
         """These nodes and the others do not hear each other."""
         ours = {number - 1 for number in side}
         machines = self.world.machines
-        self.world.network.beats_cut |= {
-            (DEVICE, a.number, b.number) for a in machines for b in a.others if (a.number in ours) != (b.number in ours)
+        self.world.network.heartbeats_cut |= {
+            (DEVICE, a.index, b.index) for a in machines for b in a.peers if (a.index in ours) != (b.index in ours)
         }
 
 
 def database(nodes: int = 3, *, witnesses: int = 0, services: tuple[str, ...] = ("mysqld", "proxy")) -> ClusterConfig:
     """Return a cluster with one exclusive group: an address and these services, without automatic failback."""
-    config = cluster(nodes, witnesses=witnesses, heavy=1)
+    config = build_cluster(nodes, witnesses=witnesses, heavy=1)
     (group,) = config.groups
     resources = (group.resources[0], *(Resource(name, "script", name) for name in services))
     return replace(config, groups=(replace(group, resources=resources, failback=False),))

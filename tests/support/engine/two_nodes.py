@@ -26,10 +26,10 @@ from hbcore.model.config import (
 )
 from hbcore.model.effects import LogEvent, StoredState
 from hbcore.model.events import Actor, CommandReceived, Event
-from hbcore.sim.cluster.daemon import Agent
-from hbcore.sim.cluster.machine import Machine
-from hbcore.sim.cluster.world import World
-from hbcore.sim.invariants.checker import Judge
+from hbcore.sim.cluster.daemon import AgentBehavior
+from hbcore.sim.cluster.machine import SimMachine
+from hbcore.sim.cluster.world import SimWorld
+from hbcore.sim.invariants.checker import InvariantChecker
 from tests.support.engine.log_events import assert_fit
 
 NAMES = ("node1", "node2")
@@ -48,23 +48,23 @@ def config(
     return ClusterConfig("test", NAMES, (link,), pings, (group,), Timing(), failback)
 
 
-class Watching(Judge):
+class Watching(InvariantChecker):
     """Keeps what the nodes say, and holds it against the table of what may be said."""
 
-    def noted(self, machine: Machine, note: LogEvent) -> None:
-        super().noted(machine, note)
-        assert_fit(note, machine.name, machine.config)
-        self.said.setdefault(machine.number, []).append(note)
+    def on_log_event(self, machine: SimMachine, event: LogEvent) -> None:
+        super().on_log_event(machine, event)
+        assert_fit(event, machine.name, machine.config)
+        self.said.setdefault(machine.index, []).append(event)
 
     def __init__(self) -> None:
-        super().__init__(accurate=False)
+        super().__init__(check_accuracy=False)
         self.said: dict[int, list[LogEvent]] = {}
 
 
 class Running:
     """What runs on a machine: addresses and scripts by name."""
 
-    def __init__(self, machine: Machine) -> None:
+    def __init__(self, machine: SimMachine) -> None:
         self._machine = machine
 
     def names(self) -> set[str]:
@@ -97,7 +97,7 @@ class Box:
 
     @property
     def heart(self) -> PulseCore | None:
-        return self.machine.heart
+        return self.machine.pulse_core
 
     @property
     def engine(self) -> Engine | None:
@@ -109,7 +109,7 @@ class Box:
 
     @property
     def gone(self) -> bool | None:
-        return self.machine.left
+        return self.machine.clean_exit
 
     @property
     def disk(self) -> StoredState:
@@ -121,11 +121,11 @@ class Box:
 
     @property
     def disk_ns(self) -> int:
-        return self.machine.disk_ns
+        return self.machine.disk_latency_ns
 
     @disk_ns.setter
     def disk_ns(self, value: int) -> None:
-        self.machine.disk_ns = value
+        self.machine.disk_latency_ns = value
 
     def codes(self) -> list[str]:
         return [n.code for n in self.notes]
@@ -138,7 +138,9 @@ class Box:
                     frozenset(text.split()[0] for text in texts if text.split()[1] == resource.name)
                     for texts in (self.fails, self.hangs)
                 )
-                self.machine.agents[group.name, resource.name] = Agent(self.start_ns, self.stop_ns, fails, hangs)
+                self.machine.agents[group.name, resource.name] = AgentBehavior(
+                    self.start_ns, self.stop_ns, fails, hangs
+                )
 
 
 class Duo:
@@ -148,9 +150,9 @@ class Duo:
         self.config = configuration or config()
         self.configs = [self.config, self.config]
         self.judge = Watching()
-        self.world = World(self.config, self.judge)
+        self.world = SimWorld(self.config, self.judge)
         for machine in self.world.machines:
-            machine.kernel.capable = False
+            machine.kernel.supports_guard = False
         self.boxes = [Box(self, number) for number in (0, 1)]
         self.control = {0: True, 1: True}
         self.lan, self.foreign, self.neighbours = True, False, False
@@ -171,10 +173,10 @@ class Duo:
 
     def lose_daemon(self, number: int) -> None:
         """It dies, and no other comes up."""
-        self.world.machines[number].lose_daemon()
+        self.world.machines[number].drop_daemon()
 
     def new_daemon(self, number: int) -> None:
-        self.world.machines[number].begin_daemon(resumed=True)
+        self.world.machines[number].start_daemon(resumed=True)
 
     def power_off(self, number: int) -> None:
         self.world.machines[number].power_off()
@@ -188,7 +190,7 @@ class Duo:
 
     def cut(self, *ways: tuple[int, int]) -> None:
         for source, target in ways or ((0, 1), (1, 0)):
-            self.world.network.beats_cut.add(("eth0", source, target))
+            self.world.network.heartbeats_cut.add(("eth0", source, target))
 
     def heal(self) -> None:
         self.world.network.heal()
@@ -203,14 +205,14 @@ class Duo:
         assert machine.engine is not None
         plan = machine.engine.plan(machine.now, Command(CommandVerb(verb), node, group, scope))
         if not plan.refused:
-            machine.tell(CommandReceived(self.now, plan, Actor(0, name="root")))
+            machine.send_event(CommandReceived(self.now, plan, Actor(0, name="root")))
         return plan
 
     def leave(self, number: int) -> None:
-        self.world.machines[number].leave()
+        self.world.machines[number].request_shutdown()
 
     def step(self, number: int, event: Event) -> None:
-        self.world.machines[number].tell(event)
+        self.world.machines[number].send_event(event)
 
     # -- time ----------------------------------------------------------------------------------------------------------
 
@@ -219,8 +221,8 @@ class Duo:
         network = self.world.network
         network.pings_cut = {number for number, reached in self.control.items() if not reached}
         network.lan_cut = not self.lan
-        network.foreign = VIP if self.foreign else ""
-        network.neighbours = self.neighbours
+        network.foreign_ip = VIP if self.foreign else ""
+        network.has_neighbors = self.neighbours
         for box in self.boxes:
             box.settle()
 
@@ -247,7 +249,7 @@ class Duo:
 
     def where(self) -> tuple[int, ...]:
         """Who has the address now."""
-        return tuple(m.number for m in self.world.machines if m.powered and VIP in m.kernel.addresses)
+        return tuple(m.index for m in self.world.machines if m.powered and VIP in m.kernel.addresses)
 
     def twice(self) -> bool:
         """Whether the address was ever on both."""

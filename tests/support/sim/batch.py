@@ -15,10 +15,10 @@ from collections.abc import Iterable
 from msgspec import Struct, field
 
 from hbcore.model.config import SECOND
-from hbcore.sim.run import run
-from hbcore.sim.scenario import LENGTH_NS, plan
+from hbcore.sim.run import run_plan
+from hbcore.sim.scenario import RUN_DURATION_NS, draw_plan
 
-RUN_S = LENGTH_NS // SECOND
+RUN_S = RUN_DURATION_NS // SECOND
 # how often in 1000 runs each has to have happened, at least: far less than what is usual
 FLOORS = {
     "starts": 2000, "takeovers": 200, "claims": 200, "claims dropped": 20, "handovers": 100, "lapses": 80,
@@ -78,6 +78,6 @@ def play(seeds: Iterable[int], processes: int = os.cpu_count() or 1) -> Batch:
 
 def _one(seed: int) -> tuple[Counter[str], list[tuple[int, str, str]], float]:
     begun = time.process_time()
-    result = run(plan(seed))
-    broken = [(seed, b.invariant, b.text) for b in result.broken[:1]]
+    result = run_plan(draw_plan(seed))
+    broken = [(seed, b.invariant, b.text) for b in result.violations[:1]]
     return result.counts, broken, time.process_time() - begun

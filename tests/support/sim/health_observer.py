@@ -10,21 +10,21 @@ from hbcore.daemon.api.status import Extra, alarm_flags, snapshot
 from hbcore.model.config import MS, SECOND, GroupDef
 from hbcore.model.events import AlarmsChanged
 from hbcore.model.heartbeat import AlarmFlag
-from hbcore.sim.cluster.machine import Machine
-from hbcore.sim.cluster.world import World
+from hbcore.sim.cluster.machine import SimMachine
+from hbcore.sim.cluster.world import SimWorld
 
 INTERVAL_NS = 500 * MS
 
 
-def status_of(machine: Machine) -> ClusterStatus | None:
+def status_of(machine: SimMachine) -> ClusterStatus | None:
     """Return the status that the machine's daemon would give now, or None if it would not answer."""
-    if machine.engine is None or not machine.awake or machine.hung:
+    if machine.engine is None or not machine.awake or machine.daemon_hung:
         return None
     machine.engine.state.extend_steady_state(machine.now)
     return snapshot(machine.engine, _extra(machine), machine.now)
 
 
-def _extra(machine: Machine) -> Extra:
+def _extra(machine: SimMachine) -> Extra:
     return Extra(disk_error="ENOSPC", disk_flag=AlarmFlag.DISK_FULL) if machine.disk_full else Extra()
 
 
@@ -38,14 +38,14 @@ class HealthObserver:
         counts: How often each health state was seen, and how often a group was "faulty".
     """
 
-    def __init__(self, world: World, detection_ns: int = 0) -> None:
+    def __init__(self, world: SimWorld, detection_ns: int = 0) -> None:
         """By default, `detection_ns` covers one monitor interval, a silent daemon and the loss of its node."""
         self.violations: list[str] = []
         self.counts = Counter[str]()
         self._world = world
         self._detection_ns = detection_ns or 15 * SECOND + world.config.timing.deadtime_ns
         self._wrong_since: dict[tuple[str, str], int] = {}  # by node and group
-        world.later(INTERVAL_NS, self._sample)
+        world.schedule(INTERVAL_NS, self._sample)
 
     def _sample(self) -> None:
         world = self._world
@@ -63,9 +63,9 @@ class HealthObserver:
         self._wrong_since = {key: self._wrong_since.get(key, world.now) for key in wrong}
         for (node, group), since_ns in self._wrong_since.items():
             if 0 < world.now - since_ns - self._detection_ns <= INTERVAL_NS:
-                at_s = (since_ns - world.begun) / SECOND
+                at_s = (since_ns - world.started_ns) / SECOND
                 self.violations.append(f"{node} says OK since {at_s:.1f} s, but {group} does not run exactly once")
-        world.later(INTERVAL_NS, self._sample)
+        world.schedule(INTERVAL_NS, self._sample)
 
     def _runs_once(self, group: GroupDef) -> bool:
         world = self._world
@@ -76,15 +76,15 @@ class HealthObserver:
             if machine.powered
             and not machine.paused
             and (
-                any(machine.kernel.answers(group.name, address.ip, machine.now) for address in group.addresses)
+                any(machine.kernel.is_answering(group.name, address.ip, machine.now) for address in group.addresses)
                 or (not group.can_be_gated and services & machine.kernel.services)
             )
         ]
         return len(owners) == 1 and services <= owners[0].kernel.services
 
     @staticmethod
-    def _report_alarms(machine: Machine) -> None:
+    def _report_alarms(machine: SimMachine) -> None:
         assert machine.daemon is not None and machine.engine is not None
         flags = int(alarm_flags(machine.engine.state, _extra(machine), machine.now))
         if flags != machine.engine.state.alarm_flags:
-            machine.daemon.tell(AlarmsChanged(flags))
+            machine.daemon.send_events(AlarmsChanged(flags))

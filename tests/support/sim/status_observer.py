@@ -11,9 +11,9 @@ from msgspec import Struct, field
 from hbcore.api.analysis.split_brain import Contradiction, NodeView, build_node_view, find_contradictions
 from hbcore.daemon.api.status import Extra, snapshot
 from hbcore.model.config import MS, SECOND
-from hbcore.sim.cluster.machine import Machine
-from hbcore.sim.cluster.world import World
-from hbcore.sim.rng import Stream
+from hbcore.sim.cluster.machine import SimMachine
+from hbcore.sim.cluster.world import SimWorld
+from hbcore.sim.rng import RandomStream
 
 LOOK_NS = 50 * MS
 BURST_NS = 100 * MS  # hbcored publishes changes that are closer together once
@@ -31,32 +31,32 @@ class Watched(Struct):
 class Window:
     """`sure`: each contradiction that ever was, with when it was sure first; `seen`: all that were seen at all."""
 
-    def __init__(self, world: World, seed: int = 0) -> None:
+    def __init__(self, world: SimWorld, seed: int = 0) -> None:
         self.views: dict[str, NodeView] = {}
         self.found: tuple[Contradiction, ...] = ()
         self.sure: dict[tuple[str, tuple[str, str], str], int] = {}
         self.seen = 0
         self._world = world
         self._watched = {machine.name: Watched() for machine in world.machines}
-        self._way = Stream(seed, "window")
-        world.later(LOOK_NS, self._look)
+        self._way = RandomStream(seed, "window")
+        world.schedule(LOOK_NS, self._look)
 
     def _look(self) -> None:
         for machine in self._world.machines:
-            if machine.awake and not machine.paused and not machine.hung and machine.engine is not None:
+            if machine.awake and not machine.paused and not machine.daemon_hung and machine.engine is not None:
                 self._publish(machine)
         self._judge()
-        self._world.later(LOOK_NS, self._look)
+        self._world.schedule(LOOK_NS, self._look)
 
-    def _publish(self, machine: Machine) -> None:
+    def _publish(self, machine: SimMachine) -> None:
         watched, engine, now = self._watched[machine.name], machine.engine, self._world.now
         assert engine is not None
         changed = engine.generation != watched.generation and now - watched.said_ns >= BURST_NS
         if changed or now - watched.said_ns >= SECOND:
             watched.generation, watched.said_ns = engine.generation, now
             status = snapshot(engine, watched.extra, machine.now)
-            self._world.later(
-                int(self._way.u01() * LATE_NS), lambda: self._arrive(build_node_view(status, self._now_s))
+            self._world.schedule(
+                int(self._way.random() * LATE_NS), lambda: self._arrive(build_node_view(status, self._now_s))
             )
 
     @property

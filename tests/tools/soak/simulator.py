@@ -19,7 +19,7 @@ from msgspec import Struct, field, json
 
 from hbcore.model.config import SECOND
 from hbcore.sim import lifecycle_scenario, majority_scenario, membership_scenario, run, scenario
-from hbcore.sim.cluster.world import World
+from hbcore.sim.cluster.world import SimWorld
 from tests.support.paths import ROOT
 from tests.support.sim.health_observer import HealthObserver
 from tests.tools.digest import commit
@@ -28,12 +28,12 @@ PAGE = ROOT / "docs/internals/measurements/simulator.md"
 TOTALS = PAGE.with_suffix(".json")
 RUNS, BATCH = 10_000, 100
 GC_THRESHOLD = 200_000  # at the default, garbage collection takes a quarter of the time
-Play = Callable[[int, Callable[[World], None]], majority_scenario.Played | run.Result]
+Play = Callable[[int, Callable[[SimWorld], None]], majority_scenario.MajorityRunResult | run.TwoNodeRunResult]
 SCENARIOS: dict[str, tuple[int, Play]] = {  # runs per batch, and the function that plays one seed
-    "lifecycle": (80, lifecycle_scenario.play),
-    "two-node": (10, lambda seed, watch: run.run(scenario.plan(seed), watch=watch)),
-    "majority": (5, majority_scenario.play),
-    "membership": (5, membership_scenario.play),
+    "lifecycle": (80, lifecycle_scenario.run_seed),
+    "two-node": (10, lambda seed, watch: run.run_plan(scenario.draw_plan(seed), on_start=watch)),
+    "majority": (5, majority_scenario.run_seed),
+    "membership": (5, membership_scenario.run_seed),
 }
 EVENTS = ("switched off", "quorum forced", "restored with memory", "restarted by the watchdog")
 HEADER = """# Simulated clusters under random faults
@@ -65,17 +65,19 @@ class Outcome(Struct, frozen=True):
 
 def play(name: str, seed: int, revision: str) -> Outcome:
     """Play one seed of a scenario under the health invariant."""
-    worlds, observers = list[World](), list[HealthObserver]()
+    worlds, observers = list[SimWorld](), list[HealthObserver]()
 
-    def watch(world: World) -> None:
+    def watch(world: SimWorld) -> None:
         worlds.append(world)
         observers.append(HealthObserver(world))
 
     result = SCENARIOS[name][1](seed, watch)
-    violations = [f"{broken.invariant}: {broken.text}" for broken in result.broken[:1]] + observers[0].violations[:1]
+    violations = [f"{broken.invariant}: {broken.text}" for broken in result.violations[:1]] + observers[0].violations[
+        :1
+    ]
     counts = {key: count for key, count in result.counts.items() if key.startswith("fault ") or key in EVENTS}
-    gaps = [overlap.hole for overlap in result.overlaps]
-    return Outcome(name, seed, revision, len(worlds[0].machines), result.length_ns / SECOND, violations, gaps, counts)
+    gaps = [overlap.gap for overlap in result.overlaps]
+    return Outcome(name, seed, revision, len(worlds[0].machines), result.duration_ns / SECOND, violations, gaps, counts)
 
 
 class Totals(Struct):

@@ -6,8 +6,8 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.model.config import Address, Resource
-from hbcore.sim.majority_scenario import DEVICE, cluster, controlled
-from hbcore.sim.network_faults import card_up, report_carrier
+from hbcore.sim.majority_scenario import DEVICE, build_cluster, with_ping_node
+from hbcore.sim.network_faults import report_carrier, restore_interface
 from tests.support.engine.majority import Play
 
 pytestmark = pytest.mark.parametrize(
@@ -17,7 +17,7 @@ BACKEND = "eth9"
 
 
 def start(nodes: int, witnesses: int, *, heavy: int = 0) -> Play:
-    config = controlled(cluster(nodes, witnesses=witnesses, heavy=heavy))
+    config = with_ping_node(build_cluster(nodes, witnesses=witnesses, heavy=heavy))
     (group,) = config.groups
     second = Resource("10.8.1.100", "address", "10.8.1.100", (), Address("10.8.1.100", 24, BACKEND))
     play = Play(replace(config, groups=(replace(group, resources=(group.resources[0], second, *group.resources[1:])),)))
@@ -28,7 +28,7 @@ def start(nodes: int, witnesses: int, *, heavy: int = 0) -> Play:
 
 def unplug(play: Play, *numbers: int, device: str = BACKEND) -> None:
     for number in numbers:
-        play.world.network.cards[number - 1, device] = "down"
+        play.world.network.interface_faults[number - 1, device] = "down"
         report_carrier(play.node(number), device)
 
 
@@ -39,7 +39,7 @@ def test_non_exclusive_group_moves_at_once_and_returns_with_the_carrier(nodes: i
     assert play.owners() == ["node2"]
     play.run(5)
     assert play.judge.counts["moving"] == 1
-    card_up(play.world, play.node(1), BACKEND)
+    restore_interface(play.world, play.node(1), BACKEND)
     play.run(6)
     assert play.owners() == ["node1"]
 
@@ -48,7 +48,7 @@ def test_exclusive_group_moves_only_after_the_grace_period(nodes: int, witnesses
     play = start(nodes, witnesses, heavy=1)
     unplug(play, 1)
     play.run(3)
-    card_up(play.world, play.node(1), BACKEND)
+    restore_interface(play.world, play.node(1), BACKEND)
     play.run(1)
     unplug(play, 1)
     play.run(4.5)
@@ -62,7 +62,7 @@ def test_group_with_nowhere_to_go_keeps_running(nodes: int, witnesses: int) -> N
     unplug(play, *range(1, nodes + 1))
     play.run(7)
     assert (play.owners(), play.judge.counts["moving"]) == (["node1"], 0)
-    card_up(play.world, play.node(2), BACKEND)
+    restore_interface(play.world, play.node(2), BACKEND)
     play.run(2)
     assert play.owners() == ["node2"]
 
@@ -74,7 +74,7 @@ def test_switch_reboot_does_not_move_an_exclusive_group(nodes: int, witnesses: i
     play.run(7)
     for number in range(nodes, 0, -1):
         play.run(3 if number == 1 else 0)
-        card_up(play.world, play.node(number), BACKEND)
+        restore_interface(play.world, play.node(number), BACKEND)
     play.run(3)
     assert (play.owners("mysqld0"), play.judge.counts["moving"]) == (["node1"], 0)
 
@@ -92,6 +92,6 @@ def test_brief_loss_on_the_heartbeat_interface_moves_nothing(nodes: int, witness
     play = start(nodes, witnesses)
     unplug(play, 1, device=DEVICE)
     play.run(0.1)
-    card_up(play.world, play.node(1), DEVICE)
+    restore_interface(play.world, play.node(1), DEVICE)
     play.run(2)
     assert (play.owners(), play.judge.counts["moving"]) == (["node1"], 0)

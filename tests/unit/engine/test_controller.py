@@ -12,8 +12,8 @@ from hbcore.model.config import SECOND, ClusterConfig, GroupDef, Resource, Resou
 from hbcore.model.events import AlarmsChanged
 from hbcore.model.heartbeat import AlarmFlag
 from hbcore.model.timing import PROFILES
-from hbcore.sim.cluster.daemon import Agent
-from hbcore.sim.majority_scenario import DEVICE, cluster, controlled, fenceable
+from hbcore.sim.cluster.daemon import AgentBehavior
+from hbcore.sim.majority_scenario import DEVICE, build_cluster, with_fence_devices, with_ping_node
 from tests.support.engine.majority import DB, PROXY, Play, boot, cold_start, database, run_exclusively, running
 
 PAIR = pytest.param(2, 0, id="two nodes")
@@ -31,12 +31,12 @@ def reload(play: Play, config: ClusterConfig, *numbers: int) -> None:
     """Load `config` on the given nodes, or on all, one after the other. The database is the same in any group."""
     play.world.shared_services = {"mysqld": DB}
     for machine in map(play.node, numbers) if numbers else play.world.machines:
-        assert machine.succeed(config) == ""
+        assert machine.hot_restart(config) == ""
         run_exclusively(play, 0.5)
 
 
 def command(play: Play, node: int, verb: str, target: str = "", group: str = GROUP) -> None:
-    assert play.node(node).order(verb, target, group) == ""
+    assert play.node(node).run_command(verb, target, group) == ""
     run_exclusively(play, 2)
 
 
@@ -65,7 +65,7 @@ def test_found_group_is_adopted_without_a_restart(nodes: int, witnesses: int) ->
 
 @every_topology
 def test_takeover_is_logged_once(nodes: int, witnesses: int) -> None:
-    play = Play(cluster(nodes, witnesses=witnesses))
+    play = Play(build_cluster(nodes, witnesses=witnesses))
     play.node(1).power_off()
     play.run(2)
     assert (play.owners(), play.judge.counts["taken-over"]) == (["node2"], 1)
@@ -82,7 +82,7 @@ def test_planned_move_is_not_a_takeover(nodes: int, witnesses: int) -> None:
 def test_move_to_a_node_with_a_slower_disk_completes(nodes: int, witnesses: int) -> None:
     """The other nodes could claim and pass on the group several times before the target's vote is on its disk."""
     play = Play(database(nodes, witnesses=witnesses))
-    play.node(2).disk_ns = 2 * SECOND
+    play.node(2).disk_latency_ns = 2 * SECOND
     command(play, 1, "group-move", "node2")
     run_exclusively(play, 12)
     assert (running(play), play.judge.counts["right-passed"]) == (["node2"], 0)
@@ -91,16 +91,16 @@ def test_move_to_a_node_with_a_slower_disk_completes(nodes: int, witnesses: int)
 @every_topology
 def test_shutdown_stops_the_database_before_it_starts_elsewhere(nodes: int, witnesses: int) -> None:
     play = Play(database(nodes, witnesses=witnesses))
-    play.node(1).agents[DB] = Agent(stop_ns=2 * SECOND)
-    play.node(1).leave()
+    play.node(1).agents[DB] = AgentBehavior(stop_ns=2 * SECOND)
+    play.node(1).request_shutdown()
     run_exclusively(play, 4)
-    assert (running(play), play.node(1).left) == (["node2"], True)
+    assert (running(play), play.node(1).clean_exit) == (["node2"], True)
 
 
 @every_topology
 def test_expired_lease_resumes_without_a_restart(nodes: int, witnesses: int) -> None:
     """The owner is frozen for longer than its lease (1.8 s), but shorter than the deadtime (3 s)."""
-    play = Play(replace(controlled(cluster(nodes, witnesses=witnesses)), timing=PROFILES["vm"]))
+    play = Play(replace(with_ping_node(build_cluster(nodes, witnesses=witnesses)), timing=PROFILES["vm"]))
     play.run(8)
     play.judge.counts.clear()
     play.node(1).freeze()
@@ -114,9 +114,9 @@ def test_expired_lease_resumes_without_a_restart(nodes: int, witnesses: int) -> 
 
 @with_majority
 def test_owner_that_cannot_send_does_not_resume(nodes: int, witnesses: int) -> None:
-    play = Play(cluster(nodes, witnesses=witnesses))
+    play = Play(build_cluster(nodes, witnesses=witnesses))
     play.run(3)  # until pulse reports a steady state, in which the daemon assumes that the votes are fresh
-    play.world.network.beats_cut |= {(DEVICE, 0, other) for other in (1, 2)}
+    play.world.network.heartbeats_cut |= {(DEVICE, 0, other) for other in (1, 2)}
     play.run(2)
     assert (play.owners(), play.judge.counts["lapse-reopened"]) == (["node2"], 0)
 
@@ -126,7 +126,7 @@ def test_edited_group_uses_its_new_definition_after_a_stop(nodes: int, witnesses
     config = database(nodes, witnesses=witnesses)
     play = Play(config)
     reload(play, replace(config, groups=(without_database(config),)))
-    assert (running(play), play.judge.gaps) == (["node1"], [])
+    assert (running(play), play.judge.downtimes) == (["node1"], [])
     command(play, 1, "group-stop")
     command(play, 1, "group-start")
     assert (running(play), running(play, PROXY)) == ([], ["node1"])
@@ -156,7 +156,7 @@ def test_node_that_missed_a_split_does_not_complete_the_old_group(reloads: bool,
 
     A reload keeps the old definition only if the edit drops a running resource, in this case the proxy.
     """
-    config = fenceable(database(2))
+    config = with_fence_devices(database(2))
     remainder = without_database(config)
     remainder = remainder if keeps_proxy else replace(remainder, resources=remainder.resources[:1])
     split = replace(config, groups=(remainder, other_group(config)))
@@ -180,14 +180,14 @@ def test_node_that_missed_a_split_does_not_complete_the_old_group(reloads: bool,
         engine = play.node(2).engine
         assert engine is not None
         engine.state.groups[GROUP].last_shared = None
-    play.world.network.beats_cut.clear()
+    play.world.network.heartbeats_cut.clear()
     run_exclusively(play, PAST_INITDEAD_S)
     assert (running(play), running(play, PROXY)) == (["node2"], ["node1"] if keeps_proxy else [])
 
 
 @every_topology
 def test_renamed_group_does_not_start_while_the_owner_has_the_old_configuration(nodes: int, witnesses: int) -> None:
-    config = fenceable(database(nodes, witnesses=witnesses))
+    config = with_fence_devices(database(nodes, witnesses=witnesses))
     play = Play(config)
     reload(play, replace(config, groups=(other_group(config),)), *range(2, nodes + 1))
     run_exclusively(play, PAST_INITDEAD_S)
@@ -205,7 +205,7 @@ def test_group_that_gained_a_resource_does_not_start_while_a_server_has_the_old_
     command(play, 2, "group-stop", group="other")
     edited = (without_database(config), replace(other, resources=(cache, *other.resources)))
     reload(play, replace(config, groups=edited), 2, 3)
-    play.node(2).order("group-start", "", "other")
+    play.node(2).run_command("group-start", "", "other")
     run_exclusively(play, 3)
     assert running(play) == ["node1"]
 
@@ -217,7 +217,7 @@ def test_renamed_group_waits_until_the_lost_owner_is_off(nodes: int, witnesses: 
     play = Play(config)
     play.part(1)
     run_exclusively(play, 2)
-    config = fenceable(config) if fencing else config
+    config = with_fence_devices(config) if fencing else config
     reload(play, replace(config, groups=(other_group(config),)), 2, 3)
     run_exclusively(play, PAST_INITDEAD_S)
     assert running(play) == (["node2"] if fencing else ["node1"])
@@ -228,7 +228,7 @@ def test_renamed_group_waits_until_the_lost_owner_is_off(nodes: int, witnesses: 
 def test_cold_start_waits_until_a_server_that_was_never_heard_is_off(nodes: int, witnesses: int, fencing: bool) -> None:
     """The state of the majority is lost or rolled back, while the owner runs on behind a partition."""
     config = database(nodes, witnesses=witnesses)
-    play = cold_start(fenceable(config) if fencing else config)
+    play = cold_start(with_fence_devices(config) if fencing else config)
     play.part(1)
     boot(play, 1, 2, 3)
     play.node(1).kernel.services.add(DB)
@@ -239,7 +239,7 @@ def test_cold_start_waits_until_a_server_that_was_never_heard_is_off(nodes: int,
 def test_rebooted_server_learns_from_its_peers_that_an_absent_server_runs_nothing() -> None:
     play = Play(database(5))
     for number in (4, 1):
-        play.node(number).leave()
+        play.node(number).request_shutdown()
         run_exclusively(play, 2)
     play.node(1).power_off()
     boot(play, 1)
@@ -250,7 +250,7 @@ def test_rebooted_server_learns_from_its_peers_that_an_absent_server_runs_nothin
 
 def test_server_that_only_one_node_hears_is_not_vouched_for() -> None:
     play = cold_start(database(5))
-    play.world.network.beats_cut |= {(DEVICE, *pair) for other in (2, 3, 4) for pair in ((0, other), (other, 0))}
+    play.world.network.heartbeats_cut |= {(DEVICE, *pair) for other in (2, 3, 4) for pair in ((0, other), (other, 0))}
     boot(play, 1, 2, 3, 4, 5)
     play.node(1).kernel.services.add(DB)
     run_exclusively(play, 4)
@@ -275,9 +275,9 @@ def test_probe_result_ends_when_another_local_group_starts_the_resource() -> Non
 
 
 def test_survivor_starts_its_resources_without_pauses_and_without_the_ping_node() -> None:
-    play = Play(controlled(database(2)))
-    play.world.network.neighbours = True
-    play.node(2).agents[DB] = Agent(start_ns=3 * SECOND)
+    play = Play(with_ping_node(database(2)))
+    play.world.network.has_neighbors = True
+    play.node(2).agents[DB] = AgentBehavior(start_ns=3 * SECOND)
     play.node(1).power_off()
     run_exclusively(play, UNFENCED_TAKEOVER_S + 2)
     play.world.network.ping_down = True
@@ -303,7 +303,7 @@ def test_stored_vote_ends_when_a_newer_owner_is_heard() -> None:
     play = Play(database())
     play.node(3).power_off()
     command(play, 1, "group-move", "node2")
-    play.node(1).leave()
+    play.node(1).request_shutdown()
     run_exclusively(play, 1)
     boot(play, 3)
     run_exclusively(play, PAST_INITDEAD_S)
@@ -314,7 +314,7 @@ def test_stored_vote_ends_when_a_newer_owner_is_heard() -> None:
 @with_majority
 def test_start_pauses_while_the_majority_is_lost(nodes: int, witnesses: int) -> None:
     play = Play(database(nodes, witnesses=witnesses))
-    play.node(2).agents[DB] = Agent(start_ns=3 * SECOND)
+    play.node(2).agents[DB] = AgentBehavior(start_ns=3 * SECOND)
     command(play, 1, "group-move", "node2")
     play.part(2)
     run_exclusively(play, 3)
@@ -331,9 +331,9 @@ def test_failed_resource_is_restarted_by_an_owner_without_peers(nodes: int, witn
     resources = tuple(replace(resource, policy=ResourcePolicy(monitor_ns=SECOND)) for resource in group.resources)
     play = Play(replace(config, groups=(replace(group, resources=resources),)))
     run_exclusively(play, 2)  # a status is trusted only after it has reported "running"
-    for machine in play.node(1).others:
+    for machine in play.node(1).peers:
         machine.power_off()
-    play.node(1).services_die()
+    play.node(1).kill_services()
     run_exclusively(play, 5)
     assert running(play) == ["node1"]
 
@@ -360,8 +360,8 @@ def extended(group: GroupDef) -> GroupDef:
 @every_topology
 def test_failed_database_is_restarted_while_a_peer_has_edited_two_groups(nodes: int, witnesses: int) -> None:
     """The edit only adds a resource to each group. node2 has loaded it, and runs the other group."""
-    config = fenceable(database(nodes, witnesses=witnesses))
-    web = cluster(nodes, groups=2, witnesses=witnesses).groups[1]
+    config = with_fence_devices(database(nodes, witnesses=witnesses))
+    web = build_cluster(nodes, groups=2, witnesses=witnesses).groups[1]
     config = replace(config, groups=(monitored(config.groups[0], 1), web))
     play = Play(config)
     run_exclusively(play, 2)
@@ -376,14 +376,14 @@ def test_failed_database_is_restarted_while_a_peer_has_edited_two_groups(nodes: 
 def test_move_to_a_node_whose_disk_rejects_writes_does_not_leave_the_group_stopped(nodes: int, witnesses: int) -> None:
     play = Play(database(nodes, witnesses=witnesses))
     play.node(2).disk_full = True
-    play.node(1).order("group-move", "node2", GROUP)
+    play.node(1).run_command("group-move", "node2", GROUP)
     run_exclusively(play, 10)
     assert len(running(play)) == 1
 
 
 @pytest.mark.parametrize("nodes", [3, 5])
 def test_group_starts_although_the_disk_of_the_preferred_node_rejects_writes(nodes: int) -> None:
-    config = fenceable(database(nodes))
+    config = with_fence_devices(database(nodes))
     play = Play(replace(config, groups=(replace(config.groups[0], failback=True),)))
     run_exclusively(play, 2)
     command(play, 2, "group-stop")
@@ -394,7 +394,7 @@ def test_group_starts_although_the_disk_of_the_preferred_node_rejects_writes(nod
 
 
 def test_failover_passes_over_a_standby_whose_disk_rejects_writes() -> None:
-    config = fenceable(database(5))
+    config = with_fence_devices(database(5))
     play = Play(replace(config, groups=(replace(config.groups[0], failback=True),)))
     run_exclusively(play, 3)
     play.node(2).disk_full = True
@@ -407,14 +407,14 @@ def test_failover_passes_over_a_standby_whose_disk_rejects_writes() -> None:
 @with_majority
 def test_outdated_non_exclusive_group_does_not_start_a_second_database(nodes: int, witnesses: int) -> None:
     """While node1 is off, the database is taken out of a non-exclusive group and given an exclusive one."""
-    config = fenceable(database(nodes, witnesses=witnesses))
+    config = with_fence_devices(database(nodes, witnesses=witnesses))
     old = replace(config.groups[0], weight=Weight.LIGHT)
     config = replace(config, groups=(old,))
     exclusive = replace(old, name="other", weight=Weight.HEAVY, resources=old.resources[1:2])
     split = replace(config, groups=(replace(old, resources=old.resources[::2]), exclusive))
     play = Play(config)
     play.world.shared_services = {"mysqld": DB}
-    play.node(1).leave()
+    play.node(1).request_shutdown()
     run_exclusively(play, 3)
     play.node(1).power_off()
     command(play, 2, "group-stop")
@@ -433,7 +433,7 @@ def test_outdated_non_exclusive_group_does_not_start_a_second_database(nodes: in
 @with_majority
 def test_waiting_group_made_non_exclusive_does_not_start_a_second_database(nodes: int, witnesses: int) -> None:
     """The edit that a reload refuses is made in two steps. The group whose weight changes has never run."""
-    config = fenceable(database(nodes, witnesses=witnesses))
+    config = with_fence_devices(database(nodes, witnesses=witnesses))
     config = replace(config, groups=(monitored(config.groups[0], 1),))
     remainder, other = without_database(config), other_group(config)
     play = Play(config)
@@ -442,7 +442,7 @@ def test_waiting_group_made_non_exclusive_does_not_start_a_second_database(nodes
     run_exclusively(play, 2)
     light = replace(config, groups=(remainder, replace(other, weight=Weight.LIGHT)))
     for machine in reversed(play.world.machines):
-        while (code := machine.succeed(light)) == "busy":
+        while (code := machine.hot_restart(light)) == "busy":
             run_exclusively(play, 0.05)
         assert code == "successor-exclusive"
         run_exclusively(play, 3)
@@ -460,7 +460,7 @@ def test_confirmation_is_refused_from_the_moment_that_initdead_expires(nodes: in
     refusals = set()
     for _ in range(PAST_INITDEAD_S * 100):
         run_exclusively(play, 0.01)
-        refusals.add(play.node(2).order("fence", "node1"))
+        refusals.add(play.node(2).run_command("fence", "node1"))
     assert refusals - {"no-daemon"} == {"fence-heard", "fence-probing", "fence-answers"}
     assert running(play) == ["node1"]
 
@@ -470,7 +470,7 @@ def test_only_eligible_node_starts_the_group_once_its_disk_recovers(nodes: int, 
     play = Play(database(nodes, witnesses=witnesses))
     command(play, 2, "group-stop")
     for number in range(2, nodes - witnesses + 1):
-        play.node(number).order("standby", f"node{number}")
+        play.node(number).run_command("standby", f"node{number}")
     play.node(1).disk_full = True
     command(play, 2, "group-start")
     assert running(play) == []
@@ -483,18 +483,18 @@ def test_group_starts_although_the_disk_of_the_preferred_node_hangs() -> None:
     config = database(3)
     play = Play(replace(config, groups=(replace(config.groups[0], failback=True),)))
     command(play, 2, "group-stop")
-    play.node(1).disk_ns = 3600 * SECOND
+    play.node(1).disk_latency_ns = 3600 * SECOND
     command(play, 2, "group-start")
     daemon = play.node(1).daemon
     assert daemon is not None
-    daemon.tell(AlarmsChanged(AlarmFlag.DISK_HANGS))
+    daemon.send_events(AlarmsChanged(AlarmFlag.DISK_HANGS))
     run_exclusively(play, 3)
     assert running(play) == ["node2"]
 
 
 def test_updated_node_does_not_return_to_a_definition_that_has_a_non_exclusive_resource() -> None:
     """node2 loads the edit while node1 runs the group, so node1 must not run the database in it."""
-    config = fenceable(database(2))
+    config = with_fence_devices(database(2))
     split = replace(config, groups=(without_database(config), replace(other_group(config), weight=Weight.LIGHT)))
     play = Play(config)
     command(play, 1, "group-stop")
@@ -507,7 +507,7 @@ def test_updated_node_does_not_return_to_a_definition_that_has_a_non_exclusive_r
 
 def test_non_exclusive_group_fails_over_while_one_node_has_not_reloaded() -> None:
     """No group is exclusive, and the edit only adds a resource to each group."""
-    config = cluster(3, groups=3)
+    config = build_cluster(3, groups=3)
     play = Play(config)
     reload(play, replace(config, groups=tuple(map(extended, config.groups))), 1, 2)
     play.world.run(2)
@@ -521,7 +521,7 @@ def test_non_exclusive_group_fails_over_while_one_node_has_not_reloaded() -> Non
 @pytest.mark.parametrize("weight", Weight)
 def test_service_is_restarted_after_a_move_between_running_groups(nodes: int, witnesses: int, weight: Weight) -> None:
     """All nodes have loaded the edit. The failed service is not the one that moved."""
-    config = cluster(nodes, groups=2, witnesses=witnesses)
+    config = build_cluster(nodes, groups=2, witnesses=witnesses)
     first, second = (replace(monitored(group, 1), weight=weight) for group in config.groups)
     cache = Resource("cache", "script", "cache")
     play = Play(replace(config, groups=(replace(first, resources=(*first.resources, cache)), second)))
@@ -539,11 +539,11 @@ def test_only_eligible_node_starts_the_group_on_a_very_slow_disk(nodes: int, wit
     play = Play(database(nodes, witnesses=witnesses))
     command(play, 2, "group-stop")
     for number in range(2, nodes - witnesses + 1):
-        play.node(number).order("standby", f"node{number}")
+        play.node(number).run_command("standby", f"node{number}")
     play.world.run(2)
     machine = play.node(1)
-    machine.disk_ns = 12 * SECOND
-    assert play.node(2).order("group-start", "", GROUP) == ""
+    machine.disk_latency_ns = 12 * SECOND
+    assert play.node(2).run_command("group-start", "", GROUP) == ""
     assert machine.engine is not None and machine.daemon is not None
     state, requested, hangs = machine.engine.state, dict[int, int](), False
     for tick in range(1500):
@@ -552,7 +552,7 @@ def test_only_eligible_node_starts_the_group_on_a_very_slow_disk(nodes: int, wit
         overdue = any(seq > state.durable_seq and tick - at > 100 for seq, at in requested.items())
         if overdue != hangs:
             hangs = overdue
-            machine.daemon.tell(AlarmsChanged(AlarmFlag.DISK_HANGS if hangs else AlarmFlag(0)))
+            machine.daemon.send_events(AlarmsChanged(AlarmFlag.DISK_HANGS if hangs else AlarmFlag(0)))
         if running(play):
             break
     assert running(play) == ["node1"]

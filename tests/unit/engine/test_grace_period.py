@@ -15,18 +15,22 @@ from hbcore.api.analysis.health import evaluate_health
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MS, SECOND, ClusterConfig, FenceDevice, OnFail, ResourcePolicy
 from hbcore.model.events import Actor, CommandReceived
-from hbcore.sim.cluster.daemon import OFF_NS, Agent
-from hbcore.sim.cluster.world import Noise
-from hbcore.sim.majority_scenario import DEVICE, cluster, controlled, fenceable, watched
+from hbcore.sim.cluster.daemon import POWER_OFF_DELAY_NS, AgentBehavior
+from hbcore.sim.cluster.world import NetworkNoise
+from hbcore.sim.majority_scenario import DEVICE, build_cluster, with_fence_devices, with_ping_node, with_watchdog
 from hbcore.sim.network_faults import report_carrier
 from tests.support.engine.majority import DB, Play, database, run_exclusively, running
 from tests.support.sim.health_observer import status_of
 
 GROUP = "mysqld0"
 GRACE_S, PAST_EVERY_DELAY_S = 5, 20
-PAIR, WITNESS, THREE = (controlled(database(nodes, witnesses=count)) for nodes, count in ((2, 0), (3, 1), (3, 0)))
-FENCED = {"two nodes": fenceable(PAIR), "two and a witness": fenceable(WITNESS), "three nodes": fenceable(THREE)}
-SETUPS = {**FENCED, "two nodes, unfenced": PAIR, "watchdog": watched(WITNESS)}
+PAIR, WITNESS, THREE = (with_ping_node(database(nodes, witnesses=count)) for nodes, count in ((2, 0), (3, 1), (3, 0)))
+FENCED = {
+    "two nodes": with_fence_devices(PAIR),
+    "two and a witness": with_fence_devices(WITNESS),
+    "three nodes": with_fence_devices(THREE),
+}
+SETUPS = {**FENCED, "two nodes, unfenced": PAIR, "watchdog": with_watchdog(WITNESS)}
 
 
 def on(setups: dict[str, ClusterConfig]) -> pytest.MarkDecorator:
@@ -61,7 +65,7 @@ def assert_undisturbed(play: Play) -> None:
 def seconds_until(play: Play, condition: Callable[[], object], limit_s: float = 30) -> float:
     begun = play.world.now
     while not condition():
-        assert play.world.now - begun < limit_s * SECOND, play.judge.why()
+        assert play.world.now - begun < limit_s * SECOND, play.judge.describe_state()
         run_exclusively(play, 0.05)
     return (play.world.now - begun) / SECOND
 
@@ -71,7 +75,7 @@ def health_states(play: Play) -> set[str]:
 
 
 def unplug(play: Play, *numbers: int) -> None:
-    play.world.network.cards |= {(number - 1, DEVICE): "silent" for number in numbers}
+    play.world.network.interface_faults |= {(number - 1, DEVICE): "silent" for number in numbers}
 
 
 def with_delay(config: ClusterConfig, seconds: int) -> ClusterConfig:
@@ -104,7 +108,7 @@ def test_short_faults_cause_no_restart_and_no_fencing(config: ClusterConfig) -> 
 @every_setup
 def test_packet_loss_causes_no_restart(config: ClusterConfig) -> None:
     play = settled(config)
-    play.world.noises[0] = Noise(loss=0.2)
+    play.world.noises[0] = NetworkNoise(loss=0.2)
     run_exclusively(play, PAST_EVERY_DELAY_S)
     assert_undisturbed(play)
 
@@ -145,7 +149,7 @@ def test_unreachable_gateway_moves_the_database_after_the_grace_period(config: C
 def test_frozen_owner_is_fenced_once_after_the_grace_period(config: ClusterConfig) -> None:
     play = settled(config)
     play.node(1).freeze()
-    took_s = seconds_until(play, lambda: running(play) == ["node2"]) - OFF_NS / SECOND
+    took_s = seconds_until(play, lambda: running(play) == ["node2"]) - POWER_OFF_DELAY_NS / SECOND
     assert GRACE_S - 0.2 <= took_s <= GRACE_S + 1
     run_exclusively(play, 6)
     assert (running(play), resets(play)) == (["node2"], 1)
@@ -154,7 +158,7 @@ def test_frozen_owner_is_fenced_once_after_the_grace_period(config: ClusterConfi
 @pytest.mark.parametrize("stop_s", [0.1, 10])
 def test_unfenced_takeover_waits_for_the_isolated_owner_to_stop(stop_s: float) -> None:
     play = settled(PAIR)
-    play.node(1).agents[DB] = Agent(stop_ns=int(stop_s * SECOND))
+    play.node(1).agents[DB] = AgentBehavior(stop_ns=int(stop_s * SECOND))
     unplug(play, 1)
     assert seconds_until(play, lambda: running(play) == ["node2"]) <= 20
 
@@ -162,7 +166,7 @@ def test_unfenced_takeover_waits_for_the_isolated_owner_to_stop(stop_s: float) -
 def test_unfenced_takeover_counts_from_the_silence_of_the_machine() -> None:
     """The heartbeats fail long before the owner is isolated."""
     play = settled(PAIR)
-    play.node(1).agents[DB] = Agent(stop_ns=10 * SECOND)
+    play.node(1).agents[DB] = AgentBehavior(stop_ns=10 * SECOND)
     play.part(1)
     run_exclusively(play, 18)
     unplug(play, 1)
@@ -178,14 +182,14 @@ def test_unfenced_takeover_honours_the_longer_grace_period_of_the_owner() -> Non
 
 def test_stop_longer_than_the_allowance_is_reported() -> None:
     play = settled(replace(PAIR, timing=replace(PAIR.timing, stop_allowance_ns=SECOND)))
-    play.node(1).agents[DB] = Agent(stop_ns=2 * SECOND)
-    assert play.node(1).order("standby", "node1") == ""
+    play.node(1).agents[DB] = AgentBehavior(stop_ns=2 * SECOND)
+    assert play.node(1).run_command("standby", "node1") == ""
     seconds_until(play, lambda: running(play) == ["node2"])
     assert play.judge.counts["stop-slow"] == 1
 
 
 def test_fenced_node_that_boots_within_the_deadtime_does_not_block_the_takeover() -> None:
-    config = fenceable(PAIR)
+    config = with_fence_devices(PAIR)
     timing = replace(config.timing, keepalive_ns=SECOND, deadtime_ns=10 * SECOND, warntime_ns=5 * SECOND)
     play = Play(replace(config, timing=timing))
     seconds_until(play, lambda: running(play) == ["node1"])
@@ -200,8 +204,8 @@ def test_fenced_node_that_boots_within_the_deadtime_does_not_block_the_takeover(
 def test_slow_disks_delay_an_election_without_preventing_it(disk_ms: int) -> None:
     play = settled(WITNESS)
     for machine in play.world.machines:
-        machine.disk_ns = disk_ms * MS
-    assert play.node(1).order("standby", "node1") == ""
+        machine.disk_latency_ns = disk_ms * MS
+    assert play.node(1).run_command("standby", "node1") == ""
     assert seconds_until(play, lambda: running(play) == ["node2"]) <= 1 + 8 * disk_ms / 1000
 
 
@@ -209,7 +213,7 @@ def test_slow_disks_delay_an_election_without_preventing_it(disk_ms: int) -> Non
 def test_election_completes_as_soon_as_a_failed_disk_is_repaired(node: int) -> None:
     play = settled(WITNESS)
     play.node(node).disk_full = True
-    play.node(1).leave()
+    play.node(1).request_shutdown()
     run_exclusively(play, 3)
     assert running(play) == []
     play.node(node).disk_full = False
@@ -220,7 +224,7 @@ def test_election_completes_as_soon_as_a_failed_disk_is_repaired(node: int) -> N
 
 
 def test_watchdog_is_no_proof_for_a_node_with_a_fence_device() -> None:
-    play = settled(watched(fenceable(THREE)))
+    play = settled(with_watchdog(with_fence_devices(THREE)))
     play.world.fence_devices_fail = True
     play.node(1).pause()
     run_exclusively(play, 30)
@@ -231,8 +235,8 @@ def test_watchdog_is_no_proof_for_a_node_with_a_fence_device() -> None:
 
 @pytest.mark.parametrize("restart_after_s", [14, *(pytest.param(s, marks=pytest.mark.system) for s in (3, 9))])
 def test_restarting_hbcored_does_not_postpone_the_watchdog(restart_after_s: int) -> None:
-    play = settled(watched(THREE))
-    play.node(1).agents[DB] = Agent(hangs=frozenset({"stop"}))
+    play = settled(with_watchdog(THREE))
+    play.node(1).agents[DB] = AgentBehavior(hanging=frozenset({"stop"}))
     unplug(play, 1)
     run_exclusively(play, restart_after_s)
     play.node(1).kill_pulse()
@@ -253,25 +257,25 @@ def test_owner_that_receives_nothing_is_fenced(config: ClusterConfig) -> None:
 
 
 def test_owner_that_receives_nothing_gives_up_a_non_exclusive_group() -> None:
-    play = Play(controlled(cluster(2)))
+    play = Play(with_ping_node(build_cluster(2)))
     play.world.network.firewalled.add(0)
     play.run(10)
     assert play.owners() == ["node2"]
 
 
 def test_lost_heartbeats_and_lost_gateway_do_not_stop_a_non_exclusive_group() -> None:
-    play = Play(controlled(cluster(2)))
+    play = Play(with_ping_node(build_cluster(2)))
     play.part(1)
     play.world.network.ping_down = True
     play.run(10)
-    assert (play.owners(), play.judge.gaps) == (["node1"], [])
+    assert (play.owners(), play.judge.downtimes) == (["node1"], [])
 
 
 @with_fencing
 def test_failed_stop_leads_to_fencing(config: ClusterConfig) -> None:
     play = settled(config)
-    play.node(1).agents[DB] = Agent(fails=frozenset({"stop"}))
-    assert play.node(1).order("standby", "node1") == ""
+    play.node(1).agents[DB] = AgentBehavior(failing=frozenset({"stop"}))
+    assert play.node(1).run_command("standby", "node1") == ""
     seconds_until(play, lambda: running(play) == ["node2"], 10)
     run_exclusively(play, 6)
     assert (running(play), resets(play)) == (["node2"], 1)
@@ -279,10 +283,10 @@ def test_failed_stop_leads_to_fencing(config: ClusterConfig) -> None:
 
 @pytest.mark.parametrize("fault", ["standby left", "witness left"])
 def test_failed_stop_does_not_fence_an_indispensable_node(fault: str) -> None:
-    play = settled(fenceable(WITNESS))
-    play.node(1).agents[DB] = Agent(fails=frozenset({"stop"}))
-    assert play.node(1).order("standby", "node1") == ""
-    play.node(2 if fault == "standby left" else 3).leave()
+    play = settled(with_fence_devices(WITNESS))
+    play.node(1).agents[DB] = AgentBehavior(failing=frozenset({"stop"}))
+    assert play.node(1).run_command("standby", "node1") == ""
+    play.node(2 if fault == "standby left" else 3).request_shutdown()
     run_exclusively(play, 15)
     assert (running(play), resets(play)) == (["node1"], 0)
 
@@ -302,11 +306,11 @@ def test_unsent_fence_is_cancelled_when_the_stop_succeeds() -> None:
     (group,) = THREE.groups
     impatient = tuple(replace(resource, policy=ResourcePolicy(stop_ns=SECOND)) for resource in group.resources)
     play = settled(with_delay(replace(THREE, groups=(replace(group, resources=impatient),)), 6))
-    play.node(1).agents[DB] = Agent(hangs=frozenset({"stop"}))
-    assert play.node(1).order("standby", "node1") == ""
+    play.node(1).agents[DB] = AgentBehavior(hanging=frozenset({"stop"}))
+    assert play.node(1).run_command("standby", "node1") == ""
     seconds_until(play, lambda: play.judge.counts["fencing-stop-failed"])
     play.node(1).kernel.services.discard(DB)
-    assert play.node(1).order("group-clear", "", GROUP) == ""
+    assert play.node(1).run_command("group-clear", "", GROUP) == ""
     run_exclusively(play, 10)
     assert (running(play), resets(play)) == (["node2"], 0)
 
@@ -316,7 +320,7 @@ def test_nothing_starts_on_a_node_while_its_fence_is_in_flight(config: ClusterCo
     play = settled(config)
     play.node(1).freeze()
     seconds_until(play, lambda: play.judge.counts["fencing"])
-    play.node(1).services_die()
+    play.node(1).kill_services()
     play.node(1).thaw()
     run_exclusively(play, 0.3)
     play.node(1).kill_daemon()  # its successor finds the database stopped
@@ -337,7 +341,7 @@ def test_unsent_fence_is_cancelled_when_the_fencer_loses_quorum() -> None:
 
 
 def test_two_nodes_that_have_stopped_everything_do_not_fence_each_other() -> None:
-    play = settled(fenceable(PAIR))
+    play = settled(with_fence_devices(PAIR))
     play.world.network.switches_down.add(DEVICE)
     play.part(1)
     run_exclusively(play, 10)
@@ -347,30 +351,30 @@ def test_two_nodes_that_have_stopped_everything_do_not_fence_each_other() -> Non
 
 
 def test_standby_without_carrier_does_not_fence_the_owner() -> None:
-    play = settled(fenceable(database(2)))  # without a ping node
-    play.world.network.cards[1, DEVICE] = "down"
+    play = settled(with_fence_devices(database(2)))  # without a ping node
+    play.world.network.interface_faults[1, DEVICE] = "down"
     report_carrier(play.node(2), DEVICE)
     run_exclusively(play, 8)
     assert_undisturbed(play)
 
 
 def test_gateway_that_fails_with_the_owner_does_not_prevent_the_takeover() -> None:
-    play = settled(fenceable(WITNESS))
+    play = settled(with_fence_devices(WITNESS))
     play.world.network.ping_down = True
     play.node(1).power_off()
     seconds_until(play, lambda: running(play) == ["node2"], 8)
 
 
 def test_node_fenced_under_forced_quorum_stays_off() -> None:
-    play = settled(fenceable(THREE))
-    play.node(3).leave()
+    play = settled(with_fence_devices(THREE))
+    play.node(3).request_shutdown()
     run_exclusively(play, 1)
     unplug(play, 1)
     run_exclusively(play, 3)
-    assert play.node(2).order("force-quorum") == ""
+    assert play.node(2).run_command("force-quorum") == ""
     daemon = play.node(2).daemon
     assert daemon is not None
-    daemon.tell(
+    daemon.send_events(
         CommandReceived(
             1, daemon.engine.plan(play.node(2).now, Command(CommandVerb.FENCE, "node3", device=True)), Actor()
         )
@@ -388,8 +392,8 @@ def test_five_nodes_choose_one_fencer() -> None:
 
 
 def test_owner_is_fenced_when_its_last_link_fails_long_after_the_others() -> None:
-    play = settled(fenceable(WITNESS))
-    play.world.network.beats_cut |= {(DEVICE, 0, 1), (DEVICE, 1, 0)}
+    play = settled(with_fence_devices(WITNESS))
+    play.world.network.heartbeats_cut |= {(DEVICE, 0, 1), (DEVICE, 1, 0)}
     run_exclusively(play, 8)
     play.node(1).freeze()
     assert seconds_until(play, lambda: running(play) == ["node2"]) >= GRACE_S
@@ -400,10 +404,10 @@ def test_node_that_answers_cannot_be_confirmed_off(config: ClusterConfig) -> Non
     play = settled(config)
     play.part(1)
     run_exclusively(play, 2)
-    assert play.node(2).order("fence", "node1") == "fence-answers"
+    assert play.node(2).run_command("fence", "node1") == "fence-answers"
     play.node(1).power_off()
     run_exclusively(play, 2)
-    assert play.node(2).order("fence", "node1") == ""
+    assert play.node(2).run_command("fence", "node1") == ""
     seconds_until(play, lambda: running(play) == ["node2"], 2)
 
 
@@ -415,7 +419,7 @@ def test_rebooted_nodes_cannot_confirm_off_an_owner_that_answers(config: Cluster
         play.node(number).power_off()
         play.node(number).boot()
     run_exclusively(play, 14)
-    assert play.node(2).order("fence", "node1") == "fence-answers"
+    assert play.node(2).run_command("fence", "node1") == "fence-answers"
     status = status_of(play.node(2))
     assert status is not None
     assert (status.groups[0].state, status.groups[0].node, evaluate_health(status).state) == (
@@ -425,7 +429,7 @@ def test_rebooted_nodes_cannot_confirm_off_an_owner_that_answers(config: Cluster
     )
     play.node(1).power_off()
     run_exclusively(play, 3)
-    assert play.node(2).order("fence", "node1") == ""
+    assert play.node(2).run_command("fence", "node1") == ""
     seconds_until(play, lambda: running(play) == ["node2"], 2)
 
 
@@ -436,8 +440,8 @@ def test_rebooted_node_cannot_force_quorum_while_the_owner_answers(config: Clust
     play.node(2).power_off()
     play.node(2).boot()
     run_exclusively(play, 14)
-    assert play.node(2).order("force-quorum") == "force-node-answers"
-    assert play.node(2).order("fence", "node1") == "fence-answers"
+    assert play.node(2).run_command("force-quorum") == "force-node-answers"
+    assert play.node(2).run_command("fence", "node1") == "fence-answers"
 
 
 # -- Failure expiry and failback ---------------------------------------------------------------------------------------
@@ -446,8 +450,8 @@ def test_rebooted_node_cannot_force_quorum_while_the_owner_answers(config: Clust
 @both_policies
 def test_failed_move_is_not_repeated(config: ClusterConfig) -> None:
     play = settled(config)
-    play.node(2).agents[DB] = Agent(fails=frozenset({"start"}))
-    assert play.node(1).order("group-move", "node2", GROUP) == ""
+    play.node(2).agents[DB] = AgentBehavior(failing=frozenset({"start"}))
+    assert play.node(1).run_command("group-move", "node2", GROUP) == ""
     run_exclusively(play, 35)  # past two backoff periods
     assert (len(running(play)), play.judge.counts["start-failed"], play.judge.counts["moving"]) == (1, 1, 1)
 
@@ -455,11 +459,11 @@ def test_failed_move_is_not_repeated(config: ClusterConfig) -> None:
 @both_policies
 def test_health_warns_until_a_start_failure_expires(config: ClusterConfig) -> None:
     play = settled(config)
-    play.node(2).agents[DB] = Agent(fails=frozenset({"start"}))
-    assert play.node(1).order("group-move", "node2", GROUP) == ""
+    play.node(2).agents[DB] = AgentBehavior(failing=frozenset({"start"}))
+    assert play.node(1).run_command("group-move", "node2", GROUP) == ""
     run_exclusively(play, 15)  # past the backoff
     assert health_states(play) == {"warning"}
-    assert play.node(1).order("group-clear", "", GROUP) == ""
+    assert play.node(1).run_command("group-clear", "", GROUP) == ""
     run_exclusively(play, 2)
     assert health_states(play) == {"ok"}
 
@@ -468,8 +472,8 @@ def test_health_warns_until_a_start_failure_expires(config: ClusterConfig) -> No
 def test_failed_nodes_are_retried_with_backoff(config: ClusterConfig) -> None:
     play = settled(config)
     for machine in play.world.machines:
-        machine.agents[DB] = Agent(fails=frozenset({"start"}))
-    play.node(1).services_die()
+        machine.agents[DB] = AgentBehavior(failing=frozenset({"start"}))
+    play.node(1).kill_services()
     play.node(1).kill_daemon()
     run_exclusively(play, 25)
     assert play.judge.counts["start-failed"] == 2 * len(config.nodes)  # at once, and after 10 s
@@ -488,8 +492,8 @@ def test_node_whose_monitor_failed_once_is_used_again_as_the_last_resort(config:
         seconds_until(play, lambda: running(play))
         run_exclusively(play, 2)  # a status is trusted only after it has reported "running"
         assert running(play) == [f"node{number}"]
-        machine.services_die()
-    machine.agents[DB] = Agent(fails=frozenset({"start"}))  # the last node does not recover
+        machine.kill_services()
+    machine.agents[DB] = AgentBehavior(failing=frozenset({"start"}))  # the last node does not recover
     seconds_until(play, lambda: running(play))
     run_exclusively(play, PAST_EVERY_DELAY_S)
     assert running(play) == ["node1"]
@@ -500,7 +504,7 @@ def test_failback_waits_until_the_failure_has_expired(config: ClusterConfig) -> 
     (group,) = config.groups
     resources = tuple(replace(resource, policy=ResourcePolicy(forget_ns=15 * SECOND)) for resource in group.resources)
     config = replace(config, groups=(replace(group, resources=resources, failback=True),))
-    play = Play(config, lambda play: play.node(1).agents.update({DB: Agent(fails=frozenset({"start"}))}))
+    play = Play(config, lambda play: play.node(1).agents.update({DB: AgentBehavior(failing=frozenset({"start"}))}))
     seconds_until(play, lambda: running(play) == ["node2"])
     play.node(1).agents.clear()
     assert seconds_until(play, lambda: running(play) == ["node1"]) >= 13
@@ -508,7 +512,7 @@ def test_failback_waits_until_the_failure_has_expired(config: ClusterConfig) -> 
 
 @pytest.mark.parametrize("nodes", [2, 3])
 def test_failback_backs_off_and_ends_whatever_displaces_the_group(nodes: int) -> None:
-    play = Play(controlled(cluster(nodes)))
+    play = Play(with_ping_node(build_cluster(nodes)))
     waits_s = []
     for _ in range(3):
         play.world.network.pings_cut.add(0)

@@ -6,8 +6,8 @@ import pytest
 
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.schema import ClusterStatus
-from hbcore.sim.cluster.machine import Snapshot
-from hbcore.sim.majority_scenario import controlled, fenceable
+from hbcore.sim.cluster.machine import MachineSnapshot
+from hbcore.sim.majority_scenario import with_fence_devices, with_ping_node
 from tests.support.engine.majority import Play, database, run_exclusively, running
 from tests.support.sim.health_observer import status_of
 
@@ -19,12 +19,12 @@ pytestmark = pytest.mark.system
 @pytest.fixture(params=[(2, 0), (3, 1), (3, 0)], ids=["two nodes", "two and a witness", "three nodes"])
 def play(request: pytest.FixtureRequest) -> Play:
     nodes, witnesses = request.param
-    play = Play(fenceable(controlled(database(nodes, witnesses=witnesses))))
+    play = Play(with_fence_devices(with_ping_node(database(nodes, witnesses=witnesses))))
     assert running(play) == ["node1"]
     return play
 
 
-def take_snapshot(play: Play, node: int) -> Snapshot:
+def take_snapshot(play: Play, node: int) -> MachineSnapshot:
     snapshot = play.node(node).take_snapshot()
     assert snapshot is not None
     return snapshot
@@ -65,7 +65,7 @@ def test_node_restored_to_an_earlier_boot_is_heard_again(play: Play) -> None:
 def test_restored_former_owner_stops_its_database(play: Play, rebooted: bool) -> None:
     """The snapshot contains a running database, so the overlap cannot be prevented (protection gap H5)."""
     snapshot = take_snapshot(play, 1)
-    assert play.node(1).order("group-move", "node2", "mysqld0") == ""
+    assert play.node(1).run_command("group-move", "node2", "mysqld0") == ""
     play.world.run(5)
     if rebooted:
         play.node(1).power_off()

@@ -14,10 +14,10 @@ from hbcore.model.config import SECOND, ClusterConfig, Timing
 from hbcore.model.effects import StoredState
 from hbcore.model.events import WallClockRead
 from hbcore.model.timing import PROFILES
-from hbcore.sim.cluster.daemon import UNIX
-from hbcore.sim.cluster.world import Noise
-from hbcore.sim.fault_spec import Fault
-from hbcore.sim.faults import strike
+from hbcore.sim.cluster.daemon import UNIX_OFFSET_NS
+from hbcore.sim.cluster.world import NetworkNoise
+from hbcore.sim.fault_spec import FaultSpec
+from hbcore.sim.faults import inject
 from tests.support.engine.active_active import HOME, active, comes, held, once, stays, up
 from tests.support.engine.two_nodes import Duo
 
@@ -64,10 +64,10 @@ def test_e10_heartbeats_are_cut_for_longer_but_the_addresses_still_answer(ways: 
 def test_e10_a_node_that_is_cut_off_lets_go_and_has_its_own_again_after_the_heal(card: str) -> None:
     """The outage is bounded on both ends, and never two serve."""
     duo = up()
-    duo.world.network.cards[0, "eth0"] = card
+    duo.world.network.interface_faults[0, "eth0"] = card
     assert comes(duo, NONE, ALL, 3) < 2
     stays(duo, NONE, ALL, 5)
-    duo.world.network.cards.clear()
+    duo.world.network.interface_faults.clear()
     assert comes(duo, *HOME, 5) < 3
     stays(duo, *HOME, 3)
     once(duo)
@@ -84,8 +84,8 @@ def test_e10_a_split_that_nobody_can_see_is_over_within_two_beats_of_the_heal_an
     healed = duo.now
     for _ in range(30):
         duo.run(0.01)
-        duo.judge.look()
-    assert {overlap.hole for overlap in duo.judge.overlaps} == {SPLIT}
+        duo.judge.observe()
+    assert {overlap.gap for overlap in duo.judge.overlaps} == {SPLIT}
     took = [(overlap.until_ns - healed) / SECOND for overlap in duo.judge.overlaps]
     assert all(0 < seconds < 0.25 for seconds in took), took
     for box in duo.boxes:
@@ -145,7 +145,7 @@ def test_e12_it_flaps_for_less_than_two_keepalives(ms: int) -> None:
 @pytest.mark.parametrize("number", [0, 1])
 def test_e15_a_clock_that_is_set_moves_nothing_and_loses_nobody(number: int, hours: int) -> None:
     duo = up()
-    duo.step(number, WallClockRead(UNIX + duo.now + hours * 3600 * SECOND))
+    duo.step(number, WallClockRead(UNIX_OFFSET_NS + duo.now + hours * 3600 * SECOND))
     stays(duo, *HOME, 3)
     assert not moved(duo) and not any("peer-lost" in box.codes() for box in duo.boxes)
     duo.power_off(1 - number)
@@ -159,7 +159,7 @@ def lossy(configuration: ClusterConfig, seconds: float) -> tuple[Duo, dict[str, 
     duo.boot(1)
     comes(duo, *HOME, 20)
     duo.run(2 * configuration.timing.deadtime_ns / SECOND)
-    duo.world.noises[0] = Noise(loss=0.3)
+    duo.world.noises[0] = NetworkNoise(loss=0.3)
     gaps: dict[str, list[int]] = {name: [0] for name in ALL}
     for _ in range(int(seconds * 50)):
         duo.run(0.02)
@@ -192,7 +192,7 @@ def test_e15_what_was_recorded_is_sent_again_and_revives_nobody() -> None:
     duo.power_off(0)
     comes(duo, NONE, ALL, 2)
     for _ in range(20):
-        strike(duo.world, Fault(0, "replay", 1))
+        inject(duo.world, FaultSpec(0, "replay", 1))
         duo.run(0.05)
     stays(duo, NONE, ALL, 1)
     assert "peer-two-way" not in duo.boxes[1].codes()[duo.boxes[1].codes().index("taken-over") :]
@@ -202,7 +202,7 @@ def test_e15_a_node_whose_incarnation_is_lower_is_taken_once_its_old_life_is_sil
     """Its clock was far ahead, and it was reinstalled. heartbeat called that a replay attack, for ever."""
     duo = Duo(active())
     kernel = duo.boxes[0].machine.kernel
-    kernel.incarnation = UNIX // SECOND + 10**8
+    kernel.incarnation = UNIX_OFFSET_NS // SECOND + 10**8
     duo.boot(0)
     duo.boot(1)
     comes(duo, *HOME)

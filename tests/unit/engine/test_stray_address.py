@@ -5,14 +5,14 @@ from __future__ import annotations
 import pytest
 
 from hbcore.model.config import SECOND
-from hbcore.sim.cluster.daemon import Agent
-from hbcore.sim.cluster.machine import Machine
+from hbcore.sim.cluster.daemon import AgentBehavior
+from hbcore.sim.cluster.machine import SimMachine
 from tests.support.engine.majority import DB, Play, database, run_exclusively, running
 
 GROUP = "mysqld0"
 
 
-def start_by_hand(machine: Machine) -> None:
+def start_by_hand(machine: SimMachine) -> None:
     assert machine.daemon is not None
     machine.kernel.addresses.update(machine.world.ips[GROUP])
     machine.kernel.services.add(DB)
@@ -26,7 +26,7 @@ def play(request: pytest.FixtureRequest) -> Play:
 
 
 def stop_group(play: Play) -> None:
-    assert play.node(1).order("group-stop", group=GROUP) == ""
+    assert play.node(1).run_command("group-stop", group=GROUP) == ""
     play.run(2)  # past the hold-off, so that node1 starts the group again
 
 
@@ -34,15 +34,15 @@ def test_copy_of_a_stopped_group_is_stopped_before_the_group_starts(play: Play) 
     stop_group(play)
     start_by_hand(play.node(2))
     play.world.run(1)
-    assert play.node(1).order("group-start", group=GROUP) == ""
+    assert play.node(1).run_command("group-start", group=GROUP) == ""
     run_exclusively(play, 2)
     assert running(play) == ["node1"]
 
 
 def test_copy_is_stopped_while_the_owner_is_starting(play: Play) -> None:
     stop_group(play)
-    play.node(1).agents[DB] = Agent(start_ns=2 * SECOND)
-    assert play.node(1).order("group-start", group=GROUP) == ""
+    play.node(1).agents[DB] = AgentBehavior(start_ns=2 * SECOND)
+    assert play.node(1).run_command("group-start", group=GROUP) == ""
     play.run(0.2)
     start_by_hand(play.node(2))
     play.world.run(5)

@@ -19,11 +19,11 @@ from hbcore.admin.explain.drill_scenario import scene
 from hbcore.cli.diagnose.drill import Sum, _text
 from hbcore.config.load import load_config
 from hbcore.model.config import MS, SECOND, ClusterConfig
-from hbcore.sim.fault_spec import Fault
-from hbcore.sim.invariants.checker import Judge
-from hbcore.sim.run import bound_ns, build, run
-from hbcore.sim.scenario import HEAL_NS, Plan, plan
-from hbcore.sim.shrink import shrink
+from hbcore.sim.fault_spec import FaultSpec
+from hbcore.sim.invariants.checker import InvariantChecker
+from hbcore.sim.run import build_world, run_plan, settle_limit_ns
+from hbcore.sim.scenario import REPAIR_AT_NS, RunPlan, draw_plan
+from hbcore.sim.shrink import shrink_plan
 from tests.support.config.invalid_configs import BASE, write
 from tests.support.forking import run_module
 from tests.support.paths import ROOT
@@ -88,13 +88,13 @@ def loaded(tmp_path: Path, files: dict[str, str]) -> ClusterConfig:
     return config
 
 
-def drawn(config: ClusterConfig, capable: tuple[bool, bool] = (True, True)) -> list[Fault]:
-    return [fault for seed in range(100) for fault in plan(seed, config, capable).faults]
+def drawn(config: ClusterConfig, capable: tuple[bool, bool] = (True, True)) -> list[FaultSpec]:
+    return [fault for seed in range(100) for fault in draw_plan(seed, config, capable).faults]
 
 
 def test_faults_strike_the_networks_of_this_cluster(tmp_path: Path) -> None:
     config = loaded(tmp_path, TWO_WIRES)
-    assert build(plan(0, config), Judge()).network.service == "ens3"
+    assert build_world(draw_plan(0, config), InvariantChecker()).network.service_interface == "ens3"
     struck = {fault.device for fault in drawn(config) if fault.kind in ("card", "flap", "switch", "pair")}
     assert struck == {"ens3", "ens4"}
 
@@ -117,8 +117,8 @@ def test_faults_are_told_of_the_machine_they_strike(tmp_path: Path) -> None:
     swapped = {**BASE, "ha.cf": BASE["ha.cf"].replace("node node1\nnode node2", "node node2\nnode node1")}
     config = loaded(tmp_path, swapped)
     assert config.nodes == ("node2", "node1")
-    one = plan(0, config)
-    machines = build(one, Judge()).machines
+    one = draw_plan(0, config)
+    machines = build_world(one, InvariantChecker()).machines
     assert one.faults
     for fault, told in zip(one.faults, drill_transcript.faults(one), strict=True):
         assert machines[fault.node].name in told.split()
@@ -175,18 +175,18 @@ def test_a_second_service_network_is_said_not_to_be_one(tmp_path: Path) -> None:
 
 
 def test_an_outage_that_only_the_healing_ends_is_measured(tmp_path: Path) -> None:
-    both_off = tuple(Fault(40 * SECOND, "power", node) for node in (0, 1))
-    one = Plan(0, loaded(tmp_path, BASE), faults=both_off)
-    outages = [o for o in run(one, measured=True).outages if o.unplanned]
+    both_off = tuple(FaultSpec(40 * SECOND, "power", node) for node in (0, 1))
+    one = RunPlan(0, loaded(tmp_path, BASE), faults=both_off)
+    outages = [o for o in run_plan(one, measure_outages=True).outages if o.unplanned]
     assert {o.group for o in outages} == {"192.168.100.100", "192.168.100.101"}
     for outage in outages:
-        assert outage.open and abs(outage.length_ns - (HEAL_NS - 40 * SECOND)) < 20 * MS
+        assert outage.unresolved and abs(outage.duration_ns - (REPAIR_AT_NS - 40 * SECOND)) < 20 * MS
 
 
 def test_two_owners_are_two_as_long_as_they_are(tmp_path: Path) -> None:
     """Also where only the healing ended it: hole H3, no ping node, and the nodes cannot reach each other."""
     alone = {**BASE, "ha.cf": BASE["ha.cf"].replace("ping", "# ping")}
-    result = run(Plan(0, loaded(tmp_path, alone), faults=(Fault(60 * SECOND, "pair", 0, "eth0"),)))
+    result = run_plan(RunPlan(0, loaded(tmp_path, alone), faults=(FaultSpec(60 * SECOND, "pair", 0, "eth0"),)))
     lengths = [o.until_ns - o.from_ns for o in result.overlaps]
     assert lengths and all(13 * SECOND < length < 17 * SECOND for length in lengths), lengths
 
@@ -197,11 +197,11 @@ def test_a_slow_cluster_is_given_as_much_more_time(tmp_path: Path) -> None:
     slow = "".join(line + "\n" for line in dict.fromkeys(slow.splitlines()))
     config = loaded(tmp_path, {**BASE, "ha.cf": slow})
     assert config.timing.deadtime_ns == 30 * SECOND
-    one = plan(3, config)
-    assert (one.pace, one.length_ns, one.heal_ns) == (10, 1200 * SECOND, 750 * SECOND)
-    assert any(fault.at_ns > 75 * SECOND for n in range(5) for fault in plan(n, config).faults)
-    off = Plan(0, config, faults=(Fault(200 * SECOND, "power", 0),), pace=one.pace)
-    assert run(off).counts["takeovers"] == 1
+    one = draw_plan(3, config)
+    assert (one.time_scale, one.duration_ns, one.repair_ns) == (10, 1200 * SECOND, 750 * SECOND)
+    assert any(fault.at_ns > 75 * SECOND for n in range(5) for fault in draw_plan(n, config).faults)
+    off = RunPlan(0, config, faults=(FaultSpec(200 * SECOND, "power", 0),), time_scale=one.time_scale)
+    assert run_plan(off).counts["takeovers"] == 1
 
 
 def test_where_nobody_took_over_that_is_said(tmp_path: Path) -> None:
@@ -239,7 +239,7 @@ def test_what_cannot_be_written_is_one_sentence(tmp_path: Path) -> None:
 def test_figures_are_those_of_all_runs_and_the_same_each_time(tmp_path: Path) -> None:
     directory = write(tmp_path / "ha.d", BASE)
     one, other = (json.loads(drill(directory, "--seeds", "3", "--json").stdout) for _ in range(2))
-    bounds = [bound_ns(plan(seed, load_config(directory).config)) / MS for seed in range(3)]
+    bounds = [settle_limit_ns(draw_plan(seed, load_config(directory).config)) / MS for seed in range(3)]
     assert one["bound_ms"] == max(bounds) > bounds[0]
     assert one["runs"] == 3 and one["simulated_s"] == 360 and one["broken"] == []
     assert {**one, "speed": 0} == {**other, "speed": 0}
@@ -248,15 +248,15 @@ def test_figures_are_those_of_all_runs_and_the_same_each_time(tmp_path: Path) ->
 def test_a_light_group_without_a_guard_is_where_its_address_answers(tmp_path: Path) -> None:
     """Its service goes on for a while where pulse took the address off, and that is no second owner."""
     unguarded = {**BASE, "hbcore.yaml": "schema: 1\nguard: off\n"}
-    hangs = (Fault(15 * SECOND, "hang", 0, "eth0", 20 * SECOND),)
-    result = run(Plan(0, loaded(tmp_path, unguarded), faults=hangs))
-    assert result.counts["losses"] and not result.overlaps and result.good
+    hangs = (FaultSpec(15 * SECOND, "hang", 0, "eth0", 20 * SECOND),)
+    result = run_plan(RunPlan(0, loaded(tmp_path, unguarded), faults=hangs))
+    assert result.counts["losses"] and not result.overlaps and result.passed
 
 
 def test_what_does_not_fail_again_is_not_shrunk(tmp_path: Path) -> None:
-    one = plan(1, loaded(tmp_path, BASE))
-    assert one.faults and run(one).good
-    assert shrink(one) == one
+    one = draw_plan(1, loaded(tmp_path, BASE))
+    assert one.faults and run_plan(one).passed
+    assert shrink_plan(one) == one
 
 
 # -- on a node that serves ---------------------------------------------------------------------------------------------

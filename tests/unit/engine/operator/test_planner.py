@@ -172,8 +172,8 @@ def test_nobody_waits_for_the_word_of_a_node_that_died_before_it_stopped() -> No
 def test_what_is_forgotten_or_lifted_does_not_hide_what_is_in_the_way_behind_it() -> None:
     duo = in_state("web fails on node1")
     machine = duo.world.machines[0]
-    told = [GroupEnvironment(name, "eth0", machine.base, PING, "script-missing-here") for name in ("web", "job")]
-    machine.tell(InterfacesRead((InterfaceInfo(machine.mac, machine.base),), tuple(told)))
+    told = [GroupEnvironment(name, "eth0", machine.base_ip, PING, "script-missing-here") for name in ("web", "job")]
+    machine.send_event(InterfacesRead((InterfaceInfo(machine.mac, machine.base_ip),), tuple(told)))
     assert machine.engine is not None
     plan = machine.engine.plan(machine.now, Command(CommandVerb("group-clear"), "", "web"))
     assert [(line.kind, line.code) for line in plan.steps][-1] == ("blocked", "script-missing-here")

@@ -12,8 +12,8 @@ from hbcore.engine.operator.postconditions import POSTCONDITIONS, PendingCommand
 from hbcore.model.commands import PREVIEW_ONLY, Command, CommandVerb
 from hbcore.model.config import SECOND, FenceDevice
 from hbcore.model.events import Actor, CommandReceived, FenceFinished, Tick
-from hbcore.sim.cluster.machine import Machine
-from hbcore.sim.majority_scenario import fenceable
+from hbcore.sim.cluster.machine import SimMachine
+from hbcore.sim.majority_scenario import with_fence_devices
 from tests.support.engine.majority import Play, database
 from tests.support.engine.plan_states import A, B, at, in_state, two_groups
 from tests.support.engine.single_node import owner
@@ -30,12 +30,12 @@ TRANSPORTS = {"stdio", "receive"}
 PACEMAKER_ONLY = {"maintenance on", "maintenance off", *(f"group {verb}" for verb in parser.PACEMAKERS)}
 
 
-def execute(machine: Machine, verb: str, node: str = "", group: str = "") -> PendingCommand:
+def execute(machine: SimMachine, verb: str, node: str = "", group: str = "") -> PendingCommand:
     assert machine.engine is not None
     plan = machine.engine.plan(machine.now, Command(CommandVerb(verb), node, group))
     assert not plan.refused
     ticket = machine.now
-    machine.tell(CommandReceived(ticket, plan, Actor(0, name="root")))
+    machine.send_event(CommandReceived(ticket, plan, Actor(0, name="root")))
     return machine.engine.pending_commands[ticket]
 
 
@@ -175,11 +175,11 @@ def test_fence_of_an_idle_node_waits_for_the_device(error: str, expected: tuple[
 
 
 def test_fence_succeeds_if_the_node_reboots_within_the_deadtime() -> None:
-    config = fenceable(database(2))
+    config = with_fence_devices(database(2))
     play = Play(replace(config, timing=replace(config.timing, deadtime_ns=10 * SECOND, initdead_ns=20 * SECOND)))
     machine = play.node(1)
     assert machine.engine is not None
-    assert machine.order("fence", "node2", device=True) == ""
+    assert machine.run_command("fence", "node2", device=True) == ""
     play.world.run(6)
     (command,) = machine.engine.pending_commands.values()
     assert result(command) == ("done", set())

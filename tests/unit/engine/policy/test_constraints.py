@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.config import ClusterConfig
-from hbcore.sim.majority_scenario import cluster
+from hbcore.sim.majority_scenario import build_cluster
 from tests.support.engine.majority import Play
 
 SIZES = pytest.mark.parametrize("nodes", [2, 3])
@@ -16,7 +16,7 @@ WEB, DB = "httpd1", "httpd0"  # their homes are node2 and node1
 
 def related(nodes: int, **relations: tuple[str, ...]) -> ClusterConfig:
     """The second group says this of the first."""
-    config = cluster(nodes, 2)
+    config = build_cluster(nodes, 2)
     first, second = config.groups
     return replace(config, groups=(first, replace(second, **relations)))
 
@@ -53,7 +53,7 @@ def test_a_plan_names_those_that_follow(nodes: int) -> None:
     assert [(line.subject, line.to) for line in moved.steps if line.kind == "move"] == [(DB, "node2"), (WEB, "node2")]
     off = plan(play, 2, Command(CommandVerb.IF_OFF, "node1"))
     assert [(line.subject, line.to) for line in off.steps] == [(DB, "node2"), (WEB, "node2")]
-    assert play.node(1).order("standby", "node1") == ""
+    assert play.node(1).run_command("standby", "node1") == ""
     play.run(5)
     assert (play.owners(DB), play.owners(WEB)) == (["node2"], ["node2"])
 
@@ -71,11 +71,11 @@ def test_it_keeps_apart_as_long_as_another_node_can_take_it(nodes: int) -> None:
     play = begun(related(nodes, apart=(DB,)))
     assert (play.owners(DB), play.owners(WEB)) == (["node1"], ["node2"])
     for number in range(2, nodes + 1):
-        play.node(number).leave()
+        play.node(number).request_shutdown()
         play.run(3)
     alone = ["node1"] if nodes == 2 else []
     assert (play.owners(DB), play.owners(WEB)) == (alone, alone)
-    play.node(2).start_ours()
+    play.node(2).start_hbcored()
     play.run(10)
     assert (play.owners(DB), play.owners(WEB)) == (["node1"], ["node2"])
 
@@ -91,14 +91,14 @@ def test_neither_of_them_starts_beside_the_other_while_a_node_is_free() -> None:
 def test_it_starts_after_the_other_one_and_is_not_stopped_with_it(nodes: int) -> None:
     play = begun(related(nodes, after=(DB,)))
     assert (play.owners(DB), play.owners(WEB)) == (["node1"], ["node2"])
-    assert play.node(1).order("group-stop", "", DB) == ""
+    assert play.node(1).run_command("group-stop", "", DB) == ""
     play.run(3)
     assert (play.owners(DB), play.owners(WEB)) == ([], ["node2"])
-    assert play.node(2).order("group-stop", "", WEB) == ""
+    assert play.node(2).run_command("group-stop", "", WEB) == ""
     play.run(3)
-    assert play.node(2).order("group-start", "", WEB) == ""
+    assert play.node(2).run_command("group-start", "", WEB) == ""
     play.run(5)
     assert play.owners(WEB) == [], "it waits"
-    assert play.node(1).order("group-start", "", DB) == ""
+    assert play.node(1).run_command("group-start", "", DB) == ""
     play.run(5)
     assert (play.owners(DB), play.owners(WEB)) == (["node1"], ["node2"])

@@ -6,14 +6,14 @@ import pytest
 
 from hbcore.daemon.api.status import Extra, snapshot
 from hbcore.model.config import MANUAL_TAKEOVER, SECOND
-from hbcore.sim.majority_scenario import cluster, waiting
+from hbcore.sim.majority_scenario import build_cluster, with_takeover_delay
 from tests.support.engine.majority import Play
 from tests.support.engine.two_nodes import Duo, config
 
 
 def pair(takeover_ns: int = MANUAL_TAKEOVER) -> Duo:
     """node1 runs the group."""
-    duo = Duo(waiting(config(), takeover_ns))
+    duo = Duo(with_takeover_delay(config(), takeover_ns))
     for number in (0, 1):
         duo.boot(number)
     duo.until(lambda: duo.where() == (0,))
@@ -102,7 +102,7 @@ def test_a_node_that_restarts_alone_does_not_take_what_the_other_had() -> None:
 
 
 def test_where_a_majority_decides_all_nodes_wait_and_any_takes_the_order() -> None:
-    play = Play(waiting(cluster(5, witnesses=1)))
+    play = Play(with_takeover_delay(build_cluster(5, witnesses=1)))
     play.node(4).power_off()
     play.node(1).power_off()
     play.run(5)
@@ -110,22 +110,22 @@ def test_where_a_majority_decides_all_nodes_wait_and_any_takes_the_order() -> No
     play.node(4).boot()
     play.run(5)
     assert play.owners() == [], "a node that was off knows it, too"
-    assert play.node(5).order("group-start", "", "httpd0") == ""
+    assert play.node(5).run_command("group-start", "", "httpd0") == ""
     play.run(1)
     assert play.owners() == ["node2"]
-    assert play.node(2).order("standby", "node2") == ""
+    assert play.node(2).run_command("standby", "node2") == ""
     play.run(1)
     assert play.owners() == ["node3"], "a planned move does not wait, although the first owner is still lost"
     assert all(machine.engine.state.overrides.max_version < 10 for machine in play.world.machines if machine.engine)
 
 
 def test_where_a_majority_decides_the_owner_gets_it_back() -> None:
-    play = Play(waiting(cluster(3)))
-    assert play.node(1).order("standby", "node1") == ""
+    play = Play(with_takeover_delay(build_cluster(3)))
+    assert play.node(1).run_command("standby", "node1") == ""
     play.run(2)
-    assert play.node(1).order("group-move", "node2", "httpd0") != "" and play.owners() == ["node2"]
+    assert play.node(1).run_command("group-move", "node2", "httpd0") != "" and play.owners() == ["node2"]
     play.node(2).power_off()
-    assert play.node(1).order("online", "node1") == ""
+    assert play.node(1).run_command("online", "node1") == ""
     play.run(5)
     assert play.owners() == []
     play.node(2).boot()
@@ -136,7 +136,7 @@ def test_where_a_majority_decides_the_owner_gets_it_back() -> None:
 @pytest.mark.parametrize("after_s", [0.6, 0.8, 1.2, 1.6])
 def test_where_a_majority_decides_a_daemon_that_starts_just_after_the_loss_waits_too(after_s: float) -> None:
     """It took the group before another node had told it whose that was."""
-    play = Play(waiting(cluster(3, witnesses=1)))
+    play = Play(with_takeover_delay(build_cluster(3, witnesses=1)))
     play.node(1).power_off()
     play.run(after_s)
     play.node(2).kill_daemon()

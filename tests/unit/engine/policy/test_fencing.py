@@ -7,11 +7,11 @@ import pytest
 from hbcore.engine.policy import fencing
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.events import Actor, CommandReceived, FenceFinished
-from hbcore.sim.majority_scenario import cluster, fenceable, watched
-from hbcore.sim.membership_scenario import among
+from hbcore.sim.majority_scenario import build_cluster, with_fence_devices, with_watchdog
+from hbcore.sim.membership_scenario import with_nodes
 from tests.support.engine.majority import Play
 
-THREE = fenceable(cluster(3, 1, heavy=1))
+THREE = with_fence_devices(build_cluster(3, 1, heavy=1))
 DATABASE = "mysqld0"
 
 
@@ -29,13 +29,13 @@ def test_a_database_goes_on_elsewhere_after_its_machine_was_switched_off() -> No
 def test_nobody_is_switched_off_whom_a_majority_hears() -> None:
     """One wire is cut, between two of the three."""
     play = Play(THREE)
-    play.world.network.beats_cut |= {("eth0", 0, 1), ("eth0", 1, 0)}
+    play.world.network.heartbeats_cut |= {("eth0", 0, 1), ("eth0", 1, 0)}
     play.run(9)
     assert (play.owners(DATABASE), fenced(play)) == (["node1"], 0)
 
 
 def test_a_web_server_is_no_reason_to_switch_a_machine_off() -> None:
-    play = Play(fenceable(cluster(3)))
+    play = Play(with_fence_devices(build_cluster(3)))
     play.node(1).freeze()
     play.run(7)
     assert (play.owners(), fenced(play)) == (["node2"], 0)
@@ -56,7 +56,7 @@ def test_a_proof_counts_for_the_life_that_was_heard() -> None:
 
 def test_two_nodes_do_not_switch_each_other_off() -> None:
     """Each has a database, and all ways between them are cut. The later one by name waits, and is off by then."""
-    pair = among(fenceable(cluster(3, 2, heavy=2)), ("node1", "node2"))
+    pair = with_nodes(with_fence_devices(build_cluster(3, 2, heavy=2)), ("node1", "node2"))
     play = Play(pair)
     play.run(12)
     assert (play.owners("mysqld0"), play.owners("mysqld1")) == (["node1"], ["node2"])
@@ -81,7 +81,7 @@ def test_after_a_failure_it_is_tried_again() -> None:
 
 def test_without_devices_the_watchdog_ends_what_runs_without_a_majority() -> None:
     """The owner is frozen: its machine restarts itself, and only then the others start the database."""
-    play = Play(watched(cluster(3, 1, heavy=1)))
+    play = Play(with_watchdog(build_cluster(3, 1, heavy=1)))
     play.node(1).freeze()
     play.run(9)
     assert play.owners(DATABASE) == ["node1"], "it may still run"
@@ -91,7 +91,7 @@ def test_without_devices_the_watchdog_ends_what_runs_without_a_majority() -> Non
 
 
 def test_an_owner_that_is_cut_off_stops_its_database_and_need_not_restart() -> None:
-    play = Play(watched(cluster(3, 1, heavy=1)))
+    play = Play(with_watchdog(build_cluster(3, 1, heavy=1)))
     play.part(1)
     play.run(7)
     assert play.owners(DATABASE) == []
@@ -100,7 +100,7 @@ def test_an_owner_that_is_cut_off_stops_its_database_and_need_not_restart() -> N
 
 
 def test_a_restart_of_hbcored_is_no_reason_to_restart_the_machine() -> None:
-    play = Play(watched(cluster(3, 1, heavy=1)))
+    play = Play(with_watchdog(build_cluster(3, 1, heavy=1)))
     play.node(1).kill_pulse()
     play.run(5)
     play.node(1).kill_daemon()
@@ -111,21 +111,21 @@ def test_a_restart_of_hbcored_is_no_reason_to_restart_the_machine() -> None:
 @pytest.mark.parametrize("nodes", [2, 3])
 def test_a_person_has_a_node_that_answers_switched_off(nodes: int) -> None:
     """Its database starts elsewhere, and the machine is switched off once."""
-    whole = fenceable(cluster(3, 1, heavy=1))
-    play = Play(whole if nodes == 3 else among(whole, ("node1", "node2")))
+    whole = with_fence_devices(build_cluster(3, 1, heavy=1))
+    play = Play(whole if nodes == 3 else with_nodes(whole, ("node1", "node2")))
     engine, now = play.node(2).engine, play.node(2).now
     assert engine is not None
     plan = engine.plan(now, Command(CommandVerb.FENCE, "node1", device=True))
     assert [(line.kind, line.to) for line in plan.steps] == [("mode", ""), ("move", "node2")]
     daemon = play.node(2).daemon
     assert daemon is not None
-    daemon.tell(CommandReceived(1, plan, Actor()))
+    daemon.send_events(CommandReceived(1, plan, Actor()))
     play.run(4)
     assert (play.owners(DATABASE), fenced(play)) == (["node2"], 1)
 
 
 def test_who_has_no_device_is_not_switched_off() -> None:
-    play = Play(cluster(3))
+    play = Play(build_cluster(3))
     engine = play.node(2).engine
     assert engine is not None
     plan = engine.plan(play.node(2).now, Command(CommandVerb.FENCE, "node1", device=True))
@@ -134,7 +134,7 @@ def test_who_has_no_device_is_not_switched_off() -> None:
 
 def test_who_was_switched_off_and_hears_nobody_waits() -> None:
     """Two nodes whose way to each other stays cut: the one that is on again runs nothing a second time."""
-    pair = among(fenceable(cluster(3, 1, heavy=1)), ("node1", "node2"))
+    pair = with_nodes(with_fence_devices(build_cluster(3, 1, heavy=1)), ("node1", "node2"))
     play = Play(pair)
     play.part(1)
     play.run(40)  # it is switched off, boots, and initdead is long over
@@ -155,7 +155,7 @@ def test_one_that_was_off_all_the_time_holds_nothing_back() -> None:
 
 def test_without_a_device_the_word_of_a_person_frees_what_a_dead_machine_ran() -> None:
     """Also where nobody has heard that machine since."""
-    play = Play(cluster(3, 1, heavy=1))
+    play = Play(build_cluster(3, 1, heavy=1))
     for number in (1, 2, 3):
         play.node(number).power_off()
     play.run(1)
@@ -163,17 +163,17 @@ def test_without_a_device_the_word_of_a_person_frees_what_a_dead_machine_ran() -
         play.node(number).boot()
     play.run(16)
     assert play.owners(DATABASE) == []
-    assert play.node(3).order("fence", "node1") == ""
+    assert play.node(3).run_command("fence", "node1") == ""
     play.run(2)
     assert play.owners(DATABASE) == ["node2"]
 
 
 def test_a_machine_that_was_wrongly_said_to_be_off_gives_way() -> None:
-    play = Play(cluster(3, 1, heavy=1))
-    play.world.network.cards[0, "eth0"] = "silent"
+    play = Play(build_cluster(3, 1, heavy=1))
+    play.world.network.interface_faults[0, "eth0"] = "silent"
     play.run(2)
     play.judge.counts.clear()
-    assert play.node(2).order("fence", "node1") == ""
+    assert play.node(2).run_command("fence", "node1") == ""
     play.world.run(3)
     assert play.owners(DATABASE) == ["node1", "node2"], "the person was wrong, and was warned"
     play.world.network.heal()
@@ -184,9 +184,9 @@ def test_a_machine_that_was_wrongly_said_to_be_off_gives_way() -> None:
 
 
 def test_who_left_in_order_is_not_switched_off_by_a_new_daemon() -> None:
-    pair = among(fenceable(cluster(3, 1, heavy=1)), ("node1", "node2"))
+    pair = with_nodes(with_fence_devices(build_cluster(3, 1, heavy=1)), ("node1", "node2"))
     play = Play(pair)
-    play.node(1).leave()
+    play.node(1).request_shutdown()
     play.run(2)
     play.node(2).kill_daemon()
     play.run(8)
@@ -197,17 +197,17 @@ def test_who_went_out_of_the_list_by_hand_may_still_run_a_database() -> None:
     """The files of the other two were edited while it ran on, cut off from them."""
     play = Play(THREE)
     play.part(1)
-    left = among(THREE, ("node2", "node3"), majority=True)
+    left = with_nodes(THREE, ("node2", "node3"), majority=True)
     for number in (2, 3):
-        play.node(number).leave()
+        play.node(number).request_shutdown()
     play.run(1)
     for number in (2, 3):
         play.node(number).config = left
-        play.node(number).start_ours()
+        play.node(number).start_hbcored()
     play.run(20)
     assert play.owners(DATABASE) == ["node1"]
     play.node(1).power_off()
     for number in (2, 3):
-        assert play.node(number).order("group-clear", "", DATABASE) == ""
+        assert play.node(number).run_command("group-clear", "", DATABASE) == ""
     play.run(2)
     assert play.owners(DATABASE) == ["node2"]

@@ -7,8 +7,8 @@ from msgspec.structs import replace
 
 from hbcore.engine.state import EngineState
 from hbcore.model.config import SECOND, ClusterConfig
-from hbcore.sim.cluster.daemon import Agent
-from hbcore.sim.majority_scenario import DEVICE, cluster, controlled, fenceable
+from hbcore.sim.cluster.daemon import AgentBehavior
+from hbcore.sim.majority_scenario import DEVICE, build_cluster, with_fence_devices, with_ping_node
 from tests.support.engine.majority import Play, boot, database, run_exclusively, running
 
 with_majority = pytest.mark.parametrize("witnesses", [1, 0], ids=["two and a witness", "three nodes"])
@@ -34,13 +34,13 @@ def lose(play: Play, *numbers: int) -> Play:
 
 
 def force(play: Play) -> None:
-    assert play.node(2).order("force-quorum") == ""
+    assert play.node(2).run_command("force-quorum") == ""
     run_exclusively(play, 1)
 
 
 def confirm_off(play: Play, *numbers: int, on: int = 2) -> None:
     for number in numbers:
-        assert play.node(on).order("fence", f"node{number}") == ""
+        assert play.node(on).run_command("fence", f"node{number}") == ""
     run_exclusively(play, 2)
 
 
@@ -66,20 +66,20 @@ def return_unheard(play: Play) -> None:
             play.world.run(0.001)
             if f"node{number}" in engine_state(play).live_peers(play.node(2).now):
                 break
-        play.world.network.beats_cut.add((DEVICE, number - 1, 1))
+        play.world.network.heartbeats_cut.add((DEVICE, number - 1, 1))
     run_exclusively(play, 5)
     assert engine_state(play, 1).peers["node2"].group_reports
 
 
 @with_majority
 def test_commands_are_refused_until_quorum_is_forced(witnesses: int) -> None:
-    play = lose(Play(cluster(3, witnesses=witnesses)), 1, 3)
+    play = lose(Play(build_cluster(3, witnesses=witnesses)), 1, 3)
     survivor = play.node(2)
-    assert survivor.order("group-stop", "", "httpd0") == ""
+    assert survivor.run_command("group-stop", "", "httpd0") == ""
     for verb in ("takeover", "group-move", "group-start"):
-        assert survivor.order(verb, "node2", "httpd0") == "command-no-quorum"
+        assert survivor.run_command(verb, "node2", "httpd0") == "command-no-quorum"
     force(play)
-    assert survivor.order("group-start", "", "httpd0") == ""
+    assert survivor.run_command("group-start", "", "httpd0") == ""
     play.run(3)
     assert (play.owners(), play.judge.counts["lapsed"]) == (["node2"], 0)
     assert survivor.engine is not None
@@ -87,20 +87,20 @@ def test_commands_are_refused_until_quorum_is_forced(witnesses: int) -> None:
 
 
 def test_refused_where_it_is_not_needed() -> None:
-    assert lose(Play(cluster(2)), 1).node(2).order("force-quorum") == "force-two-nodes"
-    assert lose(Play(cluster(3)), 1).node(2).order("force-quorum") == "force-has-quorum"
-    assert lose(Play(cluster(3, witnesses=1)), 1, 2).node(3).order("force-quorum") == "force-witness"
+    assert lose(Play(build_cluster(2)), 1).node(2).run_command("force-quorum") == "force-two-nodes"
+    assert lose(Play(build_cluster(3)), 1).node(2).run_command("force-quorum") == "force-has-quorum"
+    assert lose(Play(build_cluster(3, witnesses=1)), 1, 2).node(3).run_command("force-quorum") == "force-witness"
 
 
 @with_majority
 def test_refused_while_an_absent_node_answers(witnesses: int) -> None:
-    play = Play(cluster(3, witnesses=witnesses))
-    play.world.network.beats_cut |= {(DEVICE, 1, 0), (DEVICE, 1, 2)}
+    play = Play(build_cluster(3, witnesses=witnesses))
+    play.world.network.heartbeats_cut |= {(DEVICE, 1, 0), (DEVICE, 1, 2)}
     play.run(3)
-    assert play.node(2).order("force-quorum") == "force-node-heard"
+    assert play.node(2).run_command("force-quorum") == "force-node-heard"
     play.part(2)
     play.run(3)
-    assert play.node(2).order("force-quorum") == "force-node-answers"
+    assert play.node(2).run_command("force-quorum") == "force-node-answers"
     lose(play, 1, 3)
     force(play)
     assert play.owners() == ["node2"]
@@ -124,7 +124,7 @@ def test_exclusive_group_waits_until_every_absent_node_is_confirmed_off(witnesse
 
 def test_node_that_left_must_be_confirmed_off_too() -> None:
     play = Play(database())
-    play.node(3).leave()
+    play.node(3).request_shutdown()
     force(lose(play, 1))
     confirm_off(play, 1)
     assert running(play) == []
@@ -144,7 +144,7 @@ def test_only_confirmations_since_the_loss_of_quorum_count() -> None:
 
 @with_majority
 def test_absent_nodes_are_fenced(witnesses: int) -> None:
-    play = Play(fenceable(database(3, witnesses=witnesses)))
+    play = Play(with_fence_devices(database(3, witnesses=witnesses)))
     isolate_survivor(play)
     run_exclusively(play, 3)
     force(play)
@@ -157,9 +157,9 @@ def test_absent_nodes_are_fenced(witnesses: int) -> None:
 
 def test_refused_while_the_majority_relies_on_the_watchdog() -> None:
     play = Play(watched(database()))
-    play.node(1).agents[GROUP, "proxy"] = Agent(hangs=frozenset({"stop"}))
+    play.node(1).agents[GROUP, "proxy"] = AgentBehavior(hanging=frozenset({"stop"}))
     lose(play, 2, 3)
-    assert play.node(1).order("force-quorum") == "force-watchdog"
+    assert play.node(1).run_command("force-quorum") == "force-watchdog"
 
 
 @with_majority
@@ -167,7 +167,7 @@ def test_refused_while_the_majority_relies_on_the_watchdog() -> None:
 def test_returning_majority_waits_until_the_survivor_is_off(witnesses: int, fencing: bool) -> None:
     """The returning nodes have stored that the survivor was confirmed off during an earlier outage."""
     config = database(3, witnesses=witnesses)
-    play = lose(Play(fenceable(config) if fencing else config), 2)
+    play = lose(Play(with_fence_devices(config) if fencing else config), 2)
     confirm_off(play, 2, on=1)
     lose(play, 1, 3)
     boot(play, 2)
@@ -195,8 +195,8 @@ def test_returning_majority_does_not_rely_on_the_survivors_watchdog(witnesses: i
 
 def test_majority_that_hears_a_forced_node_starts_nothing() -> None:
     """The survivor reports the group as stopped, but will start it without asking for votes."""
-    play = Play(cluster(3, groups=2, heavy=1))
-    assert play.node(1).order("group-move", "node1", "mysqld1") == ""
+    play = Play(build_cluster(3, groups=2, heavy=1))
+    assert play.node(1).run_command("group-move", "node1", "mysqld1") == ""
     play.run(2)
     force(lose(play, 1, 3))
     return_unheard(play)
@@ -207,16 +207,16 @@ def test_majority_that_hears_a_forced_node_starts_nothing() -> None:
 @with_majority
 @pytest.mark.parametrize("returning", [1, 3])
 def test_real_majority_ends_it_without_an_interruption(witnesses: int, returning: int) -> None:
-    config = watched(cluster(3, groups=2, witnesses=witnesses, heavy=1))
+    config = watched(build_cluster(3, groups=2, witnesses=witnesses, heavy=1))
     play = Play(replace(config, auto_failback=False))
-    assert play.node(1).order("group-move", "node1", "mysqld1") == ""
+    assert play.node(1).run_command("group-move", "node1", "mysqld1") == ""
     play.run(2)
-    assert play.node(1).order("group-clear", "", "mysqld1") == ""
+    assert play.node(1).run_command("group-clear", "", "mysqld1") == ""
     play.run(1)
     force(lose(play, 1, 3))
     confirm_off(play, 1, 3)
     play.judge.counts.clear()
-    play.node(returning).disk_ns = SECOND  # its vote for the exclusive group comes late
+    play.node(returning).disk_latency_ns = SECOND  # its vote for the exclusive group comes late
     boot(play, returning)
     play.run(8)
     assert [play.owners(group.name) for group in config.groups] == [["node2"], ["node2"]]
@@ -227,7 +227,7 @@ def test_real_majority_ends_it_without_an_interruption(witnesses: int, returning
 
 @with_majority
 def test_it_survives_a_daemon_restart_but_not_a_reboot(witnesses: int) -> None:
-    play = lose(Play(cluster(3, witnesses=witnesses)), 1, 3)
+    play = lose(Play(build_cluster(3, witnesses=witnesses)), 1, 3)
     force(play)
     play.node(2).kill_daemon()
     play.run(3)
@@ -238,17 +238,17 @@ def test_it_survives_a_daemon_restart_but_not_a_reboot(witnesses: int) -> None:
 
 
 def test_second_survivor_neither_forces_quorum_nor_gets_the_group() -> None:
-    play = lose(Play(cluster(5)), 3, 4, 5)
+    play = lose(Play(build_cluster(5)), 3, 4, 5)
     force(play)
     play.judge.counts.clear()
-    assert play.node(1).order("force-quorum") == "force-already"
+    assert play.node(1).run_command("force-quorum") == "force-already"
     play.run(5)
     assert (play.owners(), play.judge.counts["moving"]) == (["node2"], 0)
 
 
-@pytest.mark.parametrize("config", [cluster(3), database(), watched(fenceable(database()))])
+@pytest.mark.parametrize("config", [build_cluster(3), database(), watched(with_fence_devices(database()))])
 def test_removing_a_node_leaves_a_serving_pair(config: ClusterConfig) -> None:
-    config = controlled(config)
+    config = with_ping_node(config)
     play = lose(Play(config), 1, 3)
     groups = tuple(replace(group, prefer=("node1", "node2")) for group in config.groups)
     fencing = tuple(device for device in config.fencing if device.node != "node3")
@@ -257,10 +257,10 @@ def test_removing_a_node_leaves_a_serving_pair(config: ClusterConfig) -> None:
     force(play)
     play.judge.counts.clear()
     for step in (replace(pair, majority=True), pair):
-        assert play.node(2).succeed(step) == ""
-        play.node(2).hang()  # the new daemon takes longer than a lease to get going
+        assert play.node(2).hot_restart(step) == ""
+        play.node(2).hang_daemon()  # the new daemon takes longer than a lease to get going
         play.run(0.6)
-        play.node(2).unhang()
+        play.node(2).resume_daemon()
         play.run(2)
     play.run(PAST_ALL_DELAYS_S)
     assert play.owners(groups[0].name) == ["node2"]

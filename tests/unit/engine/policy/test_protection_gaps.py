@@ -25,7 +25,7 @@ def said(duo: Duo, number: int, bits: int = 160) -> list[ProtectionGap]:
 
 def guarded(duo: Duo) -> Duo:
     for machine in duo.world.machines:
-        machine.kernel.capable = True
+        machine.kernel.supports_guard = True
     return duo
 
 

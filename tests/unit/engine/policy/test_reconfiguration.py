@@ -11,11 +11,11 @@ from hbcore.engine.policy.reconfiguration import check_membership_change
 from hbcore.engine.pulse.leases import Lease
 from hbcore.engine.pulse.renumbering import ECHO_ONLY, renumber_state
 from hbcore.model.config import MS, ClusterConfig, Voters
-from hbcore.sim.majority_scenario import cluster
-from hbcore.sim.membership_scenario import among
+from hbcore.sim.majority_scenario import build_cluster
+from hbcore.sim.membership_scenario import with_nodes
 from tests.support.engine.majority import Play
 
-WHOLE = cluster(5, 2, witnesses=1)
+WHOLE = build_cluster(5, 2, witnesses=1)
 ALL = WHOLE.nodes
 
 
@@ -30,7 +30,7 @@ class Changing(Play):
             machine.config = config
         self.start(*config.nodes)
         self.run(seconds if config.uses_majority else 13)
-        self.judge.gaps.clear()
+        self.judge.downtimes.clear()
 
     def start(self, *nodes: str) -> None:
         for machine in self.world.machines:
@@ -43,37 +43,37 @@ class Changing(Play):
             if machine.name in config.nodes and machine.name not in machine.config.nodes:
                 machine.config = config
                 machine.boot()
-        refused = [machine.succeed(config) for machine in self.world.machines if machine.name in nodes]
+        refused = [machine.hot_restart(config) for machine in self.world.machines if machine.name in nodes]
         self.run(2)
         return refused
 
 
 def test_a_pair_gets_a_witness_and_then_more_nodes_without_a_gap() -> None:
     pair = ALL[:2]
-    play = Changing(among(WHOLE, pair))
-    assert play.change(among(WHOLE, pair, majority=True), pair) == ["", ""]
+    play = Changing(with_nodes(WHOLE, pair))
+    assert play.change(with_nodes(WHOLE, pair, majority=True), pair) == ["", ""]
     three = (*pair, "node5")
-    assert play.change(among(WHOLE, three), pair) == ["", ""]
-    assert play.change(among(WHOLE, (*three, "node3")), three) == ["", "", ""]
-    assert play.change(among(WHOLE, three), three) == ["successor-not-off"] * 3
-    assert (play.owners("httpd0"), play.owners("httpd1"), play.judge.gaps) == (["node1"], ["node2"], [])
+    assert play.change(with_nodes(WHOLE, three), pair) == ["", ""]
+    assert play.change(with_nodes(WHOLE, (*three, "node3")), three) == ["", "", ""]
+    assert play.change(with_nodes(WHOLE, three), three) == ["successor-not-off"] * 3
+    assert (play.owners("httpd0"), play.owners("httpd1"), play.judge.downtimes) == (["node1"], ["node2"], [])
     play.node(1).power_off()
     play.run(2)
     assert play.owners("httpd0") == ["node2"]
 
 
 def test_three_become_two_and_those_go_by_what_the_network_tells_again() -> None:
-    play = Changing(among(WHOLE, ALL[:3]))
-    play.node(3).leave()
+    play = Changing(with_nodes(WHOLE, ALL[:3]))
+    play.node(3).request_shutdown()
     play.run(1.5)
-    assert play.change(among(WHOLE, ALL[:2], majority=True), ALL[:2]) == ["", ""]
-    assert play.change(among(WHOLE, ALL[:2]), ALL[:2]) == ["", ""]
-    assert (play.owners("httpd0"), play.judge.gaps) == (["node1"], [])
+    assert play.change(with_nodes(WHOLE, ALL[:2], majority=True), ALL[:2]) == ["", ""]
+    assert play.change(with_nodes(WHOLE, ALL[:2]), ALL[:2]) == ["", ""]
+    assert (play.owners("httpd0"), play.judge.downtimes) == (["node1"], [])
     assert play.node(1).engine.state.groups["httpd0"].decision.startswith("O")  # type: ignore[union-attr]
 
 
 def test_while_both_have_to_agree_none_goes_on_alone() -> None:
-    play = Changing(among(WHOLE, ALL[:2], majority=True))
+    play = Changing(with_nodes(WHOLE, ALL[:2], majority=True))
     play.part(1)
     play.run(2)
     assert (play.owners("httpd0"), play.owners("httpd1")) == ([], [])
@@ -81,25 +81,25 @@ def test_while_both_have_to_agree_none_goes_on_alone() -> None:
 
 def test_one_that_goes_on_while_the_other_does_not_is_no_second_owner() -> None:
     """node1 has the new list, with a majority there; node2 goes by the old one, and neither hears the other."""
-    play = Changing(among(WHOLE, ALL[:2], majority=True))
-    assert play.change(among(WHOLE, (*ALL[:2], "node5")), ["node1"]) == [""]
+    play = Changing(with_nodes(WHOLE, ALL[:2], majority=True))
+    assert play.change(with_nodes(WHOLE, (*ALL[:2], "node5")), ["node1"]) == [""]
     play.run(2)
     assert (play.owners("httpd0"), play.owners("httpd1")) == (["node1"], ["node1"])
 
 
-OLD = among(WHOLE, ALL[:3])
+OLD = with_nodes(WHOLE, ALL[:3])
 
 
 @pytest.mark.parametrize(
     ("config", "code", "what"),
     [
         (OLD, "", ""),
-        (among(WHOLE, ALL[:4]), "", ""),
-        (among(WHOLE, ALL), "successor-many", "node4, node5"),
-        (among(WHOLE, ALL[1:4]), "successor-without", "node1"),
-        (among(WHOLE, ALL[:2]), "successor-step", "node3"),
-        (among(WHOLE, ALL[:2], majority=True), "successor-not-off", "node3"),
-        (among(WHOLE, (*ALL[:2], "node4")), "successor-not-off", "node3"),
+        (with_nodes(WHOLE, ALL[:4]), "", ""),
+        (with_nodes(WHOLE, ALL), "successor-many", "node4, node5"),
+        (with_nodes(WHOLE, ALL[1:4]), "successor-without", "node1"),
+        (with_nodes(WHOLE, ALL[:2]), "successor-step", "node3"),
+        (with_nodes(WHOLE, ALL[:2], majority=True), "successor-not-off", "node3"),
+        (with_nodes(WHOLE, (*ALL[:2], "node4")), "successor-not-off", "node3"),
     ],
 )
 def test_which_lists_may_follow(config: ClusterConfig, code: str, what: str) -> None:
@@ -114,13 +114,13 @@ def test_which_lists_may_follow(config: ClusterConfig, code: str, what: str) -> 
 def test_a_list_is_in_use_for_a_deadtime_before_the_next_one() -> None:
     """Else a lease by the list before the present one could still run."""
     play = Changing(OLD, 0.7)
-    assert play.node(1).succeed(among(WHOLE, ALL[:4])) == "successor-unheard"
+    assert play.node(1).hot_restart(with_nodes(WHOLE, ALL[:4])) == "successor-unheard"
 
 
 def test_what_a_pulse_knows_in_the_words_of_another_list() -> None:
     pulse = Changing(OLD).node(2).pulse
     assert pulse is not None
-    state = pulse.heart.export_state()
+    state = pulse.core.export_state()
     former, now = OLD.voters, Voters(("a-new-one", "node1", "node2", "node3"), True)
     assert renumber_state(state, "node2", former, former) is state
     made = renumber_state(state, "node2", former, now)
@@ -134,9 +134,9 @@ def test_what_a_pulse_knows_in_the_words_of_another_list() -> None:
 
 
 def test_a_lease_is_no_longer_and_is_renewed_by_what_both_rules_count() -> None:
-    pulse = Changing(among(WHOLE, ALL[:2])).node(1).pulse
+    pulse = Changing(with_nodes(WHOLE, ALL[:2])).node(1).pulse
     assert pulse is not None
-    state = pulse.heart.export_state()
+    state = pulse.core.export_state()
     pair = Voters(ALL[:2], False)
     agreeing = replace(pair, uses_majority=True)
     strict = renumber_state(state, "node1", pair, agreeing).leases["httpd0"]
@@ -149,7 +149,7 @@ def test_a_lease_is_no_longer_and_is_renewed_by_what_both_rules_count() -> None:
 
 def test_nodes_that_do_not_agree_who_has_a_database_keep_their_list() -> None:
     """A vote for it lasts for ever, and the next majority has to know it."""
-    heavy = cluster(3, 1, heavy=1)
+    heavy = build_cluster(3, 1, heavy=1)
     play = Play(heavy)
     state = play.node(1).engine.state  # type: ignore[union-attr]
     four = replace(heavy, nodes=(*heavy.nodes, "node4"))
