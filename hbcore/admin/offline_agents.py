@@ -17,7 +17,7 @@ from hbcore.agents.script import build_environment
 from hbcore.api.schema import AgentDetails
 from hbcore.cli.parser import default_config
 from hbcore.config.parsers.haresources import UNIT_SUFFIXES
-from hbcore.daemon.api.agent_info import described
+from hbcore.daemon.api.agent_info import to_api_agent
 
 
 async def names(kind: str | None) -> list[str]:
@@ -27,7 +27,7 @@ async def names(kind: str | None) -> list[str]:
 
 async def show(word: str) -> AgentDetails:
     with _catalogue() as catalogue:
-        return described(word, await catalogue.describe(word))
+        return to_api_agent(word, await catalogue.describe(word))
 
 
 @contextmanager

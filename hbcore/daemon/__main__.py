@@ -12,7 +12,7 @@ import sys
 import time
 from typing import NoReturn
 
-NOT_MINE = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)  # pulse's: they often reach a whole process group
+IGNORED_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)  # pulse's: they often reach a whole process group
 LIFE_SIGN_INTERVAL_S = 0.5
 
 
@@ -33,8 +33,8 @@ class ImportProgress:
 
 
 def main() -> NoReturn:
-    for number in NOT_MINE:
-        signal.signal(number, lambda *_: None)  # not SIG_IGN: the services we start would inherit that
+    for signum in IGNORED_SIGNALS:
+        signal.signal(signum, lambda *_: None)  # not SIG_IGN: the services we start would inherit that
     fd = int(sys.argv[sys.argv.index("--fd") + 1])
     sock = socket.socket(fileno=fd)
     sock.set_inheritable(False)

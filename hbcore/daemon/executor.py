@@ -13,10 +13,10 @@ from typing import Any, Protocol
 from msgspec.structs import replace
 
 from hbcore.agents.runner import ResourceRunner
-from hbcore.daemon.drivers.fencing import Power
-from hbcore.daemon.drivers.guard import Gatekeeper
-from hbcore.daemon.monitors.network_mounts import Shares
-from hbcore.daemon.state_writer import Disk
+from hbcore.daemon.drivers.fencing import Fencer
+from hbcore.daemon.drivers.guard import GateManager
+from hbcore.daemon.monitors.network_mounts import NetworkMountMonitor
+from hbcore.daemon.state_writer import StateWriter
 from hbcore.host.neighbor.probe import ProbeResult
 from hbcore.host.neighbor.service import NeighborService
 from hbcore.host.net.vip import VipManager
@@ -32,16 +32,16 @@ from hbcore.model.effects import (
 )
 from hbcore.model.events import Event, OperationFinished, OperationOutcome, ProbeFinished, ProbeReply, StatePersisted
 
-SAYS_YES = (OperationOutcome.RUNNING, OperationOutcome.RUNNING_UNVERIFIED)
-NEIGHBOURS = 3  # asked beside the rest where any of them is proof enough
+RUNNING_OUTCOMES = (OperationOutcome.RUNNING, OperationOutcome.RUNNING_UNVERIFIED)
+MAX_PROBED_NEIGHBORS = 3  # asked beside the rest where any of them is proof enough
 LATE_START_PRIORITY = 1  # the lowest real-time priority, so pulse still comes first
 
 
-class Step(Protocol):
-    def __call__(self, *facts: Event) -> None: ...
+class EngineStep(Protocol):
+    def __call__(self, *events: Event) -> None: ...
 
 
-class Hands:
+class EffectExecutor:
     """As hbcore.engine.effect_dispatch asks for them. `step`: to the engine; `spawn` begins a job; `own`: our own
     addresses by device; `tell`: to pulse; `note`: into the log; `leave`: the end of this daemon.
     """
@@ -51,33 +51,33 @@ class Hands:
         *,
         runner: ResourceRunner,
         addresses: VipManager,
-        gates: Gatekeeper,
-        shares: Shares,
+        gates: GateManager,
+        mounts: NetworkMountMonitor,
         arp: NeighborService,
-        disk: Disk,
-        power: Power,
-        step: Step,
+        disk: StateWriter,
+        fencer: Fencer,
+        step: EngineStep,
         spawn: Callable[[Coroutine[Any, Any, None]], None],
-        own: Callable[[], Mapping[str, tuple[str, ...]]],
-        tell: Callable[[PublishReport | SetLeases | ReportEvidence], None],
-        note: Callable[[LogEvent], object],
-        leave: Callable[[bool], None],
+        local_ips: Callable[[], Mapping[str, tuple[str, ...]]],
+        send_to_pulse: Callable[[PublishReport | SetLeases | ReportEvidence], None],
+        log: Callable[[LogEvent], object],
+        shut_down: Callable[[bool], None],
     ) -> None:
-        self.acting = 0  # starts and stops under way
-        self.send_to_pulse = tell
-        self.shut_down = leave
+        self.active_operations = 0  # starts and stops under way
+        self.send_to_pulse = send_to_pulse
+        self.shut_down = shut_down
         self.announce = arp.announce
-        self.fence, self.cancel_fence = power.fence, power.cancel
-        self._note = note
-        self._runner, self._addresses, self._gates, self._shares = runner, addresses, gates, shares
+        self.fence, self.cancel_fence = fencer.fence, fencer.cancel
+        self._log = log
+        self._runner, self._addresses, self._gates, self._mounts = runner, addresses, gates, mounts
         self._arp, self._disk = arp, disk
-        self._step, self._spawn, self._own = step, spawn, own
+        self._step, self._spawn, self._local_ips = step, spawn, local_ips
         self._address_starts = 0  # batches in progress
         self._late_results: deque[list[OperationFinished]] = deque()  # not reported yet; one entry per group
         self._boosted = False  # late starts are being repeated with real-time scheduling
 
     def log_event(self, event: LogEvent) -> None:
-        self._note(event)
+        self._log(event)
 
     def run_script(self, run: RunOperation) -> None:
         self._spawn(self._run_script(run))
@@ -93,22 +93,22 @@ class Hands:
         self._spawn(self._persist(persist))
 
     async def _run_script(self, run: RunOperation) -> None:
-        self.acting += run.operation != "status"
-        done = await self._runner.run(
+        self.active_operations += run.operation != "status"
+        result = await self._runner.run(
             run.op, run.resource, run.operation, run.timeout_ns, run.not_after_ns, run.group
         )  # fmt: skip
-        self.acting -= run.operation != "status"
-        self._step(*await self._held_up([run], [done]))
+        self.active_operations -= run.operation != "status"
+        self._step(*await self._mark_hung_mounts([run], [result]))
 
     async def _run_addresses(self, runs: Sequence[RunOperation]) -> None:
-        valid_s = {group: self._gates.valid_s(group) for group in {run.group for run in runs}}
-        self.acting += runs[0].operation != "status"
-        dones = await self._runner.run_addresses(runs, valid_s)
-        self.acting -= runs[0].operation != "status"
+        valid_s = {group: self._gates.get_lifetime_s(group) for group in {run.group for run in runs}}
+        self.active_operations += runs[0].operation != "status"
+        results = await self._runner.run_addresses(runs, valid_s)
+        self.active_operations -= runs[0].operation != "status"
         if runs[0].operation == "start":
-            self._report_address_starts(runs, dones)
+            self._report_address_starts(runs, results)
         else:
-            self._step(*await self._held_up(runs, dones))
+            self._step(*await self._mark_hung_mounts(runs, results))
 
     def _report_address_starts(self, runs: Sequence[RunOperation], results: Sequence[OperationFinished]) -> None:
         """Report a batch of starts to the engine. Those that missed their deadline are reported one group at a time.
@@ -133,37 +133,39 @@ class Hands:
             self._boosted = False
             realtime.disable_scheduling()
 
-    async def _held_up(
-        self, runs: Sequence[RunOperation], dones: Sequence[OperationFinished]
+    async def _mark_hung_mounts(
+        self, runs: Sequence[RunOperation], results: Sequence[OperationFinished]
     ) -> list[OperationFinished]:
         """What does not run by its status may only wait for a share."""
-        doubtful = {
-            done.op: run.group for run, done in zip(runs, dones, strict=True)
-            if run.operation == "status" and done.outcome not in SAYS_YES
+        suspects = {
+            result.op: run.group for run, result in zip(runs, results, strict=True)
+            if run.operation == "status" and result.outcome not in RUNNING_OUTCOMES
         }  # fmt: skip
-        groups = await self._shares.hold_up(set(doubtful.values()))
+        hung = await self._mounts.poll_hung_groups(set(suspects.values()))
         return [
-            replace(d, outcome=OperationOutcome.REMOTE_UNRESPONSIVE) if doubtful.get(d.op) in groups else d
-            for d in dones
+            replace(r, outcome=OperationOutcome.REMOTE_UNRESPONSIVE) if suspects.get(r.op) in hung else r
+            for r in results
         ]
 
     async def _probe(self, probes: Sequence[SendProbe]) -> None:
-        one = probes[0]
-        known = await self._addresses.list_neighbors(one.device, NEIGHBOURS) if one.neighbours else []
-        neighbours = {n.ip for n in known}
-        targets = neighbours.union(*(probe.targets for probe in probes))
-        own = self._own().get(one.device, ())
-        result = await self._arp.probe(one.device, targets, one.source, one.confirm, one.attempts, other_sources=own)
-        self._step(*(_probed(probe, result, neighbours) for probe in probes))
+        first = probes[0]
+        known = await self._addresses.list_neighbors(first.device, MAX_PROBED_NEIGHBORS) if first.neighbours else []
+        neighbors = {n.ip for n in known}
+        targets = neighbors.union(*(probe.targets for probe in probes))
+        local_ips = self._local_ips().get(first.device, ())
+        result = await self._arp.probe(
+            first.device, targets, first.source, first.confirm, first.attempts, other_sources=local_ips
+        )
+        self._step(*(_to_probe_event(probe, result, neighbors) for probe in probes))
 
     async def _persist(self, persist: PersistState) -> None:
         self._step(StatePersisted(persist.seq, await self._disk.save(persist.stored)))
 
 
-def _probed(probe: SendProbe, result: ProbeResult, neighbours: Collection[str]) -> ProbeFinished:
+def _to_probe_event(probe: SendProbe, result: ProbeResult, neighbors: Collection[str]) -> ProbeFinished:
     if result.error:
         return ProbeFinished(probe.probe, result.started_ns, result.ended_ns, failed=True)
     targets = set(probe.targets)
-    answers = tuple(ProbeReply(ip, a.mac, a.confirmed) for ip in sorted(targets) for a in result.replies[ip])
-    others = any(result.replies[ip] for ip in neighbours if ip not in targets)
-    return ProbeFinished(probe.probe, result.started_ns, result.ended_ns, answers, others)
+    replies = tuple(ProbeReply(ip, a.mac, a.confirmed) for ip in sorted(targets) for a in result.replies[ip])
+    neighbor_replied = any(result.replies[ip] for ip in neighbors if ip not in targets)
+    return ProbeFinished(probe.probe, result.started_ns, result.ended_ns, replies, neighbor_replied)

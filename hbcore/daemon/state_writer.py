@@ -22,10 +22,10 @@ from hbcore.messages.coded_text import coded
 from hbcore.model.effects import StoredState
 from hbcore.model.heartbeat import AlarmFlag
 
-AGAIN_S = 5.0  # interval of retries, and of the check for a read-only file system
-PROBE_S = 30.0  # interval of the test write
-HANG_S = 10.0  # a write that takes longer counts as failed until it returns
-CLOSE_S = 2.0  # pulse vouches 5 s for a daemon that is silent
+RETRY_INTERVAL_S = 5.0  # interval of retries, and of the check for a read-only file system
+PROBE_INTERVAL_S = 30.0  # interval of the test write
+HANG_TIMEOUT_S = 10.0  # a write that takes longer counts as failed until it returns
+CLOSE_TIMEOUT_S = 2.0  # pulse vouches 5 s for a daemon that is silent
 
 _FLAG_BY_ERRNO = {
     errno.ENOSPC: AlarmFlag.DISK_FULL,
@@ -33,10 +33,10 @@ _FLAG_BY_ERRNO = {
     errno.EROFS: AlarmFlag.DISK_READ_ONLY,
 }
 
-Told = Callable[[str, Mapping[str, str], str], None]  # code for `words`, its arguments, severity
+LogCallback = Callable[[str, Mapping[str, str], str], None]  # code for `words`, its arguments, severity
 
 
-class Disk:
+class StateWriter:
     """The state disk of this node.
 
     Attributes:
@@ -45,71 +45,71 @@ class Disk:
         probed: At least one write has finished, successfully or not.
     """
 
-    def __init__(self, folder: Path, incarnation: int, told: Told) -> None:
+    def __init__(self, directory: Path, incarnation: int, log: LogCallback) -> None:
         self.error = ""
-        self.newest: StoredState | None = None
+        self.latest: StoredState | None = None
         self.probed = False
-        self._folder = folder
+        self._directory = directory
         self._incarnation = incarnation
-        self._told = told
-        self._known = False  # the disk has the incarnation: pulse wrote it, unless the disk refused
+        self._log = log
+        self._incarnation_saved = False  # the disk has the incarnation: pulse wrote it, unless the disk refused
         self._unsaved = True  # the last write failed, or there has been none
         self._errno = 0
         self._pending: deque[float] = deque()  # when each unfinished job was submitted, in monotonic seconds
         self._probe_due = 0.0
         self._thread = threads.start_pool(1, "disk")
 
-    def fault(self, hang_s: float = HANG_S) -> tuple[AlarmFlag, str]:
+    def get_fault(self, hang_timeout_s: float = HANG_TIMEOUT_S) -> tuple[AlarmFlag, str]:
         """Return why the state cannot be written now, as a flag and as text. Both are empty if it can."""
-        if self._pending and time.monotonic() - self._pending[0] > hang_s:
+        if self._pending and time.monotonic() - self._pending[0] > hang_timeout_s:
             return AlarmFlag.DISK_HANGS, coded("disk-hangs")
         return _FLAG_BY_ERRNO.get(self._errno, AlarmFlag.DISK_ERROR) if self.error else AlarmFlag(0), self.error
 
     async def save(self, stored: StoredState) -> str:
         """Write the state durably. Return why that failed, or "" on success."""
-        self.newest = stored
-        return await self._run(partial(self._put, stored))
+        self.latest = stored
+        return await self._run_in_thread(partial(self._write, stored))
 
-    async def watch(self, again_s: float = AGAIN_S) -> None:
+    async def watch(self, interval_s: float = RETRY_INTERVAL_S) -> None:
         """Probe the disk and retry a failed write, until cancelled. Log when the disk fails and when it recovers."""
         while True:
-            before = self.error
-            await self._run(partial(self._probe, self.newest))
-            if self.error and not before:
-                self._told("persist-failed", {"error": self.error}, "error")
-            elif before and not self.error:
-                self._told("persist-again", {}, "info")
-            await sleep_until_tick(again_s)
+            previous_error = self.error
+            await self._run_in_thread(partial(self._probe, self.latest))
+            if self.error and not previous_error:
+                self._log("persist-failed", {"error": self.error}, "error")
+            elif previous_error and not self.error:
+                self._log("persist-again", {}, "info")
+            await sleep_until_tick(interval_s)
 
-    def close(self, limit_s: float = CLOSE_S) -> bool:
+    def close(self, timeout_s: float = CLOSE_TIMEOUT_S) -> bool:
         """Wait at most `limit_s` for pending writes. Return whether they have finished."""
-        return threads.wait_until_idle(self._thread, limit_s)
+        return threads.wait_until_idle(self._thread, timeout_s)
 
-    async def _run(self, job: Callable[[], None]) -> str:
+    async def _run_in_thread(self, job: Callable[[], None]) -> str:
         self._pending.append(time.monotonic())
         try:
             await asyncio.get_running_loop().run_in_executor(self._thread, job)
             self.error = ""
-        except OSError as problem:
-            self.error, self._errno = problem.strerror or str(problem.errno), problem.errno or 0
+        except OSError as error:
+            self.error, self._errno = error.strerror or str(error.errno), error.errno or 0
         finally:
             self._pending.popleft()
         self.probed = True
         return self.error
 
-    def _put(self, stored: StoredState | None) -> None:
+    def _write(self, stored: StoredState | None) -> None:
         self._unsaved = True
-        if not self._known:
-            node_state.save_incarnation(self._folder, self._incarnation)
-            self._known = True
+        if not self._incarnation_saved:
+            node_state.save_incarnation(self._directory, self._incarnation)
+            self._incarnation_saved = True
         if stored is not None:
-            node_state.save(self._folder, stored)
+            node_state.save(self._directory, stored)
         self._unsaved = False
 
     def _probe(self, stored: StoredState | None) -> None:
         if self._unsaved:
-            self._put(stored)
-        if time.monotonic() >= self._probe_due or not os.access(self._folder, os.W_OK):
+            self._write(stored)
+        if time.monotonic() >= self._probe_due or not os.access(self._directory, os.W_OK):
             self._probe_due = 0.0  # repeat it until it succeeds
-            node_state.probe_write(self._folder)
-            self._probe_due = time.monotonic() + PROBE_S
+            node_state.probe_write(self._directory)
+            self._probe_due = time.monotonic() + PROBE_INTERVAL_S

@@ -11,32 +11,32 @@ from collections.abc import Coroutine
 from typing import Any
 
 
-class Jobs:
+class DaemonTasks:
     """`ended`: the exit status, or the error that ended it."""
 
     def __init__(self) -> None:
         self._loop = asyncio.get_running_loop()
         self._tasks: set[asyncio.Task[None]] = set()
-        self.ended: asyncio.Future[int] = self._loop.create_future()
+        self.exit_status: asyncio.Future[int] = self._loop.create_future()
 
-    def spawn(self, job: Coroutine[Any, Any, None]) -> None:
-        task = self._loop.create_task(job)
+    def spawn(self, coroutine: Coroutine[Any, Any, None]) -> None:
+        task = self._loop.create_task(coroutine)
         self._tasks.add(task)
-        task.add_done_callback(self._reaped)
+        task.add_done_callback(self._on_task_done)
 
-    def _reaped(self, task: asyncio.Task[None]) -> None:
+    def _on_task_done(self, task: asyncio.Task[None]) -> None:
         self._tasks.discard(task)
         if not task.cancelled() and (error := task.exception()) is not None:
             self.fail(error)
 
     def fail(self, error: BaseException) -> None:
-        if not self.ended.done():
-            self.ended.set_exception(error)
+        if not self.exit_status.done():
+            self.exit_status.set_exception(error)
 
-    def end(self, status: int) -> None:
+    def finish(self, status: int) -> None:
         """The daemon is to end with this exit status."""
-        if not self.ended.done():
-            self.ended.set_result(status)
+        if not self.exit_status.done():
+            self.exit_status.set_result(status)
 
     async def cancel(self) -> None:
         """Those under way end before anything that they use is closed."""

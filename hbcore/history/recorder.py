@@ -17,7 +17,7 @@ from pathlib import Path
 import msgspec
 
 from hbcore import __version__
-from hbcore.daemon.state_writer import Told
+from hbcore.daemon.state_writer import LogCallback
 from hbcore.engine import checkpoint
 from hbcore.engine.engine import Engine
 from hbcore.history import recording_retention
@@ -39,7 +39,7 @@ CLOSE_TIMEOUT_S = 0.5
 class EngineRecorder:
     """The engine is to be asked through it, from its first step on. `folder`: the node's state."""
 
-    def __init__(self, engine: Engine, state_dir: Path, now_ns: int, log: Told) -> None:
+    def __init__(self, engine: Engine, state_dir: Path, now_ns: int, log: LogCallback) -> None:
         self._engine, self._log = engine, log
         self._executor = threads.start_pool(1, "recorder")
         self._files = RecordingFiles(state_dir / RECORDINGS_DIR)

@@ -14,7 +14,7 @@ from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.lookup import NO_DIRECTOR_FILE, AgentPaths, ResolvedAgent, find_agent
 from hbcore.config.lvs import load
 from hbcore.config.syntax.lines import ProblemReport
-from hbcore.daemon.drivers.lvs import TABLE
+from hbcore.daemon.drivers.lvs import PROC_IP_VS
 from hbcore.model.config import ClusterConfig, GroupDef, Problem
 
 
@@ -41,7 +41,7 @@ def problems(config: ClusterConfig, folder: Path) -> tuple[Problem, ...]:
 def _kernel(file: Path) -> tuple[Problem, ...]:
     """Whether this machine could balance; the module is loaded once it has to."""
     found = ProblemReport(file.name)
-    if not TABLE.exists() and subprocess.run(["modprobe", "-nq", "ip_vs"], check=False).returncode:
+    if not PROC_IP_VS.exists() and subprocess.run(["modprobe", "-nq", "ip_vs"], check=False).returncode:
         found.warning(0, "lvs-no-module", release=os.uname().release)
     return found.finish()
 

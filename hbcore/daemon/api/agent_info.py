@@ -10,9 +10,9 @@ from hbcore.api import schema
 from hbcore.api.errors import make_message
 
 
-def described(name: str, found: AgentCatalogEntry) -> schema.AgentDetails:
+def to_api_agent(name: str, entry: AgentCatalogEntry) -> schema.AgentDetails:
     """`name`: as it was asked for."""
-    fields = [
+    parameters = [
         schema.AgentParameter(
             name=p.name,
             required=p.required,
@@ -21,10 +21,10 @@ def described(name: str, found: AgentCatalogEntry) -> schema.AgentDetails:
             short=p.summary,
             about=p.description,
         )
-        for p in found.metadata.parameters
+        for p in entry.metadata.parameters
     ]
     return schema.AgentDetails(
-        name=name, kind=found.agent_class, path=found.path, short=found.metadata.summary,
-        about=list(found.metadata.description_lines), parameters=fields,
-        problem=make_message(found.code, **found.args) if found.code else None,
+        name=name, kind=entry.agent_class, path=entry.path, short=entry.metadata.summary,
+        about=list(entry.metadata.description_lines), parameters=parameters,
+        problem=make_message(entry.code, **entry.args) if entry.code else None,
     )  # fmt: skip

@@ -16,20 +16,20 @@ import msgspec
 from hbcore import low_priority_argv
 from hbcore.api.errors import ControlError, check_helper_reply
 from hbcore.api.schema import ApiStruct, EmptyPayload
-from hbcore.daemon.state_writer import Told
+from hbcore.daemon.state_writer import LogCallback
 from hbcore.host.process import instance_lock
 from hbcore.host.process.run import call_helper
 from hbcore.host.timer_alignment import sleep_until_tick
 from hbcore.messages.coded_text import MessageRef, with_ref
 
-CHANGED = "files-written"  # the event
-MOST = 4  # processes at a time
-WATCH_S = 5.0
-CHANGE_S = 15.0  # so long hbctl may take to bring a change to all nodes, and to load it
-WRITING = ("apply", "take", "catch-up")
+CONFIG_WRITTEN_CODE = "files-written"  # the event
+MAX_WORKERS = 4  # processes at a time
+POLL_INTERVAL_S = 5.0
+ROLLOUT_GRACE_S = 15.0  # so long hbctl may take to bring a change to all nodes, and to load it
+WRITE_METHODS = ("apply", "take", "catch-up")
 STOPS_GROUPS = ("apply", "catch-up")  # these may wait for a slow stop
-APPLY_S = 350.0  # below hbcore.api.client.connection.APPLY_S
-PATIENCE_S = 25.0  # below hbcore.api.client.connection.FILES_S
+APPLY_TIMEOUT_S = 350.0  # below hbcore.api.client.connection.APPLY_S
+TIMEOUT_S = 25.0  # below hbcore.api.client.connection.FILES_S
 
 
 class CatchUpResult(msgspec.Struct, frozen=True):
@@ -44,75 +44,75 @@ class CatchUpResult(msgspec.Struct, frozen=True):
     said_ref: MessageRef | None = None
 
 
-class ConfigFiles:
+class ConfigWorkerClient:
     """`node`: this one, as it was told. `running`: definition of what this daemon runs by. `versioned`: hbctl changed
     the files before, here.
     """
 
-    def __init__(self, folder: Path, runtime: Path, node: str, running: str) -> None:
+    def __init__(self, config_dir: Path, runtime: Path, node: str, active_digest: str) -> None:
         self.versioned = False
-        self._running = running
-        self._versions = folder / ".versions"  # hbcore.host.storage.config_versions
-        self._slots = asyncio.Semaphore(MOST)
+        self._active_digest = active_digest
+        self._versions_dir = config_dir / ".versions"  # hbcore.host.storage.config_versions
+        self._slots = asyncio.Semaphore(MAX_WORKERS)
         self._runtime = runtime
         self._environment = {
-            **os.environ, "HBCORE_CONFIG": str(folder), "HBCORE_RUNTIME": str(runtime), "HBCORE_NODE": node,
-            "HBCORE_RUNNING": running,
+            **os.environ, "HBCORE_CONFIG": str(config_dir), "HBCORE_RUNTIME": str(runtime), "HBCORE_NODE": node,
+            "HBCORE_RUNNING": active_digest,
         }  # fmt: skip
 
-    async def ask(self, method: str, params: ApiStruct) -> msgspec.Raw | EmptyPayload:
+    async def call(self, method: str, params: ApiStruct) -> msgspec.Raw | EmptyPayload:
         """One of methods.FILES. Raises ControlError, OSError, TimeoutError."""
         if method == "load":
             instance_lock.signal_holder(self._runtime, signal.SIGUSR2)
             return EmptyPayload()
         async with self._slots:
             try:
-                answer = await self._run(method, msgspec.json.encode(params))
+                reply = await self._run_worker(method, msgspec.json.encode(params))
             except TimeoutError:
-                raise ControlError("files-late", seconds=f"{PATIENCE_S:g}") from None
-        return check_helper_reply(answer)
+                raise ControlError("files-late", seconds=f"{TIMEOUT_S:g}") from None
+        return check_helper_reply(reply)
 
-    async def watch(self, told: Told) -> None:
+    async def watch(self, log: LogCallback) -> None:
         """Tell when hbctl changed the files, also one that died in the middle of it: the other nodes look then."""
-        seen = await asyncio.to_thread(self._changed_ns)
+        last_mtime_ns = await asyncio.to_thread(self._read_mtime_ns)
         while True:
-            self.versioned = seen > 0
-            await sleep_until_tick(WATCH_S)
-            now = await asyncio.to_thread(self._changed_ns)
-            if now != seen:
-                told(CHANGED, {}, "info")
-            seen = now
+            self.versioned = last_mtime_ns > 0
+            await sleep_until_tick(POLL_INTERVAL_S)
+            mtime_ns = await asyncio.to_thread(self._read_mtime_ns)
+            if mtime_ns != last_mtime_ns:
+                log(CONFIG_WRITTEN_CODE, {}, "info")
+            last_mtime_ns = mtime_ns
 
-    def _changed_ns(self) -> int:
+    def _read_mtime_ns(self) -> int:
         """0: never."""
         try:
-            return self._versions.stat().st_mtime_ns
+            return self._versions_dir.stat().st_mtime_ns
         except OSError:
             return 0
 
-    async def catch_up(self, node: str, told: Told) -> None:
+    async def catch_up(self, node: str, log: LogCallback) -> None:
         """Take the files of `node` where they are newer, and load them. Load a version that both have where nobody did:
         the hbctl that wrote it was cut off.
         """
         try:
-            answer = await self._run("catch-up", msgspec.json.encode(node))
-            caught = msgspec.json.decode(answer, type=CatchUpResult)
+            reply = await self._run_worker("catch-up", msgspec.json.encode(node))
+            result = msgspec.json.decode(reply, type=CatchUpResult)
         except (OSError, TimeoutError, msgspec.MsgspecError):
             return  # the files stay as they are, and the status says that they differ
-        if caught.code:
-            said = {"said": with_ref(caught.args["said"], caught.said_ref)} if caught.said_ref else {}
-            told(caught.code, caught.args | said, "info" if caught.taken else "warning")
-        if caught.definition not in ("", self._running):
-            await asyncio.sleep(CHANGE_S)  # this daemon ends meanwhile where somebody loads it
-            told("files-unloaded", {}, "info")
-            await self.ask("load", EmptyPayload())
-        elif caught.taken:
-            await self.ask("load", EmptyPayload())
+        if result.code:
+            said = {"said": with_ref(result.args["said"], result.said_ref)} if result.said_ref else {}
+            log(result.code, result.args | said, "info" if result.taken else "warning")
+        if result.definition not in ("", self._active_digest):
+            await asyncio.sleep(ROLLOUT_GRACE_S)  # this daemon ends meanwhile where somebody loads it
+            log("files-unloaded", {}, "info")
+            await self.call("load", EmptyPayload())
+        elif result.taken:
+            await self.call("load", EmptyPayload())
 
-    async def _run(self, method: str, said: bytes) -> bytes:
+    async def _run_worker(self, method: str, request: bytes) -> bytes:
         """Half a change is worse than one that nobody waits for. After "apply" the process goes on: it loads the files,
         and ends this daemon.
         """
-        seconds = APPLY_S if method in STOPS_GROUPS else PATIENCE_S
+        timeout_s = APPLY_TIMEOUT_S if method in STOPS_GROUPS else TIMEOUT_S
         argv = low_priority_argv("hbcore.admin.change.worker", method)
-        return await call_helper(argv, said, seconds, self._environment, keep_running=method in WRITING)
+        return await call_helper(argv, request, timeout_s, self._environment, keep_running=method in WRITE_METHODS)

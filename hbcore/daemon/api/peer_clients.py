@@ -29,7 +29,7 @@ from hbcore.api.client.public import (
 )
 from hbcore.api.errors import make_message
 from hbcore.api.schema import ClusterEvent, HistoryParams, LvsDirector, Message, OperationOutput, OutputParams
-from hbcore.daemon.state_writer import Told
+from hbcore.daemon.state_writer import LogCallback
 from hbcore.host.process.run import kill_process
 from hbcore.model.config import ClusterConfig, Media
 from hbcore.model.keys import MIN_STRONG_KEY_BITS, Keyring
@@ -42,164 +42,168 @@ from hbcore.tunnel.protocol import (
     node_socket_path,
 )
 
-AGAIN_S = 5.0  # after the process ended by itself
-LONG_S = 60.0  # a life that counts as a good one
-PATIENCE_S = 10.0  # for a node whose daemon starts anew
-ANSWER_S = 3.0
+RESTART_DELAY_S = 5.0  # after the process ended by itself
+STABLE_UPTIME_S = 60.0  # a life that counts as a good one
+UNREACHABLE_AFTER_S = 10.0  # for a node whose daemon starts anew
+QUERY_TIMEOUT_S = 3.0
 # Between attempts to reach a node. Who loads new files waits for an answer; but thirty nodes may be off for long.
 BACKOFF_S = (0.2, 0.4, 0.6, 0.8, *[1.0] * 20, 2.0, 5.0, 10.0)
-SIX = (Media.MCAST6, Media.UCAST6)
+IPV6_MEDIA = (Media.MCAST6, Media.UCAST6)
 
 T = TypeVar("T")
 
 
-class OtherNodes:
+class PeerClients:
     """One per daemon. `unreachable`: by node, why nothing of it is known here."""
 
     def __init__(
-        self, node: str, config: ClusterConfig, keys: Keyring, runtime: Path, *, heard: Callable[[ClusterEvent], None],
-        met: Callable[[str], None], told: Told,
+        self, node: str, config: ClusterConfig, keys: Keyring, runtime: Path, *, on_event: Callable[[ClusterEvent], None],
+        on_connected: Callable[[str], None], log: LogCallback,
     ) -> None:  # fmt: skip
         """`node`: this one. `heard` gets each event of another node, `met` the name of one that can be asked again."""
         self._node = node
         self._config = config
         self._keys = keys
         self._runtime = runtime
-        self._heard = heard
-        self._met = met
-        self._told = told
-        self._nodes = [name for name in config.nodes if name != node]
+        self._on_event = on_event
+        self._on_connected = on_connected
+        self._log = log
+        self._peers = [name for name in config.nodes if name != node]
         self._addresses: dict[str, list[tuple[str, int]]] = {}
         self._writer: asyncio.StreamWriter | None = None  # to the process
         self._sessions: dict[str, ClientSession] = {}
-        self._lost: dict[str, tuple[float, Message]] = {}  # by node: since when (monotonic seconds), and why
+        self._disconnected: dict[str, tuple[float, Message]] = {}  # by node: since when (monotonic seconds), and why
 
-    def beat_from(self, sources: Mapping[str, Mapping[str, str]]) -> None:
+    def update_addresses(self, sources: Mapping[str, Mapping[str, str]]) -> None:
         """By node and link, from which address its heartbeats come."""
         ports = {link.name: link.port for link in self._config.links if link.is_network}
         addresses = {
             node: list(dict.fromkeys((ip, ports[name]) for name, ip in sources.get(node, {}).items() if name in ports))
-            for node in self._nodes
+            for node in self._peers
         }
         if addresses != self._addresses:
             self._addresses = addresses
-            self._tell_addresses()
+            self._send_addresses()
 
     @property
     def unreachable(self) -> dict[str, Message]:
         """By node, why it cannot be asked. One that only starts anew is back before anybody has to know."""
         now = time.monotonic()
-        return {node: why for node, (since, why) in self._lost.items() if now - since > PATIENCE_S}
+        return {
+            node: reason for node, (since, reason) in self._disconnected.items() if now - since > UNREACHABLE_AFTER_S
+        }
 
-    def use(self, keys: Keyring) -> None:
+    def set_keys(self, keys: Keyring) -> None:
         """Another authkeys is in force: the process begins anew with it."""
         if keys != self._keys:
             self._keys = keys
-            self._end()
+            self._stop_tunnel()
 
-    async def output(self, asked: OutputParams) -> list[OperationOutput]:
+    async def fetch_output(self, params: OutputParams) -> list[OperationOutput]:
         """What the other nodes have of it."""
-        return await self._asked(lambda client: client.get_output(asked.group, asked.resource, asked.operation))
+        return await self._query_all(lambda client: client.get_output(params.group, params.resource, params.operation))
 
-    async def past(self, asked: HistoryParams) -> msgspec.Raw:
+    async def fetch_history(self, params: HistoryParams) -> msgspec.Raw:
         """What one of them wrote down. Raises ControlError."""
-        session = self._sessions.get(asked.node)
+        session = self._sessions.get(params.node)
         if session is None or session.client is None:
-            raise ControlError("past-unheard", node=asked.node)
+            raise ControlError("past-unheard", node=params.node)
         try:
-            async with asyncio.timeout(ANSWER_S):
-                return await session.client.get_raw_history(asked.at)
+            async with asyncio.timeout(QUERY_TIMEOUT_S):
+                return await session.client.get_raw_history(params.at)
         except TimeoutError:
-            raise ControlError("past-unheard", node=asked.node) from None
+            raise ControlError("past-unheard", node=params.node) from None
         except ControlError as error:
-            raise ControlError("past-unheard", node=asked.node) if error.code == "lost" else error from None
+            raise ControlError("past-unheard", node=params.node) if error.code == "lost" else error from None
 
-    async def directors(self) -> list[LvsDirector]:
+    async def fetch_directors(self) -> list[LvsDirector]:
         """Their load balancers."""
-        return await self._asked(ApiClient.get_directors)
+        return await self._query_all(ApiClient.get_directors)
 
-    async def _asked(self, question: Callable[[ApiClient], Awaitable[list[T]]]) -> list[T]:
+    async def _query_all(self, request: Callable[[ApiClient], Awaitable[list[T]]]) -> list[T]:
         """Who does not answer is left out."""
         clients = [session.client for session in self._sessions.values() if session.client is not None]
 
-        async def of(client: ApiClient) -> list[T]:
+        async def query(client: ApiClient) -> list[T]:
             with contextlib.suppress(ControlError, TimeoutError):
-                async with asyncio.timeout(ANSWER_S):
-                    return await question(client)
+                async with asyncio.timeout(QUERY_TIMEOUT_S):
+                    return await request(client)
             return []
 
-        return [one for found in await asyncio.gather(*map(of, clients)) for one in found]
+        return [item for items in await asyncio.gather(*map(query, clients)) for item in items]
 
-    async def run(self, after_s: float) -> None:
+    async def run(self, delay_s: float) -> None:
         """Until it is cancelled."""
-        await asyncio.sleep(after_s)
+        await asyncio.sleep(delay_s)
         while True:
             try:
-                async with asyncio.TaskGroup() as jobs:
-                    jobs.create_task(self._keep())
-                    for node in self._nodes:
-                        jobs.create_task(self._follow(node))
+                async with asyncio.TaskGroup() as tasks:
+                    tasks.create_task(self._supervise_tunnel())
+                    for node in self._peers:
+                        tasks.create_task(self._follow_peer(node))
             except Exception:  # a fault of ours here is no reason to end the daemon
                 traceback.print_exc()
-                await asyncio.sleep(LONG_S)
+                await asyncio.sleep(STABLE_UPTIME_S)
             finally:
-                self._end()
+                self._stop_tunnel()
 
-    async def _keep(self) -> None:
+    async def _supervise_tunnel(self) -> None:
         """Keep the process running, while there is a key for it. What ends it again and again is told once."""
-        told = ""
+        last_reason = ""
         while True:
             keys = self._keys
             if keys.signing_key.secret:
-                begun = time.monotonic()
+                started = time.monotonic()
                 try:
-                    reason = f"exit status {await self._live()}"
+                    reason = f"exit status {await self._run_tunnel()}"
                 except (OSError, ValueError, msgspec.MsgspecError) as error:
                     reason = str(error)
-                if time.monotonic() - begun > LONG_S:
-                    told = ""
-                if self._keys == keys and reason != told:
-                    told = reason
-                    self._told("channel-ended", {"reason": reason}, "error")
+                if time.monotonic() - started > STABLE_UPTIME_S:
+                    last_reason = ""
+                if self._keys == keys and reason != last_reason:
+                    last_reason = reason
+                    self._log("channel-ended", {"reason": reason}, "error")
             else:
-                self._lost = {node: (float("-inf"), make_message("channel-crc")) for node in self._nodes}
-            await asyncio.sleep(AGAIN_S)
+                self._disconnected = {node: (float("-inf"), make_message("channel-crc")) for node in self._peers}
+            await asyncio.sleep(RESTART_DELAY_S)
 
-    async def _live(self) -> int:
+    async def _run_tunnel(self) -> int:
         """One life of the process; its exit status. Raises OSError, ValueError and msgspec's for what it says."""
-        ours, its = socket.socketpair()
-        with its:
-            reader, writer = await asyncio.open_unix_connection(sock=ours)
+        parent_sock, child_sock = socket.socketpair()
+        with child_sock:
+            reader, writer = await asyncio.open_unix_connection(sock=parent_sock)
             try:
                 process = await asyncio.create_subprocess_exec(
-                    *low_priority_argv("hbcore.tunnel"), stdin=its.fileno(), start_new_session=True
+                    *low_priority_argv("hbcore.tunnel"), stdin=child_sock.fileno(), start_new_session=True
                 )
             except OSError:
                 writer.transport.abort()
                 raise
         try:
-            writer.write(msgspec.json.encode(self._setup()) + b"\n")  # with the keys that are in force now
+            writer.write(msgspec.json.encode(self._build_setup()) + b"\n")  # with the keys that are in force now
             self._writer = writer
-            self._tell_addresses()
+            self._send_addresses()
             while line := await reader.readline():
-                trouble = msgspec.json.decode(line, type=TunnelProblem)
-                self._told(trouble.code, trouble.args, "warning")
+                warning = msgspec.json.decode(line, type=TunnelProblem)
+                self._log(warning.code, warning.args, "warning")
         finally:
-            self._end()
+            self._stop_tunnel()
         try:
-            async with asyncio.timeout(AGAIN_S):
+            async with asyncio.timeout(RESTART_DELAY_S):
                 return await process.wait()
         except TimeoutError:
             kill_process(process)
             return await process.wait()
 
-    def _setup(self) -> TunnelSetup:
+    def _build_setup(self) -> TunnelSetup:
         listeners = [
-            ListenEndpoint(link.device, link.port, link.media in SIX) for link in self._config.links if link.is_network
+            ListenEndpoint(link.device, link.port, link.media in IPV6_MEDIA)
+            for link in self._config.links
+            if link.is_network
         ]
         return TunnelSetup(
             node=self._node,
-            peers=self._nodes,
+            peers=self._peers,
             cluster_id=self._config.cluster_id,
             keys=[TunnelKey(key.id, key.method, key.secret) for key in self._keys.keys],
             signing_key_id=self._keys.signing_key_id,
@@ -208,29 +212,31 @@ class OtherNodes:
             listeners=list(dict.fromkeys(listeners)),
         )
 
-    def _tell_addresses(self) -> None:
+    def _send_addresses(self) -> None:
         if self._writer is not None:
             self._writer.write(msgspec.json.encode(PeerAddresses(self._addresses)) + b"\n")
 
-    def _end(self) -> None:
+    def _stop_tunnel(self) -> None:
         """The process ends with its connection."""
         if self._writer is not None:
             self._writer.transport.abort()
             self._writer = None
 
-    async def _follow(self, node: str) -> None:
+    async def _follow_peer(self, node: str) -> None:
         session = self._sessions[node] = ClientSession(
             ConnectionTarget(socket=node_socket_path(self._runtime, node)), tool="hbcored", backoff_s=BACKOFF_S
         )
         async for item in session.stream_updates():
             match item:
                 case Connected():
-                    self._lost.pop(node, None)
-                    self._met(node)
+                    self._disconnected.pop(node, None)
+                    self._on_connected(node)
                 case Disconnected(code, text) if self._keys.signing_key.secret:
-                    known = code.startswith("channel-")
-                    why = Message(code=code, text=text) if known else make_message("channel-lost", node=node)
-                    since, _ = self._lost.get(node, (time.monotonic(), why))
-                    self._lost[node] = since, why
+                    is_tunnel_error = code.startswith("channel-")
+                    reason = (
+                        Message(code=code, text=text) if is_tunnel_error else make_message("channel-lost", node=node)
+                    )
+                    since, _ = self._disconnected.get(node, (time.monotonic(), reason))
+                    self._disconnected[node] = since, reason
                 case EventUpdate(event) if event.node == node:
-                    self._heard(event)
+                    self._on_event(event)

@@ -22,8 +22,8 @@ from hbcore.api.errors import make_message
 from hbcore.api.schema import API_VERSION, Alarm, ClusterEvent, LvsDirector, Message, Protection
 from hbcore.config.mounts import Mount
 from hbcore.daemon.api import alarm_summary
-from hbcore.daemon.drivers.fencing import Answer
-from hbcore.daemon.monitors.link_state import left, silent, unrelated_links
+from hbcore.daemon.drivers.fencing import FenceResult
+from hbcore.daemon.monitors.link_state import find_silent_links, find_unrelated_links, format_remaining_links
 from hbcore.engine import controller
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, Blocker
@@ -45,58 +45,60 @@ from hbcore.messages.time_format import format_time
 from hbcore.model.config import MANUAL_TAKEOVER, MS, RELATIONS, SECOND, FenceDevice
 from hbcore.model.heartbeat import AlarmFlag, Connectivity, GroupRunState, NodeMode
 
-CONTROL = {
+CONNECTIVITY_LABELS = {
     Connectivity.NONE: "none",
     Connectivity.OK: "ok",
     Connectivity.FAILED: "no",
     Connectivity.SUSPENDED: "suspended",
 }
-LEVELS = ("none", "classic", "address", "full")
+PROTECTION_LEVELS = ("none", "classic", "address", "full")
 
 
-class Extra(Struct):
+class StatusInputs(Struct):
     """What pulse counts and the daemon adds."""
 
     key_bits: int = 0
     counters: Mapping[str, int] = field(default_factory=dict)
-    troubles: Mapping[str, tuple[str, Mapping[str, str]]] = field(default_factory=dict)
-    own: tuple[str, ...] = ()
-    refused: Mapping[str, tuple[str, Mapping[str, str]]] = field(default_factory=dict)  # by link: what came instead
+    link_errors: Mapping[str, tuple[str, Mapping[str, str]]] = field(default_factory=dict)
+    own_links: tuple[str, ...] = ()
+    rejected: Mapping[str, tuple[str, Mapping[str, str]]] = field(default_factory=dict)  # by link: what came instead
     # by link: hbcore/daemon/monitors/link_diagnosis.py
-    causes: Mapping[str, tuple[str, Mapping[str, str]]] = field(default_factory=dict)
+    link_causes: Mapping[str, tuple[str, Mapping[str, str]]] = field(default_factory=dict)
     incarnation: int = 0
-    alarms: dict[tuple[str, str], float] = field(default_factory=dict)  # (code, about) -> unix seconds it began
-    peer_alarms: dict[tuple[str, str], float] = field(default_factory=dict)  # the same, for the peers' summaries
+    alarm_since: dict[tuple[str, str], float] = field(default_factory=dict)  # (code, about) -> unix seconds it began
+    peer_alarm_since: dict[tuple[str, str], float] = field(default_factory=dict)  # the same, for the peers' summaries
     disk_error: str = ""
     disk_flag: AlarmFlag = AlarmFlag(0)  # the kind of `disk_error`
     disk_probed: bool = True  # False until the first write to the state disk has finished
     fencing_probed: bool = True  # False while a fence device has no current monitor result
     directors: Mapping[str, LvsDirector | None] = field(default_factory=dict)  # Directors.latest
-    renamed: str = ""  # what the machine is called now, where that is not the node's name any more
-    shares: tuple[Mount, ...] = ()  # of other machines, mounted here, that do not answer
-    disk_lock: str = ""  # disk_lock.DiskLock.trouble
-    power: Mapping[FenceDevice, Answer] = field(default_factory=dict)  # power.Power.answers
-    last_life: str = ""  # why no daemon could follow this one: next_life.fault
-    awaited: Mapping[str, tuple[str, ...]] = field(default_factory=dict)  # missing network devices: facts.Look
-    namesake: tuple[bytes, ...] = ()  # MACs of a machine that beats in this node's name
-    beside: tuple[bytes, ...] = ()  # and of one in the peer's
-    lost: list[QuarantinedFile] = field(default_factory=list)
+    new_hostname: str = ""  # what the machine is called now, where that is not the node's name any more
+    hung_mounts: tuple[Mount, ...] = ()  # of other machines, mounted here, that do not answer
+    scsi_key_error: str = ""  # disk_lock.DiskLock.trouble
+    fence_results: Mapping[FenceDevice, FenceResult] = field(default_factory=dict)  # power.Power.answers
+    install_error: str = ""  # why no daemon could follow this one: next_life.fault
+    missing_devices: Mapping[str, tuple[str, ...]] = field(default_factory=dict)  # missing network devices: facts.Look
+    duplicate_macs: tuple[bytes, ...] = ()  # MACs of a machine that beats in this node's name
+    peer_duplicate_macs: tuple[bytes, ...] = ()  # and of one in the peer's
+    damaged_files: list[QuarantinedFile] = field(default_factory=list)
     failures: Mapping[tuple[str, str], str] = field(default_factory=dict)  # journal.Journal.failures
-    there: dict[str, tuple[str, str, float | None]] = field(default_factory=dict)  # state, node, since: _there_since
+    remote_groups: dict[str, tuple[str, str, float | None]] = field(
+        default_factory=dict
+    )  # state, node, since: _there_since
     unreachable: Mapping[str, Message] = field(default_factory=dict)  # by node: other_nodes.OtherNodes.unreachable
-    seen: Mapping[str, ClusterEvent] = field(default_factory=dict)  # journal.Journal.seen
+    acks: Mapping[str, ClusterEvent] = field(default_factory=dict)  # journal.Journal.seen
 
 
-def snapshot(engine: Engine, extra: Extra, now_ns: int) -> schema.ClusterStatus:
+def build_status(engine: Engine, inputs: StatusInputs, now_ns: int) -> schema.ClusterStatus:
     """One immutable Status of this moment."""
     state = engine.state
-    shields = {g.name: _protection(state, g, extra, now_ns) for g in state.groups.values()}
-    worst = min((shield.level for shield in shields.values()), key=LEVELS.index, default="none")
-    seen = {hole.code: hole for shield in shields.values() for hole in shield.holes}
+    protections = {g.name: _build_protection(state, g, inputs, now_ns) for g in state.groups.values()}
+    worst = min((protection.level for protection in protections.values()), key=PROTECTION_LEVELS.index, default="none")
+    gaps = {gap.code: gap for protection in protections.values() for gap in protection.holes}
     votes = quorum.count_voters(state, now_ns)
-    alarms = _alarms(state, extra, now_ns)
-    peer_alarms = _reported_alarms(state, alarms, extra, now_ns)
-    unrelated = {name: unrelated_links(state, peer, extra.own) for name, peer in state.peers.items()}
+    alarms = _collect_alarms(state, inputs, now_ns)
+    peer_alarms = _expand_peer_alarms(state, alarms, inputs, now_ns)
+    unrelated = {name: find_unrelated_links(state, peer, inputs.own_links) for name, peer in state.peers.items()}
     fields = {
         "api": API_VERSION,
         "cluster": state.config.cluster,
@@ -110,101 +112,102 @@ def snapshot(engine: Engine, extra: Extra, now_ns: int) -> schema.ClusterStatus:
             "expected": len(state.config.nodes),
             "mode": "majority" if state.uses_majority else "classic",
         },
-        "protection": {"level": worst, "holes": list(seen.values())},
+        "protection": {"level": worst, "holes": list(gaps.values())},
         "nodes": [
-            {**_node(state, name, extra, now_ns), "alarms": peer_alarms.get(name, [])} for name in state.config.nodes
+            {**_build_node(state, name, inputs, now_ns), "alarms": peer_alarms.get(name, [])}
+            for name in state.config.nodes
         ],
         "links": [
-            _link(state, peer, name, extra, now_ns)
+            _build_link(state, peer, name, inputs, now_ns)
             for peer in state.peers.values()
             for name in peer.links
             if name not in unrelated[peer.name]
         ],
-        "groups": [_group(state, g, shields[g.name], extra, now_ns) for g in state.groups.values()],
-        "rules": [r for g in state.groups.values() if (r := _rule(state, g, now_ns))],
-        "standing": [*_standing(state)],
+        "groups": [_build_group(state, g, protections[g.name], inputs, now_ns) for g in state.groups.values()],
+        "rules": [r for g in state.groups.values() if (r := _build_pin(state, g, now_ns))],
+        "standing": [*_build_overrides(state)],
         "at": time.time(),
         "version": __version__,
-        "pings": [_ping(state, name, now_ns) for name in _ping_targets(state)],
+        "pings": [_build_ping(state, name, now_ns) for name in _ping_targets(state)],
         "alarms": alarms,
-        "acknowledged": [_seen(event) for event in extra.seen.values()],
-        "values": _values(state),
-        "power": _power(extra),
-        "counters": dict(extra.counters),
+        "acknowledged": [_build_ack(event) for event in inputs.acks.values()],
+        "values": _build_settings(state),
+        "power": _build_fence_devices(inputs),
+        "counters": dict(inputs.counters),
         "pending": sum(1 for t in engine.pending_commands.values() if not t.finished_ns),
     }
     return msgspec.convert(fields, schema.ClusterStatus)
 
 
-def alarm_flags(state: EngineState, extra: Extra, now_ns: int) -> AlarmFlag:
+def compute_alarm_flags(state: EngineState, inputs: StatusInputs, now_ns: int) -> AlarmFlag:
     """Return the summary of this node's alarms and unverified checks for its heartbeats."""
-    flags = alarm_summary.summarize(_alarms(state, extra, now_ns), state.groups) | extra.disk_flag
-    return flags | AlarmFlag.UNVERIFIED if any(_unverified(state, extra)) else flags
+    flags = alarm_summary.summarize(_collect_alarms(state, inputs, now_ns), state.groups) | inputs.disk_flag
+    return flags | AlarmFlag.UNVERIFIED if any(_unverified_checks(state, inputs)) else flags
 
 
-def _since(at_ns: int, now_ns: int) -> float | None:
+def _to_unix_time(at_ns: int, now_ns: int) -> float | None:
     return time.time() - (now_ns - at_ns) / SECOND if at_ns else None
 
 
 # -- nodes and links ---------------------------------------------------------------------------------------------------
 
 
-def _node(state: EngineState, name: str, extra: Extra, now_ns: int) -> dict[str, object]:
+def _build_node(state: EngineState, name: str, inputs: StatusInputs, now_ns: int) -> dict[str, object]:
     peer = state.peers.get(name)
     contact = peer.state(now_ns) if peer is not None else PeerState.TWO_WAY
     mode = peer.report.mode if peer is not None else state.mode()
     if contact in (PeerState.LOST, PeerState.LEFT, PeerState.NEVER_SEEN):
-        shown = "joining" if contact is PeerState.NEVER_SEEN else "offline"
+        node_state = "joining" if contact is PeerState.NEVER_SEEN else "offline"
     elif mode is NodeMode.UNMANAGED:
-        shown = "unclean"
+        node_state = "unclean"
     elif mode in (NodeMode.JOINING, NodeMode.REFUSED):
-        shown = "joining"
+        node_state = "joining"
     else:
-        shown = "standby" if state.is_standby(name) or mode is NodeMode.STANDBY else "online"
+        node_state = "standby" if state.is_standby(name) or mode is NodeMode.STANDBY else "online"
     if peer is None:
-        verdicts = [state.group_connectivity(g, now_ns) for g in state.groups.values()]
+        connectivities = [state.group_connectivity(g, now_ns) for g in state.groups.values()]
         failures = sum(m.failures for g in state.groups.values() for m in g.lifecycle.resources)
     else:
-        verdicts = [w.connectivity for w in peer.report.groups] if shown != "offline" else []
-        failures = sum(w.failed for w in peer.report.groups)
-    worst = max(verdicts, key=lambda v: (v is Connectivity.FAILED, v), default=Connectivity.NONE)
-    why = []
-    rule = state.overrides.get("mode", name)
-    if shown == "standby" and rule is not None:
-        code = "standby-because" if rule.reason else "standby-by"
-        why.append(make_message(code, by=rule.by or "-", reason=rule.reason))
+        connectivities = [report.connectivity for report in peer.report.groups] if node_state != "offline" else []
+        failures = sum(report.failed for report in peer.report.groups)
+    worst = max(connectivities, key=lambda c: (c is Connectivity.FAILED, c), default=Connectivity.NONE)
+    reasons = []
+    override = state.overrides.get("mode", name)
+    if node_state == "standby" and override is not None:
+        code = "standby-because" if override.reason else "standby-by"
+        reasons.append(make_message(code, by=override.by or "-", reason=override.reason))
     if peer is not None and peer.left:
-        why.append(make_message("node-stopped", node=name))
+        reasons.append(make_message("node-stopped", node=name))
     if peer is not None and contact is PeerState.LOST and (peer.fenced or state.is_confirmed_off(peer)):
-        why.append(make_message("declared-off", node=name))
+        reasons.append(make_message("declared-off", node=name))
     if peer is None:
-        unverified = list(_unverified(state, extra))
+        unverified = list(_unverified_checks(state, inputs))
     else:
         unverified = (
             [make_message("unverified-peer", node=name)] if AlarmFlag.UNVERIFIED in _peer_flags(peer, now_ns) else []
         )
     return {
         "name": name,
-        "state": shown,
+        "state": node_state,
         "unverified": unverified,
         "heard": "self" if peer is None else contact.value,
-        "incarnation": extra.incarnation if peer is None else peer.incarnation,
+        "incarnation": inputs.incarnation if peer is None else peer.incarnation,
         "version": __version__ if peer is None else peer.report.release,
-        "why": why,
+        "why": reasons,
         "failures": failures,
-        "control": CONTROL[worst],
-        "unreachable": extra.unreachable.get(name),
+        "control": CONNECTIVITY_LABELS[worst],
+        "unreachable": inputs.unreachable.get(name),
         "definition": f"{state.config.digest() if peer is None else peer.report.config_digest:08x}",
     }
 
 
-def _unverified(state: EngineState, extra: Extra) -> Iterator[Message]:
+def _unverified_checks(state: EngineState, inputs: StatusInputs) -> Iterator[Message]:
     """Yield this node's periodic checks that have no current result."""
-    if not extra.disk_probed:
+    if not inputs.disk_probed:
         yield make_message("unverified-disk", node=state.node_name)
-    if not extra.fencing_probed:
+    if not inputs.fencing_probed:
         yield make_message("unverified-fencing", node=state.node_name)
-    for file, director in extra.directors.items() if not state.is_witness else ():
+    for file, director in inputs.directors.items() if not state.is_witness else ():
         if director is None or any(
             server.state == "unknown" for service in director.services for server in service.servers
         ):
@@ -216,24 +219,24 @@ def _peer_flags(peer: PeerView, now_ns: int) -> AlarmFlag:
     return AlarmFlag(peer.report.alarm_flags if peer.state(now_ns) in REACHABLE_STATES else 0)
 
 
-def _link(state: EngineState, peer: PeerView, name: str, extra: Extra, now_ns: int) -> dict[str, object]:
-    path = peer.links[name]
-    trouble, args = extra.troubles.get(name, ("", {}))
-    link_state = path.state(now_ns, state.config.timing, state.lease)
-    if link_state != "up" and name in extra.causes:
-        trouble, args = extra.causes[name]
+def _build_link(state: EngineState, peer: PeerView, name: str, inputs: StatusInputs, now_ns: int) -> dict[str, object]:
+    link = peer.links[name]
+    code, args = inputs.link_errors.get(name, ("", {}))
+    link_state = link.state(now_ns, state.config.timing, state.lease)
+    if link_state != "up" and name in inputs.link_causes:
+        code, args = inputs.link_causes[name]
     if peer.left:
-        trouble, args = "link-node-stopped", {}
-    reason = coded(trouble, **args) if trouble else coded(f"link-is-{link_state}") if link_state != "up" else None
+        code, args = "link-node-stopped", {}
+    reason = coded(code, **args) if code else coded(f"link-is-{link_state}") if link_state != "up" else None
     return {
         "name": name,
         "peer": peer.name,
         "state": link_state,
-        "rtt_ms": path.rtt_ns / MS if path.two_way_ns and link_state in ("up", "late") else None,
+        "rtt_ms": link.rtt_ns / MS if link.two_way_ns and link_state in ("up", "late") else None,
         "reason": reason,
-        "media": path.media,
-        "age_ms": (now_ns - path.heard_ns) / MS if path.heard_ns else None,
-        "late": path.count_recent_late(now_ns),
+        "media": link.media,
+        "age_ms": (now_ns - link.heard_ns) / MS if link.heard_ns else None,
+        "late": link.count_recent_late(now_ns),
     }
 
 
@@ -242,58 +245,60 @@ def _ping_targets(state: EngineState) -> Iterable[str]:
     return () if state.is_witness else state.connectivity
 
 
-def _answers(state: EngineState, name: str, now_ns: int) -> bool:
+def _is_ping_up(state: EngineState, name: str, now_ns: int) -> bool:
     """A ping node is called down after deadping, as written; its say in decisions ends after one lease already."""
-    control = state.connectivity[name]
-    return control.last_success_ns > 0 and now_ns - control.last_success_ns < state.config.timing.deadping_ns
+    check = state.connectivity[name]
+    return check.last_success_ns > 0 and now_ns - check.last_success_ns < state.config.timing.deadping_ns
 
 
-def _ping(state: EngineState, name: str, now_ns: int) -> dict[str, object]:
-    control = state.connectivity[name]
-    ok = _answers(state, name, now_ns)
+def _build_ping(state: EngineState, name: str, now_ns: int) -> dict[str, object]:
+    check = state.connectivity[name]
+    ok = _is_ping_up(state, name, now_ns)
     return {
         "name": name,
         "state": "up" if ok else "down",
-        "rtt_ms": control.rtt_ns / MS if ok else None,
-        "age_ms": (now_ns - control.last_success_ns) / MS if control.last_success_ns else None,
+        "rtt_ms": check.rtt_ns / MS if ok else None,
+        "age_ms": (now_ns - check.last_success_ns) / MS if check.last_success_ns else None,
     }
 
 
 # -- groups ------------------------------------------------------------------------------------------------------------
 
 
-def _protection(state: EngineState, group: Group, extra: Extra, now_ns: int) -> Protection:
-    found = find_protection_gaps(state, group, extra.key_bits, now_ns)
-    spelled = [Message(code=code, text=coded(f"hole-{code}", **dict(args))) for code, args in found]
+def _build_protection(state: EngineState, group: Group, inputs: StatusInputs, now_ns: int) -> Protection:
+    gaps = find_protection_gaps(state, group, inputs.key_bits, now_ns)
+    messages = [Message(code=code, text=coded(f"hole-{code}", **dict(args))) for code, args in gaps]
     return msgspec.convert(
-        {"level": protection_level(found, group, uses_majority=state.uses_majority), "holes": spelled}, Protection
+        {"level": protection_level(gaps, group, uses_majority=state.uses_majority), "holes": messages}, Protection
     )
 
 
-def _group(state: EngineState, group: Group, shield: Protection, extra: Extra, now_ns: int) -> dict[str, object]:
+def _build_group(
+    state: EngineState, group: Group, protection: Protection, inputs: StatusInputs, now_ns: int
+) -> dict[str, object]:
     definition = group.definition
-    at = locate_group(state, group, now_ns) or _find_possible_holder(state, group, now_ns)
-    run_state = _state(state, group, at, now_ns)
-    since = _since(group.lifecycle.since_ns, now_ns)
-    if at in state.peers:
-        since = _there_since(extra, group.name, run_state, at, since)
+    holder = locate_group(state, group, now_ns) or _find_possible_holder(state, group, now_ns)
+    run_state = _group_run_state(state, group, holder, now_ns)
+    since = _to_unix_time(group.lifecycle.since_ns, now_ns)
+    if holder in state.peers:
+        since = _track_remote_since(inputs, group.name, run_state, holder, since)
     return {
         "name": group.name,
         "title": definition.title,
         "state": run_state,
-        "node": (at or None) if run_state != "stopped" else None,
+        "node": (holder or None) if run_state != "stopped" else None,
         "prefer": list(definition.prefer),
-        "protection": shield,
-        "why": _why(state, group, at, extra, now_ns),
-        "resources": [_resource(state, group, m, at, since, now_ns) for m in group.lifecycle.resources],
+        "protection": protection,
+        "why": _explain_group(state, group, holder, inputs, now_ns),
+        "resources": [_build_resource(state, group, m, holder, since, now_ns) for m in group.lifecycle.resources],
         "weight": definition.weight.value,
         "weight_why": make_message(definition.weight_why, of=definition.weight_of),
         "epoch": group.ownership.epoch,
         "since": since,
         "wanted": "started" if state.is_enabled(group.name) else "stopped",
         "failback": "auto" if state.config.has_auto_failback(definition) and not group.failback.manual else "manual",
-        "takeover": "manual" if _needs_operator(state, group, at) else "auto",
-        "failover_blocker": _failover_blocker(state, group, at, now_ns) if run_state == "started" else None,
+        "takeover": "manual" if _needs_operator(state, group, holder) else "auto",
+        "failover_blocker": _find_failover_blocker(state, group, holder, now_ns) if run_state == "started" else None,
     }
 
 
@@ -313,7 +318,7 @@ def _needs_operator(state: EngineState, group: Group, owner: str) -> bool:
     )
 
 
-def _failover_blocker(state: EngineState, group: Group, owner: str, now_ns: int) -> Message | None:
+def _find_failover_blocker(state: EngineState, group: Group, owner: str, now_ns: int) -> Message | None:
     """Return why no other node could take the group over if `owner` failed now; None if one could.
 
     Constraints are ignored, because the related groups would move too. State disks and fence devices raise alarms.
@@ -331,53 +336,55 @@ def _failover_blocker(state: EngineState, group: Group, owner: str, now_ns: int)
     return None
 
 
-def _there_since(extra: Extra, name: str, state: str, at: str, here: float | None) -> float | None:
+def _track_remote_since(
+    inputs: StatusInputs, name: str, state: str, holder: str, local_since: float | None
+) -> float | None:
     """Since when another node says that of its group; what it said when this daemon began counts from then on."""
-    kept = extra.there.get(name)
-    if kept is None or kept[:2] != (state, at):
-        kept = extra.there[name] = state, at, time.time() if kept else here
-    return kept[2]
+    entry = inputs.remote_groups.get(name)
+    if entry is None or entry[:2] != (state, holder):
+        entry = inputs.remote_groups[name] = state, holder, time.time() if entry else local_since
+    return entry[2]
 
 
-def _state(state: EngineState, group: Group, at: str, now_ns: int) -> str:
-    said = state.peer_reports(group)
-    asked_there = group.lifecycle.run_state is GroupRunState.STOPPED and any(
-        one.state is GroupRunState.UNKNOWN for one in said.values()
+def _group_run_state(state: EngineState, group: Group, holder: str, now_ns: int) -> str:
+    reports = state.peer_reports(group)
+    peer_unknown = group.lifecycle.run_state is GroupRunState.STOPPED and any(
+        r.state is GroupRunState.UNKNOWN for r in reports.values()
     )
-    if at == state.node_name or (not at and not asked_there):
+    if holder == state.node_name or (not holder and not peer_unknown):
         return group.lifecycle.run_state.name.lower()
-    if not at:
+    if not holder:
         return "unknown"
-    theirs = said.get(at)
-    if theirs is None or state.peers[at].state(now_ns) in (PeerState.LOST, PeerState.NEVER_SEEN):
+    report = reports.get(holder)
+    if report is None or state.peers[holder].state(now_ns) in (PeerState.LOST, PeerState.NEVER_SEEN):
         return "unknown"  # it may run there: nobody can see it
-    return theirs.state.name.lower()
+    return report.state.name.lower()
 
 
-def _resource(
-    state: EngineState, group: Group, member: ResourceState, at: str, since: float | None, now_ns: int
+def _build_resource(
+    state: EngineState, group: Group, member: ResourceState, holder: str, since: float | None, now_ns: int
 ) -> dict[str, object]:
     """`since`: the group's."""
-    mine = at == state.node_name or member.state not in (ResourcePhase.STOPPED,)
-    group_state, node = member.state.value, state.node_name
-    if not mine:
-        group_state, node = _state(state, group, at, now_ns) if at else "stopped", at
+    is_local = holder == state.node_name or member.state not in (ResourcePhase.STOPPED,)
+    resource_state, node = member.state.value, state.node_name
+    if not is_local:
+        resource_state, node = _group_run_state(state, group, holder, now_ns) if holder else "stopped", holder
     elif member.state is ResourcePhase.STOPPED:
         node = ""
     return {
         "name": member.resource.name,
         "agent": "address" if member.resource.address else f"{member.resource.agent}:{member.resource.kind}",
-        "state": group_state,
+        "state": resource_state,
         "node": node or None,
         "failcount": member.failures,
-        "detail": member.detail if mine else "",
-        "since": _since(member.since_ns, now_ns) if mine else since,
+        "detail": member.detail if is_local else "",
+        "since": _to_unix_time(member.since_ns, now_ns) if is_local else since,
         "why": [],
     }
 
 
-def _args(state: EngineState, group: Group, extra: Extra, now_ns: int) -> dict[str, str]:
-    return group_message_args(state, group, extra.failures, now_ns)
+def _message_args(state: EngineState, group: Group, inputs: StatusInputs, now_ns: int) -> dict[str, str]:
+    return group_message_args(state, group, inputs.failures, now_ns)
 
 
 def group_message_args(
@@ -387,15 +394,15 @@ def group_message_args(
 
     `failures` has the latest failure by node and group. `peer` defaults to the holder, or the best-ranked other node.
     """
-    at = locate_group(state, group, now_ns)
-    peer = peer or next((node for node in (at, *state.rank_nodes(group)) if node in state.peers), state.node_name)
-    here, there = (
+    holder = locate_group(state, group, now_ns)
+    peer = peer or next((node for node in (holder, *state.rank_nodes(group)) if node in state.peers), state.node_name)
+    local_failure, peer_failure = (
         failures.get((node, group.name), coded("failed-somehow", node=node)) for node in (state.node_name, peer)
     )
     return {
-        "at": at or "-",
-        "failed_here": here,
-        "failed_there": there,
+        "at": holder or "-",
+        "failed_here": local_failure,
+        "failed_there": peer_failure,
         "group": group.name,
         "peer": peer,
         "node": state.node_name,
@@ -408,28 +415,30 @@ def group_message_args(
         "later": format_time(delayed_takeover.reservation_end_s(state, group)),
         "control": group.environment.ping_target or "-",
         "ip": abbreviate_names(group.address_probe.ips) or "-",
-        "mac": _macs(group.address_probe.foreign_macs) or "-",
-        "holder": _macs(group.address_probe.peer_macs) or "-",
+        "mac": _format_macs(group.address_probe.foreign_macs) or "-",
+        "holder": _format_macs(group.address_probe.peer_macs) or "-",
     }
 
 
-def _why(state: EngineState, group: Group, at: str, extra: Extra, now_ns: int) -> list[Message]:
+def _explain_group(state: EngineState, group: Group, location: str, inputs: StatusInputs, now_ns: int) -> list[Message]:
     """Why it is where it is, or why it is not here."""
-    args = _args(state, group, extra, now_ns)
+    args = _message_args(state, group, inputs, now_ns)
     if group.phase is GroupPhase.BLOCKED:
         return [make_message("group-blocked", **args)]
     if group.phase is GroupPhase.STOPPING:
-        fails = (
+        stop_errors = (
             [make_message("why-stop-fails", **args)] if any(m.stop_failures for m in group.lifecycle.resources) else []
         )
         return [
-            *fails,
+            *stop_errors,
             make_message("stopping-because", why=coded(f"why-{group.lifecycle.stop_reason[0]}", **args), **args),
         ]
     if group.phase is GroupPhase.PROBING and (holder := state.find_resource_holder(group)):
         return [make_message("why-resource-held", holder=holder.name, node=state.node_name)]
-    written = next((one for one in state.config.groups if one.name == group.name), group.definition)
-    later = [make_message("why-later", group=group.name)] if written.resources != group.definition.resources else []
+    configured = next((g for g in state.config.groups if g.name == group.name), group.definition)
+    deferred = (
+        [make_message("why-later", group=group.name)] if configured.resources != group.definition.resources else []
+    )
     if group.is_owner:
         code = choose_placement(state, group, now_ns).code
         waits = (
@@ -437,67 +446,67 @@ def _why(state: EngineState, group: Group, at: str, extra: Extra, now_ns: int) -
         )
         if waits and state.is_enabled(group.name):
             code = controller.find_exclusion_blocker(state, group, now_ns) or code
-        out = [*later, *([make_message(f"why-{code}", **args)] if code else [])]
+        reasons = [*deferred, *([make_message(f"why-{code}", **args)] if code else [])]
         if group.decision == "O7":
-            out.append(make_message("why-alone-no-control", **args))
-        return out
-    code = _why_not(state, group, now_ns)
-    if not code and at in state.peers:
-        code = "pinned" if state.pinned_node(group.name) == at else state.find_local_blocker(group, now_ns)
+            reasons.append(make_message("why-alone-no-control", **args))
+        return reasons
+    code = _explain_not_running(state, group, now_ns)
+    if not code and location in state.peers:
+        code = "pinned" if state.pinned_node(group.name) == location else state.find_local_blocker(group, now_ns)
     codes = [code] if code else []
-    if any(_failed(peer, group) for name, peer in state.peers.items() if name != at):
+    if any(_refuses_start(peer, group) for name, peer in state.peers.items() if name != location):
         codes.append("start-failed-peer")
     return [make_message(f"why-{code}", **args) for code in dict.fromkeys(codes)]
 
 
-def _why_not(state: EngineState, group: Group, now_ns: int) -> str:
+def _explain_not_running(state: EngineState, group: Group, now_ns: int) -> str:
     code = controller.select_policy(state).explain_not_running(state, group, now_ns)
     if group.takeover_delayed and code in (Blocker.TAKEOVER_DELAYED, Blocker.WITNESS):
         return "takeover-later" if delayed_takeover.reservation_end_s(state, group) else Blocker.TAKEOVER_DELAYED
     return code
 
 
-def _failed(peer: PeerView, group: Group) -> bool:
+def _refuses_start(peer: PeerView, group: Group) -> bool:
     """It says that a start failed there, and would not try again."""
-    theirs = peer.group_report(group.wire_id)
-    return theirs is not None and theirs.refuses_start
+    report = peer.group_report(group.wire_id)
+    return report is not None and report.refuses_start
 
 
 def _is_down(peer: PeerView, group: Group) -> bool:
-    theirs = peer.group_report(group.wire_id)
-    return theirs is not None and theirs.state in (GroupRunState.STOPPED, GroupRunState.FAILED)
+    report = peer.group_report(group.wire_id)
+    return report is not None and report.state in (GroupRunState.STOPPED, GroupRunState.FAILED)
 
 
-def _rule(state: EngineState, group: Group, now_ns: int) -> dict[str, object] | None:
+def _build_pin(state: EngineState, group: Group, now_ns: int) -> dict[str, object] | None:
     node = state.pinned_node(group.name)
-    rule = state.overrides.get("pin", group.name)
-    if not node or rule is None:
+    override = state.overrides.get("pin", group.name)
+    if not node or override is None:
         return None
     return {
-        "group": group.name, "node": node, "kind": "pin", "by": rule.by, "at": _iso(rule.at_s),
-        "expires": _iso(rule.expires_s) if rule.expires_s else None, "reason": rule.reason or None,
+        "group": group.name, "node": node, "kind": "pin", "by": override.by, "at": _format_iso_time(override.at_s),
+        "expires": _format_iso_time(override.expires_s) if override.expires_s else None, "reason": override.reason or None,
     }  # fmt: skip
 
 
-def _standing(state: EngineState) -> Iterator[dict[str, object]]:
+def _build_overrides(state: EngineState) -> Iterator[dict[str, object]]:
     """Only of what the configuration still has."""
-    there = {"standby": tuple(state.config.nodes), "stopped": tuple(state.groups)}
-    for rule in state.overrides.all():
-        if rule.subject in there.get(rule.value, ()):
+    subjects = {"standby": tuple(state.config.nodes), "stopped": tuple(state.groups)}
+    for override in state.overrides.all():
+        if override.subject in subjects.get(override.value, ()):
             yield {
-                "kind": rule.value, "subject": rule.subject, "by": rule.by, "at": _iso(rule.at_s),
-                "reason": rule.reason,
+                "kind": override.value, "subject": override.subject, "by": override.by, "at": _format_iso_time(override.at_s),
+                "reason": override.reason,
             }  # fmt: skip
 
 
-def _iso(unix_s: int) -> str:
+def _format_iso_time(unix_s: int) -> str:
     return dt.datetime.fromtimestamp(unix_s, dt.UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
 # -- what must be seen now ---------------------------------------------------------------------------------------------
 
-VAGUE = ("link-none-comes", "link-none-comes-unfiltered", "link-line-silent")  # these explain no silence
-ALARMING = {
+INCONCLUSIVE_CAUSES = ("link-none-comes", "link-none-comes-unfiltered", "link-line-silent")  # these explain no silence
+SEVERITY_BY_BLOCKER = {
     "vip-answers": "critical", "machine-answers": "critical", "vip-foreign": "critical", "control-lost": "critical",
     "start-failed-here": "critical", "config-differs": "warning", "script-missing-here": "warning",
     "one-way": "warning", "failback-damped": "warning", "address-no-subnet": "warning", "address-no-prefix": "warning",
@@ -507,45 +516,51 @@ ALARMING = {
 }  # fmt: skip
 
 
-def namesakes(state: EngineState, extra: Extra) -> Iterator[tuple[str, str, str]]:
+def find_duplicate_names(state: EngineState, inputs: StatusInputs) -> Iterator[tuple[str, str, str]]:
     """(code, node, MACs) of another live machine of a node's name. What names the peer's own cards alone is an earlier
     life of it, or a recording.
     """
-    if extra.namesake:
-        yield "alarm-refused" if state.membership.refused else "alarm-namesake", state.node_name, _macs(extra.namesake)
-    if state.peer_macs and not set(extra.beside) <= set(state.peer_macs):
-        yield "alarm-beside", ", ".join(state.peers), _macs(extra.beside)
+    if inputs.duplicate_macs:
+        yield (
+            "alarm-refused" if state.membership.refused else "alarm-namesake",
+            state.node_name,
+            _format_macs(inputs.duplicate_macs),
+        )
+    if state.peer_macs and not set(inputs.peer_duplicate_macs) <= set(state.peer_macs):
+        yield "alarm-beside", ", ".join(state.peers), _format_macs(inputs.peer_duplicate_macs)
 
 
-def _macs(macs: Iterable[bytes]) -> str:
+def _format_macs(macs: Iterable[bytes]) -> str:
     return ", ".join(mac.hex(":") for mac in macs)
 
 
-def _reported_alarms(state: EngineState, local: list[Alarm], extra: Extra, now_ns: int) -> dict[str, list[Alarm]]:
+def _expand_peer_alarms(
+    state: EngineState, local: list[Alarm], inputs: StatusInputs, now_ns: int
+) -> dict[str, list[Alarm]]:
     """Return the alarms that the peers report in their heartbeats, by node."""
     local_flags, now_s = alarm_summary.summarize(local, state.groups), time.time()
     reported = {
         name: [
-            replace(alarm, since=extra.peer_alarms.get((alarm.code, name), now_s))
+            replace(alarm, since=inputs.peer_alarm_since.get((alarm.code, name), now_s))
             for alarm in alarm_summary.expand(name, _peer_flags(peer, now_ns), local_flags, now_s)
         ]
         for name, peer in state.peers.items()
         if peer.report.alarm_flags
     }
-    extra.peer_alarms = {(alarm.code, name): alarm.since for name, alarms in reported.items() for alarm in alarms}
+    inputs.peer_alarm_since = {(alarm.code, name): alarm.since for name, alarms in reported.items() for alarm in alarms}
     return reported
 
 
-def _alarms(state: EngineState, extra: Extra, now_ns: int) -> list[Alarm]:
-    out: list[Alarm] = []
+def _collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> list[Alarm]:
+    alarms: list[Alarm] = []
 
     def alarm(code: str, about: str, severity: str, since_ns: int = 0, **args: str) -> None:
-        at = _since(since_ns, now_ns) or extra.alarms.get((code, about), time.time())
+        since = _to_unix_time(since_ns, now_ns) or inputs.alarm_since.get((code, about), time.time())
         level: Literal["warning", "critical"] = "critical" if severity == "critical" else "warning"
-        out.append(Alarm(code=code, text=coded(code, **args), since=at, about=about, severity=level))
+        alarms.append(Alarm(code=code, text=coded(code, **args), since=since, about=about, severity=level))
 
     for peer in state.peers.values():
-        _peer_alarms(state, peer, extra, now_ns, alarm)
+        _add_peer_alarms(state, peer, inputs, now_ns, alarm)
     if not quorum.is_quorate(state, quorum.two_way_peers(state, now_ns)):
         votes, expected = str(quorum.count_voters(state, now_ns)), str(len(state.config.nodes))
         alarm("alarm-no-majority", state.node_name, "critical", votes=votes, expected=expected)
@@ -555,8 +570,8 @@ def _alarms(state: EngineState, extra: Extra, now_ns: int) -> list[Alarm]:
         others = ", ".join(
             name for name, peer in state.peers.items() if peer.report.config_digest != state.config_sync.digest
         )
-        alarm("alarm-config", others, "warning", node=others, where=_differing(state))
-    for code, node, macs in namesakes(state, extra):
+        alarm("alarm-config", others, "warning", node=others, where=_locate_config_mismatch(state))
+    for code, node, macs in find_duplicate_names(state, inputs):
         alarm(code, node, "critical", node=node, macs=macs)
     if state.config.watchdog and not state.pulse.watchdog_usable:
         alarm(
@@ -569,56 +584,63 @@ def _alarms(state: EngineState, extra: Extra, now_ns: int) -> list[Alarm]:
         )
     if state.config.majority and len(state.config.nodes) == 2:
         alarm("alarm-both", state.node_name, "warning", nodes=" and ".join(state.config.nodes))
-    if extra.disk_error:
-        alarm("alarm-disk", state.node_name, "critical", node=state.node_name, error=extra.disk_error)
-    if extra.last_life:
-        alarm("alarm-last-life", state.node_name, "critical", node=state.node_name, why=extra.last_life)
-    if extra.renamed:
-        alarm("alarm-renamed", state.node_name, "warning", node=state.node_name, now=extra.renamed)
-    if extra.disk_lock:
-        alarm("alarm-disk-lock", state.node_name, "critical", node=state.node_name, error=extra.disk_lock)
-    for device, answer in extra.power.items():
-        if answer.error:
+    if inputs.disk_error:
+        alarm("alarm-disk", state.node_name, "critical", node=state.node_name, error=inputs.disk_error)
+    if inputs.install_error:
+        alarm("alarm-last-life", state.node_name, "critical", node=state.node_name, why=inputs.install_error)
+    if inputs.new_hostname:
+        alarm("alarm-renamed", state.node_name, "warning", node=state.node_name, now=inputs.new_hostname)
+    if inputs.scsi_key_error:
+        alarm("alarm-disk-lock", state.node_name, "critical", node=state.node_name, error=inputs.scsi_key_error)
+    for device, result in inputs.fence_results.items():
+        if result.error:
             alarm("alarm-power", f"{device.agent} {device.node}", "warning", node=device.node, agent=device.agent,
-                  error=answer.error)  # fmt: skip
-    for share in extra.shares:
-        alarm("alarm-share", share.group.name, "critical", group=share.group.name, share=share.device,
-              folder=share.directory, node=state.node_name)  # fmt: skip
-    for name, uses in extra.awaited.items():
+                  error=result.error)  # fmt: skip
+    for mount in inputs.hung_mounts:
+        alarm("alarm-share", mount.group.name, "critical", group=mount.group.name, share=mount.device,
+              folder=mount.directory, node=state.node_name)  # fmt: skip
+    for name, uses in inputs.missing_devices.items():
         alarm("alarm-device", name, "warning", node=state.node_name, device=name, uses=abbreviate_names(uses))
-    for kept in extra.lost:
-        alarm(kept.code, Path(kept.path).name, "warning", 0, **dict(kept.args))
+    for damaged in inputs.damaged_files:
+        alarm(damaged.code, Path(damaged.path).name, "warning", 0, **dict(damaged.args))
     for name in _ping_targets(state):
-        control = state.connectivity[name]
-        if control.is_flapping(now_ns):
+        check = state.connectivity[name]
+        if check.is_flapping(now_ns):
             alarm("alarm-control-restless", name, "warning", control=name)
-        elif not _answers(state, name, now_ns):
-            alarm("alarm-control", name, "warning", control.last_success_ns, control=name)
+        elif not _is_ping_up(state, name, now_ns):
+            alarm("alarm-control", name, "warning", check.last_success_ns, control=name)
     for group in state.groups.values():
-        _group_alarms(state, group, extra, now_ns, alarm)
-    for director in extra.directors.values():
+        _add_group_alarms(state, group, inputs, now_ns, alarm)
+    for director in inputs.directors.values():
         if director is not None and not state.is_witness:
-            _director_alarms(state.node_name, director, alarm)
-    extra.alarms = {(a.code, a.about): a.since for a in out}
+            _add_director_alarms(state.node_name, director, alarm)
+    inputs.alarm_since = {(a.code, a.about): a.since for a in alarms}
     return sorted(
-        out, key=lambda a: (a.severity != "critical", a.code != "alarm-unheard", -extra.alarms[a.code, a.about])
+        alarms,
+        key=lambda a: (a.severity != "critical", a.code != "alarm-unheard", -inputs.alarm_since[a.code, a.about]),
     )
 
 
-def _seen(event: ClusterEvent) -> dict[str, object]:
+def _build_ack(event: ClusterEvent) -> dict[str, object]:
     code, _, about = event.about.partition(" ")
     actor = event.actor
     by = (actor.name or str(actor.uid)) if actor is not None else "-"
     return {"code": code, "about": about, "by": by, "at": event.at, "reason": actor.reason if actor is not None else ""}
 
 
-def _peer_alarms(state: EngineState, peer: PeerView, extra: Extra, now_ns: int, alarm: Callable[..., None]) -> None:
-    contact, unrelated = peer.state(now_ns), unrelated_links(state, peer, extra.own)
-    found = {name: cause for name, cause in extra.causes.items() if cause[0] not in VAGUE and name not in unrelated}
+def _add_peer_alarms(
+    state: EngineState, peer: PeerView, inputs: StatusInputs, now_ns: int, alarm: Callable[..., None]
+) -> None:
+    contact, unrelated = peer.state(now_ns), find_unrelated_links(state, peer, inputs.own_links)
+    causes = {
+        name: cause
+        for name, cause in inputs.link_causes.items()
+        if cause[0] not in INCONCLUSIVE_CAUSES and name not in unrelated
+    }
     # Why one link is silent explains a lost node only where that is known of each link. Else the node may have lost its
     # power, and the link may have been silent before.
-    severity = "critical" if found.keys() >= peer.links.keys() - unrelated else "warning"
-    for name, (code, args) in found.items() if contact is PeerState.LOST else ():
+    severity = "critical" if causes.keys() >= peer.links.keys() - unrelated else "warning"
+    for name, (code, args) in causes.items() if contact is PeerState.LOST else ():
         since, reason = peer.links[name].heard_ns, coded(code, **args)
         alarm("alarm-unheard", name, severity, since, node=peer.name, link=name, reason=reason)
     if peer.fence_attempt.error and contact is PeerState.LOST and not (peer.fenced or state.is_confirmed_off(peer)):
@@ -633,37 +655,57 @@ def _peer_alarms(state: EngineState, peer: PeerView, extra: Extra, now_ns: int, 
         alarm("alarm-one-way", peer.name, "warning", peer.two_way_ns, node=peer.name)
     elif peer.report.mode is NodeMode.UNMANAGED:
         alarm("alarm-unmanaged", peer.name, "critical", node=peer.name)
-    for name in (out_of := silent(peer, unrelated, now_ns)):
-        rest = left(peer, unrelated, out_of)
-        alarm("alarm-link", name, "warning", peer.links[name].heard_ns, node=peer.name, link=name, left=rest)
+    for name in (silent_links := find_silent_links(peer, unrelated, now_ns)):
+        remaining = format_remaining_links(peer, unrelated, silent_links)
+        alarm("alarm-link", name, "warning", peer.links[name].heard_ns, node=peer.name, link=name, left=remaining)
 
 
-def _group_alarms(state: EngineState, group: Group, extra: Extra, now_ns: int, alarm: Callable[..., None]) -> None:
+def _add_group_alarms(
+    state: EngineState, group: Group, inputs: StatusInputs, now_ns: int, alarm: Callable[..., None]
+) -> None:
     name = group.name
-    code = "" if group.is_owner else _why_not(state, group, now_ns)
-    if group.environment.problem in ALARMING:  # also while the other node runs it: this one could not take it over
+    code = "" if group.is_owner else _explain_not_running(state, group, now_ns)
+    if (
+        group.environment.problem in SEVERITY_BY_BLOCKER
+    ):  # also while the other node runs it: this one could not take it over
         code = group.environment.problem
     if group.lifecycle.failed:
         code = "start-failed-here"
-    if code in ALARMING:
-        alarm(f"why-{code}", name, ALARMING[code], group.lifecycle.since_ns, **_args(state, group, extra, now_ns))
-    for node, theirs in state.peer_reports(group).items() if state.uses_majority else ():
+    if code in SEVERITY_BY_BLOCKER:
+        alarm(
+            f"why-{code}",
+            name,
+            SEVERITY_BY_BLOCKER[code],
+            group.lifecycle.since_ns,
+            **_message_args(state, group, inputs, now_ns),
+        )
+    for node, report in state.peer_reports(group).items() if state.uses_majority else ():
         peer = state.peers[node]  # a node that is lost or still joining is reported as such
         if (
-            theirs.state is GroupRunState.UNKNOWN
+            report.state is GroupRunState.UNKNOWN
             and peer.state(now_ns) is PeerState.TWO_WAY
             and peer.report.mode is not NodeMode.JOINING
         ):
             alarm("alarm-unprobed", name, "warning", group=name, node=node)
             break
-    spares = [state.peers[node] for node in group.definition.prefer if node in state.peers]
-    none_left = bool(spares) and all(_failed(peer, group) for peer in spares)
-    if none_left and group.lifecycle.run_state is GroupRunState.STARTED:
-        alarm("alarm-no-spare", name, "warning", group.lifecycle.since_ns, **_args(state, group, extra, now_ns))
-    elif none_left and not group.holds_lease and all(_is_down(peer, group) for peer in spares):
-        alarm("why-start-failed-peer", name, "critical", group.lifecycle.since_ns, **_args(state, group, extra, now_ns))
+    standbys = [state.peers[node] for node in group.definition.prefer if node in state.peers]
+    all_failed = bool(standbys) and all(_refuses_start(peer, group) for peer in standbys)
+    if all_failed and group.lifecycle.run_state is GroupRunState.STARTED:
+        alarm(
+            "alarm-no-spare", name, "warning", group.lifecycle.since_ns, **_message_args(state, group, inputs, now_ns)
+        )
+    elif all_failed and not group.holds_lease and all(_is_down(peer, group) for peer in standbys):
+        alarm(
+            "why-start-failed-peer",
+            name,
+            "critical",
+            group.lifecycle.since_ns,
+            **_message_args(state, group, inputs, now_ns),
+        )
     if group.phase is GroupPhase.STOPPING and any(member.stop_failures for member in group.lifecycle.resources):
-        alarm("why-stop-fails", name, "warning", group.lifecycle.since_ns, **_args(state, group, extra, now_ns))
+        alarm(
+            "why-stop-fails", name, "warning", group.lifecycle.since_ns, **_message_args(state, group, inputs, now_ns)
+        )
     if group.phase is GroupPhase.BLOCKED:
         alarm("group-blocked", name, "critical", group.lifecycle.since_ns, group=name, node=state.node_name)
     if devices := ", ".join(group.environment.no_carrier):
@@ -694,11 +736,11 @@ def _running_nodes(state: EngineState, group: Group, now_ns: int) -> list[str]:
     return sorted(node for node, run_state in states.items() if run_state in running)
 
 
-def _director_alarms(node: str, director: LvsDirector, alarm: Callable[..., None]) -> None:
+def _add_director_alarms(node: str, director: LvsDirector, alarm: Callable[..., None]) -> None:
     """Raise the alarms of one load balancer. A standby checks the real servers too, but serves no clients."""
     if director.troubles:
-        why = join_reasons(trouble.coded for trouble in director.troubles)
-        alarm("alarm-director", director.file, "warning", node=node, file=director.file, why=why)
+        reason = join_reasons(error.coded for error in director.troubles)
+        alarm("alarm-director", director.file, "warning", node=node, file=director.file, why=reason)
     for service in director.services:
         args = {"node": node, "service": service.title or service.name or service.place}
         if any(server.state in ("up", "unknown") for server in service.servers):
@@ -710,40 +752,40 @@ def _director_alarms(node: str, director: LvsDirector, alarm: Callable[..., None
             alarm("alarm-no-real-server-standby", service.place, "warning", **args)
 
 
-def _differing(state: EngineState) -> str:
+def _locate_config_mismatch(state: EngineState) -> str:
     """Which of my own lines another node does not have like this; else the file that has more there."""
     lines = [
         f"{g.definition.location.file}:{g.definition.location.line}"
         for g in state.groups.values()
         if state.has_definition_mismatch(g)
     ]
-    mine = {group.wire_id for group in state.groups.values()}
-    more = any(not mine.issuperset(peer.group_reports) for peer in state.peers.values())
-    return abbreviate_names(lines) or ("haresources" if more else "ha.cf")
+    local_ids = {group.wire_id for group in state.groups.values()}
+    peer_has_more = any(not local_ids.issuperset(peer.group_reports) for peer in state.peers.values())
+    return abbreviate_names(lines) or ("haresources" if peer_has_more else "ha.cf")
 
 
-def _shown(value_ns: int) -> str:
+def _format_duration(value_ns: int) -> str:
     return f"{value_ns / SECOND:g} s" if value_ns >= SECOND else f"{value_ns / MS:g} ms"
 
 
-def _power(extra: Extra) -> list[dict[str, object]]:
+def _build_fence_devices(inputs: StatusInputs) -> list[dict[str, object]]:
     return [
-        {"node": device.node, "agent": device.agent, "asked": answer.at or None, "error": answer.error}
-        for device, answer in extra.power.items()
+        {"node": device.node, "agent": device.agent, "asked": result.at or None, "error": result.error}
+        for device, result in inputs.fence_results.items()
     ]  # fmt: skip
 
 
-def _values(state: EngineState) -> list[dict[str, object]]:
-    chosen = {c.option: c for c in state.config.applied_defaults}
+def _build_settings(state: EngineState) -> list[dict[str, object]]:
+    defaults = {d.option: d for d in state.config.applied_defaults}
     timing = state.config.timing
-    actual = {
-        "keepalive": _shown(timing.keepalive_ns), "warntime": _shown(timing.warntime_ns),
-        "deadtime": _shown(timing.deadtime_ns), "initdead": _shown(timing.initdead_ns),
-        "deadping": _shown(timing.deadping_ns), "auto_failback": "on" if state.config.auto_failback else "off",
+    effective = {
+        "keepalive": _format_duration(timing.keepalive_ns), "warntime": _format_duration(timing.warntime_ns),
+        "deadtime": _format_duration(timing.deadtime_ns), "initdead": _format_duration(timing.initdead_ns),
+        "deadping": _format_duration(timing.deadping_ns), "auto_failback": "on" if state.config.auto_failback else "off",
     }  # fmt: skip
-    out: list[dict[str, object]] = []
-    for option, value in actual.items():
-        ours = chosen.get(option)
-        from_profile = {"heartbeats": ours.heartbeat_default, "profile": ours.profile} if ours else {}
-        out.append({"option": option, "value": value, "source": "ours" if ours else "file", **from_profile})
-    return out
+    settings: list[dict[str, object]] = []
+    for option, value in effective.items():
+        default = defaults.get(option)
+        from_profile = {"heartbeats": default.heartbeat_default, "profile": default.profile} if default else {}
+        settings.append({"option": option, "value": value, "source": "ours" if default else "file", **from_profile})
+    return settings

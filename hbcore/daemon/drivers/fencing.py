@@ -24,34 +24,41 @@ from hbcore.model.effects import FenceNode
 from hbcore.model.events import Event, FenceFinished
 from hbcore.redact import redact_secrets
 
-FIRST_S, EVERY_S = 3.0, 600.0  # delay before the first check of the devices, and the interval between checks
-RECHECK_S = 60.0  # replaces EVERY_S while a device fails
-OFF = 2  # exit code of `status`
-TRIES = 2
-LOOK_S = 1.0  # a node looks so often whether it was locked out of its disks, and restarts itself then (scsi_fencing.py)
-RESTART_S = 3 * LOOK_S  # so long another one waits for that: the disk refuses its writes, but its address still answers
-MAX_SAID = 300  # characters of an agent's error that are shown
-READ = 65536
+FIRST_CHECK_DELAY_S, CHECK_INTERVAL_S = (
+    3.0,
+    600.0,
+)  # delay before the first check of the devices, and the interval between checks
+RECHECK_INTERVAL_S = 60.0  # replaces EVERY_S while a device fails
+EXIT_OFF = 2  # exit code of `status`
+MAX_ATTEMPTS = 2
+KEY_POLL_INTERVAL_S = (
+    1.0  # a node looks so often whether it was locked out of its disks, and restarts itself then (scsi_fencing.py)
+)
+SELF_FENCE_WAIT_S = (
+    3 * KEY_POLL_INTERVAL_S
+)  # so long another one waits for that: the disk refuses its writes, but its address still answers
+MAX_ERROR_CHARS = 300  # characters of an agent's error that are shown
+MAX_STDERR_BYTES = 65536
 
 
-class Answer(Struct, frozen=True):
+class FenceResult(Struct, frozen=True):
     """Of a device: when it was last asked (unix seconds, 0 = never), and why it did not answer, "" where it did."""
 
     at: float = 0.0
     error: str = ""
 
 
-class Step(Protocol):
-    def __call__(self, *facts: Event) -> None: ...
+class FenceEventSink(Protocol):
+    def __call__(self, *events: Event) -> None: ...
 
 
-class Power:
+class Fencer:
     """`answers`: the last one of each device. `spawn` begins a job; `step`: to the engine."""
 
     def __init__(
-        self, devices: tuple[FenceDevice, ...], step: Step, spawn: Callable[[Coroutine[Any, Any, None]], None]
+        self, devices: tuple[FenceDevice, ...], step: FenceEventSink, spawn: Callable[[Coroutine[Any, Any, None]], None]
     ) -> None:
-        self.answers = dict.fromkeys(devices, Answer())
+        self.results = dict.fromkeys(devices, FenceResult())
         self._step, self._spawn = step, spawn
         self._off_failed: set[FenceDevice] = set()
         self._cancellations: dict[str, asyncio.Event] = {}  # by node, for its latest attempt
@@ -60,11 +67,11 @@ class Power:
     @property
     def verified(self) -> bool:
         """True if `answers` has a current result for every device."""
-        return not self.answers or time.monotonic() < self._verified_until
+        return not self.results or time.monotonic() < self._verified_until
 
-    def fence(self, fence: FenceNode) -> None:
-        cancelled = self._cancellations[fence.node] = asyncio.Event()
-        self._spawn(self._look(fence) if fence.status_only else self._fence(fence, cancelled))
+    def fence(self, request: FenceNode) -> None:
+        canceled = self._cancellations[request.node] = asyncio.Event()
+        self._spawn(self._confirm_off(request) if request.status_only else self._fence(request, canceled))
 
     def cancel(self, node: str) -> None:
         """Send no further "off" for the node. An agent that is already running is left to finish."""
@@ -72,75 +79,77 @@ class Power:
 
     async def watch(self) -> None:
         """Ask now and then, so that a dead device is known before it is needed."""
-        await asyncio.sleep(FIRST_S)
-        while self.answers:
-            for device in self.answers:
-                code, said = await run(device, "monitor")
+        await asyncio.sleep(FIRST_CHECK_DELAY_S)
+        while self.results:
+            for device in self.results:
+                code, output = await run_fence_agent(device, "monitor")
                 if not code and device in self._off_failed:  # `monitor` does not check the node's port
-                    code, said = await run(device, "status")
-                    code = 0 if code == OFF else code
-                self.answers[device] = Answer(time.time(), said if code else "")
-            self._verified_until = time.monotonic() + 2 * EVERY_S
-            await asyncio.sleep(RECHECK_S if any(answer.error for answer in self.answers.values()) else EVERY_S)
+                    code, output = await run_fence_agent(device, "status")
+                    code = 0 if code == EXIT_OFF else code
+                self.results[device] = FenceResult(time.time(), output if code else "")
+            self._verified_until = time.monotonic() + 2 * CHECK_INTERVAL_S
+            await asyncio.sleep(
+                RECHECK_INTERVAL_S if any(result.error for result in self.results.values()) else CHECK_INTERVAL_S
+            )
 
-    async def _fence(self, fence: FenceNode, cancelled: asyncio.Event) -> None:
+    async def _fence(self, request: FenceNode, canceled: asyncio.Event) -> None:
         """One device after the other, until one has switched the node off; some do it together."""
         errors = []
-        for devices in sets([one for one in self.answers if one.node == fence.node]):
-            if fence.keep_off and any(device.is_storage_fence or device.is_reset_only for device in devices):
+        for devices in batch_devices([d for d in self.results if d.node == request.node]):
+            if request.keep_off and any(device.is_storage_fence or device.is_reset_only for device in devices):
                 errors.append(f"{devices[0].agent}: cannot keep the node off")
                 continue
-            done = []
+            fenced = []
             for device in devices:
-                if error := await self._off(device, cancelled):
+                if error := await self._power_off(device, canceled):
                     errors.append(coded("problem-at", place=device.agent, text=error))
                     break
-                done.append(device)
-            if done == devices:
-                if any(device.is_storage_fence for device in done):
-                    await asyncio.sleep(RESTART_S)
-                self._step(FenceFinished(fence.node, fence.incarnation))
-            for device in done:  # one that was locked out restarts, and registers its own key again
-                power_on = (device.reboot and not fence.keep_off) or done != devices
+                fenced.append(device)
+            if fenced == devices:
+                if any(device.is_storage_fence for device in fenced):
+                    await asyncio.sleep(SELF_FENCE_WAIT_S)
+                self._step(FenceFinished(request.node, request.incarnation))
+            for device in fenced:  # one that was locked out restarts, and registers its own key again
+                power_on = (device.reboot and not request.keep_off) or fenced != devices
                 if power_on and not (device.is_storage_fence or device.is_reset_only):
-                    await self._on(device)  # the machine goes on, and needs both its power supplies
-            if done == devices:
+                    await self._power_on(device)  # the machine goes on, and needs both its power supplies
+            if fenced == devices:
                 return
-        self._step(FenceFinished(fence.node, fence.incarnation, join_reasons(errors) or "no device"))
+        self._step(FenceFinished(request.node, request.incarnation, join_reasons(errors) or "no device"))
 
-    async def _look(self, fence: FenceNode) -> None:
+    async def _confirm_off(self, request: FenceNode) -> None:
         """Whether the node is off already."""
         errors = []
-        for devices in sets([one for one in self.answers if one.node == fence.node]):
-            said = [await state(device) for device in devices]
-            if not any(said):
-                self._step(FenceFinished(fence.node, fence.incarnation))
+        for devices in batch_devices([d for d in self.results if d.node == request.node]):
+            off_errors = [await verify_off(device) for device in devices]
+            if not any(off_errors):
+                self._step(FenceFinished(request.node, request.incarnation))
                 return
             errors += [
                 coded("problem-at", place=device.agent, text=error)
-                for device, error in zip(devices, said, strict=True)
+                for device, error in zip(devices, off_errors, strict=True)
                 if error
             ]
-        self._step(FenceFinished(fence.node, fence.incarnation, join_reasons(errors) or "no device"))
+        self._step(FenceFinished(request.node, request.incarnation, join_reasons(errors) or "no device"))
 
-    async def _on(self, device: FenceDevice) -> None:
-        for _ in range(TRIES):
-            code, said = await run(device, "on")
-            self.answers[device] = Answer(
-                time.time(), f"it did not switch {device.node} on again: {said}" if code else ""
+    async def _power_on(self, device: FenceDevice) -> None:
+        for _ in range(MAX_ATTEMPTS):
+            code, output = await run_fence_agent(device, "on")
+            self.results[device] = FenceResult(
+                time.time(), f"it did not switch {device.node} on again: {output}" if code else ""
             )
             if not code:
                 break
 
-    async def _off(self, device: FenceDevice, cancelled: asyncio.Event) -> str:
+    async def _power_off(self, device: FenceDevice, canceled: asyncio.Event) -> str:
         with contextlib.suppress(TimeoutError):
-            await asyncio.wait_for(cancelled.wait(), device.delay_ns / SECOND)
+            await asyncio.wait_for(canceled.wait(), device.delay_ns / SECOND)
         error = ""
-        for _ in range(TRIES):
-            if cancelled.is_set():
+        for _ in range(MAX_ATTEMPTS):
+            if canceled.is_set():
                 return "cancelled"
-            error = await off(device)
-            self.answers[device] = Answer(time.time(), error)
+            error = await fence_device(device)
+            self.results[device] = FenceResult(time.time(), error)
             if not error:
                 self._off_failed.discard(device)
                 break
@@ -148,34 +157,34 @@ class Power:
         return error
 
 
-def sets(devices: list[FenceDevice]) -> list[list[FenceDevice]]:
+def batch_devices(devices: list[FenceDevice]) -> list[list[FenceDevice]]:
     """In their order, those together that have to be off at the same time."""
-    found: list[list[FenceDevice]] = []
+    batches: list[list[FenceDevice]] = []
     for device in devices:
-        if device.batch and found and found[-1][0].batch == device.batch:
-            found[-1].append(device)
+        if device.batch and batches and batches[-1][0].batch == device.batch:
+            batches[-1].append(device)
         else:
-            found.append([device])
-    return found
+            batches.append([device])
+    return batches
 
 
-async def off(device: FenceDevice) -> str:
+async def fence_device(device: FenceDevice) -> str:
     """Why the node is not off now, "" where its device says that it is."""
-    code, said = await run(device, "reboot" if device.is_reset_only else "off")
+    code, output = await run_fence_agent(device, "reboot" if device.is_reset_only else "off")
     if code or device.is_reset_only:
-        return said if code else ""
-    return await state(device)
+        return output if code else ""
+    return await verify_off(device)
 
 
-async def state(device: FenceDevice) -> str:
+async def verify_off(device: FenceDevice) -> str:
     """Why the node does not count as off, "" where its device says that it is."""
-    code, said = await run(device, "status")
-    if code == OFF:
+    code, output = await run_fence_agent(device, "status")
+    if code == EXIT_OFF:
         return ""
-    return said if code else "the device says that the node is on"
+    return output if code else "the device says that the node is on"
 
 
-async def run(device: FenceDevice, action: str) -> tuple[int, str]:
+async def run_fence_agent(device: FenceDevice, action: str) -> tuple[int, str]:
     """Exit code and the end of what the agent complained of; 1 where it could not run, or took too long."""
     path = shutil.which(device.agent, path=SEARCH_PATH)
     if path is None:
@@ -185,14 +194,14 @@ async def run(device: FenceDevice, action: str) -> tuple[int, str]:
     except OSError as error:
         return 1, f"{error.filename}: {error.strerror}"
     options = [(name, value) for name, value in device.options if name != "delay" or not device.delay_ns]
-    given = [("action", action), ("nodename", device.node), *options, *secrets]
+    params = [("action", action), ("nodename", device.node), *options, *secrets]
     try:
         result = await run_process(
             [path],
             device.timeout_ns / SECOND,
-            stdin="".join(f"{name}={value}\n" for name, value in given).encode(),
+            stdin="".join(f"{name}={value}\n" for name, value in params).encode(),
             env={"PATH": SEARCH_PATH, "LC_ALL": "C.UTF-8"},
-            max_stderr=READ,
+            max_stderr=MAX_STDERR_BYTES,
             kill="group-on-timeout",  # a daemon that stops must not interrupt a power operation
         )
     except OSError as error:  # its interpreter is missing, or this machine has no process left to give
@@ -202,4 +211,4 @@ async def run(device: FenceDevice, action: str) -> tuple[int, str]:
         return 1, coded("alert-silent", seconds=f"{device.timeout_ns / SECOND:g}")
     for _, value in secrets:
         text = text.replace(value, "***") if value else text
-    return code, redact_secrets(" ".join(text.split())[-MAX_SAID:]) or f"exit code {code}"
+    return code, redact_secrets(" ".join(text.split())[-MAX_ERROR_CHARS:]) or f"exit code {code}"

@@ -13,7 +13,7 @@ from hbcore.model.config import GroupDef, Timing
 from hbcore.model.timing import address_lifetime_s, compute_lease_timing
 
 
-class Gatekeeper:
+class GateManager:
     """`definitions`: what the groups run by here now; `lifting` is told of addresses whose gates are about to go, and
     `back` of those that are gated again.
     """
@@ -22,22 +22,22 @@ class Gatekeeper:
         self,
         timing: Timing,
         definitions: Callable[[], tuple[GroupDef, ...]],
-        lifting: Callable[[tuple[str, ...]], None],
-        back: Callable[[tuple[str, ...]], None] = lambda ips: None,
+        on_remove: Callable[[tuple[str, ...]], None],
+        on_restore: Callable[[tuple[str, ...]], None] = lambda ips: None,
     ) -> None:
         self._guard = Guard()
         self._usable = False
-        self._lifting = lifting
-        self._back = back
-        self._lifted: set[str] = set()
+        self._on_remove = on_remove
+        self._on_restore = on_restore
+        self._removed: set[str] = set()
         self._definitions = definitions
-        self._valid_s = address_lifetime_s(compute_lease_timing(timing))
+        self._lifetime_s = address_lifetime_s(compute_lease_timing(timing))
 
     def get_gate(self, ip: str) -> Gate | None:
         """None: this address needs none."""
-        return next(self._gates((ip,)), None)
+        return next(self._find_gates((ip,)), None)
 
-    def _gates(self, ips: Collection[str]) -> Iterator[Gate]:
+    def _find_gates(self, ips: Collection[str]) -> Iterator[Gate]:
         return (
             Gate(a.ip, g.is_director) for g in self._definitions() if g.is_gated for a in g.addresses if a.ip in ips
         )
@@ -46,42 +46,42 @@ class Gatekeeper:
         """Whether a group runs with this address here now."""
         return any(address.ip == ip for group in self._definitions() for address in group.addresses)
 
-    def valid_s(self, group: str) -> int | None:
+    def get_lifetime_s(self, group: str) -> int | None:
         """How long the kernel keeps an address of this group that nobody refreshes; None: for ever."""
-        ends = any(g.name == group and g.can_be_gated for g in self._definitions())
-        return self._valid_s if ends else None
+        expires = any(g.name == group and g.can_be_gated for g in self._definitions())
+        return self._lifetime_s if expires else None
 
-    def told(self, trouble: str) -> None:
+    def on_guard_status(self, error: str) -> None:
         """Pulse's word of its guard ("" = it stands): who opens the gates decides whether there are any. One that ever
         stood has to stand again, and is no reason to go on without.
         """
-        self._usable = self._usable or not trouble
+        self._usable = self._usable or not error
 
     def install_gates(self, ips: Sequence[str]) -> str:
         """Before these addresses are put on; "", or the errno for which they must not be. What is open stays so."""
-        needed = list(self._gates(frozenset(ips)))
+        needed = list(self._find_gates(frozenset(ips)))
         # Loading a saved ruleset can restore the gate of an address that is no longer guarded; nobody would open it.
         if stale := self.list_gated_addresses().intersection(ips).difference(gate.ip for gate in needed):
             self.remove_gates(sorted(stale))
         gates = needed if self._usable else []
-        trouble = self._guard.install_gates(gates) if gates else ""
-        if not trouble and (again := self._lifted.intersection(gate.ip for gate in gates)):
-            self._lifted -= again
-            self._back(tuple(again))
-        return trouble
+        error = self._guard.install_gates(gates) if gates else ""
+        if not error and (restored := self._removed.intersection(gate.ip for gate in gates)):
+            self._removed -= restored
+            self._on_restore(tuple(restored))
+        return error
 
     def list_gated_addresses(self) -> set[str]:
         """Return the addresses that have a gate in the kernel, including gates restored from a saved ruleset."""
         return self._guard.list_gated_addresses()
 
-    def silenced(self, ip: str) -> bool:
+    def is_silenced(self, ip: str) -> bool:
         """Whether the kernel keeps it silent now: then nobody may speak for it past the gate either."""
         return self._usable and self._guard.read_remaining_ns(ip) is None and self.get_gate(ip) is not None
 
     def remove_gates(self, ips: Sequence[str]) -> None:
         """After they are off. Also where they need none: another definition may have had one."""
-        self._lifting(tuple(ips))
-        self._lifted.update(ips)
+        self._on_remove(tuple(ips))
+        self._removed.update(ips)
         self._guard.remove_gates(ips)
 
     def close(self) -> None:

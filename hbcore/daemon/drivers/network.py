@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from hbcore.daemon.drivers.connection_reset import OldConnections, held
-from hbcore.daemon.drivers.guard import Gatekeeper
-from hbcore.daemon.state_writer import Told
+from hbcore.daemon.drivers.connection_reset import ConnectionResetter, find_started_ips
+from hbcore.daemon.drivers.guard import GateManager
+from hbcore.daemon.state_writer import LogCallback
 from hbcore.engine.engine import Engine
 from hbcore.host.neighbor.arp_frames import UNMARKED
 from hbcore.host.neighbor.service import NeighborService
@@ -19,39 +19,39 @@ from hbcore.ipc import protocol
 from hbcore.model.events import AddressObserved
 
 
-class Network:
+class NetworkDriver:
     """`send`: to pulse; `seen`: what others say of our addresses; `tell`: a person."""
 
     def __init__(
         self, engine: Engine, send: Callable[[protocol.GatesRemoved | protocol.ClientFlows], None],
-        seen: Callable[[list[AddressObserved]], None], tell: Told,
+        on_observed: Callable[[list[AddressObserved]], None], log: LogCallback,
     ) -> None:  # fmt: skip
         config, groups = engine.state.config, engine.state.groups.values()
         self._netlink = NetlinkClient()
         self._vips = [address for group in groups for d in group.definitions for address in d.addresses]
-        self.gates = Gatekeeper(
+        self.gates = GateManager(
             config.timing, lambda: engine.definitions, lambda ips: send(protocol.GatesRemoved(ips)),
             lambda ips: send(protocol.GatesRemoved(ips, restored=True)),
         )  # fmt: skip
         self.addresses = VipManager(self._netlink, [address.ip for address in self._vips], gates=self.gates)
         mark = config.cluster_id[: len(UNMARKED)]
-        self.arp = NeighborService(self.addresses.filter_present, seen, mark, is_silenced=self.gates.silenced)
-        self.clients = OldConnections(
+        self.arp = NeighborService(self.addresses.filter_present, on_observed, mark, is_silenced=self.gates.is_silenced)
+        self.resetter = ConnectionResetter(
             self.addresses.vips,
-            lambda: held(engine.state),
+            lambda: find_started_ips(engine.state),
             send,
-            tell,
+            log,
             self.addresses.filter_present,
-            self.gates.silenced,
+            self.gates.is_silenced,
         )
-        self.addresses.announcers = (self.arp, self.clients)
+        self.addresses.announcers = (self.arp, self.resetter)
 
-    async def lift_stale(self) -> None:
+    async def remove_stale_gates(self) -> None:
         """Gates that a daemon left which died; before the engine may start anything."""
         await self.addresses.remove_stale_gates(self._vips)
 
     def close(self) -> None:
-        self.clients.close()
+        self.resetter.close()
         self.arp.close()
         self._netlink.close()
         self.gates.close()

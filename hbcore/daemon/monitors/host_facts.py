@@ -25,16 +25,16 @@ from hbcore.model.events import GroupEnvironment, InterfacesRead
 from hbcore.model.timing import address_lifetime_s, compute_lease_timing
 
 
-class Look(Struct, frozen=True):
+class HostNetworkFacts(Struct, frozen=True):
     """One look at the host. `own`: by device, all our own addresses there; what is asked there is asked from them.
     `awaited`: the network devices that the files name and this host has not, each with the links and addresses that
     wait for it.
     """
 
-    facts: InterfacesRead
-    places: tuple[AddressBinding, ...]
-    own: dict[str, tuple[str, ...]]
-    awaited: dict[str, tuple[str, ...]]
+    event: InterfacesRead
+    placements: tuple[AddressBinding, ...]
+    local_ips: dict[str, tuple[str, ...]]
+    missing_devices: dict[str, tuple[str, ...]]
 
 
 def gather(
@@ -43,94 +43,96 @@ def gather(
     host: InterfaceTable,
     config_dir: Path,
     *,
-    locked: bool = False,
-) -> Look:
+    disk_locked: bool = False,
+) -> HostNetworkFacts:
     """`definitions`: what the groups run by here, be it that of the files in `config_dir` or the one last agreed.
     `locked`: this node may not write to the shared disks (hbcore/daemon/drivers/scsi_fencing.py).
     """
-    groups, places = [], []
-    own: dict[str, tuple[str, ...]] = {}
+    groups, placements = [], []
+    local_ips: dict[str, tuple[str, ...]] = {}
     gateway = functools.cache(vip.find_default_gateway)  # asked once for a device, however many groups are there
     for group in definitions:
-        facts, found = _group(config, group, host, config_dir, own, gateway)
-        if locked and group.weight is Weight.HEAVY and not facts.problem:
-            facts = replace(facts, problem=DISK_LOCKED)
-        groups.append(facts)
-        places += found
-    services = host.list_service_interfaces([a for g in definitions for a in g.addresses], _devices(config))
-    awaited = missing(config, definitions, host.device_names)
-    return Look(InterfacesRead(services, tuple(groups)), tuple(places), own, awaited)
+        environment, group_placements = _inspect_group(config, group, host, config_dir, local_ips, gateway)
+        if disk_locked and group.weight is Weight.HEAVY and not environment.problem:
+            environment = replace(environment, problem=DISK_LOCKED)
+        groups.append(environment)
+        placements += group_placements
+    interfaces = host.list_service_interfaces([a for g in definitions for a in g.addresses], _heartbeat_devices(config))
+    missing_devices = find_missing_devices(config, definitions, host.device_names)
+    return HostNetworkFacts(InterfacesRead(interfaces, tuple(groups)), tuple(placements), local_ips, missing_devices)
 
 
-def missing(
+def find_missing_devices(
     config: ClusterConfig, definitions: Iterable[GroupDef], devices: Collection[str]
 ) -> dict[str, tuple[str, ...]]:
     """See Look.awaited. `devices`: those of this host."""
-    wanted = [(link.device, f"{link.media} {link.device}") for link in config.links if link.is_network]
+    required = [(link.device, f"{link.media} {link.device}") for link in config.links if link.is_network]
     for address in (a for group in definitions for a in group.addresses):
-        wanted.append(((address.device or "").partition(":")[0], address.ip))
-    found: dict[str, dict[str, None]] = {}
-    for device, use in wanted:
+        required.append(((address.device or "").partition(":")[0], address.ip))
+    uses_by_device: dict[str, dict[str, None]] = {}
+    for device, use in required:
         if device and device not in devices:
-            found.setdefault(device, {})[use] = None
-    return {device: tuple(uses) for device, uses in found.items()}
+            uses_by_device.setdefault(device, {})[use] = None
+    return {device: tuple(uses) for device, uses in uses_by_device.items()}
 
 
-def _group(
+def _inspect_group(
     config: ClusterConfig,
     group: GroupDef,
     host: InterfaceTable,
     config_dir: Path,
-    own: dict[str, tuple[str, ...]],
+    local_ips: dict[str, tuple[str, ...]],
     gateway: Callable[[str], str],
 ) -> tuple[GroupEnvironment, list[AddressBinding]]:
     problem = ""
-    places: list[AddressBinding] = []
+    placements: list[AddressBinding] = []
     first: VipPlacement | None = None
     devices: dict[str, str] = {}
-    ends = address_lifetime_s(compute_lease_timing(config.timing)) if group.can_be_gated else 0
+    lifetime_s = address_lifetime_s(compute_lease_timing(config.timing)) if group.can_be_gated else 0
     gated, director = group.is_gated, group.is_director
-    for wanted in group.addresses:
-        place = host.resolve(wanted)
+    for address in group.addresses:
+        place = host.resolve(address)
         if isinstance(place, VipPlacement):
             first = first or place
-            devices[wanted.ip] = place.device
-            places.append(AddressBinding(group.name, place.ifindex, place.ip, place.prefix, gated, director, ends))
+            devices[address.ip] = place.device
+            placements.append(
+                AddressBinding(group.name, place.ifindex, place.ip, place.prefix, gated, director, lifetime_s)
+            )
         else:
             problem = problem or place.code
     for resource in group.resources:
         if resource.address is None and isinstance(find_agent(resource, AgentPaths(config_dir)), MissingAgent):
             problem = problem or SCRIPT_MISSING
     if group.addresses and first is None:
-        return GroupEnvironment(group.name, problem=problem), places
+        return GroupEnvironment(group.name, problem=problem), placements
     if first is None:  # no address: its machine is asked for where the heartbeats go
-        first = host.get_base_placement(next(iter(_devices(config)), ""))
+        first = host.get_base_placement(next(iter(_heartbeat_devices(config)), ""))
     if first is None:
-        device = next(iter(_devices(config)), "")
+        device = next(iter(_heartbeat_devices(config)), "")
         on_port = any(link.name == device and link.master_index for link in host.interfaces)
-        return GroupEnvironment(group.name, problem=problem or ("address-on-port" if on_port else "")), places
-    here = host.get_base_addresses(first.device)
-    own[first.device] = tuple(a.ip for a in here)
-    links = (host.by_index[place.ifindex] for place in places)
+        return GroupEnvironment(group.name, problem=problem or ("address-on-port" if on_port else "")), placements
+    host_addresses = host.get_base_addresses(first.device)
+    local_ips[first.device] = tuple(a.ip for a in host_addresses)
+    links = (host.by_index[place.ifindex] for place in placements)
     no_carrier = tuple(sorted({link.name for link in links if not link.carrier}))
     return GroupEnvironment(
         group.name,
         first.device,
         first.base_ip,
-        _control(config, first, here, gateway),
+        _select_ping_target(config, first, host_addresses, gateway),
         problem,
         no_carrier,
         tuple((ip, device) for ip, device in devices.items() if device != first.device),
         any(host.find_addresses(ip, device) for ip, device in devices.items()),
-    ), places
+    ), placements
 
 
-def _devices(config: ClusterConfig) -> list[str]:
+def _heartbeat_devices(config: ClusterConfig) -> list[str]:
     return list(dict.fromkeys(link.device for link in config.links if link.is_network))
 
 
-def _control(
-    config: ClusterConfig, place: VipPlacement, own: list[HostAddress], gateway: Callable[[str], str]
+def _select_ping_target(
+    config: ClusterConfig, resolved: VipPlacement, host_addresses: list[HostAddress], gateway: Callable[[str], str]
 ) -> str:  # fmt: skip
     """Return the ping node or gateway that tests the connectivity of the VIP's interface, or "" (safety.md 1).
 
@@ -138,13 +140,13 @@ def _control(
     interface, cable and switch, whatever the VIP's own prefix is. The interface's default gateway always counts, even
     outside those subnets (an `onlink` route). A ping group counts only if all members do, since any one answers for it.
     """
-    subnets = [parse_network(place.ip, place.prefix), *(a.network for a in own)]
-    router = gateway(place.device)
+    subnets = [parse_network(resolved.ip, resolved.prefix), *(a.network for a in host_addresses)]
+    router = gateway(resolved.device)
 
-    def on_link(ip: str) -> bool:
+    def is_on_link(ip: str) -> bool:
         bare, scoped, device = ip.partition("%")
         if scoped:
-            return device == place.device
+            return device == resolved.device
         return bare == router or any(ip_address(bare) in subnet for subnet in subnets)
 
-    return next((name for name in config.pings if all(on_link(ip) for ip in config.ping_addresses(name))), router)
+    return next((name for name in config.pings if all(is_on_link(ip) for ip in config.ping_addresses(name))), router)

@@ -10,16 +10,18 @@ import sys
 
 from hbcore.host.process.run import run_process
 
-FIRST_S, EVERY_S = 60.0, 600.0
-PATIENCE_S = 60.0  # a machine that is busy proves nothing
-NEEDED = "import hbcore.cli.hbcored, hbcore.daemon.startup"
-TEXT = 4096
+FIRST_CHECK_DELAY_S, CHECK_INTERVAL_S = 60.0, 600.0
+TIMEOUT_S = 60.0  # a machine that is busy proves nothing
+IMPORT_SCRIPT = "import hbcore.cli.hbcored, hbcore.daemon.startup"
+MAX_STDERR_BYTES = 4096
 
 
-async def fault(program: str = sys.executable) -> str:
+async def check_imports(interpreter: str = sys.executable) -> str:
     """The last words of a new process that cannot import what it needs, "" where it can, or did not answer in time."""
     try:
-        result = await run_process(["nice", "-n", "10", program, "-P", "-c", NEEDED], PATIENCE_S, max_stderr=TEXT)
+        result = await run_process(
+            ["nice", "-n", "10", interpreter, "-P", "-c", IMPORT_SCRIPT], TIMEOUT_S, max_stderr=MAX_STDERR_BYTES
+        )
     except OSError:  # no room for a process now
         return ""
     if result.returncode in (0, None):

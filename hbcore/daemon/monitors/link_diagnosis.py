@@ -13,7 +13,7 @@ from ipaddress import ip_address
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from hbcore.daemon.api.status import Extra
+from hbcore.daemon.api.status import StatusInputs
 from hbcore.engine.state import EngineState
 from hbcore.host import clock
 from hbcore.host.firewall import inspect_nftables
@@ -22,44 +22,51 @@ from hbcore.host.net.vip import VipManager
 from hbcore.host.net.vip_placement import HostInterface as Interface
 from hbcore.model.config import SECOND, LinkConfig, Media
 
-FILTER_NS = 10 * SECOND  # how long what the packet filter said is believed
-SIX = (Media.MCAST6, Media.UCAST6)
-BEST = ("up", "late", "one-way", "down")
-Cause = tuple[str, Mapping[str, str]]  # a code for words, and its arguments
+FIREWALL_CACHE_NS = 10 * SECOND  # how long what the packet filter said is believed
+IPV6_MEDIA = (Media.MCAST6, Media.UCAST6)
+STATES_BEST_FIRST = ("up", "late", "one-way", "down")
+LinkCause = tuple[str, Mapping[str, str]]  # a code for words, and its arguments
 
 
-class LinkCauses(Struct):
+class LinkDiagnoser(Struct):
     """Remembers nothing but what the packet filter said."""
 
     links: tuple[LinkConfig, ...]
     addresses: VipManager
-    _filter: dict[SimulatedPacket, Cause] = field(default_factory=dict)
-    _filtered_ns: int = 0
+    _firewall_cache: dict[SimulatedPacket, LinkCause] = field(default_factory=dict)
+    _cached_ns: int = 0
 
-    async def look(self, state: EngineState, met: Extra) -> dict[str, Cause]:
+    async def diagnose(self, state: EngineState, inputs: StatusInputs) -> dict[str, LinkCause]:
         """A cause for every link that is up to no other node, as far as there is one. `met`: what pulse said."""
         now, timing = clock.now_ns(), state.config.timing
-        seen = [
-            {name: path.state(now, timing, state.lease) for name, path in peer.links.items() if name not in met.own}
+        peer_states = [
+            {
+                name: link.state(now, timing, state.lease)
+                for name, link in peer.links.items()
+                if name not in inputs.own_links
+            }
             for peer in state.peers.values()
         ]
-        states = {name: min((one[name] for one in seen), key=BEST.index) for name in seen[0]}
+        states = {
+            name: min((by_link[name] for by_link in peer_states), key=STATES_BEST_FIRST.index)
+            for name in peer_states[0]
+        }
         silent = [link for link in self.links if states.get(link.name, "up") != "up"]
         interfaces = {i.name: i for i in (await self.addresses.read_interfaces()).interfaces} if silent else {}
         names = {i.index: i.name for i in interfaces.values()}
-        found: dict[str, Cause] = {}
+        causes: dict[str, LinkCause] = {}
         for link in silent:
-            trouble = met.troubles.get(link.name, ("", {}))
-            cause = _at_hand(link, interfaces.get(link.device), names, trouble)
+            error = inputs.link_errors.get(link.name, ("", {}))
+            cause = _find_local_cause(link, interfaces.get(link.device), names, error)
             if cause is None and states[link.name] == "down":
-                cause = met.refused.get(link.name) or await self._nothing_comes(link)
-                if trouble[0] and not cause[0].startswith("link-rule"):
-                    cause = trouble
+                cause = inputs.rejected.get(link.name) or await self._diagnose_silence(link)
+                if error[0] and not cause[0].startswith("link-rule"):
+                    cause = error
             if cause is not None:
-                found[link.name] = cause
-        return found
+                causes[link.name] = cause
+        return causes
 
-    async def _nothing_comes(self, link: LinkConfig) -> Cause:
+    async def _diagnose_silence(self, link: LinkConfig) -> LinkCause:
         if not link.is_network:
             return "link-line-silent", {"device": link.device, "baud": str(link.baud)}
         if link.is_unicast and not ip_address(link.target).is_link_local:
@@ -69,23 +76,27 @@ class LinkCauses(Struct):
             if not any(ip_address(link.target) in subnet for subnet in subnets):
                 listed = ", ".join(dict.fromkeys(map(str, subnets))) or "-"
                 return "link-not-on-device", {"target": link.target, "device": link.device, "subnets": listed}
-        return await self._filtered(link)
+        return await self._check_firewall(link)
 
-    async def _filtered(self, link: LinkConfig) -> Cause:
+    async def _check_firewall(self, link: LinkConfig) -> LinkCause:
         """Whether the packet filter here is at fault, asked every now and then."""
         now = clock.now_ns()
-        if now - self._filtered_ns >= FILTER_NS:
-            self._filter.clear()
-            self._filtered_ns = now
+        if now - self._cached_ns >= FIREWALL_CACHE_NS:
+            self._firewall_cache.clear()
+            self._cached_ns = now
         source, target = (link.target, "") if link.is_unicast else ("", link.target)
-        asked = SimulatedPacket("in", link.device, link.port, link.media in SIX, source, target)
-        if asked not in self._filter:
+        packet = SimulatedPacket("in", link.device, link.port, link.media in IPV6_MEDIA, source, target)
+        if packet not in self._firewall_cache:
             rules = await inspect_nftables.read_ruleset()
-            self._filter[asked] = await asyncio.to_thread(_ruled, asked, rules)  # thousands of rules take a while
-        return self._filter[asked]
+            self._firewall_cache[packet] = await asyncio.to_thread(
+                _find_firewall_cause, packet, rules
+            )  # thousands of rules take a while
+        return self._firewall_cache[packet]
 
 
-def _at_hand(link: LinkConfig, interface: Interface | None, names: Mapping[int, str], trouble: Cause) -> Cause | None:
+def _find_local_cause(
+    link: LinkConfig, interface: Interface | None, names: Mapping[int, str], error: LinkCause
+) -> LinkCause | None:
     """What is wrong here for all to see. One that the kernel does not let send (EPERM) meets a rule, most likely."""
     if link.is_network and interface is not None:
         if not interface.up:
@@ -94,15 +105,15 @@ def _at_hand(link: LinkConfig, interface: Interface | None, names: Mapping[int, 
             return "link-no-carrier", {"device": link.device}
         if interface.master_index:
             return "link-on-port", {"device": link.device, "whole": names.get(interface.master_index, "its bridge")}
-    return trouble if trouble[0] not in ("", "link-send-failed") else None
+    return error if error[0] not in ("", "link-send-failed") else None
 
 
-def _ruled(asked: SimulatedPacket, rules: list[dict[str, object]] | None) -> Cause:
-    args = {"device": asked.device, "port": str(asked.port)}
+def _find_firewall_cause(inbound: SimulatedPacket, rules: list[dict[str, object]] | None) -> LinkCause:
+    args = {"device": inbound.device, "port": str(inbound.port)}
     if rules is None:
         return "link-none-comes", args
-    leaving = replace(asked, direction="out", source="", destination=asked.source or asked.destination)
-    for packet, code in ((asked, "link-rule-in"), (leaving, "link-rule-out")):
-        if ruled := inspect_nftables.find_dropping_chain(rules, packet):
-            return code if ruled.certain else f"{code}-perhaps", {**args, "chain": ruled.chain}
+    outbound = replace(inbound, direction="out", source="", destination=inbound.source or inbound.destination)
+    for packet, code in ((inbound, "link-rule-in"), (outbound, "link-rule-out")):
+        if verdict := inspect_nftables.find_dropping_chain(rules, packet):
+            return code if verdict.certain else f"{code}-perhaps", {**args, "chain": verdict.chain}
     return "link-none-comes-unfiltered", args

@@ -14,21 +14,21 @@ from hbcore.engine.state import EngineState
 from hbcore.model.config import SECOND
 from hbcore.model.effects import LogEvent
 
-HEARD = (PeerState.TWO_WAY, PeerState.ONE_WAY)
-FIRST_NS = 5 * SECOND  # the ways open one after the other
+IN_CONTACT_STATES = (PeerState.TWO_WAY, PeerState.ONE_WAY)
+LINK_GRACE_NS = 5 * SECOND  # the ways open one after the other
 
 
-def unrelated_links(state: EngineState, peer: PeerView, own: Collection[str]) -> set[str]:
+def find_unrelated_links(state: EngineState, peer: PeerView, own_links: Collection[str]) -> set[str]:
     """Return the links that do not lead to `peer`: the unicast links to this node (`own`) and to other peers.
 
     ha.cf does not say to which node a unicast address belongs, so that is learned from the heartbeats that arrive. A
     link on which no node has been heard may lead to any peer that has not been heard by unicast on that interface.
     """
-    unicast = [link for link in state.config.links if link.is_unicast and link.name not in own]
+    unicast = [link for link in state.config.links if link.is_unicast and link.name not in own_links]
     if len(state.peers) == 1 or not unicast:
-        return set(own)
+        return set(own_links)
     reached_on = {(link.device, link.media) for link in unicast if peer.links[link.name].heard_ns}
-    return set(own) | {
+    return set(own_links) | {
         link.name
         for link in unicast
         if not peer.links[link.name].heard_ns
@@ -36,12 +36,12 @@ def unrelated_links(state: EngineState, peer: PeerView, own: Collection[str]) ->
     }
 
 
-def silent(peer: PeerView, unrelated: Collection[str], now_ns: int) -> list[str]:
+def find_silent_links(peer: PeerView, unrelated: Collection[str], now_ns: int) -> list[str]:
     """Return the links on which the peer is silent while it is heard on other links.
 
     The `unrelated` links do not lead to the peer, and are ignored (see `unrelated_links`).
     """
-    if peer.state(now_ns) not in HEARD or now_ns - peer.two_way_since_ns < FIRST_NS:
+    if peer.state(now_ns) not in IN_CONTACT_STATES or now_ns - peer.two_way_since_ns < LINK_GRACE_NS:
         return []
     links = (link for link in peer.links.values() if link.name not in unrelated)
     states = {link.name: link.state(now_ns, peer.timing, peer.lease) for link in links}
@@ -49,12 +49,12 @@ def silent(peer: PeerView, unrelated: Collection[str], now_ns: int) -> list[str]
     return down if len(down) < len(states) else []
 
 
-def left(peer: PeerView, unrelated: Collection[str], without: Collection[str]) -> str:
+def format_remaining_links(peer: PeerView, unrelated: Collection[str], silent: Collection[str]) -> str:
     """The links by which it is still heard, for people."""
-    return ", ".join(name for name in peer.links if name not in unrelated and name not in without)
+    return ", ".join(name for name in peer.links if name not in unrelated and name not in silent)
 
 
-class Ways:
+class PeerLinkMonitor:
     """What was told of those to one other node."""
 
     def __init__(self, peer: PeerView) -> None:
@@ -62,20 +62,20 @@ class Ways:
         self._silent: list[str] = []
         self._late = False
 
-    def look(self, unrelated: Collection[str], now_ns: int) -> Iterator[LogEvent]:
+    def poll(self, unrelated: Collection[str], now_ns: int) -> Iterator[LogEvent]:
         """Called about once a second; a note for each change since the last look."""
         peer = self._peer
-        now, heard = silent(peer, unrelated, now_ns), peer.state(now_ns) in HEARD
-        rest = left(peer, unrelated, now)
-        for name in now:
+        silent, in_contact = find_silent_links(peer, unrelated, now_ns), peer.state(now_ns) in IN_CONTACT_STATES
+        remaining = format_remaining_links(peer, unrelated, silent)
+        for name in silent:
             if name not in self._silent:
-                args = (("node", peer.name), ("link", name), ("left", rest))
+                args = (("node", peer.name), ("link", name), ("left", remaining))
                 yield LogEvent("link-lost", args, "warning", "link", name)
         for name in self._silent:
-            if name not in now and heard:
+            if name not in silent and in_contact:
                 yield LogEvent("link-back", (("node", peer.name), ("link", name)), "info", "link", name)
-        self._silent = now
-        late = heard and peer.silent_ns(now_ns) >= peer.timing.warntime_ns
+        self._silent = silent
+        late = in_contact and peer.silent_ns(now_ns) >= peer.timing.warntime_ns
         if late and not self._late:
             seconds, limit = (f"{ns / SECOND:.1f}" for ns in (peer.silent_ns(now_ns), peer.timing.deadtime_ns))
             args = (("node", peer.name), ("seconds", seconds), ("deadtime", limit))

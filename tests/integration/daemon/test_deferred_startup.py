@@ -14,8 +14,8 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.cli import hbcored
-from hbcore.daemon.monitors.host_facts import missing
-from hbcore.daemon.state_writer import Disk
+from hbcore.daemon.monitors.host_facts import find_missing_devices
+from hbcore.daemon.state_writer import StateWriter
 from hbcore.host.storage import node_state
 from hbcore.links.sockets import LinkError
 from hbcore.model.config import Address, GroupDef, LinkConfig, Media, Resource
@@ -39,8 +39,11 @@ def group(ip: str, device: str | None) -> GroupDef:
 def test_missing_devices_are_named_with_what_waits_for_them() -> None:
     wanted = replace(config(), links=LINKS)
     groups = (group("10.0.0.1", "br7"), group("10.0.0.2", "br8:1"), group("10.0.0.3", "eth0"), group("10.0.0.4", None))
-    assert missing(wanted, groups, {"lo", "eth0"}) == {"br7": ("bcast br7", "10.0.0.1"), "br8": ("10.0.0.2",)}
-    assert missing(wanted, groups, {"lo", "eth0", "br7", "br8"}) == {}
+    assert find_missing_devices(wanted, groups, {"lo", "eth0"}) == {
+        "br7": ("bcast br7", "10.0.0.1"),
+        "br8": ("10.0.0.2",),
+    }
+    assert find_missing_devices(wanted, groups, {"lo", "eth0", "br7", "br8"}) == {}
 
 
 async def test_what_the_disk_refuses_is_written_as_soon_as_it_takes_it(tmp_path: Path) -> None:
@@ -52,7 +55,7 @@ async def test_what_the_disk_refuses_is_written_as_soon_as_it_takes_it(tmp_path:
     def tell(code: str, args: Mapping[str, str], severity: str) -> None:
         told.put_nowait(code)
 
-    disk = Disk(place / "hbcore", 7, tell)
+    disk = StateWriter(place / "hbcore", 7, tell)
     watching = asyncio.create_task(disk.watch(0.02))
     assert await asyncio.wait_for(told.get(), 60) == "persist-failed" and "Not a directory" in disk.error
     assert await disk.save(StoredState(peer_base_ips=("10.0.0.1",))) == disk.error
@@ -89,15 +92,15 @@ def test_a_port_is_waited_for_unless_another_cluster_manager_has_it() -> None:
 
 
 async def test_hanging_disk_is_a_fault_until_the_write_returns(tmp_path: Path) -> None:
-    disk = Disk(tmp_path, 7, lambda *_: None)
+    disk = StateWriter(tmp_path, 7, lambda *_: None)
     folder = os.open(tmp_path, os.O_RDONLY)
     fcntl.flock(folder, fcntl.LOCK_EX)  # blocks every state write
     watching = asyncio.create_task(disk.watch(0.02))
     try:
-        await async_until(lambda: disk.fault(hang_s=0.1)[0] == AlarmFlag.DISK_HANGS)
+        await async_until(lambda: disk.get_fault(hang_timeout_s=0.1)[0] == AlarmFlag.DISK_HANGS)
         assert not disk.probed
     finally:
         os.close(folder)
-    await async_until(lambda: disk.probed and not disk.fault()[0])
+    await async_until(lambda: disk.probed and not disk.get_fault()[0])
     watching.cancel()
     disk.close()

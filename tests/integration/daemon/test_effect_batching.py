@@ -7,7 +7,7 @@ import tempfile
 
 from msgspec.structs import replace
 
-from hbcore.daemon.loop import Manager
+from hbcore.daemon.loop import DaemonLoop
 from hbcore.engine.effect_dispatch import batch_effects
 from hbcore.ipc import protocol
 from hbcore.model.config import SECOND, Address, Resource
@@ -55,11 +55,11 @@ def test_the_answers_to_many_are_one_step() -> None:
     ip("link set eth0 up")
     steps: asyncio.Queue[list[OperationFinished]] = asyncio.Queue()
 
-    class Told(Manager):
-        def _judge(self, *facts: Event) -> None:
+    class Told(DaemonLoop):
+        def _step_engine(self, *facts: Event) -> None:
             if dones := [fact for fact in facts if isinstance(fact, OperationFinished)]:
                 steps.put_nowait(dones)
-            super()._judge(*facts)
+            super()._step_engine(*facts)
 
     async def lives_and_leaves(folder: str) -> None:
         ours, theirs = protocol.create_socket_pair()
@@ -67,7 +67,7 @@ def test_the_answers_to_many_are_one_step() -> None:
             words = hello(replace(config(), groups=()), folder)
             manager = Told(theirs, words, {"state": folder, "runtime": folder}, [])
             daemon = asyncio.create_task(manager.run())
-            manager._carry_out([run(op) for op in range(1, 101)])
+            manager._execute([run(op) for op in range(1, 101)])
             dones = await asyncio.wait_for(steps.get(), 60)
             assert [(done.op, done.outcome) for done in dones] == [(op, OperationOutcome.OK) for op in range(1, 101)]
             protocol.IpcChannel(ours).send(protocol.SignalReceived("leave"))

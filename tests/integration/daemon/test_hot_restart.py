@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from hbcore.daemon.hot_restart import TOGETHER_NS, HandOver
-from hbcore.daemon.state_writer import Disk
+from hbcore.daemon.hot_restart import PEER_READY_TIMEOUT_NS, HandoverCoordinator
+from hbcore.daemon.state_writer import StateWriter
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.resource_state import ResourcePhase
 from hbcore.ipc.protocol import HandoverRequest
@@ -30,8 +30,8 @@ class Old:
         self.engine = Engine(config(), NAMES[0], StoredState(), 0)
         for member in self.engine.state.groups["web"].lifecycle.resources:
             member.state = ResourcePhase.STARTED
-        self.disk = Disk(folder, 1, lambda *_: None)
-        self.hand_over = HandOver(self.engine, self.disk, self.notes.append)
+        self.disk = StateWriter(folder, 1, lambda *_: None)
+        self.hand_over = HandoverCoordinator(self.engine, self.disk, self.notes.append)
 
 
 @pytest.fixture
@@ -43,25 +43,25 @@ async def old(tmp_path: Path) -> AsyncIterator[Old]:
 
 async def test_one_that_waits_is_answered_once(old: Old) -> None:
     """Two passes of the daemon's loop may see that it is at rest. The second one has nothing to answer."""
-    assert old.hand_over.due(0) is None
-    old.hand_over.wanted = ALL
-    assert (old.hand_over.due(0), old.hand_over.due(0)) == ((ALL, None), None)
+    assert old.hand_over.take_due(0) is None
+    old.hand_over.request = ALL
+    assert (old.hand_over.take_due(0), old.hand_over.take_due(0)) == ((ALL, None), None)
 
 
 async def test_it_is_asked_again_where_something_was_begun_meanwhile(old: Old) -> None:
-    assert await old.hand_over.agreed(ALL, lambda: 1) is None
-    assert old.hand_over.due(0) == (ALL, None)
-    assert await old.hand_over.agreed(ALL, lambda: 0) is True
+    assert await old.hand_over.decide(ALL, lambda: 1) is None
+    assert old.hand_over.take_due(0) == (ALL, None)
+    assert await old.hand_over.decide(ALL, lambda: 0) is True
 
 
 async def test_a_later_one_is_not_forgotten_for_an_earlier_one(old: Old) -> None:
-    old.hand_over.wanted = NONE
-    assert await old.hand_over.agreed(ALL, lambda: 1) is None
-    assert old.hand_over.due(0) == (NONE, None)
+    old.hand_over.request = NONE
+    assert await old.hand_over.decide(ALL, lambda: 1) is None
+    assert old.hand_over.take_due(0) == (NONE, None)
 
 
 async def test_what_runs_and_is_gone_from_its_files_keeps_this_one(old: Old) -> None:
-    assert await old.hand_over.agreed(NONE, lambda: 0) is False
+    assert await old.hand_over.decide(NONE, lambda: 0) is False
     assert [note.code for note in old.notes] == ["successor-orphans"]
 
 
@@ -83,8 +83,8 @@ async def test_running_resource_may_not_move_from_an_exclusive_to_a_non_exclusiv
     for member in group.lifecycle.resources:
         member.state = phase
     split = (replace(web, resources=web.resources[:1]), GroupDef("other", NAMES, web.resources[1:], target))
-    old.hand_over.wanted = replace(ALL, groups=split)
-    due = old.hand_over.due(0)
+    old.hand_over.request = replace(ALL, groups=split)
+    due = old.hand_over.take_due(0)
     assert due is not None and (due[1] and due[1].code) == code
 
 
@@ -93,14 +93,14 @@ async def test_one_with_another_list_waits_for_the_other_node_and_not_for_ever(o
     wanted = HandoverRequest(agreeing.groups, 9, agreeing.voters, agreeing.digest())
     state.peer.heard_ns = now = 9 * SECOND
     state.peer.two_way_since_ns, state.peer.report = 1, NodeReport(config_digest=state.config_sync.digest)
-    old.hand_over.wanted = wanted
-    assert (old.hand_over.due(now), old.hand_over.ready_digest) == (None, agreeing.digest())
-    state.peer.heard_ns = late = now + TOGETHER_NS + 1
-    due = old.hand_over.due(late)
+    old.hand_over.request = wanted
+    assert (old.hand_over.take_due(now), old.hand_over.ready_digest) == (None, agreeing.digest())
+    state.peer.heard_ns = late = now + PEER_READY_TIMEOUT_NS + 1
+    due = old.hand_over.take_due(late)
     assert due is not None and due[1] is not None and due[1].code == "successor-late"
-    assert await old.hand_over.agreed(*due[:1], lambda: 0, due[1]) is False
+    assert await old.hand_over.decide(*due[:1], lambda: 0, due[1]) is False
     assert (old.hand_over.ready_digest, old.notes[-1].code) == (0, "successor-late")
-    old.hand_over.wanted = wanted
-    assert old.hand_over.due(late) is None
+    old.hand_over.request = wanted
+    assert old.hand_over.take_due(late) is None
     state.peer.report = NodeReport(config_digest=agreeing.digest())
-    assert old.hand_over.due(late) == (wanted, None)
+    assert old.hand_over.take_due(late) == (wanted, None)

@@ -13,7 +13,7 @@ import threading
 from pathlib import Path
 
 from hbcore.config.load import load_config
-from hbcore.daemon.event_log import Journal
+from hbcore.daemon.event_log import EventLog
 from hbcore.host.process import async_writer
 from hbcore.model.effects import LogEvent
 from hbcore.pulse.loop import Found, Pulse, Start
@@ -26,7 +26,7 @@ def test_a_log_that_takes_nothing_does_not_hold_up_its_writer(tmp_path: Path) ->
     """A FIFO that nobody reads: open(2) waits, as it does for a frozen file system."""
     log = tmp_path / "ha-log"
     os.mkfifo(log)
-    journal = Journal("node1", str(log), lambda event: None)
+    journal = EventLog("node1", str(log), lambda event: None)
     for _ in range(3):
         journal.write(LogEvent("leaving"))
     assert len(journal.events) == 3

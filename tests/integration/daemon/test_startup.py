@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from hbcore.daemon.loop import Manager
+from hbcore.daemon.loop import DaemonLoop
 from hbcore.host import clock
 from hbcore.host.process import async_writer
 from hbcore.ipc import protocol
@@ -78,7 +78,7 @@ def test_one_that_starts_slowly_calls_nobody_lost() -> None:
         now, deadtime = clock.now_ns(), 60 * SECOND  # after which it would rightly call it lost
         cluster = replace(config(), groups=(), logfile=f"{folder}/log", timing=Timing(deadtime_ns=deadtime))
         words = replace(hello(cluster, folder), started_ns=now - deadtime, silent_since_ns=now - deadtime + 50 * MS)
-        manager = Manager(sock, words, {"state": folder, "runtime": folder}, [])
+        manager = DaemonLoop(sock, words, {"state": folder, "runtime": folder}, [])
         time.sleep(0.1)  # noqa: ASYNC251 -- the deadtime passes
         pulse.send(HeartbeatReceived("eth0", clock.now_ns(), beat))
         pulse.send(protocol.SignalReceived("leave"))
@@ -99,7 +99,7 @@ def test_no_job_outlives_the_sockets_that_it_uses() -> None:
 
     async def lives_and_leaves(sock: socket.socket, pulse: protocol.IpcChannel, folder: str) -> None:
         words = hello(replace(config(), groups=()), folder)
-        daemon = asyncio.create_task(Manager(sock, words, {"state": folder, "runtime": folder}, []).run())
+        daemon = asyncio.create_task(DaemonLoop(sock, words, {"state": folder, "runtime": folder}, []).run())
         pulse.send(protocol.SignalReceived("leave"))
         assert await asyncio.wait_for(daemon, 60) == 0
         assert asyncio.all_tasks() == {asyncio.current_task()}

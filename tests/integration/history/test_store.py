@@ -12,8 +12,8 @@ from msgspec.structs import replace
 from hbcore.api.analysis.status_delta import REPLACED_FIELDS, apply_delta, compute_delta, replay_records, stabilize
 from hbcore.api.errors import ControlError
 from hbcore.api.schema import ClusterEvent, ClusterStatus, HistoryRecord, HistorySegment, StatusDelta
-from hbcore.daemon.api.status import Extra, snapshot
-from hbcore.daemon.event_log import Journal
+from hbcore.daemon.api.status import StatusInputs, build_status
+from hbcore.daemon.event_log import EventLog
 from hbcore.history import quota, store
 from hbcore.history.store import HistoryStore, read_segment
 from hbcore.model.effects import LogEvent
@@ -24,7 +24,7 @@ from tests.support.wait import until
 
 
 def status_of(lone: Lone) -> ClusterStatus:
-    return snapshot(lone.engine, Extra(), lone.now)
+    return build_status(lone.engine, StatusInputs(), lone.now)
 
 
 def event(number: int) -> ClusterEvent:
@@ -105,16 +105,16 @@ def test_the_status_and_the_events_of_a_moment_are_found_again(tmp_path: Path) -
 
 async def test_after_a_boot_a_node_still_knows_what_happened_before(tmp_path: Path) -> None:
     before, lone = Daemon(tmp_path), owner()
-    old = Journal("node2", None, before.chronicle.record_event)
+    old = EventLog("node2", None, before.chronicle.record_event)
     before.look(status_of(lone))
     old.write(LogEvent("leaving", kind="node", about="node2"))
     old.write(LogEvent("start-failed", (("group", "vip"),), "error", about="vip"))
     before.look(status_of(lone))
-    now = Journal("node2", None, lambda event: None)  # the runtime folder is empty after a boot
+    now = EventLog("node2", None, lambda event: None)  # the runtime folder is empty after a boot
     now.write(LogEvent("daemon-started", (("version", "1"),)))
-    now.remember(await before.chronicle.load_recent_events())
-    now.remember(await before.chronicle.load_recent_events())
-    told = now.since(None, 10, own=True)
+    now.merge(await before.chronicle.load_recent_events())
+    now.merge(await before.chronicle.load_recent_events())
+    told = now.query(None, 10, local_only=True)
     assert [event.code for event in told] == ["leaving", "start-failed", "daemon-started"]
     now.write(LogEvent("leaving"))
     assert now.events[-1].id == 3, "numbers grow"

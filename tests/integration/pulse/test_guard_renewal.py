@@ -6,7 +6,7 @@ from collections.abc import Collection
 
 from msgspec.structs import replace
 
-from hbcore.daemon.drivers.guard import Gatekeeper
+from hbcore.daemon.drivers.guard import GateManager
 from hbcore.engine.pulse.effects import LeaseRenewal, RenewLeases
 from hbcore.engine.pulse.leases import LeaseTable, RenewalResult
 from hbcore.host import clock
@@ -97,18 +97,18 @@ def test_a_gate_that_could_not_be_installed_is_no_gate() -> None:
 def test_the_daemon_gates_by_the_definition_in_use_and_says_where_it_cannot() -> None:
     uses = [replace(WEB, guard=Wanted.OFF)]
     told: list[str] = []
-    daemon = Gatekeeper(Timing(), lambda: tuple(uses), told.extend)
+    daemon = GateManager(Timing(), lambda: tuple(uses), told.extend)
     assert daemon.install_gates([V4]) == "" and "hbcore" not in ruleset(), "no guard was asked for"
     uses[0] = WEB
     assert daemon.install_gates([V4]) == "" and "hbcore" not in ruleset(), "pulse has none, so nobody would open it"
-    daemon.told("")
+    daemon.on_guard_status("")
     with owned_by_another():
         assert daemon.install_gates([V4]) != ""
-    daemon.told("EBUSY")
-    assert daemon.install_gates([V4]) == "" and daemon.silenced(V4), "what once stood has to stand again"
-    assert daemon.valid_s("web") and daemon.valid_s("other") is None
+    daemon.on_guard_status("EBUSY")
+    assert daemon.install_gates([V4]) == "" and daemon.is_silenced(V4), "what once stood has to stand again"
+    assert daemon.get_lifetime_s("web") and daemon.get_lifetime_s("other") is None
     uses[0] = replace(WEB, guard=Wanted.OFF)
-    assert not daemon.silenced(V4)
+    assert not daemon.is_silenced(V4)
     daemon.remove_gates([V4])
     assert "hbcore" not in ruleset() and told == [V4], "also what another definition put there"
 
@@ -119,8 +119,8 @@ def test_an_address_whose_start_came_too_late_is_opened_when_it_is_tried_again()
     pulse = gates()
     leases = LeaseTable(compute_lease_timing(PATIENT), grace_ns=0, guard_error="")
     wide = replace(WEB, resources=tuple(Resource(ip, "address", "IPaddr2", (), Address(ip, 24)) for ip in (V4, OTHER4)))
-    daemon = Gatekeeper(PATIENT, lambda: (wide,), pulse.lifted, lambda ips: leases.mark_for_reopen(pulse.back(ips)))
-    daemon.told("")
+    daemon = GateManager(PATIENT, lambda: (wide,), pulse.lifted, lambda ips: leases.mark_for_reopen(pulse.back(ips)))
+    daemon.on_guard_status("")
 
     def renew() -> None:
         now_ns = clock.now_ns()
@@ -133,9 +133,9 @@ def test_an_address_whose_start_came_too_late_is_opened_when_it_is_tried_again()
     )
     daemon.install_gates([V4, OTHER4])
     renew()
-    assert not daemon.silenced(V4) and not daemon.silenced(OTHER4)
+    assert not daemon.is_silenced(V4) and not daemon.is_silenced(OTHER4)
     daemon.remove_gates([OTHER4])
     daemon.install_gates([OTHER4])
-    assert daemon.silenced(OTHER4), "it is never open by itself"
+    assert daemon.is_silenced(OTHER4), "it is never open by itself"
     renew()
-    assert not daemon.silenced(V4) and not daemon.silenced(OTHER4)
+    assert not daemon.is_silenced(V4) and not daemon.is_silenced(OTHER4)

@@ -6,7 +6,7 @@ from collections import Counter
 
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.schema import ClusterStatus
-from hbcore.daemon.api.status import Extra, alarm_flags, snapshot
+from hbcore.daemon.api.status import StatusInputs, build_status, compute_alarm_flags
 from hbcore.model.config import MS, SECOND, GroupDef
 from hbcore.model.events import AlarmsChanged
 from hbcore.model.heartbeat import AlarmFlag
@@ -21,11 +21,11 @@ def status_of(machine: SimMachine) -> ClusterStatus | None:
     if machine.engine is None or not machine.awake or machine.daemon_hung:
         return None
     machine.engine.state.extend_steady_state(machine.now)
-    return snapshot(machine.engine, _extra(machine), machine.now)
+    return build_status(machine.engine, _extra(machine), machine.now)
 
 
-def _extra(machine: SimMachine) -> Extra:
-    return Extra(disk_error="ENOSPC", disk_flag=AlarmFlag.DISK_FULL) if machine.disk_full else Extra()
+def _extra(machine: SimMachine) -> StatusInputs:
+    return StatusInputs(disk_error="ENOSPC", disk_flag=AlarmFlag.DISK_FULL) if machine.disk_full else StatusInputs()
 
 
 class HealthObserver:
@@ -85,6 +85,6 @@ class HealthObserver:
     @staticmethod
     def _report_alarms(machine: SimMachine) -> None:
         assert machine.daemon is not None and machine.engine is not None
-        flags = int(alarm_flags(machine.engine.state, _extra(machine), machine.now))
+        flags = int(compute_alarm_flags(machine.engine.state, _extra(machine), machine.now))
         if flags != machine.engine.state.alarm_flags:
             machine.daemon.send_events(AlarmsChanged(flags))

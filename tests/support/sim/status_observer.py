@@ -9,7 +9,7 @@ from __future__ import annotations
 from msgspec import Struct, field
 
 from hbcore.api.analysis.split_brain import Contradiction, NodeView, build_node_view, find_contradictions
-from hbcore.daemon.api.status import Extra, snapshot
+from hbcore.daemon.api.status import StatusInputs, build_status
 from hbcore.model.config import MS, SECOND
 from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.cluster.world import SimWorld
@@ -23,7 +23,7 @@ LATE_NS = 250 * MS  # at most, on the way to the window
 class Watched(Struct):
     """What is known of one daemon's output."""
 
-    extra: Extra = field(default_factory=Extra)
+    extra: StatusInputs = field(default_factory=StatusInputs)
     generation: int = -1
     said_ns: int = 0
 
@@ -54,7 +54,7 @@ class Window:
         changed = engine.generation != watched.generation and now - watched.said_ns >= BURST_NS
         if changed or now - watched.said_ns >= SECOND:
             watched.generation, watched.said_ns = engine.generation, now
-            status = snapshot(engine, watched.extra, machine.now)
+            status = build_status(engine, watched.extra, machine.now)
             self._world.schedule(
                 int(self._way.random() * LATE_NS), lambda: self._arrive(build_node_view(status, self._now_s))
             )

@@ -21,7 +21,7 @@ from tests.tools.bench.pair import Asker, Shape, progress, running
 HERTZ = os.sysconf("SC_CLK_TCK")
 # A minute after its start, and then each ten minutes, a daemon tries whether another one could start. That is 0.3 s of
 # work, 0.05 % of a core, but 1 % of the half minute in which it falls.
-AT_REST_S = installation.FIRST_S + 10
+AT_REST_S = installation.FIRST_CHECK_DELAY_S + 10
 PROCESSES = ("pulse", "daemon")  # named each by itself; all else together
 
 

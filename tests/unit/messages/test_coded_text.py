@@ -16,7 +16,7 @@ from hbcore.api import schema
 from hbcore.api.client.translate import translate
 from hbcore.api.errors import ControlError, make_message
 from hbcore.api.sanitize import MAX_TEXT_BYTES, MalformedMessageError, decode
-from hbcore.daemon.event_log import Journal
+from hbcore.daemon.event_log import EventLog
 from hbcore.messages import CATALOG, format_message, i18n
 from hbcore.messages.coded_text import MAX_DEPTH, MAX_SIZE, MessageRef, coded, join_reasons, ref_of, render
 from hbcore.model.effects import LogEvent
@@ -79,7 +79,7 @@ def test_event_without_a_reference_loads_and_stays_english() -> None:
 
 
 def test_failure_is_translated_inside_a_later_reason() -> None:
-    journal = Journal("node1", None, lambda event: None)
+    journal = EventLog("node1", None, lambda event: None)
     args = ("group", "web"), ("resource", "httpd"), ("detail", coded("alert-silent", seconds="5"))
     journal.write(LogEvent("start-failed", args, about="web"))
     sent = make_message("why-stop-fails", failed_here=journal.failures["node1", "web"])

@@ -30,11 +30,11 @@ from hbcore.api.schema import Action, ActionPlan, ClusterStatus, Role
 from hbcore.api.server import server
 from hbcore.api.server.connection import ClientConnection
 from hbcore.api.server.server import MAX_CLIENTS, RESERVED_ADMIN_SLOTS, ApiServer
-from hbcore.daemon.api.backend import Backend
-from hbcore.daemon.api.config_worker import ConfigFiles
-from hbcore.daemon.api.peer_clients import OtherNodes
-from hbcore.daemon.drivers.lvs import Directors
-from hbcore.daemon.event_log import Journal
+from hbcore.daemon.api.backend import DaemonBackend
+from hbcore.daemon.api.config_worker import ConfigWorkerClient
+from hbcore.daemon.api.peer_clients import PeerClients
+from hbcore.daemon.drivers.lvs import DirectorSupervisor
+from hbcore.daemon.event_log import EventLog
 from hbcore.engine.operator.postconditions import PendingCommand
 from hbcore.history.store import HistoryStore
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
@@ -219,13 +219,13 @@ async def test_a_thousand_who_wait_for_the_same_do_not_look_a_thousand_times_as_
     engine = Lone().engine
     engine.pending_commands = Tickets({7: PendingCommand(0, CommandPlan(Command(CommandVerb.ONLINE)))})
     keys = Keyring(1, (AuthKey(1, AuthMethod.CRC),))
-    journal = Journal(NAMES[0], None, lambda _: None)
-    backend = Backend(
+    journal = EventLog(NAMES[0], None, lambda _: None)
+    backend = DaemonBackend(
         engine, journal, status, lambda _: None, OutputStore(), AgentCatalog(AgentPaths(tmp_path), (), {}, tmp_path),
-        OtherNodes(
-            NAMES[0], engine.state.config, keys, tmp_path, heard=journal.hear, met=lambda _: None, told=lambda *_: None
+        PeerClients(
+            NAMES[0], engine.state.config, keys, tmp_path, on_event=journal.add_peer_event, on_connected=lambda _: None, log=lambda *_: None
         ),
-        ConfigFiles(tmp_path, tmp_path, NAMES[0], ""), Directors(engine.state.config, tmp_path, tmp_path, {}, print),
+        ConfigWorkerClient(tmp_path, tmp_path, NAMES[0], ""), DirectorSupervisor(engine.state.config, tmp_path, tmp_path, {}, print),
         HistoryStore(NAMES[0], tmp_path, tmp_path),
     )  # fmt: skip
     waiting = [asyncio.create_task(backend.wait_settled(7, 0.5)) for _ in range(1000)]

@@ -12,7 +12,7 @@ import pytest
 from hbcore.cli import hbcored, manpages
 from hbcore.cli.parser import build
 from hbcore.config.parsers import ha_cf_directives
-from hbcore.daemon.event_log import Journal
+from hbcore.daemon.event_log import EventLog
 from hbcore.host.process import async_writer
 from hbcore.model.effects import LogEvent
 from tests.support.api.hbctl import hbctl
@@ -96,7 +96,7 @@ def test_it_goes_as_it_came(tmp_path: Path) -> None:
 def test_a_log_that_was_moved_away_is_begun_anew(tmp_path: Path) -> None:
     """As logrotate does it with what we install: rename, and tell nobody."""
     log, old = tmp_path / "ha-log", tmp_path / "ha-log.1"
-    journal = Journal("node1", str(log), lambda event: None)
+    journal = EventLog("node1", str(log), lambda event: None)
     journal.write(LogEvent("leaving"))
     assert async_writer.flush_all(60)
     log.rename(old)

@@ -39,7 +39,7 @@ def agent(folder: Path, name: str = "fence_a", status: int = 2, off: str = "exit
 async def fenced(*devices: FenceDevice) -> FenceFinished:
     said: list[Event] = []
     jobs: list[Coroutine[Any, Any, None]] = []
-    fencing.Power(devices, lambda *facts: said.extend(facts), jobs.append).fence(FenceNode("node1", 7))
+    fencing.Fencer(devices, lambda *facts: said.extend(facts), jobs.append).fence(FenceNode("node1", 7))
     await jobs[0]
     (event,) = said
     assert isinstance(event, FenceFinished)
@@ -100,7 +100,7 @@ async def test_cancelling_during_the_delay_sends_no_command(bin: Path) -> None:
     results: list[Event] = []
     jobs: list[Coroutine[Any, Any, None]] = []
     device = FenceDevice("node1", "fence_a", (("delay", "3600"),))
-    power = fencing.Power((device, FenceDevice("node1", "fence_a")), lambda *facts: results.extend(facts), jobs.append)
+    power = fencing.Fencer((device, FenceDevice("node1", "fence_a")), lambda *facts: results.extend(facts), jobs.append)
     power.fence(FenceNode("node1", 7))
     attempt = asyncio.create_task(jobs[0])
     await asyncio.sleep(0.1)
@@ -108,7 +108,7 @@ async def test_cancelling_during_the_delay_sends_no_command(bin: Path) -> None:
     await attempt
     (result,) = results
     assert isinstance(result, FenceFinished) and result.error
-    assert not (bin / "fence_a.log").exists() and not power.answers[device].error
+    assert not (bin / "fence_a.log").exists() and not power.results[device].error
 
 
 async def test_delay_is_not_passed_to_the_agent(bin: Path) -> None:

@@ -17,8 +17,8 @@ from contextlib import asynccontextmanager
 import pytest
 
 from hbcore.daemon.drivers import connection_reset
-from hbcore.daemon.drivers.connection_reset import OldConnections
-from hbcore.daemon.drivers.guard import Gatekeeper
+from hbcore.daemon.drivers.connection_reset import ConnectionResetter
+from hbcore.daemon.drivers.guard import GateManager
 from hbcore.host.firewall.guard import Guard
 from hbcore.host.net import tcp_tickle
 from hbcore.ipc.protocol import ClientFlows
@@ -41,7 +41,7 @@ class Host:
         self.sent: list[FlowsByAddress] = []
         self.told: list[tuple[str, Mapping[str, str], str]] = []
         self.here = True
-        self.old = OldConnections(
+        self.old = ConnectionResetter(
             [FOUR, SIX], lambda: self.held, self._send, lambda *note: self.told.append(note), self._has, silenced
         )
 
@@ -87,15 +87,15 @@ async def ended(theirs: socket.socket, seconds: float) -> bool:
 
 async def nothing_is_sent_before_the_gate_is_open() -> None:
     """What is sent before would be lost."""
-    connection_reset.ROUNDS_S = (0.0,)
+    connection_reset.TICKLE_SCHEDULE_S = (0.0,)
     put(FOUR, CLIENT)
     theirs, flow = orphan(Server())
     web = GroupDef("web", ("a", "b"), (Resource(FOUR, "address", "IPaddr2", (), Address(FOUR)),), Weight.LIGHT)
-    gates = Gatekeeper(Timing(), lambda: (web,), lambda ips: None)
-    gates.told("")
-    assert gates.install_gates([FOUR]) == "" and gates.silenced(FOUR)
-    host, guard = Host(gates.silenced), Guard()
-    host.old.heard(((FOUR, (flow,)),))
+    gates = GateManager(Timing(), lambda: (web,), lambda ips: None)
+    gates.on_guard_status("")
+    assert gates.install_gates([FOUR]) == "" and gates.is_silenced(FOUR)
+    host, guard = Host(gates.is_silenced), Guard()
+    host.old.on_peer_flows(((FOUR, (flow,)),))
     host.old.announce("lo", [FOUR])
     assert not await ended(theirs, 0.7) and not host.told
     ticket(guard, [FOUR], 60_000 * MS)
@@ -108,12 +108,12 @@ async def nothing_is_sent_before_the_gate_is_open() -> None:
 
 
 async def it_is_repeated_for_who_is_away_and_forgotten_afterwards() -> None:
-    connection_reset.ROUNDS_S = (0.0, 1000, 2000, 2000)
+    connection_reset.TICKLE_SCHEDULE_S = (0.0, 1000, 2000, 2000)
     put(FOUR, CLIENT)
     theirs, flow = orphan(Server())
     nft("table ip away { chain out { type filter hook output priority 0; ip saddr 10.1.1.1 drop; }; }")
     host = Host()
-    host.old.heard(((FOUR, (flow,)), ("10.9.9.9", (flow,))))
+    host.old.on_peer_flows(((FOUR, (flow,)), ("10.9.9.9", (flow,))))
     host.old.announce("lo", [FOUR])
     assert not await ended(theirs, 0.15)
     nft("delete table ip away")
@@ -132,7 +132,7 @@ async def an_address_that_is_gone_sends_nothing() -> None:
     for how in ("hushed", "not here", "gone"):
         theirs, flow = orphan(Server())
         host = Host()
-        host.old.heard(((FOUR, (flow,)),))
+        host.old.on_peer_flows(((FOUR, (flow,)),))
         host.here = how != "not here"
         if how == "gone":
             ip("addr", "del", f"{FOUR}/32", "dev", "lo")
@@ -147,13 +147,13 @@ async def what_the_other_node_does_not_name_stays() -> None:
     put(FOUR, CLIENT)
     theirs, flow = orphan(Server())
     host = Host()
-    host.old.heard(((FOUR, (flow,)),))
-    host.old.heard(((SIX, ()),))  # it gave FOUR away
+    host.old.on_peer_flows(((FOUR, (flow,)),))
+    host.old.on_peer_flows(((SIX, ()),))  # it gave FOUR away
     host.old.announce("lo", [FOUR])
     assert await ended(theirs, 30)
     theirs, flow = orphan(Server())
-    host.old.heard(((FOUR, (flow,)),))
-    host.old.heard(((FOUR, ()),))  # it has FOUR, and the connection ended
+    host.old.on_peer_flows(((FOUR, (flow,)),))
+    host.old.on_peer_flows(((FOUR, ()),))  # it has FOUR, and the connection ended
     host.old.announce("lo", [FOUR])
     assert not await ended(theirs, 0.2)
 
@@ -166,7 +166,7 @@ async def what_is_held_is_told_and_once_more_when_it_goes() -> None:
         await asyncio.sleep(0.1)
     assert host.sent == [], "nothing is held"
     host.held = {FOUR, "10.7.7.7"}
-    connection_reset.EVERY_S = connection_reset.SELDOM_S = 3600  # no look comes by itself
+    connection_reset.MIN_POLL_INTERVAL_S = connection_reset.MAX_POLL_INTERVAL_S = 3600  # no look comes by itself
     async with host.watching():
         await async_until(lambda: host.sent)
         assert host.sent == [((FOUR, (server.flow(first),)),)]

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from hbcore.admin.doctor import collect
-from hbcore.daemon.monitors.installation import fault
+from hbcore.daemon.monitors.installation import check_imports
 from tests.support.paths import ROOT
 
 REAL = os.path.realpath(sys.executable)
@@ -17,7 +17,7 @@ REAL = os.path.realpath(sys.executable)
 
 async def test_what_could_start_again_has_no_fault(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PYTHONPATH", str(ROOT))
-    assert await fault() == ""
+    assert await check_imports() == ""
 
 
 async def test_a_python_that_lacks_our_packages_is_told(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -26,9 +26,9 @@ async def test_a_python_that_lacks_our_packages_is_told(tmp_path: Path, monkeypa
     python = tmp_path / "python"
     python.write_text(f'#!/bin/sh\nexec {REAL} -I -S "$@"\n')
     python.chmod(0o755)
-    assert await fault(str(python)) == "ModuleNotFoundError: No module named 'hbcore'"
+    assert await check_imports(str(python)) == "ModuleNotFoundError: No module named 'hbcore'"
     python.unlink()
-    assert "No such file" in await fault(str(python))
+    assert "No such file" in await check_imports(str(python))
 
 
 def test_auditd_without_a_rule_that_leaves_the_packet_filter_out(tmp_path: Path) -> None:

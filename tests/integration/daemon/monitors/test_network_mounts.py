@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from hbcore.daemon.monitors import network_mounts
-from hbcore.daemon.monitors.network_mounts import Shares
+from hbcore.daemon.monitors.network_mounts import NetworkMountMonitor
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.model.config import GroupDef, Resource
@@ -22,16 +22,16 @@ async def test_one_that_hangs_is_found_each_time_it_is_asked(tmp_path: Path, mon
     stat.write_text("#!/bin/sh\nexec /bin/sleep 60\n")
     stat.chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:/usr/bin:/bin")
-    monkeypatch.setattr(network_mounts, "PATIENCE_S", 0.3)
+    monkeypatch.setattr(network_mounts, "STAT_TIMEOUT_S", 0.3)
     group = Group.from_definition(GroupDef("web", ("node1", "node2"), (SHARE,)), 0)
-    found = Shares(lambda: [group])
-    assert not await found.hold_up(["web"]), "it does not run here"
+    found = NetworkMountMonitor(lambda: [group])
+    assert not await found.poll_hung_groups(["web"]), "it does not run here"
     group.lifecycle.phase = GroupPhase.RUNNING
-    assert await asyncio.gather(*(found.hold_up(["web", "other"]) for _ in range(3))) == [{"web"}] * 3
-    assert [mount.device for mount in found.hang] == ["10.0.0.9:/data"]
+    assert await asyncio.gather(*(found.poll_hung_groups(["web", "other"]) for _ in range(3))) == [{"web"}] * 3
+    assert [mount.device for mount in found.hung] == ["10.0.0.9:/data"]
     group.lifecycle.phase = GroupPhase.STOPPING
-    assert not await found.hold_up(["web"]), "what has stopped has stopped"
+    assert not await found.poll_hung_groups(["web"]), "what has stopped has stopped"
     group.lifecycle.phase = GroupPhase.RUNNING
     stat.write_text("#!/bin/sh\nexit 1\n")
-    monkeypatch.setattr(network_mounts, "PATIENCE_S", 60)
-    assert not await found.hold_up(["web"]) and found.hang == ()
+    monkeypatch.setattr(network_mounts, "STAT_TIMEOUT_S", 60)
+    assert not await found.poll_hung_groups(["web"]) and found.hung == ()

@@ -7,7 +7,7 @@ import subprocess
 
 from msgspec.structs import replace
 
-from hbcore.daemon.drivers.guard import Gatekeeper
+from hbcore.daemon.drivers.guard import GateManager
 from hbcore.engine.pulse.leases import RenewalResult
 from hbcore.host.firewall.guard import MS, Gate, Guard
 from hbcore.model.config import GuardMode as GuardMode
@@ -145,7 +145,7 @@ def test_heartbeat_process_revokes_a_restored_lease() -> None:
 
 @in_namespace
 def test_restored_gate_does_not_block_an_unguarded_group() -> None:
-    daemon = Gatekeeper(Timing(), lambda: (replace(guard_renewal.WEB, guard=GuardMode.OFF),), lambda ips: None)
+    daemon = GateManager(Timing(), lambda: (replace(guard_renewal.WEB, guard=GuardMode.OFF),), lambda ips: None)
     assert Guard().install_gates([Gate(V4)]) == ""
     load(FLUSH + ruleset())
     assert daemon.install_gates([V4]) == ""

@@ -20,7 +20,7 @@ from functools import partial
 import pytest
 from msgspec.structs import replace
 
-from hbcore.daemon.drivers.guard import Gatekeeper
+from hbcore.daemon.drivers.guard import GateManager
 from hbcore.engine.pulse.leases import RenewalResult
 from hbcore.host import clock, sysctl
 from hbcore.host.firewall.guard import Guard
@@ -567,9 +567,9 @@ async def no_announcement_while_the_guard_shuts_it() -> None:
         here.base()
         guard = Guard()
         web = GroupDef("web", ("a", "b"), (Resource(VIP, "address", "IPaddr2", (), Address(VIP)),), Weight.LIGHT)
-        gates = Gatekeeper(Timing(), lambda: (web,), lambda ips: None)
-        gates.told("")
-        here.arp = NeighborService(here.addresses.filter_present, here.seen.extend, MARK, is_silenced=gates.silenced)
+        gates = GateManager(Timing(), lambda: (web,), lambda ips: None)
+        gates.on_guard_status("")
+        here.arp = NeighborService(here.addresses.filter_present, here.seen.extend, MARK, is_silenced=gates.is_silenced)
         here.addresses.announcers = (here.arp,)
 
         def opened(ns: int) -> None:
@@ -582,7 +582,7 @@ async def no_announcement_while_the_guard_shuts_it() -> None:
             await here.outcome(Address(VIP))
             await async_until(lambda: len(about(heard, VIP)) >= 4)  # at once, and after 50 ms
             opened(10 * MS)
-            await async_until(lambda: gates.silenced(VIP))
+            await async_until(lambda: gates.is_silenced(VIP))
             shut = time.time()
             await asyncio.sleep(0.4)  # more than 200 ms after it came
             again = time.time()
@@ -628,8 +628,8 @@ async def nothing_is_put_on_whose_gate_the_kernel_refuses() -> None:
     async with host() as here:
         here.base()
         web = GroupDef("web", ("a", "b"), (Resource(VIP, "address", "IPaddr2", (), Address(VIP)),), Weight.LIGHT)
-        gates = Gatekeeper(Timing(), lambda: (web,), lambda ips: None)
-        gates.told("")
+        gates = GateManager(Timing(), lambda: (web,), lambda ips: None)
+        gates.on_guard_status("")
         addresses = VipManager(here.netlink, [VIP], gates=gates)
         both = [(Address(VIP), 0, None), (Address(OTHER), 0, None)]
         with owned_by_another():
@@ -637,7 +637,7 @@ async def nothing_is_put_on_whose_gate_the_kernel_refuses() -> None:
                 assert (outcome, code, args["ip"]) == (OperationOutcome.FAILED, "address-ungated", ip)
                 assert format_message(code, **args)
             assert not await addresses.filter_present({VIP: "", OTHER: ""})
-        assert {found[0] for found in await addresses.add(both)} == {OperationOutcome.OK} and gates.silenced(VIP)
+        assert {found[0] for found in await addresses.add(both)} == {OperationOutcome.OK} and gates.is_silenced(VIP)
         gates.close()
 
 
@@ -652,13 +652,13 @@ async def what_another_files_daemon_left_goes_before_its_gate() -> None:
         web = GroupDef("web", ("a", "b"), tuple(Resource(a.ip, "address", "IPaddr2", (), a) for a in (vip, other)),
                        Weight.LIGHT)  # fmt: skip
         uses = [web]
-        gates = Gatekeeper(Timing(), lambda: tuple(uses), lambda ips: None)
-        gates.told("")
+        gates = GateManager(Timing(), lambda: tuple(uses), lambda ips: None)
+        gates.on_guard_status("")
         addresses = VipManager(here.netlink, [VIP, OTHER], gates=gates)
         assert {found[0] for found in await addresses.add([(vip, 0, 90), (other, 0, 90)])} == {OperationOutcome.OK}
         uses[0] = replace(web, resources=web.resources[:1])
         await addresses.remove_stale_gates([vip, other])
-        assert here.have().keys() == {f"{BASE}/24", f"{VIP}/24"} and gates.silenced(VIP)
+        assert here.have().keys() == {f"{BASE}/24", f"{VIP}/24"} and gates.is_silenced(VIP)
         ip("addr", "add", f"{OTHER}/24", "dev", "eth0")
         await addresses.remove_stale_gates([vip, other])
         assert f"{OTHER}/24" in here.have()

@@ -21,7 +21,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from hbcore.daemon.drivers.guard import Gatekeeper
+from hbcore.daemon.drivers.guard import GateManager
 from hbcore.daemon.monitors import host_facts
 from hbcore.host import clock, sysctl
 from hbcore.host.firewall.guard import Gate
@@ -420,10 +420,10 @@ async def gates_that_a_dead_daemon_left() -> None:
         vip = Address(LOCAL, 64, "eth0")
         web = GroupDef("web", ("a", "b"), (Resource(LOCAL, "address", "IPv6addr", address=vip),), Weight.LIGHT)
         uses = [web]
-        gates = Gatekeeper(Timing(), lambda: tuple(uses), lambda ips: None)
-        gates.told("")
+        gates = GateManager(Timing(), lambda: tuple(uses), lambda ips: None)
+        gates.on_guard_status("")
         addresses = VipManager(here.netlink, [LOCAL], gates=gates)
-        assert (await addresses.add([(vip, 0, None)]))[0][0] is OperationOutcome.OK and gates.silenced(LOCAL)
+        assert (await addresses.add([(vip, 0, None)]))[0][0] is OperationOutcome.OK and gates.is_silenced(LOCAL)
         await addresses.remove_stale_gates([vip])
         assert LOCAL in ruleset(), "it is there, so it stays gated"
         uses[0] = replace(web, guard=GuardMode.OFF)
@@ -447,7 +447,7 @@ def config(*addresses: Address, pings: tuple[str, ...] = ()) -> ClusterConfig:
     return ClusterConfig("test", ("node1", "node2"), (link,), pings, (group,))
 
 
-async def gather(here: Host, address: Address, pings: tuple[str, ...] = ()) -> host_facts.Look:
+async def gather(here: Host, address: Address, pings: tuple[str, ...] = ()) -> host_facts.HostNetworkFacts:
     written = config(address, pings=pings)
     return host_facts.gather(written, written.groups, await here.addresses.read_interfaces(), Path("/nowhere"))
 
@@ -460,7 +460,7 @@ async def facts_name_the_interface_of_each_address() -> None:
         ip("addr", "add", "10.7.0.1/24", "dev", "back0")
         written = config(Address(VIP), Address("10.7.0.100"))
         look = host_facts.gather(written, written.groups, await here.addresses.read_interfaces(), Path("/nowhere"))
-        (group,) = look.facts.groups
+        (group,) = look.event.groups
         assert (group.device_of(VIP), group.device_of("10.7.0.100")) == ("eth0", "back0")
 
 
@@ -475,10 +475,10 @@ async def facts_of_the_host() -> None:
         )
 
         look = await gather(here, Address(VIP))
-        (group,) = look.facts.groups
+        (group,) = look.event.groups
         assert (group.device, group.source, group.ping_target, group.problem) == ("eth0", BASE, "", "")
-        assert look.own == {"eth0": (BASE, own)}
-        assert [(p.ip, p.prefix, p.ifindex) for p in look.places] == [(VIP, 64, index())]
+        assert look.local_ips == {"eth0": (BASE, own)}
+        assert [(p.ip, p.prefix, p.ifindex) for p in look.placements] == [(VIP, 64, index())]
 
         here.base()  # the same card has IPv4, too: then the peer's machine and the network are asked for by that
         assert (await here.addresses.read_interfaces()).list_service_interfaces(
@@ -487,11 +487,11 @@ async def facts_of_the_host() -> None:
         pings = ("10.9.9.9", "192.168.100.254")
         for wanted, source in ((Address(VIP), BASE), (Address(FAR, 64, "eth0"), own)):
             look = await gather(here, wanted, pings=pings)
-            (group,) = look.facts.groups
+            (group,) = look.event.groups
             assert (group.source, group.ping_target) == (source, "192.168.100.254")
-        assert look.own == {"eth0": (vip_testbed.BASE, BASE, own)}
+        assert look.local_ips == {"eth0": (vip_testbed.BASE, BASE, own)}
         ip("route", "add", "default", "via", "192.168.100.253")
-        (group,) = (await gather(here, Address(VIP))).facts.groups
+        (group,) = (await gather(here, Address(VIP))).event.groups
         assert group.ping_target == "192.168.100.253"
 
 
@@ -503,7 +503,7 @@ async def connectivity_check_does_not_depend_on_the_vip_prefix() -> None:
         vips = (*host_routes, Address("203.0.113.9", 29, "eth0"), Address(FAR, 128, "eth0"))
 
         async def controls(*pings: str) -> set[str]:
-            return {(await gather(here, vip, pings)).facts.groups[0].ping_target for vip in vips}
+            return {(await gather(here, vip, pings)).event.groups[0].ping_target for vip in vips}
 
         assert await controls("10.9.9.9") == {""}
         for ping in ("192.168.100.254", "fd00:100::254"):
@@ -518,7 +518,7 @@ async def stale_gate_of_an_unconfigured_address_is_lifted_at_startup() -> None:
     async with host() as here:
         restored = KernelGuard()
         assert restored.install_gates([Gate(FAR), Gate("203.0.113.9")]) == ""
-        gates = Gatekeeper(Timing(), tuple, lambda ips: None)
+        gates = GateManager(Timing(), tuple, lambda ips: None)
         await VipManager(here.netlink, [], gates=gates).remove_stale_gates([])
         assert "hbcore" not in ruleset()
         gates.close()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from hbcore.config.parsers import ha_cf, hbcore_yaml
-from hbcore.daemon.drivers.fencing import sets
+from hbcore.daemon.drivers.fencing import batch_devices
 from hbcore.messages import format_message
 from hbcore.model.config import SECOND, FenceDevice
 
@@ -37,7 +37,7 @@ def test_two_power_supplies_belong_together() -> None:
 """
     said, problems = hbcore_yaml.parse(text)
     assert problems == ()
-    assert [len(one) for one in sets(list(said.fencing))] == [1, 2, 2]
+    assert [len(one) for one in batch_devices(list(said.fencing))] == [1, 2, 2]
 
 
 def test_each_node_has_a_key_of_its_own_on_a_shared_disk() -> None:

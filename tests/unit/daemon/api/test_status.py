@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.schema import LvsDirector, LvsServer, LvsService
-from hbcore.daemon.api.status import Extra, alarm_flags, snapshot
+from hbcore.daemon.api.status import StatusInputs, build_status, compute_alarm_flags
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.membership.peer import PeerLink
 from hbcore.model.heartbeat import GroupRunState, OwnershipState
@@ -18,7 +18,11 @@ from tests.support.engine.single_node import Lone, owner, standby
 
 
 def where(lone: Lone) -> str:
-    (text,) = (alarm.text for alarm in snapshot(lone.engine, Extra(), lone.now).alarms if alarm.code == "alarm-config")
+    (text,) = (
+        alarm.text
+        for alarm in build_status(lone.engine, StatusInputs(), lone.now).alarms
+        if alarm.code == "alarm-config"
+    )
     return text.partition("(")[2].partition(")")[0]
 
 
@@ -39,13 +43,13 @@ def test_the_file_is_named_in_which_the_other_node_has_more() -> None:
 
 def test_a_group_there_is_told_since_when_it_is_so() -> None:
     """Not since when this node last had anything to do with it."""
-    lone, extra = standby(), Extra()
-    snapshot(lone.engine, extra, lone.now)
-    kept = extra.there["web"] = "failed", lone.engine.state.peer.name, 1000.0
-    (group,) = snapshot(lone.engine, extra, lone.now).groups
+    lone, extra = standby(), StatusInputs()
+    build_status(lone.engine, extra, lone.now)
+    kept = extra.remote_groups["web"] = "failed", lone.engine.state.peer.name, 1000.0
+    (group,) = build_status(lone.engine, extra, lone.now).groups
     assert group.state == "started" and group.since and group.since > 1000.0, "it changed just now"
     lone.run(200, lone.beat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED))
-    assert snapshot(lone.engine, extra, lone.now).groups[0].since == group.since != kept[2]
+    assert build_status(lone.engine, extra, lone.now).groups[0].since == group.since != kept[2]
 
 
 def test_a_link_that_was_silent_before_is_not_why_a_node_is_lost() -> None:
@@ -59,7 +63,7 @@ def test_a_link_that_was_silent_before_is_not_why_a_node_is_lost() -> None:
         ({**unplugged, "eth0": ("link-none-comes", {"port": "694"})}, "alarm-lost"),
         (unplugged, "alarm-unheard"),
     ):
-        now = snapshot(lone.engine, Extra(causes=causes), lone.now)
+        now = build_status(lone.engine, StatusInputs(link_causes=causes), lone.now)
         assert now.alarms[0].code == first and "alarm-unheard" in [alarm.code for alarm in now.alarms]
         ((_, told),) = Watch().see(now, 5)
         assert told.alarms[0].code == first
@@ -96,22 +100,24 @@ def test_real_servers_decide_health_on_both_nodes(
     servers: list[Any], serving: bool, expected: str, alert_s: int | None
 ) -> None:
     service = LvsService(place="10.0.0.1:80", servers=[LvsServer(place="10.0.0.2:80", state=s) for s in servers])
-    lone, extra = healthy_owner(), Extra(directors={"lb.cf": LvsDirector(serving=serving, services=[service])})
-    status = snapshot(lone.engine, extra, lone.now)
+    lone, extra = healthy_owner(), StatusInputs(directors={"lb.cf": LvsDirector(serving=serving, services=[service])})
+    status = build_status(lone.engine, extra, lone.now)
     assert evaluate_health(status).state == expected
     sent = Watch().see(replace(status, nodes=sorted(status.nodes, key=lambda node: node.heard != "self")), 70)
     assert [second - 1 for second, _ in sent] == ([alert_s] if alert_s else [])
-    peer = healthy_owner(alarm_flags(lone.engine.state, extra, lone.now))
-    assert evaluate_health(snapshot(peer.engine, Extra(), peer.now)).state == expected
+    peer = healthy_owner(compute_alarm_flags(lone.engine.state, extra, lone.now))
+    assert evaluate_health(build_status(peer.engine, StatusInputs(), peer.now)).state == expected
 
 
-@pytest.mark.parametrize("extra", [Extra(disk_probed=False), Extra(fencing_probed=False), Extra(directors={"f": None})])
-def test_unverified_precondition_is_unknown(extra: Extra) -> None:
+@pytest.mark.parametrize(
+    "extra", [StatusInputs(disk_probed=False), StatusInputs(fencing_probed=False), StatusInputs(directors={"f": None})]
+)
+def test_unverified_precondition_is_unknown(extra: StatusInputs) -> None:
     lone = healthy_owner()
-    assert evaluate_health(snapshot(lone.engine, extra, lone.now)).state == "unknown"
+    assert evaluate_health(build_status(lone.engine, extra, lone.now)).state == "unknown"
 
 
 def test_group_that_also_runs_on_the_peer_is_critical() -> None:
     lone = healthy_owner(state=GroupRunState.STARTED)
-    result = evaluate_health(snapshot(lone.engine, Extra(), lone.now))
+    result = evaluate_health(build_status(lone.engine, StatusInputs(), lone.now))
     assert (result.state, result.problems[0].code) == ("critical", "alarm-duplicate")

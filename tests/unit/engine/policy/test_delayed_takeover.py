@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.daemon.api.status import Extra, snapshot
+from hbcore.daemon.api.status import StatusInputs, build_status
 from hbcore.model.config import MANUAL_TAKEOVER, SECOND
 from hbcore.sim.majority_scenario import build_cluster, with_takeover_delay
 from tests.support.engine.majority import Play
@@ -50,7 +50,7 @@ def test_the_alarm_says_what_ends_the_waiting(takeover_ns: int, code: str, text:
     duo.run(2)
     engine = duo.boxes[1].engine
     assert engine is not None
-    (alarm,) = (one for one in snapshot(engine, Extra(), duo.now).alarms if one.about == "web")
+    (alarm,) = (one for one in build_status(engine, StatusInputs(), duo.now).alarms if one.about == "web")
     assert (alarm.code, alarm.severity) == (code, "critical") and text in alarm.text
 
 
