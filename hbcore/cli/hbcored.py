@@ -32,9 +32,9 @@ from hbcore.links.udp import UdpLinks
 from hbcore.messages import format_message
 from hbcore.model.config import ClusterConfig, Severity
 from hbcore.model.keys import Keyring
-from hbcore.pulse.hot_restart import SUCCESSOR, adopt
-from hbcore.pulse.loop import SUCCEED, Pulse, Start, arguments
-from hbcore.pulse.supervisor import Child
+from hbcore.pulse.hot_restart import SUCCESSOR_FD_ENV, receive_handover
+from hbcore.pulse.loop import HOT_RESTART_SIGNALS, PulseLoop, PulseSettings, build_daemon_args
+from hbcore.pulse.supervisor import DaemonSupervisor
 
 MAX_SOCKET_PATH = 107
 RIVALS = ("heartbeat", "hbcored")  # names of processes, as ps shows them
@@ -49,7 +49,9 @@ class Running(Exception):
 def main(argv: list[str] | None = None) -> NoReturn:
     set_process_name("hbcored")
     options = build().parse_args(argv)
-    signal.pthread_sigmask(signal.SIG_BLOCK, SUCCEED)  # Pulse.run takes them; until then they would end this process
+    signal.pthread_sigmask(
+        signal.SIG_BLOCK, HOT_RESTART_SIGNALS
+    )  # Pulse.run takes them; until then they would end this process
     async_writer.install_async_stderr(lambda count: format_message("lines-lost", count=count))
     async_writer.exit_now(_run(options))
 
@@ -57,12 +59,12 @@ def main(argv: list[str] | None = None) -> NoReturn:
 def _run(options: argparse.Namespace) -> int:
     try:
         _go_home(options)
-        if SUCCESSOR in os.environ:
+        if SUCCESSOR_FD_ENV in os.environ:
             return _successor(options)
         start = _resumed(options) if RESUME in os.environ else _fresh(options)
         if start is None:
             return 1
-        return Pulse(start, _rereader(start)).run()
+        return PulseLoop(start, _rereader(start)).run()
     except Running as running:
         return _elsewhere(running.args[0], options.runtime)
     except LinkError as error:
@@ -88,7 +90,7 @@ def _go_home(options: argparse.Namespace) -> None:
     os.chdir("/")
 
 
-def _read(options: argparse.Namespace) -> Start | None:
+def _read(options: argparse.Namespace) -> PulseSettings | None:
     """From the files, without a life yet; None (and sentences on stderr) where they are wrong."""
     node = (options.node or os.uname().nodename).lower()
     with contextlib.suppress(atomic_file.StateFileError, OSError):  # else the files count as they are
@@ -104,28 +106,30 @@ def _read(options: argparse.Namespace) -> Start | None:
             with contextlib.suppress(OSError), open(found.draft.logfile, "a") as log:
                 log.write(f"{stamp} {node} hbcored[{os.getpid()}]: error: hbcored-refuses: {refused}\n")
         return None
-    return Start(
-        node, found.config, found.keys, options.config, options.state, options.runtime, 0, 0, told=bool(options.node),
+    return PulseSettings(
+        node, found.config, found.keys, options.config, options.state, options.runtime, 0, 0, node_is_explicit=bool(options.node),
     )  # fmt: skip
 
 
 def _successor(options: argparse.Namespace) -> int:
     """In the place of a pulse that runs, and waits for us only."""
-    fd = int(os.environ.pop(SUCCESSOR))  # else our daemon would call itself a successor when it has to become pulse
+    fd = int(
+        os.environ.pop(SUCCESSOR_FD_ENV)
+    )  # else our daemon would call itself a successor when it has to become pulse
     os.set_inheritable(fd, False)
     start = _read(options)
     if start is None:
         return 1
-    child = Child(arguments(start))
+    child = DaemonSupervisor(build_daemon_args(start))
     child.start(clock.now_ns())
-    former = adopt(fd, start.config, start.node, options.runtime) if child.awaken() else None
+    former = receive_handover(fd, start.config, start.node, options.runtime) if child.wait_until_loaded() else None
     if former is None:
         child.kill()
         return 1
-    return Pulse(start, _rereader(start), former, child).run()
+    return PulseLoop(start, _rereader(start), former, child).run()
 
 
-def _fresh(options: argparse.Namespace) -> Start | None:
+def _fresh(options: argparse.Namespace) -> PulseSettings | None:
     """From the files; None (and sentences on stderr) where they are wrong."""
     start = _read(options)
     if start is None:
@@ -179,11 +183,11 @@ def _remembered(folder: Path) -> int:
     return incarnation
 
 
-def _resumed(options: argparse.Namespace) -> Start:
+def _resumed(options: argparse.Namespace) -> PulseSettings:
     """From what the former pulse ran with: what lies on disk now is taken at a real start only."""
     hello = read_hello_memfd(int(os.environ.pop(RESUME)))
     instance_lock.update_pid(options.runtime)
-    return Start(
+    return PulseSettings(
         hello.node, hello.config, hello.keys, options.config, options.state, options.runtime,
         hello.incarnation, hello.generation + 1,
     )  # fmt: skip
@@ -209,7 +213,7 @@ def build() -> argparse.ArgumentParser:
     return parser
 
 
-def _rereader(start: Start) -> Callable[[], tuple[Keyring | None, list[PulseLogEvent]]]:
+def _rereader(start: PulseSettings) -> Callable[[], tuple[Keyring | None, list[PulseLogEvent]]]:
     def reread() -> tuple[Keyring | None, list[PulseLogEvent]]:
         """SIGHUP: new keys where authkeys is right; other files are compared, not taken."""
         loaded = load_config(start.config_dir, start.node)

@@ -15,27 +15,27 @@ from hbcore.model.keys import AuthKey
 from hbcore.model.tcp_flows import FlowPage, FlowsByAddress
 
 
-class Lists:
-    def __init__(self, me: int, core: PulseCore, links: LinkSet) -> None:
-        self._me = me
+class FlowRelay:
+    def __init__(self, node_index: int, core: PulseCore, links: LinkSet) -> None:
+        self._node_index = node_index
         self._core = core
         self._links = links
-        self._gathering = FlowReassembler()
-        self._peers: FlowsByAddress = ()
+        self._reassembler = FlowReassembler()
+        self._peer_flows: FlowsByAddress = ()
 
-    def send(self, clients: ClientFlows, key: AuthKey) -> None:
-        self._links.send_flows(self._me, self._core.incarnation_key, clients.flows, key)
+    def send_to_peer(self, message: ClientFlows, key: AuthKey) -> None:
+        self._links.send_flows(self._node_index, self._core.incarnation_key, message.flows, key)
 
-    def hear(self, page: FlowPage, daemon: IpcChannel | None) -> HeartbeatClass:
+    def receive_page(self, page: FlowPage, daemon: IpcChannel | None) -> HeartbeatClass:
         """What it counts as; a list that it completes is told."""
         kind = self._core.classify_flow_page(page)
         if kind is HeartbeatClass.FLOW_PAGE:
-            kind = self._gathering.add_page(page)
-        if kind is HeartbeatClass.FLOW_PAGE and (flows := self._gathering.assemble_flows()) is not None:
-            self._peers = flows
-            self.tell(daemon)
+            kind = self._reassembler.add_page(page)
+        if kind is HeartbeatClass.FLOW_PAGE and (flows := self._reassembler.assemble_flows()) is not None:
+            self._peer_flows = flows
+            self.send_to_daemon(daemon)
         return kind
 
-    def tell(self, daemon: IpcChannel | None) -> None:
-        if daemon is not None and self._peers:
-            daemon.send(ClientFlows(self._peers))
+    def send_to_daemon(self, daemon: IpcChannel | None) -> None:
+        if daemon is not None and self._peer_flows:
+            daemon.send(ClientFlows(self._peer_flows))

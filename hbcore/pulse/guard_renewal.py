@@ -19,164 +19,173 @@ from hbcore.host.process.worker_thread import Job
 from hbcore.ipc.protocol import AddressBinding
 from hbcore.model.config import MS, NEVER
 
-LOOK_NS = 105 * MS  # nobody tells that the guard was flushed (decision 4)
+CHECK_INTERVAL_NS = 105 * MS  # nobody tells that the guard was flushed (decision 4)
 
 
-class Gates:
+class GuardRenewer:
     """`trouble`: why this kernel gives no guard, "" where it does. `beside`: see
     hbcore.host.process.worker_thread.Beside.do.
     """
 
-    def __init__(self, beside: Callable[[str, Job], None]) -> None:
+    def __init__(self, submit: Callable[[str, Job], None]) -> None:
         self._guard = Guard()
-        self.trouble = self._guard.error
+        self.error = self._guard.error
         # The kernel gives a process's first socket the process's own number: so the daemon knows these reports
-        self._refreshing: socket.socket = rtnetlink.open_socket()
+        self._refresh_socket: socket.socket = rtnetlink.open_socket()
         self._netlink: socket.socket = rtnetlink.open_socket()
-        self._beside = beside
-        self._places: dict[str, list[AddressBinding]] = {}
+        self._submit = submit
+        self._placements: dict[str, list[AddressBinding]] = {}
         self._leases: dict[str, LeasedAddresses] = {}  # by group, until its places or what was lifted changes
         self._renewed: dict[LeaseRenewal, LeasedAddresses] = {}  # what the last renewals were of
-        self._looked_ns = 0
+        self._checked_ns = 0
         self._installed: set[str] = set()  # addresses whose gates this process looks after
-        self._lifted: set[str] = set()  # ... whose gates the daemon took away, until there is a new right to them
+        self._removed: set[str] = set()  # ... whose gates the daemon took away, until there is a new right to them
 
-    def export(self) -> tuple[tuple[AddressBinding, ...], tuple[str, ...], tuple[str, ...]]:
+    def export_state(self) -> tuple[tuple[AddressBinding, ...], tuple[str, ...], tuple[str, ...]]:
         """For the successor: places, and which of their gates are installed, which lifted."""
-        places = tuple(place for group in self._places.values() for place in group)
-        return places, tuple(self._installed), tuple(self._lifted)
+        placements = tuple(place for group in self._placements.values() for place in group)
+        return placements, tuple(self._installed), tuple(self._removed)
 
-    def adopt(self, places: tuple[AddressBinding, ...], installed: Iterable[str], lifted: Iterable[str]) -> None:
+    def restore_state(
+        self, placements: tuple[AddressBinding, ...], installed: Iterable[str], removed: Iterable[str]
+    ) -> None:
         """What stands open stays open: a gate that is there is not installed anew."""
-        self.put(places)
-        self._lifted = set(lifted)
-        standing = set(installed)
-        self._install(place for place in places if place.ip in standing)
+        self.set_placements(placements)
+        self._removed = set(removed)
+        installed_ips = set(installed)
+        self._install(place for place in placements if place.ip in installed_ips)
 
-    def put(self, places: Iterable[AddressBinding]) -> None:
+    def set_placements(self, placements: Iterable[AddressBinding]) -> None:
         """Where the groups' addresses belong now."""
-        self._places, self._leases = {}, {}
-        for place in places:
-            self._places.setdefault(place.group, []).append(place)
+        self._placements, self._leases = {}, {}
+        for place in placements:
+            self._placements.setdefault(place.group, []).append(place)
 
-    def _install(self, places: Iterable[AddressBinding]) -> None:
-        gates = [Gate(place.ip, place.arp_only) for place in places]
+    def _install(self, placements: Iterable[AddressBinding]) -> None:
+        gates = [Gate(place.ip, place.arp_only) for place in placements]
         if gates and not self._guard.install_gates(gates):
             self._installed.update(gate.ip for gate in gates)
 
-    def _gated(self, group: str) -> list[AddressBinding]:
-        return [p for p in self._places.get(group, ()) if p.gated and p.ip not in self._lifted]
+    def _gated_placements(self, group: str) -> list[AddressBinding]:
+        return [p for p in self._placements.get(group, ()) if p.gated and p.ip not in self._removed]
 
-    def _lease(self, group: str) -> LeasedAddresses:
+    def _leased_addresses(self, group: str) -> LeasedAddresses:
         if group not in self._leases:
-            self._leases[group] = tuple(place.ip for place in self._gated(group))
+            self._leases[group] = tuple(place.ip for place in self._gated_placements(group))
         return self._leases[group]
 
     # -- renewals ------------------------------------------------------------------------------------------------------
 
-    def renew(self, renews: Sequence[LeaseRenewal], ticket_ns: int) -> RenewalResults:
+    def renew(self, renewals: Sequence[LeaseRenewal], token_ns: int) -> RenewalResults:
         """Tickets, clock, swaps: one transaction for all tickets, one for all swaps. FAILED where no address of the
         group has a place here, or all gates were lifted.
         """
-        for renew in renews:
-            if renew.open_gate and self._lifted:
-                self._lifted -= {place.ip for place in self._places.get(renew.group, ())}
-                self._leases.pop(renew.group, None)
-        leases = self._renewed = {renew: self._lease(renew.group) for renew in renews}
-        missing = [renew.group for renew, ips in leases.items() if not self._installed.issuperset(ips)]
-        self._install(place for group in missing for place in self._gated(group))
-        answers: RenewalResults = {
-            renew: RenewalResult.GUARD_MISSING if ips else RenewalResult.FAILED for renew, ips in leases.items()
+        for renewal in renewals:
+            if renewal.open_gate and self._removed:
+                self._removed -= {place.ip for place in self._placements.get(renewal.group, ())}
+                self._leases.pop(renewal.group, None)
+        leases = self._renewed = {renewal: self._leased_addresses(renewal.group) for renewal in renewals}
+        missing = [renewal.group for renewal, ips in leases.items() if not self._installed.issuperset(ips)]
+        self._install(place for group in missing for place in self._gated_placements(group))
+        results: RenewalResults = {
+            renewal: RenewalResult.GUARD_MISSING if ips else RenewalResult.FAILED for renewal, ips in leases.items()
         }
-        under_way = run_renewals([r for r, ips in leases.items() if ips and self._installed.issuperset(ips)], ticket_ns)
+        transaction = run_renewals(
+            [r for r, ips in leases.items() if ips and self._installed.issuperset(ips)], token_ns
+        )
         try:
-            steps = next(under_way)
+            steps = next(transaction)
             while True:
-                steps = under_way.send((self._carried_out(steps, ticket_ns), clock.now_ns()))
+                steps = transaction.send((self._execute_steps(steps, token_ns), clock.now_ns()))
         except StopIteration as done:
-            answers.update(done.value)
-        return answers
+            results.update(done.value)
+        return results
 
-    def _carried_out(self, steps: RenewalSteps, ticket_ns: int) -> RenewalResults:
+    def _execute_steps(self, steps: RenewalSteps, token_ns: int) -> RenewalResults:
         """All are tickets, or all are swaps: they go step by step together."""
-        leases = {renew: self._renewed[renew] for renew in steps}
-        swaps = {leases[renew]: step for renew, step in steps.items() if isinstance(step, GateUpdate)}
-        if not swaps:
-            answer = self._guard.begin_renewal(leases.values(), ticket_ns)
-            self._looked_ns = clock.now_ns() if self._guard.ruleset_unchanged else 0  # not alone: look soon
-            return dict.fromkeys(steps, answer)
-        said = self._guard.commit_renewal(swaps)
-        return {renew: said[lease] for renew, lease in leases.items()}
+        leases = {renewal: self._renewed[renewal] for renewal in steps}
+        updates = {leases[renewal]: step for renewal, step in steps.items() if isinstance(step, GateUpdate)}
+        if not updates:
+            result = self._guard.begin_renewal(leases.values(), token_ns)
+            self._checked_ns = clock.now_ns() if self._guard.ruleset_unchanged else 0  # not alone: look soon
+            return dict.fromkeys(steps, result)
+        results = self._guard.commit_renewal(updates)
+        return {renewal: results[lease] for renewal, lease in leases.items()}
 
-    def is_other(self, renew: LeaseRenewal) -> bool:
+    def has_addresses_changed(self, renewal: LeaseRenewal) -> bool:
         """Whether an address of it was lifted since: what the kernel refused then says nothing of the rest."""
-        return self._renewed[renew] != self._lease(renew.group)
+        return self._renewed[renewal] != self._leased_addresses(renewal.group)
 
     # -- the second layer ----------------------------------------------------------------------------------------------
 
     def refresh(self, groups: Iterable[str]) -> None:
         """Their addresses live on for a while; one that is not there is not put on."""
-        places = [place for group in groups for place in self._places.get(group, ())]
-        times = {place.valid_lifetime_s for place in places} - {0}  # one cluster has one
-        wanted = {valid_s: [_where(p) for p in places if p.valid_lifetime_s == valid_s] for valid_s in times}
-        self._beside("refresh", lambda: self._refresh(wanted))
+        placements = [place for group in groups for place in self._placements.get(group, ())]
+        lifetimes = {place.valid_lifetime_s for place in placements} - {0}  # one cluster has one
+        by_lifetime = {
+            valid_s: [_to_netlink_address(p) for p in placements if p.valid_lifetime_s == valid_s]
+            for valid_s in lifetimes
+        }
+        self._submit("refresh", lambda: self._refresh(by_lifetime))
 
-    def _refresh(self, wanted: dict[int, list[rtnetlink.InterfaceAddress]]) -> None:
-        for valid_s, places in wanted.items():
+    def _refresh(self, by_lifetime: dict[int, list[rtnetlink.InterfaceAddress]]) -> None:
+        for valid_s, addresses in by_lifetime.items():
             with contextlib.suppress(OSError):
-                rtnetlink.refresh_addresses(self._refreshing, places, valid_s)
+                rtnetlink.refresh_addresses(self._refresh_socket, addresses, valid_s)
 
     # -- what others do to the rules -----------------------------------------------------------------------------------
 
     def rebuild(self) -> str:
         """Reinstall all gates and revoke their leases. Returns "" on success, or the name of an errno."""
-        trouble = self._guard.install_gates(())
-        if not trouble:  # a loaded ruleset brings back the leases that were open when it was saved
+        error = self._guard.install_gates(())
+        if not error:  # a loaded ruleset brings back the leases that were open when it was saved
             self._guard.close_gates((ip,) for ip in self._installed)
-        return trouble
+        return error
 
-    def next_ns(self) -> int:
+    def next_deadline(self) -> int:
         """When the kernel's rules are to be looked at again."""
-        return self._looked_ns + LOOK_NS if self._installed else NEVER
+        return self._checked_ns + CHECK_INTERVAL_NS if self._installed else NEVER
 
-    def gone(self, now_ns: int) -> bool:
+    def poll_guard_lost(self, now_ns: int) -> bool:
         """Somebody else changed the kernel's rules, and ours do not stand any more."""
-        if not self._installed or now_ns - self._looked_ns < LOOK_NS:
+        if not self._installed or now_ns - self._checked_ns < CHECK_INTERVAL_NS:
             return False
-        self._looked_ns = now_ns
-        return self._guard.poll_changes() and not self.stands()
+        self._checked_ns = now_ns
+        return self._guard.poll_changes() and not self.is_intact()
 
-    def stands(self) -> bool:
+    def is_intact(self) -> bool:
         return self._guard.verify()
 
-    def lifted(self, ips: Iterable[str]) -> None:
+    def on_gates_removed(self, ips: Iterable[str]) -> None:
         """The daemon took these addresses off and lifts their gates itself."""
-        known = set(ips)
-        self._guard.forget_gates(known)
-        self._lifted |= known
+        removed = set(ips)
+        self._guard.forget_gates(removed)
+        self._removed |= removed
         self._leases = {}
-        self._installed -= known
+        self._installed -= removed
 
-    def back(self, ips: Iterable[str]) -> list[str]:
+    def on_gates_restored(self, ips: Iterable[str]) -> list[str]:
         """The daemon has gated them again: the groups whose gates are to be opened for that."""
-        again = self._lifted.intersection(ips)
-        self._lifted -= again
+        restored = self._removed.intersection(ips)
+        self._removed -= restored
         self._leases = {}
-        return [group for group, places in self._places.items() if any(place.ip in again for place in places)]
+        return [
+            group for group, placements in self._placements.items() if any(place.ip in restored for place in placements)
+        ]
 
     # -- the end -------------------------------------------------------------------------------------------------------
 
-    def shut(self, groups: Iterable[str]) -> None:
-        self._guard.close_gates(map(self._lease, groups))
+    def close_gates(self, groups: Iterable[str]) -> None:
+        self._guard.close_gates(map(self._leased_addresses, groups))
 
-    def take_off(self, groups: Sequence[str]) -> None:
+    def remove_addresses(self, groups: Sequence[str]) -> None:
         """They lapsed, or the daemon is gone and nobody manages them any more."""
-        self.shut(groups)
+        self.close_gates(groups)
         with contextlib.suppress(OSError):
             rtnetlink.delete_addresses(
-                self._netlink, [_where(p) for group in groups for p in self._places.get(group, ())]
+                self._netlink, [_to_netlink_address(p) for group in groups for p in self._placements.get(group, ())]
             )
 
 
-def _where(place: AddressBinding) -> rtnetlink.InterfaceAddress:
+def _to_netlink_address(place: AddressBinding) -> rtnetlink.InterfaceAddress:
     return rtnetlink.InterfaceAddress(place.ifindex, place.ip, place.prefix)

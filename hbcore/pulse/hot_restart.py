@@ -19,30 +19,30 @@ from hbcore.host.sd_notify import SystemdNotifier
 from hbcore.ipc import protocol
 from hbcore.model.config import ClusterConfig
 
-SUCCESSOR = "HBCORE_SUCCESSOR"  # a descriptor: the socket to the pulse that is to be succeeded
+SUCCESSOR_FD_ENV = "HBCORE_SUCCESSOR"  # a descriptor: the socket to the pulse that is to be succeeded
 
 
-class Succession:
+class HotRestart:
     """The former pulse's side. `ready`: what the successor said, once it only waits for the daemon's end; `agreed`: the
     daemon found all there that runs, and ends.
     """
 
     def __init__(self, arguments: list[str], *, managed: bool) -> None:
         """Starts the successor. `managed`: as FormerPulse's. Raises OSError."""
-        ours, theirs = protocol.create_socket_pair()
-        os.set_inheritable(theirs.fileno(), True)
+        parent_sock, child_sock = protocol.create_socket_pair()
+        os.set_inheritable(child_sock.fileno(), True)
         argv = python_argv("hbcore.cli.hbcored", *arguments)
-        environment = {**os.environ, SUCCESSOR: str(theirs.fileno())}
+        environment = {**os.environ, SUCCESSOR_FD_ENV: str(child_sock.fileno())}
         try:
             self.pid = spawn(argv, environment)
         finally:
-            theirs.close()
-        self.pipe = protocol.IpcChannel(ours)
+            child_sock.close()
+        self.pipe = protocol.IpcChannel(parent_sock)
         self.ready: protocol.SuccessorReady | None = None
-        self.agreed = False
+        self.accepted = False
         self.managed = managed
 
-    def heard(self, config: ClusterConfig, node: str) -> str:
+    def read_messages(self, config: ClusterConfig, node: str) -> str:
         """Reads what the successor said. Code of why it cannot succeed, "" while it may."""
         try:
             messages = self.pipe.drain()
@@ -60,11 +60,11 @@ class Succession:
                     return "successor-failed"
         return "successor-failed" if self.pipe.closed else ""
 
-    def hand_over(self, former: protocol.HandoverState) -> bool:
+    def hand_over(self, handover: protocol.HandoverState) -> bool:
         """Whether it has it; then this process only ends. The service manager believes the process that it watches, and
         no other in the unit: services run there, too.
         """
-        self.pipe.send(former)
+        self.pipe.send(handover)
         if self.pipe.closed or self.pipe.dropped:
             return False
         if not self.managed:
@@ -72,15 +72,15 @@ class Succession:
         return True
 
 
-def adopt(fd: int, config: ClusterConfig, node: str, runtime: Path) -> protocol.HandoverState | None:
+def receive_handover(fd: int, config: ClusterConfig, node: str, runtime: Path) -> protocol.HandoverState | None:
     """The successor's side: says that it is ready, and waits. None where the former pulse goes on, or is gone.
 
     `fd`: the descriptor that SUCCESSOR names. Raises ValueError for an undecodable message.
     """
     realtime.minimize_latency()  # once the former is gone nothing may hold this process up
     with socket.socket(fileno=fd) as sock:
-        former = protocol.IpcChannel(sock)
-        former.send(
+        pipe = protocol.IpcChannel(sock)
+        pipe.send(
             protocol.SuccessorReady(
                 protocol.VERSION, config.cluster, node, config.groups, config.voters, config.digest()
             )

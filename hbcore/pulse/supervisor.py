@@ -15,52 +15,52 @@ from hbcore.engine.pulse.daemon_liveness import RestartThrottle
 from hbcore.host.process.spawn import spawn
 from hbcore.ipc.protocol import ALIVE_PACKET, IpcChannel, create_socket_pair
 
-AWAKEN_S = 60.0
+STARTUP_TIMEOUT_S = 60.0
 
 
-class Child:
+class DaemonSupervisor:
     """`pipe` is None while no daemon runs; `due_ns`: when the next one may start."""
 
     def __init__(self, arguments: list[str]) -> None:
         self._arguments = arguments
-        self._lives = RestartThrottle()
+        self._throttle = RestartThrottle()
         self.pid = 0
         self.pipe: IpcChannel | None = None
-        self.due_ns = 0
+        self.next_start_ns = 0
 
     def start(self, now_ns: int) -> IpcChannel:
         """Raises OSError where there is no room for another process."""
-        ours, theirs = create_socket_pair()
-        os.set_inheritable(theirs.fileno(), True)
-        argv = python_argv("hbcore.daemon", "--fd", str(theirs.fileno()), *self._arguments)
+        parent_sock, child_sock = create_socket_pair()
+        os.set_inheritable(child_sock.fileno(), True)
+        argv = python_argv("hbcore.daemon", "--fd", str(child_sock.fileno()), *self._arguments)
         try:
             self.pid = spawn(argv, os.environ)
         except OSError:
-            ours.close()
+            parent_sock.close()
             raise
         finally:
-            theirs.close()
-        self._lives.record_start(now_ns)
-        self.pipe = IpcChannel(ours)
+            child_sock.close()
+        self._throttle.record_start(now_ns)
+        self.pipe = IpcChannel(parent_sock)
         return self.pipe
 
-    def awaken(self) -> bool:
+    def wait_until_loaded(self) -> bool:
         """Waits until it has imported all it needs, and only waits for its first message. False where it ended."""
         assert self.pipe is not None
-        self.pipe.sock.settimeout(AWAKEN_S)
+        self.pipe.sock.settimeout(STARTUP_TIMEOUT_S)
         try:
-            signs = [self.pipe.sock.recv(64) for _ in range(2)]
+            life_signs = [self.pipe.sock.recv(64) for _ in range(2)]
         except OSError:
             return False
         self.pipe.sock.setblocking(False)
-        return signs == [ALIVE_PACKET] * 2
+        return life_signs == [ALIVE_PACKET] * 2
 
-    def ended(self, now_ns: int) -> None:
+    def on_exit(self, now_ns: int) -> None:
         """It is gone: reap it, and say when the next one may come."""
         if self.pipe is not None:
             self.pipe.close()
         self.pipe = None
-        self.due_ns = self._lives.next_start_ns(now_ns)
+        self.next_start_ns = self._throttle.next_start_ns(now_ns)
         self.reap()
 
     def kill(self) -> None:

@@ -16,7 +16,7 @@ from hbcore.config.load import load_config
 from hbcore.daemon.event_log import EventLog
 from hbcore.host.process import async_writer
 from hbcore.model.effects import LogEvent
-from hbcore.pulse.loop import Found, Pulse, Start
+from hbcore.pulse.loop import PulseLoop, PulseSettings, ReloadResult
 from tests.support.daemon.real_node import UP_S, prepared, running
 from tests.support.net.netns import in_namespace
 from tests.support.wait import until
@@ -70,10 +70,10 @@ def test_files_that_cannot_be_read_hold_up_no_heartbeat() -> None:
         files = load_config(node.place / "ha.d", "node1")
         assert files.config is not None and files.keys is not None, files.problems
         config, state, runtime = (node.place / name for name in ("ha.d", "state", "run"))
-        start = Start("node1", files.config, files.keys, config, state, runtime, 1, 0)
+        start = PulseSettings("node1", files.config, files.keys, config, state, runtime, 1, 0)
         failed, asked, ended, late = (threading.Event() for _ in range(4))
 
-        def reread() -> Found:
+        def reread() -> ReloadResult:
             if not failed.is_set():
                 failed.set()
                 raise OSError(errno.ESTALE, "Stale file handle")
@@ -91,6 +91,6 @@ def test_files_that_cannot_be_read_hold_up_no_heartbeat() -> None:
             os.kill(os.getpid(), signal.SIGTERM)
 
         threading.Thread(target=steer, daemon=True).start()
-        assert Pulse(start, reread).run() == 0
+        assert PulseLoop(start, reread).run() == 0
         ended.set()
         assert not late.is_set()

@@ -17,7 +17,7 @@ from hbcore.model.config import Address, Resource, Timing
 from hbcore.model.config import GuardMode as Wanted
 from hbcore.model.effects import HeldLease
 from hbcore.model.timing import compute_lease_timing
-from hbcore.pulse.guard_renewal import Gates
+from hbcore.pulse.guard_renewal import GuardRenewer
 from tests.support.net.guard_renewal import WEB, W, gates, renewed
 from tests.support.net.guard_testbed import OTHER4, V4, nft, owned_by_another, ruleset
 from tests.support.net.netns import in_namespace
@@ -30,12 +30,12 @@ def test_an_address_that_is_lifted_leaves_the_rest_of_its_group_open() -> None:
     """It goes first, and the script between them takes its time: the other one is still served."""
     pulse, daemon = gates(), Guard()
     assert renewed(pulse, fresh=True) is RenewalResult.DONE
-    pulse.lifted([OTHER4])
+    pulse.on_gates_removed([OTHER4])
     daemon.remove_gates([OTHER4])
-    assert pulse.stands(), "it is not missed"
+    assert pulse.is_intact(), "it is not missed"
     assert renewed(pulse, fresh=False) is RenewalResult.DONE
     assert daemon.read_remaining_ns(V4) and OTHER4 not in ruleset()
-    pulse.lifted([V4])
+    pulse.on_gates_removed([V4])
     daemon.remove_gates([V4])
     assert renewed(pulse, fresh=False) is RenewalResult.FAILED and "hbcore" not in ruleset(), "none is put back"
     assert renewed(pulse, fresh=True) is RenewalResult.DONE, "but by a new right"
@@ -55,9 +55,9 @@ def test_an_address_that_is_lifted_in_the_middle_of_a_renewal_makes_the_rest_no_
 
     pulse._guard.begin_renewal = and_lifted  # type: ignore[method-assign]
     renew = LeaseRenewal("web", clock.now_ns() + 60_000 * MS, open_gate=False)
-    assert pulse.renew([renew], W) == {renew: RenewalResult.EXPIRED} and not pulse.is_other(renew)
-    pulse.lifted([OTHER4])
-    assert pulse.is_other(renew)
+    assert pulse.renew([renew], W) == {renew: RenewalResult.EXPIRED} and not pulse.has_addresses_changed(renew)
+    pulse.on_gates_removed([OTHER4])
+    assert pulse.has_addresses_changed(renew)
     pulse._guard.begin_renewal = ticket  # type: ignore[method-assign]
     assert renewed(pulse, fresh=False) is RenewalResult.DONE and daemon.read_remaining_ns(V4)
 
@@ -65,12 +65,12 @@ def test_an_address_that_is_lifted_in_the_middle_of_a_renewal_makes_the_rest_no_
 @in_namespace
 def test_groups_are_renewed_together_and_each_has_its_own_answer() -> None:
     """One has no address here, one lapsed."""
-    pulse, daemon = Gates(run_inline), Guard()
-    pulse.put([AddressBinding(group, 1, ip, 24, gated=True) for group, ip in (("web", V4), ("db", OTHER4))])
+    pulse, daemon = GuardRenewer(run_inline), Guard()
+    pulse.set_placements([AddressBinding(group, 1, ip, 24, gated=True) for group, ip in (("web", V4), ("db", OTHER4))])
     until_ns = clock.now_ns() + 60_000 * MS
     first = [LeaseRenewal(group, until_ns, open_gate=True) for group in ("web", "db", "away")]
     assert list(pulse.renew(first, W).values()) == [RenewalResult.DONE, RenewalResult.DONE, RenewalResult.FAILED]
-    pulse.shut(["db"])
+    pulse.close_gates(["db"])
     before = generation(daemon)
     again = [LeaseRenewal(group, until_ns, open_gate=False) for group in ("web", "db", "away")]
     assert list(pulse.renew(again, W).values()) == [RenewalResult.DONE, RenewalResult.EXPIRED, RenewalResult.FAILED]
@@ -88,9 +88,9 @@ def test_a_gate_that_could_not_be_installed_is_no_gate() -> None:
     pulse = gates()
     with owned_by_another():
         assert renewed(pulse, fresh=True) is RenewalResult.GUARD_MISSING, "then it is built again"
-        assert not pulse.stands() and pulse.rebuild() != ""
+        assert not pulse.is_intact() and pulse.rebuild() != ""
     assert renewed(pulse, fresh=True) is RenewalResult.DONE
-    assert pulse.stands() and V4 in nft("list set inet hbcore_guard gated4")
+    assert pulse.is_intact() and V4 in nft("list set inet hbcore_guard gated4")
 
 
 @in_namespace
@@ -119,7 +119,12 @@ def test_an_address_whose_start_came_too_late_is_opened_when_it_is_tried_again()
     pulse = gates()
     leases = LeaseTable(compute_lease_timing(PATIENT), grace_ns=0, guard_error="")
     wide = replace(WEB, resources=tuple(Resource(ip, "address", "IPaddr2", (), Address(ip, 24)) for ip in (V4, OTHER4)))
-    daemon = GateManager(PATIENT, lambda: (wide,), pulse.lifted, lambda ips: leases.mark_for_reopen(pulse.back(ips)))
+    daemon = GateManager(
+        PATIENT,
+        lambda: (wide,),
+        pulse.on_gates_removed,
+        lambda ips: leases.mark_for_reopen(pulse.on_gates_restored(ips)),
+    )
     daemon.on_guard_status("")
 
     def renew() -> None:

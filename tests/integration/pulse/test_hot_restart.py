@@ -13,8 +13,8 @@ import pytest
 from hbcore.cli.hbcored import build
 from hbcore.ipc import protocol
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
-from hbcore.pulse.hot_restart import SUCCESSOR, Succession
-from hbcore.pulse.loop import Start, successors_arguments
+from hbcore.pulse.hot_restart import SUCCESSOR_FD_ENV, HotRestart
+from hbcore.pulse.loop import PulseSettings, build_successor_args
 from tests.support.engine.two_nodes import config
 
 KEYS = Keyring(1, (AuthKey(1, AuthMethod.SHA256, b"k" * 32),))
@@ -29,8 +29,8 @@ def test_a_successor_has_the_machines_name_of_now_unless_another_was_told(
 ) -> None:
     """With the name of before, a machine that was renamed would go on under it, however often it is restarted."""
     monkeypatch.delenv("HBCORE_NODE", raising=False)
-    start = Start(NODE, config(), KEYS, Path("/c"), Path("/s"), Path("/r"), 1, 0, told=told)
-    successor = build().parse_args(successors_arguments(start))
+    start = PulseSettings(NODE, config(), KEYS, Path("/c"), Path("/s"), Path("/r"), 1, 0, node_is_explicit=told)
+    successor = build().parse_args(build_successor_args(start))
     assert (successor.config, successor.state, successor.runtime) == (Path("/c"), Path("/s"), Path("/r"))
     assert successor.node == (NODE if told else None)
 
@@ -51,11 +51,11 @@ def test_a_successor_of_another_release_is_not_our_end(
     successors: list[socket.socket] = []
 
     def spawn(argv: list[str], environment: dict[str, str]) -> int:
-        successors.append(socket.socket(fileno=os.dup(int(environment[SUCCESSOR]))))
+        successors.append(socket.socket(fileno=os.dup(int(environment[SUCCESSOR_FD_ENV]))))
         return 0
 
     monkeypatch.setattr("hbcore.pulse.hot_restart.spawn", spawn)
-    succession = Succession([], managed=False)
+    succession = HotRestart([], managed=False)
     said = {
         "version": version,
         "cluster": cluster,
@@ -65,7 +65,7 @@ def test_a_successor_of_another_release_is_not_our_end(
         "digest": 1,
     }
     successors[0].send(msgspec.msgpack.encode({"type": "successor-ready", **said}))
-    assert (succession.heard(CONFIG, NODE), bool(succession.ready)) == (code, not code)
+    assert (succession.read_messages(CONFIG, NODE), bool(succession.ready)) == (code, not code)
     successors[0].close()
-    assert succession.heard(CONFIG, NODE) == "successor-failed"
+    assert succession.read_messages(CONFIG, NODE) == "successor-failed"
     succession.pipe.close()

@@ -9,19 +9,19 @@ from hbcore.host.firewall.guard import MS
 from hbcore.ipc.protocol import AddressBinding
 from hbcore.links.udp import run_inline
 from hbcore.model.config import Address, GroupDef, Resource, Weight
-from hbcore.pulse.guard_renewal import Gates
+from hbcore.pulse.guard_renewal import GuardRenewer
 from tests.support.net.guard_testbed import OTHER4, V4
 
 W = 60_000 * MS  # where a busy machine may not spoil a renewal
 WEB = GroupDef("web", ("a", "b"), (Resource(V4, "address", "IPaddr2", (), Address(V4, 24)),), Weight.LIGHT)
 
 
-def gates() -> Gates:
-    made = Gates(run_inline)
-    made.put([AddressBinding("web", 1, ip, 24, gated=True) for ip in (V4, OTHER4)])
+def gates() -> GuardRenewer:
+    made = GuardRenewer(run_inline)
+    made.set_placements([AddressBinding("web", 1, ip, 24, gated=True) for ip in (V4, OTHER4)])
     return made
 
 
-def renewed(hand: Gates, *, fresh: bool) -> RenewalResult:
+def renewed(hand: GuardRenewer, *, fresh: bool) -> RenewalResult:
     renew = LeaseRenewal("web", clock.now_ns() + 60_000 * MS, fresh)
     return hand.renew([renew], W)[renew]

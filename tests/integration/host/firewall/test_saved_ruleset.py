@@ -135,11 +135,11 @@ def test_heartbeat_process_revokes_a_restored_lease() -> None:
     assert guard_renewal.renewed(pulse, fresh=True) is RenewalResult.DONE
     saved = ruleset()
     for text in (FLUSH + saved, saved):
-        pulse.shut(["web"])
+        pulse.close_gates(["web"])
         load(text)
         assert kernel.read_remaining_ns(V4) is not None
-        assert not pulse.stands()
-        assert pulse.rebuild() == "" and pulse.stands()
+        assert not pulse.is_intact()
+        assert pulse.rebuild() == "" and pulse.is_intact()
         assert kernel.read_remaining_ns(V4) is None
 
 
