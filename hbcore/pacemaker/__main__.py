@@ -19,24 +19,27 @@ from hbcore.api.schema import Role
 from hbcore.api.server.auth import OPERATOR_GROUP, VIEWER_GROUP
 from hbcore.api.server.server import ApiServer
 from hbcore.api.tasks import run_until_first_done
-from hbcore.pacemaker.backend import Backend
-from hbcore.pacemaker.event_store import Archive
+from hbcore.pacemaker.backend import PacemakerBackend
+from hbcore.pacemaker.event_store import PacemakerEventStore
 
-GROUPS: Mapping[str, Role] = {OPERATOR_GROUP: "admin", VIEWER_GROUP: "viewer"}  # Pacemaker lets haclient do everything
-ARCHIVE_S = 2.0
-AGAIN_S = 1.0  # where Pacemaker does not run yet
+GROUP_ROLES: Mapping[str, Role] = {
+    OPERATOR_GROUP: "admin",
+    VIEWER_GROUP: "viewer",
+}  # Pacemaker lets haclient do everything
+FLUSH_TIMEOUT_S = 2.0
+RETRY_INTERVAL_S = 1.0  # where Pacemaker does not run yet
 
 
 async def serve(sock: socket.socket) -> int:
     """Exit code."""
     try:
-        backend = await Backend.begin()
+        backend = await PacemakerBackend.create()
     except ControlError as error:
         with contextlib.suppress(OSError):  # who asked may have given up
             sock.sendall(encode_refusal(error))
         return 1
     server = ApiServer(backend)
-    await run_until_first_done(server.serve(sock), backend.follow(server))
+    await run_until_first_done(server.serve(sock), backend.watch(server))
     return 0
 
 
@@ -44,24 +47,24 @@ async def listen() -> int:
     """Until SIGTERM; while no cluster answers there is no socket. Raises ControlError where it cannot be had, and what
     ended it otherwise: systemd keeps that, and starts it again.
     """
-    archive = Archive()
-    over = asyncio.Event()
-    for number in (signal.SIGTERM, signal.SIGINT):
-        asyncio.get_running_loop().add_signal_handler(number, over.set)
-    while not over.is_set():
+    event_store = PacemakerEventStore()
+    stopping = asyncio.Event()
+    for signum in (signal.SIGTERM, signal.SIGINT):
+        asyncio.get_running_loop().add_signal_handler(signum, stopping.set)
+    while not stopping.is_set():
         try:
-            backend = await Backend.begin(archive)
+            backend = await PacemakerBackend.create(event_store)
         except ControlError:
             with contextlib.suppress(TimeoutError):
-                await asyncio.wait_for(over.wait(), AGAIN_S)
+                await asyncio.wait_for(stopping.wait(), RETRY_INTERVAL_S)
             continue
-        server = ApiServer(backend, group_roles=GROUPS)
+        server = ApiServer(backend, group_roles=GROUP_ROLES)
         await server.start()
-        fault = await run_until_first_done(over.wait(), backend.follow(server))
+        error = await run_until_first_done(stopping.wait(), backend.watch(server))
         await server.close()
-        if fault is not None:
-            raise fault
-    archive.written(ARCHIVE_S)
+        if error is not None:
+            raise error
+    event_store.flush(FLUSH_TIMEOUT_S)
     return 0
 
 

@@ -38,72 +38,76 @@ from hbcore.host.process.run import call_helper, kill_process
 from hbcore.messages.coded_text import coded
 from hbcore.pacemaker import history, planner, snapshot, stop_reasons
 from hbcore.pacemaker.cib import constraint_edit
-from hbcore.pacemaker.event_store import Archive
-from hbcore.pacemaker.planner import LOOK_S, TRIES
-from hbcore.pacemaker.snapshot import Picture
-from hbcore.pacemaker.status import links, status_of
-from hbcore.pacemaker.stop_reasons import bare
+from hbcore.pacemaker.event_store import PacemakerEventStore
+from hbcore.pacemaker.planner import MAX_PATCH_ATTEMPTS, POLL_INTERVAL_S
+from hbcore.pacemaker.snapshot import PacemakerSnapshot
+from hbcore.pacemaker.status import build_links, build_status
+from hbcore.pacemaker.stop_reasons import strip_clone_suffix
 
 # One more crm_mon, which paints anew at each change; since version 3 on a terminal only, so it gets one. With
 # an interval below 100 ms it would spin while Pacemaker is down; it joins changes that are less than two seconds apart.
-LISTEN = ("setpriv", "--pdeathsig=TERM", "crm_mon", "--interval=100ms", "--exclude=all", "--include=times")
-TERMINAL = {"TERM": "vt100", "LC_ALL": "C"}
-KEEP_LOOKING_S = 2.5  # after a change: so long we look again and again
-QUIET_S = 1.0
-LINKS_S = 2.0  # how often the links are looked at, which know of a lost machine seconds before Pacemaker does
-DEVICES_S = 60.0  # how often the fencing devices are asked which nodes they can switch off
-GONE_S = 5.0  # so long no cluster answers, and there is none
-AGAIN_S = 2.0
-KEPT = 2000  # events
-BEFORE = -(2**31)  # the numbers of changes begin here: within one second a change comes before what follows from it
+WATCH_ARGV = ("setpriv", "--pdeathsig=TERM", "crm_mon", "--interval=100ms", "--exclude=all", "--include=times")
+WATCH_ENV = {"TERM": "vt100", "LC_ALL": "C"}
+FAST_POLL_WINDOW_S = 2.5  # after a change: so long we look again and again
+IDLE_INTERVAL_S = 1.0
+LINK_POLL_INTERVAL_S = (
+    2.0  # how often the links are looked at, which know of a lost machine seconds before Pacemaker does
+)
+FENCE_POLL_INTERVAL_S = 60.0  # how often the fencing devices are asked which nodes they can switch off
+CLUSTER_LOST_AFTER_S = 5.0  # so long no cluster answers, and there is none
+WATCH_RESTART_DELAY_S = 2.0
+MAX_EVENTS = 2000  # events
+CONFIG_EVENT_ID_BASE = -(
+    2**31
+)  # the numbers of changes begin here: within one second a change comes before what follows from it
 
-CALM_LOOKS = 2  # in a row, before an action counts as done
-MADE = "group-made"  # the verb of a ticket for a group that was created or changed
-PATIENCE_S, APPLY_S = 25.0, 350.0  # below those of hbcore.api.client.connection
+IDLE_POLLS_TO_SETTLE = 2  # in a row, before an action counts as done
+GROUP_CHANGE_VERB = "group-made"  # the verb of a ticket for a group that was created or changed
+WORKER_TIMEOUT_S, APPLY_TIMEOUT_S = 25.0, 350.0  # below those of hbcore.api.client.connection
 RETRY_WINDOW_S = 8.0  # no new attempt at a command after this: the last one must end before the client's PLAN_S
 
 ABILITIES = BackendCapabilities(
     engine="pacemaker", verbs=list(planner.VERBS), scopes=["all"], edits=["add", "edit", "delete"],
     answers=["fence-agents"],
-    options=["home", "name", "note", *constraint_edit.KINDS],
+    options=["home", "name", "note", *constraint_edit.RELATION_FORMS],
 )  # fmt: skip
 
 
-class Ticket(Struct, frozen=True):
+class SubmittedAction(Struct, frozen=True):
     """An order that was accepted. `begun_s`: monotonic. `process`: what carries it out, where that takes its time, and
     `command`: its command line.
     """
 
-    begun_s: float
+    started_s: float
     action: Action
     process: subprocess.Popen[bytes] | None = None
     command: str = ""
 
 
-class Backend:
+class PacemakerBackend:
     """Made by `begin`. `follow` keeps it up to date. `archive`: where events of before are, and new ones go."""
 
-    def __init__(self, found: Picture, archive: Archive | None = None) -> None:
-        self._archive = archive
-        self._events: deque[ClusterEvent] = deque(maxlen=KEPT)
-        self._seen: dict[tuple[float, str, int], None] = {}
-        self._untold: list[ClusterEvent] = []
-        self._tickets: list[Ticket] = []
+    def __init__(self, state: PacemakerSnapshot, event_store: PacemakerEventStore | None = None) -> None:
+        self._event_store = event_store
+        self._events: deque[ClusterEvent] = deque(maxlen=MAX_EVENTS)
+        self._event_keys: dict[tuple[float, str, int], None] = {}
+        self._unpublished: list[ClusterEvent] = []
+        self._submitted: list[SubmittedAction] = []
         self._changed = asyncio.Event()
         self._epoch: str | None = None  # of the configuration
-        self._begun_s = 0.0  # when the look began that is known
-        self._devices_s = 0.0  # when the fencing devices are asked next
-        self._unfenced: list[str] = []  # nodes that none of them can switch off
+        self._snapshot_started_s = 0.0  # when the look began that is known
+        self._next_fence_poll_s = 0.0  # when the fencing devices are asked next
+        self._unfenceable_nodes: list[str] = []  # nodes that none of them can switch off
         self._status: ClusterStatus
-        for event in archive.read() if archive is not None else ():
-            self._seen[event.at, event.node, event.id] = None
+        for event in event_store.read() if event_store is not None else ():
+            self._event_keys[event.at, event.node, event.id] = None
             self._events.append(event)
-        self._take(found)
+        self._apply_snapshot(state)
 
     @classmethod
-    async def begin(cls, archive: Archive | None = None) -> Backend:
+    async def create(cls, event_store: PacemakerEventStore | None = None) -> PacemakerBackend:
         """Raises ControlError where no cluster answers."""
-        return cls(await snapshot.look(), archive)
+        return cls(await snapshot.capture(), event_store)
 
     # -- what the control server asks ----------------------------------------------------------------------------------
 
@@ -127,272 +131,290 @@ class Backend:
         raise ControlError("past-none")
 
     async def list_agents(self, params: schema.AgentsParams) -> list[str]:
-        return msgspec.json.decode(await _in_own_process("agents", params), type=list[str])
+        return msgspec.json.decode(await _call_worker("agents", params), type=list[str])
 
     async def describe_agent(self, name: str) -> schema.AgentDetails:
-        return msgspec.json.decode(
-            await _in_own_process("agent", schema.AgentParams(name=name)), type=schema.AgentDetails
-        )
+        return msgspec.json.decode(await _call_worker("agent", schema.AgentParams(name=name)), type=schema.AgentDetails)
 
     async def handle_config_request(self, method: str, params: schema.ApiStruct) -> Any:
-        answer = await _in_own_process(method, params)
+        reply = await _call_worker(method, params)
         if method != "apply":
-            return answer
-        applied = msgspec.json.decode(answer, type=schema.ApplyResult)
+            return reply
+        applied = msgspec.json.decode(reply, type=schema.ApplyResult)
         if applied.refused is not None:
             return applied
-        return replace(applied, ticket=self._ticket(Action(verb=MADE, group=applied.group)))
+        return replace(applied, ticket=self._register_action(Action(verb=GROUP_CHANGE_VERB, group=applied.group)))
 
     async def plan_action(self, action: Action) -> schema.ActionPlan:
-        return (await self._draft(action)).plan
+        return (await self._plan_action(action)).plan
 
-    async def _draft(self, action: Action) -> planner.OrderPlan:
-        await self.look()
-        return await planner.draft(action, self._status, self._operations)
+    async def _plan_action(self, action: Action) -> planner.CrmCommandPlan:
+        await self.refresh()
+        return await planner.plan_action(action, self._status, self._operations)
 
     async def execute_action(self, action: Action, actor: ActorInfo) -> ActionResponse:
         """What runs is what the plan showed: it is made anew, and refused where it would do something else by now.
         Where somebody changes the configuration at that moment, it is made again, within RETRY_WINDOW_S.
         """
-        running: subprocess.Popen[bytes] | None = None
+        process: subprocess.Popen[bytes] | None = None
         retry_until_s = time.monotonic() + RETRY_WINDOW_S
-        for _ in range(TRIES):
-            made = await self._draft(action)
-            plan = made.plan
+        for _ in range(MAX_PATCH_ATTEMPTS):
+            planned = await self._plan_action(action)
+            plan = planned.plan
             if plan.refused is None and action.generation not in (None, plan.generation):
                 plan = replace(plan, refused=make_message("state-changed"))
-            if plan.refused is None and action.verb == planner.IF_OFF:
+            if plan.refused is None and action.verb == planner.WHAT_IF_VERB:
                 plan = replace(plan, refused=make_message("only-planned"))
             if plan.refused is not None:
                 break
-            if made.order.long:
-                running = planner.begin(made.order)
+            if planned.command.long_running:
+                process = planner.spawn_command(planned.command)
                 break
-            plan = replace(plan, refused=await planner.carry_out(made))
+            plan = replace(plan, refused=await planner.execute_plan(planned))
             if plan.refused is None or plan.refused.code != "state-changed" or time.monotonic() > retry_until_s:
                 break
         if plan.refused is not None:
             return ActionResponse(accepted=False, plan=plan)
-        return ActionResponse(accepted=True, plan=plan, ticket=self._ticket(action, running, " ".join(made.order.argv)))
+        return ActionResponse(
+            accepted=True, plan=plan, ticket=self._register_action(action, process, " ".join(planned.command.argv))
+        )
 
-    def _ticket(self, action: Action, running: subprocess.Popen[bytes] | None = None, command: str = "") -> int:
+    def _register_action(
+        self, action: Action, process: subprocess.Popen[bytes] | None = None, command: str = ""
+    ) -> int:
         self._changed.set()
-        self._tickets.append(Ticket(time.monotonic(), action, running, command))
-        return len(self._tickets)
+        self._submitted.append(SubmittedAction(time.monotonic(), action, process, command))
+        return len(self._submitted)
 
     async def wait_settled(self, command_id: int, timeout_s: float) -> SettleResult:
         """Pacemaker's own `crm_resource --wait` reports success for a group that could start nowhere."""
-        if not 0 < command_id <= len(self._tickets):
+        if not 0 < command_id <= len(self._submitted):
             return SettleResult(done=True, ok=False, said=[make_message("no-such-ticket", ticket=str(command_id))])
-        asked = self._tickets[command_id - 1]
-        until = time.monotonic() + timeout_s
-        busy, calm = True, 0
-        while calm < CALM_LOOKS and time.monotonic() <= until:  # between two steps of the cluster nothing is under way
-            busy = await self._busy(asked)
-            calm = 0 if busy else calm + 1
-            if calm < CALM_LOOKS:
-                await asyncio.sleep(LOOK_S)
-        elapsed_ms = (time.monotonic() - asked.begun_s) * 1000
+        submitted = self._submitted[command_id - 1]
+        deadline = time.monotonic() + timeout_s
+        busy, idle_polls = True, 0
+        while (
+            idle_polls < IDLE_POLLS_TO_SETTLE and time.monotonic() <= deadline
+        ):  # between two steps of the cluster nothing is under way
+            busy = await self._poll_busy(submitted)
+            idle_polls = 0 if busy else idle_polls + 1
+            if idle_polls < IDLE_POLLS_TO_SETTLE:
+                await asyncio.sleep(POLL_INTERVAL_S)
+        elapsed_ms = (time.monotonic() - submitted.started_s) * 1000
         if busy:
             return SettleResult(done=False, ok=False, said=[make_message("pcmk-busy")], elapsed_ms=elapsed_ms)
-        wrong = [*_broken_off(asked), *self._not_running(asked.action)]
-        waits = stop_reasons.everywhere(self._picture) if asked.action.verb == MADE and wrong else None
-        if waits is not None:  # the group is there, as it was wanted, and starts when the cluster starts anything
-            return SettleResult(done=True, ok=True, said=[waits], elapsed_ms=elapsed_ms)
-        return SettleResult(done=True, ok=not wrong, said=wrong, elapsed_ms=elapsed_ms)
+        failures = [*_describe_command_failure(submitted), *self._find_unmet_goals(submitted.action)]
+        blocker = (
+            stop_reasons.find_cluster_blocker(self._snapshot)
+            if submitted.action.verb == GROUP_CHANGE_VERB and failures
+            else None
+        )
+        if blocker is not None:  # the group is there, as it was wanted, and starts when the cluster starts anything
+            return SettleResult(done=True, ok=True, said=[blocker], elapsed_ms=elapsed_ms)
+        return SettleResult(done=True, ok=not failures, said=failures, elapsed_ms=elapsed_ms)
 
-    async def _busy(self, asked: Ticket) -> bool:
+    async def _poll_busy(self, submitted: SubmittedAction) -> bool:
         """Whether what carries it out still runs, the scheduler has something to do about it that it can do, or a
         resource is on its way, which the scheduler does not name again.
         """
-        if asked.process is not None and asked.process.poll() is None:
+        if submitted.process is not None and submitted.process.poll() is None:
             return True
-        _, actions = await planner.scheduled("--live-check")
-        await self.look()
-        home, wanted = planner.group_of_resource(self._status), asked.action.group
-        todo = [item for item in actions or () if item.get("blocked") != "true"]
-        return any(wanted in (None, home.get(bare(item.get("resource", "")))) for item in todo) or any(
-            group.state in ("starting", "stopping") and wanted in (None, group.name) for group in self._status.groups
+        _, actions = await planner.run_scheduler("--live-check")
+        await self.refresh()
+        group_by_resource, target_group = planner.map_resources_to_groups(self._status), submitted.action.group
+        runnable = [action for action in actions or () if action.get("blocked") != "true"]
+        return any(
+            target_group in (None, group_by_resource.get(strip_clone_suffix(action.get("resource", ""))))
+            for action in runnable
+        ) or any(
+            group.state in ("starting", "stopping") and target_group in (None, group.name)
+            for group in self._status.groups
         )
 
-    def _not_running(self, action: Action) -> Iterator[Message]:
+    def _find_unmet_goals(self, action: Action) -> Iterator[Message]:
         """What should run by now, and does not; or runs, and should not."""
         for group in self._status.groups:
             elsewhere = action.verb == "group-move" and action.node not in group.nodes
             if action.group == group.name and (elsewhere or (action.verb == "group-stop" and group.nodes)):
                 yield make_message("pcmk-settled-on", group=group.name, nodes=", ".join(group.nodes) or "-")
             if action.group in (None, group.name) and group.wanted == "started" and group.state != "started":
-                told = [*group.why, *(why for one in group.resources for why in one.why)]
-                why = told[0].coded if told else ""
-                yield make_message("pcmk-settled", group=group.name, state=group.state, why=why)
+                reasons = [*group.why, *(reason for resource in group.resources for reason in resource.why)]
+                reason = reasons[0].coded if reasons else ""
+                yield make_message("pcmk-settled", group=group.name, state=group.state, why=reason)
 
     # -- keeping up ----------------------------------------------------------------------------------------------------
 
-    async def follow(self, server: ApiServer) -> None:
+    async def watch(self, server: ApiServer) -> None:
         """Look at each change and for a while after it; else only at the links. Returns when the cluster is gone."""
-        listening = asyncio.create_task(self._listen())
-        restless, links_at = 0.0, 0.0
-        self._untold.clear()  # who connects asks for what has been
+        watcher = asyncio.create_task(self._run_crm_mon())
+        fast_poll_until_s, next_link_poll_s = 0.0, 0.0
+        self._unpublished.clear()  # who connects asks for what has been
         try:
             while True:
                 with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(LOOK_S if time.monotonic() < restless else QUIET_S):
+                    async with asyncio.timeout(
+                        POLL_INTERVAL_S if time.monotonic() < fast_poll_until_s else IDLE_INTERVAL_S
+                    ):
                         await self._changed.wait()
                     self._changed.clear()
-                    restless = time.monotonic() + KEEP_LOOKING_S
+                    fast_poll_until_s = time.monotonic() + FAST_POLL_WINDOW_S
                 try:
-                    if time.monotonic() < restless or self._status.pending:
-                        await self.look()
-                    elif time.monotonic() > links_at:
-                        links_at = time.monotonic() + LINKS_S
-                        await self._look_at_links()
+                    if time.monotonic() < fast_poll_until_s or self._status.pending:
+                        await self.refresh()
+                    elif time.monotonic() > next_link_poll_s:
+                        next_link_poll_s = time.monotonic() + LINK_POLL_INTERVAL_S
+                        await self._poll_links_and_fencing()
                     else:
-                        self._still_so()  # crm_mon would have told of a change
+                        self._mark_fresh()  # crm_mon would have told of a change
                 except ControlError:
-                    if time.monotonic() - self._looked_s > GONE_S:
+                    if time.monotonic() - self._refreshed_s > CLUSTER_LOST_AFTER_S:
                         return
-                    await asyncio.sleep(LOOK_S)
-                    restless = time.monotonic() + KEEP_LOOKING_S
+                    await asyncio.sleep(POLL_INTERVAL_S)
+                    fast_poll_until_s = time.monotonic() + FAST_POLL_WINDOW_S
                     continue
                 server.publish_status(self._status)
-                for event in self._untold:
+                for event in self._unpublished:
                     server.publish_event(event)
-                self._untold.clear()
+                self._unpublished.clear()
         finally:
-            listening.cancel()
+            watcher.cancel()
 
-    async def _listen(self) -> None:
+    async def _run_crm_mon(self) -> None:
         """Runs as long as we do: crm_mon waits where Pacemaker is down, and connects again by itself."""
         loop = asyncio.get_running_loop()
         while True:
-            ours, theirs = os.openpty()
+            master_fd, slave_fd = os.openpty()
             process = None
             try:
                 process = await asyncio.create_subprocess_exec(
-                    *LISTEN, stdin=theirs, stdout=theirs, stderr=theirs, env={**os.environ, **TERMINAL}
+                    *WATCH_ARGV, stdin=slave_fd, stdout=slave_fd, stderr=slave_fd, env={**os.environ, **WATCH_ENV}
                 )
-                loop.add_reader(ours, self._painted, ours)
+                loop.add_reader(master_fd, self._on_crm_mon_output, master_fd)
                 await process.wait()
             finally:
-                loop.remove_reader(ours)
-                os.close(ours)
-                os.close(theirs)
+                loop.remove_reader(master_fd)
+                os.close(master_fd)
+                os.close(slave_fd)
                 if process is not None:
                     kill_process(process)
                     await process.wait()
-            await asyncio.sleep(AGAIN_S)
+            await asyncio.sleep(WATCH_RESTART_DELAY_S)
 
-    def _painted(self, terminal: int) -> None:
-        os.read(terminal, 1 << 16)
+    def _on_crm_mon_output(self, fd: int) -> None:
+        os.read(fd, 1 << 16)
         self._changed.set()
 
-    async def _look_at_links(self) -> None:
-        if time.monotonic() > self._devices_s and self._status.protection.level != "none":
-            self._devices_s = time.monotonic() + DEVICES_S
-            before = self._unfenced
-            self._unfenced = [node.name for node in self._status.nodes if not await planner.devices_for(node.name)]
-            if self._unfenced != before:
-                await self.look()
-        found = await snapshot.link_statistics()
-        names = {node.get("id", ""): node.get("name", "") for node in self._picture.mon.iterfind("nodes/node")}
-        seen = list(links({**self._picture.corosync, **found}, names))
-        self._status = replace(self._status, links=seen)
-        self._still_so()
+    async def _poll_links_and_fencing(self) -> None:
+        if time.monotonic() > self._next_fence_poll_s and self._status.protection.level != "none":
+            self._next_fence_poll_s = time.monotonic() + FENCE_POLL_INTERVAL_S
+            previous = self._unfenceable_nodes
+            self._unfenceable_nodes = [
+                node.name for node in self._status.nodes if not await planner.list_fence_devices(node.name)
+            ]
+            if self._unfenceable_nodes != previous:
+                await self.refresh()
+        link_stats = await snapshot.fetch_link_stats()
+        names = {node.get("id", ""): node.get("name", "") for node in self._snapshot.mon.iterfind("nodes/node")}
+        link_states = list(build_links({**self._snapshot.corosync, **link_stats}, names))
+        self._status = replace(self._status, links=link_states)
+        self._mark_fresh()
 
-    def _with_holes(self, status: ClusterStatus) -> ClusterStatus:
+    def _add_fencing_gaps(self, status: ClusterStatus) -> ClusterStatus:
         """A lost node has to be switched off before its groups start elsewhere."""
-        known = status.protection
-        holes = (
-            [make_message("pcmk-hole-node", nodes=", ".join(self._unfenced))]
-            if self._unfenced and not known.holes
+        protection = status.protection
+        gaps = (
+            [make_message("pcmk-hole-node", nodes=", ".join(self._unfenceable_nodes))]
+            if self._unfenceable_nodes and not protection.holes
             else []
         )
-        return replace(status, protection=replace(known, holes=[*known.holes, *holes]))
+        return replace(status, protection=replace(protection, holes=[*protection.holes, *gaps]))
 
-    def _still_so(self) -> None:
+    def _mark_fresh(self) -> None:
         self._status = replace(self._status, at=time.time())
-        self._looked_s = time.monotonic()
+        self._refreshed_s = time.monotonic()
 
-    async def look(self) -> None:
+    async def refresh(self) -> None:
         """Where two look at the same time, the one that began later knows better, whichever ends first."""
-        begun_s = time.monotonic()
-        found = await snapshot.look()
-        if begun_s >= self._begun_s:
-            self._begun_s = begun_s
-            self._take(found)
+        started_s = time.monotonic()
+        state = await snapshot.capture()
+        if started_s >= self._snapshot_started_s:
+            self._snapshot_started_s = started_s
+            self._apply_snapshot(state)
 
-    def _take(self, found: Picture) -> None:
-        self._picture = found
-        self._looked_s = time.monotonic()
-        self._operations = history.operations(found.cib)
-        if found.cib.get("epoch") != self._epoch:
-            self._epoch, self._devices_s = found.cib.get("epoch"), 0.0
-        self._status = self._with_holes(status_of(found, self._operations, time.time()))
-        for event in sorted(self._recorded(found), key=lambda one: (one.at, one.id)):
+    def _apply_snapshot(self, state: PacemakerSnapshot) -> None:
+        self._snapshot = state
+        self._refreshed_s = time.monotonic()
+        self._operations = history.parse_operations(state.cib)
+        if state.cib.get("epoch") != self._epoch:
+            self._epoch, self._next_fence_poll_s = state.cib.get("epoch"), 0.0
+        self._status = self._add_fencing_gaps(build_status(state, self._operations, time.time()))
+        for event in sorted(self._extract_events(state), key=lambda event: (event.at, event.id)):
             key = event.at, event.node, event.id
-            if key not in self._seen:
-                self._seen[key] = None
+            if key not in self._event_keys:
+                self._event_keys[key] = None
                 self._events.append(event)
-                self._untold.append(event)
-                if self._archive is not None:
-                    self._archive.add(event)
-        while len(self._seen) > 2 * KEPT:
-            del self._seen[next(iter(self._seen))]
+                self._unpublished.append(event)
+                if self._event_store is not None:
+                    self._event_store.add(event)
+        while len(self._event_keys) > 2 * MAX_EVENTS:
+            del self._event_keys[next(iter(self._event_keys))]
 
-    def _recorded(self, found: Picture) -> Iterator[ClusterEvent]:
+    def _extract_events(self, state: PacemakerSnapshot) -> Iterator[ClusterEvent]:
         """All that the cluster's records have now. Their numbers make them the same on each node."""
-        yield from (_told(one) for one in self._operations if one.end != "running")
-        for one in history.fencings(found.mon):
-            if one.at:
+        yield from (_operation_to_event(record) for record in self._operations if record.outcome != "running")
+        for record in history.parse_fence_history(state.mon):
+            if record.at:
                 yield ClusterEvent(
-                    id=0, at=one.at, node=one.node, code="pcmk-fenced", about=one.node, kind="fence",
+                    id=0, at=record.at, node=record.node, code="pcmk-fenced", about=record.node, kind="fence",
                     severity="warning",
-                    text=coded("pcmk-fenced", node=one.node, action=one.action, by=one.by, state=one.state),
+                    text=coded("pcmk-fenced", node=record.node, action=record.action, by=record.origin, state=record.state),
                 )  # fmt: skip
-        yield from _changes(found.cib)
+        yield from _extract_config_events(state.cib)
 
 
-def _told(one: history.Operation) -> ClusterEvent:
+def _operation_to_event(operation: history.OperationRecord) -> ClusterEvent:
     """An operation as an event."""
-    failed = one.end == "failed"
+    failed = operation.outcome == "failed"
     code = "pcmk-failed" if failed else "pcmk-done"
     return ClusterEvent(
-        id=one.call, at=one.at, node=one.node, code=code, about=one.resource,
-        text=coded(code, resource=one.resource, task=one.task, node=one.node, why=one.why),
-        kind="failure" if failed else "stop" if one.task == "stop" else "start",
+        id=operation.call_id, at=operation.at, node=operation.node, code=code, about=operation.resource,
+        text=coded(code, resource=operation.resource, task=operation.task, node=operation.node, why=operation.reason),
+        kind="failure" if failed else "stop" if operation.task == "stop" else "start",
         severity="error" if failed else "info",
     )  # fmt: skip
 
 
-def _changes(cib: Element) -> Iterator[ClusterEvent]:
+def _extract_config_events(cib: Element) -> Iterator[ClusterEvent]:
     """The last change of the configuration: Pacemaker keeps no other. Its time is the local one of the node that wrote
     it, as ctime(3) gives it, without a zone; we take it for our own.
     """
     with contextlib.suppress(ValueError, OverflowError):  # a CIB that was never changed has no time
         at = time.mktime(time.strptime(cib.get("cib-last-written", ""), "%a %b %d %H:%M:%S %Y"))
-        node, who, tool = (cib.get(f"update-{name}", "") for name in ("origin", "user", "client"))
+        node, user, tool = (cib.get(f"update-{name}", "") for name in ("origin", "user", "client"))
         yield ClusterEvent(
-            id=BEFORE + int(cib.get("epoch", "0")), at=at, node=node, code="pcmk-changed", kind="config",
-            text=coded("pcmk-changed", tool=tool, node=node), actor=ActorInfo(name=who, tool=tool),
+            id=CONFIG_EVENT_ID_BASE + int(cib.get("epoch", "0")), at=at, node=node, code="pcmk-changed", kind="config",
+            text=coded("pcmk-changed", tool=tool, node=node), actor=ActorInfo(name=user, tool=tool),
         )  # fmt: skip
 
 
-def _broken_off(asked: Ticket) -> Iterator[Message]:
+def _describe_command_failure(submitted: SubmittedAction) -> Iterator[Message]:
     """Where the command that carried it out failed."""
-    if asked.process is not None and asked.process.returncode:
-        code = "pcmk-not-fenced" if asked.action.verb == "fence" else "pcmk-ended"
-        yield make_message(code, node=asked.action.node or "", command=asked.command, exit=asked.process.returncode)
+    if submitted.process is not None and submitted.process.returncode:
+        code = "pcmk-not-fenced" if submitted.action.verb == "fence" else "pcmk-ended"
+        yield make_message(
+            code, node=submitted.action.node or "", command=submitted.command, exit=submitted.process.returncode
+        )
 
 
-async def _in_own_process(method: str, params: schema.ApiStruct) -> msgspec.Raw:
+async def _call_worker(method: str, params: schema.ApiStruct) -> msgspec.Raw:
     """Answered by a process of its own, since it takes its time. Raises ControlError."""
-    argv, seconds = (
+    argv, timeout_s = (
         low_priority_argv("hbcore.admin.change.cib_worker", method),
-        APPLY_S if method == "apply" else PATIENCE_S,
+        APPLY_TIMEOUT_S if method == "apply" else WORKER_TIMEOUT_S,
     )
     try:
         return check_helper_reply(
-            await call_helper(argv, msgspec.json.encode(params), seconds, keep_running=method == "apply")
+            await call_helper(argv, msgspec.json.encode(params), timeout_s, keep_running=method == "apply")
         )
     except TimeoutError:
-        raise ControlError("files-late", seconds=f"{seconds:g}") from None
+        raise ControlError("files-late", seconds=f"{timeout_s:g}") from None

@@ -15,35 +15,35 @@ import msgspec
 from hbcore.api.schema import ClusterEvent
 from hbcore.host.process.async_writer import AsyncWriter
 
-PLACE = Path("/var/lib/hbcore/pacemaker-events")
-MOST_BYTES = 8 << 20  # of the file, and of the one before it
+DEFAULT_PATH = Path("/var/lib/hbcore/pacemaker-events")
+MAX_FILE_BYTES = 8 << 20  # of the file, and of the one before it
 
 
-class Archive:
-    def __init__(self, path: Path = PLACE) -> None:
+class PacemakerEventStore:
+    def __init__(self, path: Path = DEFAULT_PATH) -> None:
         self._path = path
-        self._outlet = AsyncWriter(self._write, lambda _: b"")
+        self._writer = AsyncWriter(self._write, lambda _: b"")
 
     def read(self) -> list[ClusterEvent]:
         """The oldest first. A line that a power loss cut off is left out."""
-        found = []
-        for path in (self._before, self._path):
+        events = []
+        for path in (self._rotated_path, self._path):
             with contextlib.suppress(OSError):
                 for line in path.read_bytes().splitlines():
                     with contextlib.suppress(msgspec.DecodeError):
-                        found.append(msgspec.json.decode(line, type=ClusterEvent))
-        return found
+                        events.append(msgspec.json.decode(line, type=ClusterEvent))
+        return events
 
     def add(self, event: ClusterEvent) -> None:
         """Without waiting for the disk."""
-        self._outlet.put(msgspec.json.encode(event) + b"\n")
+        self._writer.put(msgspec.json.encode(event) + b"\n")
 
-    def written(self, limit_s: float) -> bool:
+    def flush(self, timeout_s: float) -> bool:
         """Waits until the disk has all; False where that takes longer."""
-        return self._outlet.flush(limit_s)
+        return self._writer.flush(timeout_s)
 
     @property
-    def _before(self) -> Path:
+    def _rotated_path(self) -> Path:
         return self._path.with_name(f"{self._path.name}.1")
 
     def _write(self, line: bytes) -> None:
@@ -52,8 +52,8 @@ class Archive:
             fd = os.open(self._path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o600)
             try:
                 os.write(fd, line)
-                full = os.fstat(fd).st_size > MOST_BYTES
+                full = os.fstat(fd).st_size > MAX_FILE_BYTES
             finally:
                 os.close(fd)
             if full:
-                self._path.replace(self._before)
+                self._path.replace(self._rotated_path)

@@ -17,19 +17,25 @@ from msgspec import Struct
 from hbcore.redact import redact_secrets
 
 # Exit codes of OCF agents (https://github.com/ClusterLabs/OCF-spec, resource agent API 1.1, section 3.6).
-RESULTS = {
+OCF_EXIT_REASONS = {
     "1": "the agent gives no reason", "2": "wrong parameters", "3": "the agent cannot do that", "4": "not permitted",
     "5": "a program or file that it needs is missing here", "6": "wrong configuration", "7": "it does not run",
     "8": "it runs promoted", "9": "it failed while promoted", "189": "it failed while promoted",
 }  # fmt: skip
-TIMED_OUT = "2"  # op-status: pcmk_exec_status in include/crm/common/results.h
-PENDING, DONE = "-1", "0"
-LONGEST = 300  # characters of an agent's own words
-NUMBER = re.compile("-?[0-9]{1,18}")
-BROKEN = ("2", "3", "4", "5", "6")  # results by which a first look, which should find nothing, shows a fault
+OP_TIMED_OUT = "2"  # op-status: pcmk_exec_status in include/crm/common/results.h
+OP_PENDING, OP_DONE = "-1", "0"
+MAX_REASON_CHARS = 300  # characters of an agent's own words
+INTEGER_PATTERN = re.compile("-?[0-9]{1,18}")
+PROBE_FAILURE_CODES = (
+    "2",
+    "3",
+    "4",
+    "5",
+    "6",
+)  # results by which a first look, which should find nothing, shows a fault
 
 
-class Operation(Struct, frozen=True):
+class OperationRecord(Struct, frozen=True):
     """`at`: unix seconds. `end`: how it ended. `call` counts up on each node. `why`: the agent's own words, or ours.
     `result`: its exit code.
     """
@@ -37,66 +43,73 @@ class Operation(Struct, frozen=True):
     node: str
     resource: str
     task: str
-    call: int
-    end: Literal["good", "failed", "running"]
+    call_id: int
+    outcome: Literal["good", "failed", "running"]
     at: float
-    took_ms: float
-    why: str = ""
-    result: str = "0"
+    duration_ms: float
+    reason: str = ""
+    exit_code: str = "0"
 
 
-class Fencing(Struct, frozen=True):
+class FenceRecord(Struct, frozen=True):
     """`at`: unix seconds of its end. `state`: success, failed or pending."""
 
     node: str
     action: str
-    by: str
+    origin: str
     state: str
     at: float
 
 
-def operations(cib: Element) -> list[Operation]:
+def parse_operations(cib: Element) -> list[OperationRecord]:
     """Without what is no news: checks that went well, and first looks that found nothing. The oldest first."""
-    found = [
-        read
-        for state in cib.iterfind("status/node_state")
-        for item in state.iterfind("lrm/lrm_resources/lrm_resource")
-        for one in item.iterfind("lrm_rsc_op")
-        if (read := _operation(state.get("uname", state.get("id", "")), item.get("id", ""), one)) is not None
+    operations = [
+        operation
+        for node_state in cib.iterfind("status/node_state")
+        for resource in node_state.iterfind("lrm/lrm_resources/lrm_resource")
+        for op in resource.iterfind("lrm_rsc_op")
+        if (
+            operation := _parse_operation(node_state.get("uname", node_state.get("id", "")), resource.get("id", ""), op)
+        )
+        is not None
     ]
-    return sorted(found, key=lambda one: (one.at, one.call))
+    return sorted(operations, key=lambda op: (op.at, op.call_id))
 
 
-def _operation(node: str, resource: str, one: Element) -> Operation | None:
-    key = one.get("transition-key", "").split(":")
-    wanted = key[2] if len(key) > 2 else "0"
-    result, status, task = one.get("rc-code", "0"), one.get("op-status", DONE), one.get("operation", "")
-    end: Literal["good", "failed", "running"] = "failed"
-    if status == PENDING:
-        end = "running"
-    elif status == DONE and result == wanted:
-        end = "good"
-    if task == "monitor" and (end == "good" or (one.get("interval", "0") == "0" and result not in BROKEN)):
+def _parse_operation(node: str, resource: str, op: Element) -> OperationRecord | None:
+    key = op.get("transition-key", "").split(":")
+    expected_code = key[2] if len(key) > 2 else "0"
+    exit_code, status, task = op.get("rc-code", "0"), op.get("op-status", OP_DONE), op.get("operation", "")
+    outcome: Literal["good", "failed", "running"] = "failed"
+    if status == OP_PENDING:
+        outcome = "running"
+    elif status == OP_DONE and exit_code == expected_code:
+        outcome = "good"
+    if task == "monitor" and (
+        outcome == "good" or (op.get("interval", "0") == "0" and exit_code not in PROBE_FAILURE_CODES)
+    ):
         return None
-    why = ""
-    if end == "failed":
-        ours = "it took too long" if status == TIMED_OUT else RESULTS.get(result, f"exit code {result}")
-        why = redact_secrets(one.get("exit-reason") or ours)[:LONGEST]
-    return Operation(
-        node, resource, task, whole(one.get("call-id")), end, float(whole(one.get("last-rc-change"))),
-        float(whole(one.get("exec-time"))), why, result,
+    reason = ""
+    if outcome == "failed":
+        default_reason = (
+            "it took too long" if status == OP_TIMED_OUT else OCF_EXIT_REASONS.get(exit_code, f"exit code {exit_code}")
+        )
+        reason = redact_secrets(op.get("exit-reason") or default_reason)[:MAX_REASON_CHARS]
+    return OperationRecord(
+        node, resource, task, parse_int(op.get("call-id")), outcome, float(parse_int(op.get("last-rc-change"))),
+        float(parse_int(op.get("exec-time"))), reason, exit_code,
     )  # fmt: skip
 
 
-def fencings(mon: Element) -> Iterator[Fencing]:
-    for one in mon.iterfind("fence_history/fence_event"):
-        yield Fencing(
-            one.get("target", ""), one.get("action", ""), one.get("origin", ""), one.get("status", ""),
-            moment(one.get("completed", "")),
+def parse_fence_history(mon: Element) -> Iterator[FenceRecord]:
+    for event in mon.iterfind("fence_history/fence_event"):
+        yield FenceRecord(
+            event.get("target", ""), event.get("action", ""), event.get("origin", ""), event.get("status", ""),
+            parse_timestamp(event.get("completed", "")),
         )  # fmt: skip
 
 
-def moment(text: str) -> float:
+def parse_timestamp(text: str) -> float:
     """Unix seconds of a time as crm_mon writes it, 0 where there is none."""
     try:
         return datetime.fromisoformat(text).timestamp()
@@ -104,6 +117,6 @@ def moment(text: str) -> float:
         return 0.0
 
 
-def whole(text: str | None) -> int:
+def parse_int(text: str | None) -> int:
     """0 for what is no number."""
-    return int(text) if text and NUMBER.fullmatch(text) else 0
+    return int(text) if text and INTEGER_PATTERN.fullmatch(text) else 0

@@ -15,13 +15,13 @@ from msgspec import Struct
 
 from hbcore.api.errors import ControlError
 from hbcore.pacemaker import tools
-from hbcore.pacemaker.tools import Answer
+from hbcore.pacemaker.tools import ToolResult
 
-HERE = "this machine"  # among corosync's keys, which only root may read
-STATUS = ("crm_mon", "--one-shot", "--output-as=xml")
+LOCAL_HOSTNAME_KEY = "this machine"  # among corosync's keys, which only root may read
+CRM_MON_ARGV = ("crm_mon", "--one-shot", "--output-as=xml")
 
 
-class Picture(Struct, frozen=True):
+class PacemakerSnapshot(Struct, frozen=True):
     """`mon`: crm_mon's XML. `cib`: the cluster information base, with the history of all nodes. `corosync`: its keys
     (corosync-cmapctl(8)) and what corosync-quorumtool(8) says.
     """
@@ -31,48 +31,52 @@ class Picture(Struct, frozen=True):
     corosync: Mapping[str, str]
 
 
-async def look() -> Picture:
+async def capture() -> PacemakerSnapshot:
     """Raises ControlError pcmk-stopped, pcmk-not-permitted or pcmk-unreadable."""
-    mon, cib, votes, keys, links = await asyncio.gather(
-        tools.run(*STATUS), tools.run("cibadmin", "--query"), tools.run("corosync-quorumtool", "-s"),
-        tools.run("corosync-cmapctl"), link_statistics(),
+    mon, cib, quorum, cmap, link_stats = await asyncio.gather(
+        tools.run(*CRM_MON_ARGV), tools.run("cibadmin", "--query"), tools.run("corosync-quorumtool", "-s"),
+        tools.run("corosync-cmapctl"), fetch_link_stats(),
     )  # fmt: skip
-    told, configured = _read(mon), _read(cib)
-    if told.find("nodes/node") is None:
+    mon_xml, cib_xml = _parse_result(mon), _parse_result(cib)
+    if mon_xml.find("nodes/node") is None:
         raise ControlError("pcmk-stopped", said="it knows no nodes")
-    here = {HERE: os.uname().nodename}
-    return Picture(told, configured, {**here, **facts(votes.out, ":"), **facts(keys.out), **links})
+    hostname = {LOCAL_HOSTNAME_KEY: os.uname().nodename}
+    return PacemakerSnapshot(
+        mon_xml,
+        cib_xml,
+        {**hostname, **parse_key_values(quorum.stdout, ":"), **parse_key_values(cmap.stdout), **link_stats},
+    )
 
 
-async def link_statistics() -> dict[str, str]:
+async def fetch_link_stats() -> dict[str, str]:
     """Of knet, corosync's transport. Empty for the older ones, which keep none. Raises ControlError pcmk-stopped."""
-    answer = await tools.run("corosync-cmapctl", "-m", "stats", "stats.knet.node")
-    if "CS_ERR_LIBRARY" in answer.err:  # nothing answers; CS_ERR_ACCESS: corosync answers root only
-        raise ControlError("pcmk-stopped", said=answer.complaint)
-    return facts(answer.out)
+    result = await tools.run("corosync-cmapctl", "-m", "stats", "stats.knet.node")
+    if "CS_ERR_LIBRARY" in result.stderr:  # nothing answers; CS_ERR_ACCESS: corosync answers root only
+        raise ControlError("pcmk-stopped", said=result.error_text)
+    return parse_key_values(result.stdout)
 
 
-def facts(text: str, separator: str = "=") -> dict[str, str]:
+def parse_key_values(text: str, separator: str = "=") -> dict[str, str]:
     """`NAME (type) = VALUE` or `NAME: VALUE` lines."""
     pairs = (line.partition(separator) for line in text.splitlines())
-    return {name.partition(" (")[0].strip(): value.strip() for name, found, value in pairs if found}
+    return {name.partition(" (")[0].strip(): value.strip() for name, delimiter, value in pairs if delimiter}
 
 
-def permitted() -> bool:
+def has_cluster_access() -> bool:
     """Whether Pacemaker answers this user at all. To others its tools say that it does not run."""
     try:
-        members = grp.getgrnam("haclient").gr_gid
+        haclient_gid = grp.getgrnam("haclient").gr_gid
     except KeyError:
         return True
-    return os.geteuid() == 0 or members in (os.getegid(), *os.getgroups())
+    return os.geteuid() == 0 or haclient_gid in (os.getegid(), *os.getgroups())
 
 
-def _read(answer: Answer) -> Element:
-    if answer.code == tools.NOT_PERMITTED or (answer.code and not permitted()):
+def _parse_result(result: ToolResult) -> Element:
+    if result.exit_code == tools.EXIT_NOT_PERMITTED or (result.exit_code and not has_cluster_access()):
         raise ControlError("pcmk-not-permitted")
-    if answer.code:
-        raise ControlError("pcmk-stopped", said=answer.complaint)
-    found = tools.parsed(answer.out)
-    if found is None:
+    if result.exit_code:
+        raise ControlError("pcmk-stopped", said=result.error_text)
+    root = tools.parse_xml(result.stdout)
+    if root is None:
         raise ControlError("pcmk-unreadable")
-    return found
+    return root

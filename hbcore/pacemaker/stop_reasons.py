@@ -17,110 +17,118 @@ from hbcore.api.schema import Message
 from hbcore.messages.coded_text import coded, join_reasons
 from hbcore.messages.time_format import format_iso_datetime
 from hbcore.pacemaker.cib import constraints
-from hbcore.pacemaker.cib.constraints import Bond, Place
-from hbcore.pacemaker.history import Operation
-from hbcore.pacemaker.snapshot import Picture
+from hbcore.pacemaker.cib.constraints import LocationConstraint, ResourceDependency
+from hbcore.pacemaker.history import OperationRecord
+from hbcore.pacemaker.snapshot import PacemakerSnapshot
 
-NO = ("false", "off", "no", "n", "0")  # crm_is_true() of Pacemaker knows these, too
-NOT_CONFIGURED = "6"  # an OCF agent's result: its parameters are wrong, on whatever node
+FALSE_VALUES = ("false", "off", "no", "n", "0")  # crm_is_true() of Pacemaker knows these, too
+OCF_ERR_CONFIGURED = "6"  # an OCF agent's result: its parameters are wrong, on whatever node
 
 
-class Causes(Struct, frozen=True):
+class StopCauses(Struct, frozen=True):
     """`everywhere`: what keeps all resources from running. `nodes`: by name, why it can run nothing, "" where it can.
     `places`: by resource. `fails`: (resource, node) -> whether it failed there too often to be tried again.
     `said`: (resource, node) -> what the last failure was. `wrong`: resource -> why no node can ever start it.
     `stopped`: those that a person stopped. `active`: names of resources, groups and clones that run.
     """
 
-    everywhere: Message | None
-    nodes: Mapping[str, str]
-    places: Mapping[str, list[Place]]
+    cluster_blocker: Message | None
+    node_blockers: Mapping[str, str]
+    locations: Mapping[str, list[LocationConstraint]]
     symmetric: bool
-    fails: Mapping[tuple[str, str], bool]
-    said: Mapping[tuple[str, str], str]
-    wrong: Mapping[str, str]
+    threshold_reached: Mapping[tuple[str, str], bool]
+    last_failures: Mapping[tuple[str, str], str]
+    config_errors: Mapping[str, str]
     stopped: frozenset[str]
     unmanaged: frozenset[str]
-    bonds: Sequence[Bond]
-    tickets: Mapping[str, list[str]]
+    dependencies: Sequence[ResourceDependency]
+    missing_tickets: Mapping[str, list[str]]
     active: frozenset[str]
 
 
-def why_stopped(causes: Causes, names: Sequence[str], after: str = "") -> Message:
+def explain_stopped(causes: StopCauses, names: Sequence[str], predecessor: str = "") -> Message:
     """`names`: of the resource and of the group, clone or bundle that it is in, the outermost last. `after`: the member
     of its group that starts before it, where that does not run.
     """
-    if causes.everywhere is not None:
-        return causes.everywhere
+    if causes.cluster_blocker is not None:
+        return causes.cluster_blocker
     for name in names:
         if name in causes.stopped:
-            member = name == names[0] and len(names) > 1
-            return make_message("pcmk-why-stopped-member" if member else "pcmk-why-stopped", name=name)
+            is_member = name == names[0] and len(names) > 1
+            return make_message("pcmk-why-stopped-member" if is_member else "pcmk-why-stopped", name=name)
         if name in causes.unmanaged:
             return make_message("pcmk-why-unmanaged", name=name)
-        if lacking := causes.tickets.get(name):
-            return make_message("pcmk-why-ticket", tickets=", ".join(lacking))
-        if name in causes.wrong:
-            return make_message("pcmk-why-wrong", name=name, why=causes.wrong[name])
-    if after:
-        return make_message("pcmk-why-after", other=after)
-    against = {node: _against(causes, names, node) for node in causes.nodes}
-    if against and all(against.values()):
-        text = join_reasons(reason for reason in against.values() if reason)
-        failed = next((name for name in names for node in causes.nodes if causes.fails.get((name, node))), "")
+        if missing := causes.missing_tickets.get(name):
+            return make_message("pcmk-why-ticket", tickets=", ".join(missing))
+        if name in causes.config_errors:
+            return make_message("pcmk-why-wrong", name=name, why=causes.config_errors[name])
+    if predecessor:
+        return make_message("pcmk-why-after", other=predecessor)
+    blockers = {node: _find_node_blocker(causes, names, node) for node in causes.node_blockers}
+    if blockers and all(blockers.values()):
+        text = join_reasons(reason for reason in blockers.values() if reason)
+        failed = next(
+            (name for name in names for node in causes.node_blockers if causes.threshold_reached.get((name, node))), ""
+        )
         return make_message("pcmk-why-nowhere-failed" if failed else "pcmk-why-nowhere", reasons=text, name=failed)
-    for bond in causes.bonds:
-        if bond.resource in names and bond.other not in causes.active:
-            return make_message("pcmk-why-needs", other=bond.other)
-    failures = [(node, why) for (name, node), why in causes.said.items() if name in names]
+    for dependency in causes.dependencies:
+        if dependency.resource in names and dependency.requires not in causes.active:
+            return make_message("pcmk-why-needs", other=dependency.requires)
+    failures = [(node, reason) for (name, node), reason in causes.last_failures.items() if name in names]
     if failures:
         return make_message("pcmk-why-failed", node=failures[-1][0], why=failures[-1][1], name=names[0])
     return make_message("pcmk-why-unknown")
 
 
-def _against(causes: Causes, names: Sequence[str], node: str) -> str:
+def _find_node_blocker(causes: StopCauses, names: Sequence[str], node: str) -> str:
     """Why none of `names` can run on that node, "" where nothing is known to stand against it."""
-    if causes.nodes[node]:
-        return coded(causes.nodes[node], node=node)
+    if causes.node_blockers[node]:
+        return coded(causes.node_blockers[node], node=node)
     for name in names:
-        if causes.fails.get((name, node)):
-            return coded("pcmk-not-failed", node=node, why=causes.said.get((name, node), coded("pcmk-failed-somehow")))
-    found = [place for name in names for place in causes.places.get(name, ()) if place.node == node]
-    for place in found:
-        if place.score == -inf and not place.role:
-            until = format_iso_datetime(place.until)[:16] if place.until else ""
-            return coded("pcmk-not-banned-until" if until else "pcmk-not-banned", node=node, id=place.id, until=until)
-    if not causes.symmetric and not any(place.score > 0 for place in found):
+        if causes.threshold_reached.get((name, node)):
+            return coded(
+                "pcmk-not-failed", node=node, why=causes.last_failures.get((name, node), coded("pcmk-failed-somehow"))
+            )
+    locations = [location for name in names for location in causes.locations.get(name, ()) if location.node == node]
+    for location in locations:
+        if location.score == -inf and not location.role:
+            until = format_iso_datetime(location.until)[:16] if location.until else ""
+            return coded(
+                "pcmk-not-banned-until" if until else "pcmk-not-banned", node=node, id=location.id, until=until
+            )
+    if not causes.symmetric and not any(location.score > 0 for location in locations):
         return coded("pcmk-not-allowed", node=node)
     return ""
 
 
-def causes_of(picture: Picture, operations: Sequence[Operation]) -> Causes:
-    mon, cib = picture.mon, picture.cib
-    places: dict[str, list[Place]] = {}
-    for place in constraints.places(cib):
-        places.setdefault(place.resource, []).append(place)
-    failed = {(one.resource, one.node): one.why for one in operations if one.end == "failed"}
+def collect_stop_causes(snapshot: PacemakerSnapshot, operations: Sequence[OperationRecord]) -> StopCauses:
+    mon, cib = snapshot.mon, snapshot.cib
+    locations: dict[str, list[LocationConstraint]] = {}
+    for location in constraints.parse_locations(cib):
+        locations.setdefault(location.resource, []).append(location)
+    last_failures = {(op.resource, op.node): op.reason for op in operations if op.outcome == "failed"}
     options = mon.find("summary/cluster_options")
-    return Causes(
-        everywhere=everywhere(picture),
-        nodes={node.get("name", ""): _unfit(node) for node in mon.iterfind("nodes/node")},
-        places=places,
+    return StopCauses(
+        cluster_blocker=find_cluster_blocker(snapshot),
+        node_blockers={node.get("name", ""): _get_node_blocker_code(node) for node in mon.iterfind("nodes/node")},
+        locations=locations,
         symmetric=options is None or options.get("symmetric-cluster", "true") == "true",
-        fails=dict(_fails(mon)),
-        said=failed,
-        wrong={one.resource: one.why for one in operations if one.end == "failed" and one.result == NOT_CONFIGURED},
-        stopped=frozenset(_with_meta(cib, "target-role", "stopped")),
-        unmanaged=frozenset(_with_meta(cib, "is-managed", *NO)),
-        bonds=list(constraints.bonds(cib)),
-        tickets=constraints.tickets(cib),
-        active=frozenset(_active(mon)),
+        threshold_reached=dict(_parse_failure_thresholds(mon)),
+        last_failures=last_failures,
+        config_errors={
+            op.resource: op.reason for op in operations if op.outcome == "failed" and op.exit_code == OCF_ERR_CONFIGURED
+        },
+        stopped=frozenset(_find_ids_with_meta(cib, "target-role", "stopped")),
+        unmanaged=frozenset(_find_ids_with_meta(cib, "is-managed", *FALSE_VALUES)),
+        dependencies=list(constraints.parse_dependencies(cib)),
+        missing_tickets=constraints.find_missing_tickets(cib),
+        active=frozenset(_list_active_ids(mon)),
     )
 
 
-def everywhere(picture: Picture) -> Message | None:
+def find_cluster_blocker(snapshot: PacemakerSnapshot) -> Message | None:
     """What keeps the cluster from starting anything."""
-    mon, cib = picture.mon, picture.cib
+    mon, cib = snapshot.mon, snapshot.cib
     dc, options = mon.find("summary/current_dc"), mon.find("summary/cluster_options")
     if dc is None or dc.get("present") != "true":
         return make_message("pcmk-why-no-dc")
@@ -128,37 +136,37 @@ def everywhere(picture: Picture) -> Message | None:
         return None
     if dc.get("with_quorum") != "true" and options.get("no-quorum-policy") != "ignore":
         return make_message("pcmk-why-no-quorum")
-    devices = cib.find("configuration/resources//primitive[@class='stonith']")
-    if options.get("stonith-enabled") == "true" and devices is None and cib.get("have-watchdog") != "1":
+    fence_device = cib.find("configuration/resources//primitive[@class='stonith']")
+    if options.get("stonith-enabled") == "true" and fence_device is None and cib.get("have-watchdog") != "1":
         return make_message("pcmk-why-no-device")
     if options.get("stop-all-resources") == "true":
         return make_message("pcmk-why-stop-all")
     return make_message("pcmk-why-maintenance") if options.get("maintenance-mode") == "true" else None
 
 
-def _unfit(node: Element) -> str:
+def _get_node_blocker_code(node: Element) -> str:
     """A code for `words` that names the node, "" where it can run resources."""
-    on = {key for key, value in node.items() if value == "true"}
-    for code, holds in (
-        ("pcmk-not-unclean", "unclean" in on), ("pcmk-not-offline", "online" not in on),
-        ("pcmk-not-joined", "pending" in on), ("pcmk-not-leaving", "shutdown" in on),
-        ("pcmk-not-maintained", "maintenance" in on), ("pcmk-not-standby", bool(on & {"standby", "standby_onfail"})),
+    flags = {key for key, value in node.items() if value == "true"}
+    for code, applies in (
+        ("pcmk-not-unclean", "unclean" in flags), ("pcmk-not-offline", "online" not in flags),
+        ("pcmk-not-joined", "pending" in flags), ("pcmk-not-leaving", "shutdown" in flags),
+        ("pcmk-not-maintained", "maintenance" in flags), ("pcmk-not-standby", bool(flags & {"standby", "standby_onfail"})),
         ("pcmk-not-healthy", node.get("health") == "red"),
     ):  # fmt: skip
-        if holds:
+        if applies:
             return code
     return ""
 
 
-def _fails(mon: Element) -> Iterator[tuple[tuple[str, str], bool]]:
+def _parse_failure_thresholds(mon: Element) -> Iterator[tuple[tuple[str, str], bool]]:
     for node in mon.iterfind("node_history/node"):
-        for one in node.iterfind("resource_history"):
-            count = constraints.number(one.get("fail-count", "0"))
-            most = constraints.number(one.get("migration-threshold", "INFINITY"))
-            yield (bare(one.get("id", "")), node.get("name", "")), count >= most > 0
+        for entry in node.iterfind("resource_history"):
+            count = constraints.parse_score(entry.get("fail-count", "0"))
+            threshold = constraints.parse_score(entry.get("migration-threshold", "INFINITY"))
+            yield (strip_clone_suffix(entry.get("id", "")), node.get("name", "")), count >= threshold > 0
 
 
-def _with_meta(cib: Element, name: str, *values: str) -> Iterator[str]:
+def _find_ids_with_meta(cib: Element, name: str, *values: str) -> Iterator[str]:
     """Names of resources, groups and clones whose own meta attribute has one of these values, whatever their case."""
     for item in cib.iterfind("configuration/resources//*[meta_attributes]"):
         for pair in item.iterfind(f"meta_attributes/nvpair[@name='{name}']"):
@@ -166,14 +174,18 @@ def _with_meta(cib: Element, name: str, *values: str) -> Iterator[str]:
                 yield item.get("id", "")
 
 
-def _active(mon: Element) -> Iterator[str]:
+def _list_active_ids(mon: Element) -> Iterator[str]:
     for item in mon.iterfind("resources/*"):
-        parts = [bare(part.get("id", "")) for part in item.iter("resource") if part.get("active") == "true"]
-        yield from parts
-        if parts:
+        members = [
+            strip_clone_suffix(member.get("id", ""))
+            for member in item.iter("resource")
+            if member.get("active") == "true"
+        ]
+        yield from members
+        if members:
             yield item.get("id", "")
 
 
-def bare(name: str) -> str:
+def strip_clone_suffix(name: str) -> str:
     """Of an instance of a clone, the resource: `db:1` is one of `db`."""
     return name.partition(":")[0]

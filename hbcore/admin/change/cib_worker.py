@@ -45,9 +45,11 @@ async def answer(params: msgspec.Struct) -> Any:
         case InventoryParams():  # only this node: there is no channel to the others
             return [inventory.here(os.uname().nodename, cib.PLACES.config_dir)]
         case AgentsParams(kind=kind, fencing=wanted):
-            return await (fence_agents.names() if wanted else offline_agents.names(kind))
+            return await (fence_agents.list_agents() if wanted else offline_agents.names(kind))
         case AgentParams(name=name):
-            return await (fence_agents.described if name.startswith(fence_agents.CLASS) else offline_agents.show)(name)
+            return await (
+                fence_agents.describe_agent if name.startswith(fence_agents.CLASS_PREFIX) else offline_agents.show
+            )(name)
     raise ControlError("pcmk-no-order")
 
 

@@ -13,170 +13,199 @@ from xml.etree.ElementTree import Element, SubElement
 from msgspec import Struct
 
 from hbcore.messages import format_message
-from hbcore.pacemaker.cib.constraints import MOVED, number
+from hbcore.pacemaker.cib.constraints import MOVE_ID_PREFIX, parse_score
 
-CONSTRAINTS = "configuration/constraints"
-HOME = "home"
-HOME_SCORE = "100"
-NAMING = {  # attributes that name a resource or group, by element; all others are constraints
+CONSTRAINTS_PATH = "configuration/constraints"
+PREFERRED_NODE = "home"
+PREFERRED_NODE_SCORE = "100"
+REFERENCE_ATTRS = {  # attributes that name a resource or group, by element; all others are constraints
     "resource_ref": ("id",), "obj_ref": ("id",), "acl_permission": ("reference",),
 }  # fmt: skip
-CONSTRAINT_NAMING = ("rsc", "with-rsc", "first", "then")
+CONSTRAINT_REF_ATTRS = ("rsc", "with-rsc", "first", "then")
 
 
-class Kind(Struct, frozen=True):
+class ConstraintForm(Struct, frozen=True):
     """`mine`, `other`: the attributes of `tag` that name the group and the other one. `fixed`: attributes that the rule
     must have. `usual`: default values that it may state.
     """
 
     tag: str
-    mine: str
-    other: str
-    fixed: Mapping[str, str]
-    usual: Mapping[str, str]
+    subject_attr: str
+    other_attr: str
+    required: Mapping[str, str]
+    defaults: Mapping[str, str]
 
 
-KINDS = {  # by option of `hbctl group`
-    "starts-after": Kind("rsc_order", "then", "first", {}, {"kind": "Mandatory", "symmetrical": "true",
+RELATION_FORMS = {  # by option of `hbctl group`
+    "starts-after": ConstraintForm("rsc_order", "then", "first", {}, {"kind": "Mandatory", "symmetrical": "true",
                                                             "first-action": "start", "then-action": "start"}),
-    "runs-with": Kind("rsc_colocation", "rsc", "with-rsc", {"score": "INFINITY"}, {}),
-    "never-with": Kind("rsc_colocation", "rsc", "with-rsc", {"score": "-INFINITY"}, {}),
+    "runs-with": ConstraintForm("rsc_colocation", "rsc", "with-rsc", {"score": "INFINITY"}, {}),
+    "never-with": ConstraintForm("rsc_colocation", "rsc", "with-rsc", {"score": "-INFINITY"}, {}),
 }  # fmt: skip
 
 
-def read(cib: Element, group: str) -> dict[str, list[str]]:
+def read_relations(cib: Element, group: str) -> dict[str, list[str]]:
     """By kind, the other groups; HOME: the node that it prefers."""
-    found: dict[str, list[str]] = {name: [] for name in (*KINDS, HOME)}
-    for one in cib.iterfind(f"{CONSTRAINTS}/*"):
-        name = _kind_of(one)
-        if name and one.get(KINDS[name].mine) == group:
-            found[name].append(one.get(KINDS[name].other, ""))
-    found[HOME] = [one.get("node", "") for one in _homes(cib, group)[:1]]
-    return found
+    relations: dict[str, list[str]] = {relation: [] for relation in (*RELATION_FORMS, PREFERRED_NODE)}
+    for constraint in cib.iterfind(f"{CONSTRAINTS_PATH}/*"):
+        relation = _classify_constraint(constraint)
+        if relation and constraint.get(RELATION_FORMS[relation].subject_attr) == group:
+            relations[relation].append(constraint.get(RELATION_FORMS[relation].other_attr, ""))
+    relations[PREFERRED_NODE] = [constraint.get("node", "") for constraint in _list_node_preferences(cib, group)[:1]]
+    return relations
 
 
-def write(cib: Element, group: str, name: str, others: Sequence[str]) -> None:
+def write_relations(cib: Element, group: str, relation: str, others: Sequence[str]) -> None:
     """Of this kind it has these rules then. Those that it had already stay as they are."""
-    place = cib.find(CONSTRAINTS)
-    assert place is not None, "every configuration has that part"
-    if name == HOME:
-        _write_home(cib, place, group, others[0] if others else "")
+    section = cib.find(CONSTRAINTS_PATH)
+    assert section is not None, "every configuration has that part"
+    if relation == PREFERRED_NODE:
+        _write_preferred_node(cib, section, group, others[0] if others else "")
         return
-    kind = KINDS[name]
-    left = list(others)
-    for one in list(place):
-        if _kind_of(one) != name or one.get(kind.mine) != group:
+    form = RELATION_FORMS[relation]
+    to_add = list(others)
+    for constraint in list(section):
+        if _classify_constraint(constraint) != relation or constraint.get(form.subject_attr) != group:
             continue
-        if one.get(kind.other) in left:
-            left.remove(one.get(kind.other, ""))
+        if constraint.get(form.other_attr) in to_add:
+            to_add.remove(constraint.get(form.other_attr, ""))
         else:
-            place.remove(one)
-    for other in left:
-        given = {kind.mine: group, kind.other: other, **kind.fixed}
-        SubElement(place, kind.tag, {"id": f"{group}-{name}-{other}", **given})
+            section.remove(constraint)
+    for other in to_add:
+        attrs = {form.subject_attr: group, form.other_attr: other, **form.required}
+        SubElement(section, form.tag, {"id": f"{group}-{relation}-{other}", **attrs})
 
 
-def sentences(cib: Element) -> dict[str, list[str]]:
+def describe_constraints(cib: Element) -> dict[str, list[str]]:
     """Every rule once, by the resource or group that it is about first."""
-    found: dict[str, list[str]] = {}
-    for one in cib.iterfind(f"{CONSTRAINTS}/*"):
-        name = _kind_of(one)
-        if name:
-            group, other = one.get(KINDS[name].mine, ""), one.get(KINDS[name].other, "")
-            found.setdefault(group, []).append(format_message(f"pcmk-rule-{name}", group=group, other=other))
-        elif _is_home(one):
-            text = format_message("pcmk-rule-home", group=one.get("rsc"), other=one.get("node"))
-            found.setdefault(one.get("rsc", ""), []).append(text)
-        elif about := list(_about(one)):
-            text = format_message("pcmk-rule-other", id=one.get("id"), names=", ".join(dict.fromkeys(about)))
-            found.setdefault(about[0], []).append(text)
+    descriptions: dict[str, list[str]] = {}
+    for constraint in cib.iterfind(f"{CONSTRAINTS_PATH}/*"):
+        relation = _classify_constraint(constraint)
+        if relation:
+            group, other = (
+                constraint.get(RELATION_FORMS[relation].subject_attr, ""),
+                constraint.get(RELATION_FORMS[relation].other_attr, ""),
+            )
+            descriptions.setdefault(group, []).append(format_message(f"pcmk-rule-{relation}", group=group, other=other))
+        elif _is_node_preference(constraint):
+            text = format_message("pcmk-rule-home", group=constraint.get("rsc"), other=constraint.get("node"))
+            descriptions.setdefault(constraint.get("rsc", ""), []).append(text)
+        elif resources := list(_list_references(constraint)):
+            text = format_message("pcmk-rule-other", id=constraint.get("id"), names=", ".join(dict.fromkeys(resources)))
+            descriptions.setdefault(resources[0], []).append(text)
     for level in cib.iterfind("configuration/fencing-topology/fencing-level"):
         for device in level.get("devices", "").split(","):
-            found.setdefault(device, []).append(format_message("pcmk-rule-level", id=level.get("id"), device=device))
-    return found
+            descriptions.setdefault(device, []).append(
+                format_message("pcmk-rule-level", id=level.get("id"), device=device)
+            )
+    return descriptions
 
 
-def rename(cib: Element, old: str, new: str) -> None:
+def rename_references(cib: Element, old: str, new: str) -> None:
     """Wherever the configuration names it."""
-    for one in cib.iterfind("configuration//*"):
-        for attribute in _naming(one):
-            if one.get(attribute) == old:
-                one.set(attribute, new)
-    _change_devices(cib, old, new)
+    for element in cib.iterfind("configuration//*"):
+        for attribute in _get_reference_attrs(element):
+            if element.get(attribute) == old:
+                element.set(attribute, new)
+    _replace_fence_device(cib, old, new)
 
 
-def forget(cib: Element, gone: str) -> None:
+def remove_references(cib: Element, name: str) -> None:
     """Without what is about a deleted resource or group: Pacemaker refuses to name something unknown."""
-    for path in (CONSTRAINTS, "configuration/tags"):
-        place = cib.find(path)
-        for rule in list(place) if place is not None else ():
-            lists = rule.findall("resource_set") if path == CONSTRAINTS else [rule]
-            for part in lists:
-                for one in list(part):
-                    if one.get("id") == gone and one.tag in NAMING:
-                        part.remove(one)
-            emptied = bool(lists) and not any(one.tag in NAMING for part in lists for one in part)
-            if place is not None and (emptied or gone in [rule.get(attribute) for attribute in CONSTRAINT_NAMING]):
-                place.remove(rule)
-    _change_devices(cib, gone, "")
+    for path in (CONSTRAINTS_PATH, "configuration/tags"):
+        section = cib.find(path)
+        for entry in list(section) if section is not None else ():
+            containers = entry.findall("resource_set") if path == CONSTRAINTS_PATH else [entry]
+            for container in containers:
+                for reference in list(container):
+                    if reference.get("id") == name and reference.tag in REFERENCE_ATTRS:
+                        container.remove(reference)
+            emptied = bool(containers) and not any(
+                reference.tag in REFERENCE_ATTRS for container in containers for reference in container
+            )
+            if section is not None and (
+                emptied or name in [entry.get(attribute) for attribute in CONSTRAINT_REF_ATTRS]
+            ):
+                section.remove(entry)
+    _replace_fence_device(cib, name, "")
 
 
-def _change_devices(cib: Element, old: str, new: str) -> None:
+def _replace_fence_device(cib: Element, old: str, new: str) -> None:
     """In the levels of fencing; one without a device goes."""
     topology = cib.find("configuration/fencing-topology")
     for level in list(topology) if topology is not None else ():
         devices = level.get("devices", "").split(",")
         if old in devices:
-            left = [new if one == old else one for one in devices if new or one != old]
-            level.set("devices", ",".join(left))
-            if not left and topology is not None:
+            remaining = [new if device == old else device for device in devices if new or device != old]
+            level.set("devices", ",".join(remaining))
+            if not remaining and topology is not None:
                 topology.remove(level)
 
 
-def _naming(one: Element) -> Sequence[str]:
-    return NAMING.get(one.tag, CONSTRAINT_NAMING)
+def _get_reference_attrs(element: Element) -> Sequence[str]:
+    return REFERENCE_ATTRS.get(element.tag, CONSTRAINT_REF_ATTRS)
 
 
-def _about(one: Element) -> Iterator[str]:
+def _list_references(constraint: Element) -> Iterator[str]:
     """The resources and groups that a constraint names."""
-    for part in one.iter():
-        yield from (name for attribute in _naming(part) if (name := part.get(attribute)))
+    for element in constraint.iter():
+        yield from (name for attribute in _get_reference_attrs(element) if (name := element.get(attribute)))
 
 
-def _kind_of(one: Element) -> str:
+def _classify_constraint(constraint: Element) -> str:
     """The name of its plain form, "" where it has more to it."""
-    for name, kind in KINDS.items():
-        if one.tag != kind.tag or len(one) or not one.get(kind.mine) or not one.get(kind.other):
+    for relation, form in RELATION_FORMS.items():
+        if (
+            constraint.tag != form.tag
+            or len(constraint)
+            or not constraint.get(form.subject_attr)
+            or not constraint.get(form.other_attr)
+        ):
             continue
-        more = {key: value for key, value in one.items() if key not in ("id", kind.mine, kind.other)}
-        known = {**kind.usual, **kind.fixed}
-        if kind.fixed.keys() <= more.keys() and all(known.get(key) == value for key, value in more.items()):
-            return name
+        extra_attrs = {
+            key: value for key, value in constraint.items() if key not in ("id", form.subject_attr, form.other_attr)
+        }
+        allowed = {**form.defaults, **form.required}
+        if form.required.keys() <= extra_attrs.keys() and all(
+            allowed.get(key) == value for key, value in extra_attrs.items()
+        ):
+            return relation
     return ""
 
 
-def _is_home(one: Element) -> bool:
+def _is_node_preference(constraint: Element) -> bool:
     """It likes a node, for no role in particular. Moves have rules of their own."""
-    plain = set(one.keys()) <= {"id", "rsc", "node", "score"} and not one.get("id", "").startswith(MOVED)
-    return one.tag == "rsc_location" and plain and bool(one.get("rsc")) and number(one.get("score", "")) > 0
+    plain = set(constraint.keys()) <= {"id", "rsc", "node", "score"} and not constraint.get("id", "").startswith(
+        MOVE_ID_PREFIX
+    )
+    return (
+        constraint.tag == "rsc_location"
+        and plain
+        and bool(constraint.get("rsc"))
+        and parse_score(constraint.get("score", "")) > 0
+    )
 
 
-def _homes(cib: Element, group: str) -> list[Element]:
+def _list_node_preferences(cib: Element, group: str) -> list[Element]:
     """The rules by which it likes nodes, that for the node that it likes most first."""
-    liked = [one for one in cib.iterfind(f"{CONSTRAINTS}/rsc_location") if _is_home(one) and one.get("rsc") == group]
-    return sorted(liked, key=lambda one: -number(one.get("score", "")))
+    preferences = [
+        constraint
+        for constraint in cib.iterfind(f"{CONSTRAINTS_PATH}/rsc_location")
+        if _is_node_preference(constraint) and constraint.get("rsc") == group
+    ]
+    return sorted(preferences, key=lambda constraint: -parse_score(constraint.get("score", "")))
 
 
-def _write_home(cib: Element, place: Element, group: str, node: str) -> None:
+def _write_preferred_node(cib: Element, section: Element, group: str, node: str) -> None:
     """The next best node keeps its place, or changes it with the new home."""
-    liked = _homes(cib, group)
-    if not liked and node:
-        given = {"id": f"{group}-{HOME}", "rsc": group, "node": node, "score": HOME_SCORE}
-        SubElement(place, "rsc_location", given)
-    elif liked and not node:
-        place.remove(liked[0])
-    elif liked:
-        for one in liked[1:]:
-            if one.get("node") == node:
-                one.set("node", liked[0].get("node", ""))
-        liked[0].set("node", node)
+    preferences = _list_node_preferences(cib, group)
+    if not preferences and node:
+        attrs = {"id": f"{group}-{PREFERRED_NODE}", "rsc": group, "node": node, "score": PREFERRED_NODE_SCORE}
+        SubElement(section, "rsc_location", attrs)
+    elif preferences and not node:
+        section.remove(preferences[0])
+    elif preferences:
+        for constraint in preferences[1:]:
+            if constraint.get("node") == node:
+                constraint.set("node", preferences[0].get("node", ""))
+        preferences[0].set("node", node)

@@ -13,11 +13,11 @@ from xml.etree.ElementTree import Element
 
 from msgspec import Struct
 
-ITEMS = ("primitive", "group", "clone", "master", "bundle")  # what a rule can be about
-MOVED, BANNED = "cli-prefer-", "cli-ban-"  # ids of what crm_resource --move and --ban leave behind
+RESOURCE_TAGS = ("primitive", "group", "clone", "master", "bundle")  # what a rule can be about
+MOVE_ID_PREFIX, BAN_ID_PREFIX = "cli-prefer-", "cli-ban-"  # ids of what crm_resource --move and --ban leave behind
 
 
-class Place(Struct, frozen=True):
+class LocationConstraint(Struct, frozen=True):
     """`score`: -inf keeps it off the node. `until`: ISO 8601, "" for ever. `role`: "" or the only one it is about."""
 
     id: str
@@ -28,31 +28,35 @@ class Place(Struct, frozen=True):
     role: str = ""
 
 
-class Bond(Struct, frozen=True):
+class ResourceDependency(Struct, frozen=True):
     """`resource` needs `other`: there, or before it."""
 
     resource: str
-    other: str
+    requires: str
 
 
-def places(cib: Element) -> Iterator[Place]:
-    resources = [one.get("id", "") for one in cib.iterfind("configuration/resources//*[@id]") if one.tag in ITEMS]
-    for one in cib.iterfind("configuration/constraints/rsc_location"):
-        node, score, until = one.get("node", ""), one.get("score", ""), ""
-        if (rule := one.find("rule")) is not None:
-            if [part.get("operation") for part in rule.iterfind("expression")] != ["eq"]:
+def parse_locations(cib: Element) -> Iterator[LocationConstraint]:
+    resources = [
+        element.get("id", "")
+        for element in cib.iterfind("configuration/resources//*[@id]")
+        if element.tag in RESOURCE_TAGS
+    ]
+    for element in cib.iterfind("configuration/constraints/rsc_location"):
+        node, score, until = element.get("node", ""), element.get("score", ""), ""
+        if (rule := element.find("rule")) is not None:
+            if [expression.get("operation") for expression in rule.iterfind("expression")] != ["eq"]:
                 continue
-            named = rule.find("expression[@attribute='#uname']")
+            uname_test = rule.find("expression[@attribute='#uname']")
             date = rule.find("date_expression")
-            node = named.get("value", "") if named is not None else ""
+            node = uname_test.get("value", "") if uname_test is not None else ""
             score, until = rule.get("score", score), date.get("end", "") if date is not None else ""
-        role = one.get("role", "").removeprefix("Started")  # which is every role
-        named_by = _matching(one.get("rsc-pattern", ""), resources)
-        for name in (*_about(one), *named_by) if node else ():
-            yield Place(one.get("id", ""), name, node, number(score), until, role)
+        role = element.get("role", "").removeprefix("Started")  # which is every role
+        pattern_matches = _match_names(element.get("rsc-pattern", ""), resources)
+        for name in (*_list_resource_ids(element), *pattern_matches) if node else ():
+            yield LocationConstraint(element.get("id", ""), name, node, parse_score(score), until, role)
 
 
-def _matching(pattern: str, names: Iterable[str]) -> list[str]:
+def _match_names(pattern: str, names: Iterable[str]) -> list[str]:
     """An extended regular expression, as regcomp(3) has it; Python reads the usual ones alike."""
     try:
         return [name for name in names if re.search(pattern, name)] if pattern else []
@@ -60,39 +64,41 @@ def _matching(pattern: str, names: Iterable[str]) -> list[str]:
         return []
 
 
-def bonds(cib: Element) -> Iterator[Bond]:
+def parse_dependencies(cib: Element) -> Iterator[ResourceDependency]:
     """Those that keep a resource from starting while the other one does not run."""
-    for one in cib.iterfind("configuration/constraints/rsc_colocation[@rsc]"):
-        if number(one.get("score", "INFINITY")) == inf:
-            yield Bond(one.get("rsc", ""), one.get("with-rsc", ""))
-    for one in cib.iterfind("configuration/constraints/rsc_order[@first]"):
-        if one.get("kind", "Mandatory") == "Mandatory" and number(one.get("score", "INFINITY")) > 0:
-            yield Bond(one.get("then", ""), one.get("first", ""))
+    for constraint in cib.iterfind("configuration/constraints/rsc_colocation[@rsc]"):
+        if parse_score(constraint.get("score", "INFINITY")) == inf:
+            yield ResourceDependency(constraint.get("rsc", ""), constraint.get("with-rsc", ""))
+    for constraint in cib.iterfind("configuration/constraints/rsc_order[@first]"):
+        if constraint.get("kind", "Mandatory") == "Mandatory" and parse_score(constraint.get("score", "INFINITY")) > 0:
+            yield ResourceDependency(constraint.get("then", ""), constraint.get("first", ""))
 
 
-def tickets(cib: Element) -> dict[str, list[str]]:
+def find_missing_tickets(cib: Element) -> dict[str, list[str]]:
     """By resource, the tickets that it needs (booth(8)) and this cluster has not, or holds in standby."""
-    here = {one.get("id", "") for one in cib.iterfind("status/tickets/ticket_state") if held(one)}
-    lacking: dict[str, list[str]] = {}
-    for one in cib.iterfind("configuration/constraints/rsc_ticket"):
-        if (ticket := one.get("ticket", "")) not in here and one.get("rsc-role", "Started") == "Started":
-            for name in _about(one):
-                lacking.setdefault(name, []).append(ticket)
-    return lacking
+    granted = {
+        element.get("id", "") for element in cib.iterfind("status/tickets/ticket_state") if is_ticket_granted(element)
+    }
+    missing: dict[str, list[str]] = {}
+    for element in cib.iterfind("configuration/constraints/rsc_ticket"):
+        if (ticket := element.get("ticket", "")) not in granted and element.get("rsc-role", "Started") == "Started":
+            for name in _list_resource_ids(element):
+                missing.setdefault(name, []).append(ticket)
+    return missing
 
 
-def held(ticket: Element) -> bool:
+def is_ticket_granted(ticket: Element) -> bool:
     """Whether this cluster has that ticket (a `ticket_state`), and may use it."""
     return ticket.get("granted") == "true" and ticket.get("standby", "false") == "false"
 
 
-def _about(constraint: Element) -> Iterator[str]:
+def _list_resource_ids(constraint: Element) -> Iterator[str]:
     """Names of the resources that it is about: one, or those of a set."""
-    references = (one.get("id", "") for one in constraint.iterfind("resource_set/resource_ref"))
+    references = (reference.get("id", "") for reference in constraint.iterfind("resource_set/resource_ref"))
     return filter(None, [constraint.get("rsc", ""), *references])
 
 
-def number(score: str) -> float:
+def parse_score(score: str) -> float:
     """A score as Pacemaker writes it; 1000000 is infinity there."""
     if score.endswith("INFINITY"):
         return -inf if score.startswith("-") else inf

@@ -16,17 +16,17 @@ from msgspec import Struct, field
 from hbcore.api.errors import ControlError
 from hbcore.messages import format_message
 from hbcore.pacemaker.cib import constraint_edit, primitives
-from hbcore.pacemaker.cib.constraints import ITEMS
-from hbcore.pacemaker.cib.primitives import ADDRESS, Wanted
+from hbcore.pacemaker.cib.constraints import RESOURCE_TAGS
+from hbcore.pacemaker.cib.primitives import VIP_AGENT, PrimitiveSpec
 
-RESOURCES = "configuration/resources"
-USUAL = f"{primitives.OPERATION_S}s"
-Advice = Callable[[Wanted], Mapping[str, int]]  # seconds that its agent asks for, by action
-HELD = "-held-by-hbctl"  # the end of the id of what stops something for a while
-_ID = re.compile(r"[A-Za-z_][A-Za-z0-9_.-]*")  # an XML name without a colon
+RESOURCES_PATH = "configuration/resources"
+DEFAULT_OP_TIMEOUT = f"{primitives.DEFAULT_OP_TIMEOUT_S}s"
+TimeoutLookup = Callable[[PrimitiveSpec], Mapping[str, int]]  # seconds that its agent asks for, by action
+HOLD_ID_SUFFIX = "-held-by-hbctl"  # the end of the id of what stops something for a while
+_ID_PATTERN = re.compile(r"[A-Za-z_][A-Za-z0-9_.-]*")  # an XML name without a colon
 
 
-class About(Struct, frozen=True):
+class CibGroupSettings(Struct, frozen=True):
     """Settings of the group itself; None leaves one unchanged. `relations`: by kind, the names of other groups or of a
     node.
     """
@@ -36,7 +36,7 @@ class About(Struct, frozen=True):
     relations: Mapping[str, Sequence[str]] = field(default_factory=dict)
 
 
-class Edit(Struct, frozen=True):
+class CibMemberEdits(Struct, frozen=True):
     """Changes of a group that is there. Its resources are known by their names.
 
     `added`: (name of the resource before it, word), "" for the first place.
@@ -47,236 +47,254 @@ class Edit(Struct, frozen=True):
     added: Sequence[tuple[str, str]] = ()
 
 
-def names(cib: Element) -> list[str]:
+def list_names(cib: Element) -> list[str]:
     """Of all groups, clones, bundles and resources that stand alone."""
-    return [one.get("id", "") for one in cib.iterfind(f"{RESOURCES}/*") if one.tag in ITEMS]
+    return [element.get("id", "") for element in cib.iterfind(f"{RESOURCES_PATH}/*") if element.tag in RESOURCE_TAGS]
 
 
-def group_of_resource(cib: Element) -> dict[str, str]:
-    return {member: name for name in names(cib) for member in members(cib, name)}
+def map_resources_to_groups(cib: Element) -> dict[str, str]:
+    return {member: name for name in list_names(cib) for member in get_members(cib, name)}
 
 
-def found(cib: Element, name: str) -> Element:
+def find_element(cib: Element, name: str) -> Element:
     """`name`: one of `names`."""
-    return next(one for one in cib.iterfind(f"{RESOURCES}/*") if one.get("id") == name)
+    return next(element for element in cib.iterfind(f"{RESOURCES_PATH}/*") if element.get("id") == name)
 
 
-def members(cib: Element, name: str) -> dict[str, Wanted]:
+def get_members(cib: Element, name: str) -> dict[str, PrimitiveSpec]:
     """The resources of a group by their names, in the order in which they start."""
-    return {one.get("id", ""): primitives.of(one) for one in found(cib, name).iter("primitive")}
+    return {
+        primitive.get("id", ""): primitives.from_element(primitive)
+        for primitive in find_element(cib, name).iter("primitive")
+    }
 
 
-def add(cib: Element, words: Sequence[str], about: About, advice: Advice) -> str:
+def add(cib: Element, spec_texts: Sequence[str], settings: CibGroupSettings, get_timeouts: TimeoutLookup) -> str:
     """The name of the new group. Raises ControlError for words and names that cannot be."""
-    former = set(cib.iter())
-    wanted = [primitives.parse(word) for word in words]
-    services = [one for one in wanted if one.agent != ADDRESS] or wanted
-    name = _free(cib, services[-1].short) if not about.name else _named(cib, about.name)
-    place = cib.find(RESOURCES)
-    assert place is not None, "every configuration has that part"
-    if len(wanted) == 1:
-        place.append(primitives.element(name, wanted[0], advice(wanted[0])))
+    existing = set(cib.iter())
+    specs = [primitives.parse(text) for text in spec_texts]
+    services = [spec for spec in specs if spec.agent != VIP_AGENT] or specs
+    name = _choose_free_id(cib, services[-1].short_name) if not settings.name else _validate_new_id(cib, settings.name)
+    section = cib.find(RESOURCES_PATH)
+    assert section is not None, "every configuration has that part"
+    if len(specs) == 1:
+        section.append(primitives.build_element(name, specs[0], get_timeouts(specs[0])))
     else:
-        group = SubElement(place, "group", {"id": name})
-        for one in wanted:
-            group.append(_member(cib, name, one, advice))
-    _describe(cib, name, about)
-    _tell_apart(cib, former)
+        group = SubElement(section, "group", {"id": name})
+        for spec in specs:
+            group.append(_build_member(cib, name, spec, get_timeouts))
+    _apply_settings(cib, name, settings)
+    _deduplicate_ids(cib, existing)
     return name
 
 
-def edit(cib: Element, name: str, wanted: Edit, about: About, advice: Advice) -> str:
+def edit(
+    cib: Element, name: str, edits: CibMemberEdits, settings: CibGroupSettings, get_timeouts: TimeoutLookup
+) -> str:
     """The group's name from now on. Raises ControlError as `add`, and where nothing would be left."""
-    former = set(cib.iter())
-    item = found(cib, name)
-    if wanted.added and item.tag == "primitive":
-        name, item = _grouped(cib, item)
+    existing = set(cib.iter())
+    item = find_element(cib, name)
+    if edits.added and item.tag == "primitive":
+        name, item = _wrap_in_group(cib, item)
     group = next(item.iter("group"), None)
-    parts = {one.get("id", ""): one for one in item.iter("primitive")}
-    if len(set(wanted.dropped)) == len(parts) and not wanted.added:
+    members = {primitive.get("id", ""): primitive for primitive in item.iter("primitive")}
+    if len(set(edits.dropped)) == len(members) and not edits.added:
         raise ControlError("group-last-resource", group=name)
     if group is not None:
-        _edit_members(cib, group, parts, wanted, advice)
-    elif wanted.dropped or wanted.added:
+        _edit_members(cib, group, members, edits, get_timeouts)
+    elif edits.dropped or edits.added:
         raise ControlError("pcmk-one-only", group=name)
     else:
-        for member, word in wanted.changed.items():
-            if not _changed(parts[member], primitives.parse(word)):
+        for member, spec_text in edits.changed.items():
+            if not _update_parameters(members[member], primitives.parse(spec_text)):
                 raise ControlError("pcmk-one-only", group=name)
-    if about.name and about.name != name:
+    if settings.name and settings.name != name:
         if item.tag == "primitive":
             raise ControlError("pcmk-one-name", group=name)
-        new_name = _named(cib, about.name)
+        new_name = _validate_new_id(cib, settings.name)
         item.set("id", new_name)
-        constraint_edit.rename(cib, name, new_name)
+        constraint_edit.rename_references(cib, name, new_name)
         name = new_name
-    _describe(cib, name, about)
-    _tell_apart(cib, former)
+    _apply_settings(cib, name, settings)
+    _deduplicate_ids(cib, existing)
     return name
 
 
 def delete(cib: Element, name: str) -> None:
-    item, place = found(cib, name), cib.find(RESOURCES)
-    assert place is not None, "the group stands in it"
-    for one in item.iter():
-        if one.tag in ITEMS:
-            constraint_edit.forget(cib, one.get("id", ""))
-    place.remove(item)
+    item, section = find_element(cib, name), cib.find(RESOURCES_PATH)
+    assert section is not None, "the group stands in it"
+    for element in item.iter():
+        if element.tag in RESOURCE_TAGS:
+            constraint_edit.remove_references(cib, element.get("id", ""))
+    section.remove(item)
 
 
-def hold(cib: Element, name: str, until: str) -> None:
+def hold_stopped(cib: Element, name: str, until: str) -> None:
     """Stop a group or resource for a while. Where nobody lets it go, it starts again at `until` (ISO 8601)."""
-    rule = f"{name}{HELD}"
-    held = SubElement(next(one for one in cib.iter() if one.get("id") == name and one.tag in ITEMS), "meta_attributes")
-    held.attrib |= {"id": rule, "score": "INFINITY"}
-    date = SubElement(held, "rule", {"id": f"{rule}-rule", "score": "INFINITY"})
-    SubElement(date, "date_expression", {"id": f"{rule}-until", "operation": "lt", "end": until})
-    SubElement(held, "nvpair", {"id": f"{rule}-role", "name": "target-role", "value": "Stopped"})
+    hold_id = f"{name}{HOLD_ID_SUFFIX}"
+    meta = SubElement(
+        next(element for element in cib.iter() if element.get("id") == name and element.tag in RESOURCE_TAGS),
+        "meta_attributes",
+    )
+    meta.attrib |= {"id": hold_id, "score": "INFINITY"}
+    date_rule = SubElement(meta, "rule", {"id": f"{hold_id}-rule", "score": "INFINITY"})
+    SubElement(date_rule, "date_expression", {"id": f"{hold_id}-until", "operation": "lt", "end": until})
+    SubElement(meta, "nvpair", {"id": f"{hold_id}-role", "name": "target-role", "value": "Stopped"})
 
 
-def let_go(cib: Element, names: Iterable[str]) -> None:
+def release_holds(cib: Element, names: Iterable[str]) -> None:
     """What `hold` stopped."""
-    ids = [f"{name}{HELD}" for name in names]
+    ids = [f"{name}{HOLD_ID_SUFFIX}" for name in names]
     for item in list(cib.iter()):
-        for one in item.findall("meta_attributes"):
-            if one.get("id") in ids:
-                item.remove(one)
+        for meta in item.findall("meta_attributes"):
+            if meta.get("id") in ids:
+                item.remove(meta)
 
 
-def place_for(cib: Element, name: str, word: str) -> str:
+def choose_predecessor(cib: Element, name: str, spec_text: str) -> str:
     """The resource behind which a new one starts: an address behind the last one, anything else at the end."""
-    parts = members(cib, name)
-    addresses = [member for member, one in parts.items() if one.agent == ADDRESS]
-    if primitives.parse(word).agent == ADDRESS:
+    members = get_members(cib, name)
+    addresses = [member for member, spec in members.items() if spec.agent == VIP_AGENT]
+    if primitives.parse(spec_text).agent == VIP_AGENT:
         return addresses[-1] if addresses else ""
-    return list(parts)[-1]
+    return list(members)[-1]
 
 
-def described(cib: Element) -> dict[str, list[str]]:
+def describe_all(cib: Element) -> dict[str, list[str]]:
     """Each group for people to read: its resources, times that are not Pacemaker's own, and its rules."""
-    rules = constraint_edit.sentences(cib)
-    return {name: [*_lines(found(cib, name), rules)] for name in names(cib)}
+    constraints = constraint_edit.describe_constraints(cib)
+    return {name: [*_describe_group(find_element(cib, name), constraints)] for name in list_names(cib)}
 
 
 # -- parts -------------------------------------------------------------------------------------------------------------
 
 
-def _lines(item: Element, rules: Mapping[str, Sequence[str]]) -> Iterator[str]:
+def _describe_group(item: Element, constraints: Mapping[str, Sequence[str]]) -> Iterator[str]:
     if note := item.get("description"):
         yield f"# {note}"
-    for one in item.iter("primitive"):
-        yield f"{one.get('id')}: {primitives.word(primitives.of(one))}"
-        operations = [op for op in one.iterfind("operations/op") if op.get("timeout", USUAL) != USUAL]
-        times = [f"{op.get('name')} {op.get('timeout')}" for op in operations]
-        if times:
-            yield "    " + format_message("pcmk-times", times=", ".join(times))
-    for one in item.iter():
-        if one.tag in ITEMS:
-            yield from rules.get(one.get("id", ""), ())
+    for element in item.iter("primitive"):
+        yield f"{element.get('id')}: {primitives.format_spec(primitives.from_element(element))}"
+        operations = [
+            op
+            for op in element.iterfind("operations/op")
+            if op.get("timeout", DEFAULT_OP_TIMEOUT) != DEFAULT_OP_TIMEOUT
+        ]
+        timeouts = [f"{op.get('name')} {op.get('timeout')}" for op in operations]
+        if timeouts:
+            yield "    " + format_message("pcmk-times", times=", ".join(timeouts))
+    for element in item.iter():
+        if element.tag in RESOURCE_TAGS:
+            yield from constraints.get(element.get("id", ""), ())
 
 
 def _edit_members(
-    cib: Element, group: Element, parts: Mapping[str, Element], wanted: Edit, advice: Advice
+    cib: Element, group: Element, members: Mapping[str, Element], edits: CibMemberEdits, get_timeouts: TimeoutLookup
 ) -> None:  # fmt: skip
     """First the resources, then their order. `slots`: a key for each place; a replaced resource keeps its place."""
-    name, slots, here = group.get("id", ""), list(parts), dict(parts)
-    gone = {member: primitives.of(parts[member]) for member in wanted.dropped}
+    name, slots, by_slot = group.get("id", ""), list(members), dict(members)
+    dropped = {member: primitives.from_element(members[member]) for member in edits.dropped}
 
-    def new(one: Wanted) -> Element:
-        group.append(_member(cib, name, one, advice))
+    def append_member(spec: PrimitiveSpec) -> Element:
+        group.append(_build_member(cib, name, spec, get_timeouts))
         return group[-1]
 
-    for member, word in wanted.changed.items():
-        one = primitives.parse(word)
-        if not _changed(parts[member], one):  # another agent is another resource
-            here[member] = new(one)
-            _drop(cib, group, parts[member])
-    for number, (after, word) in enumerate(reversed(wanted.added)):  # each is put right behind `after`
-        one = primitives.parse(word)
-        moved = next((member for member, old in gone.items() if old == one), "")  # it stays the same resource
-        gone.pop(moved, None)
-        slots.insert(slots.index(after) + 1 if after else 0, f"+{number}")
-        here[f"+{number}"] = parts[moved] if moved else new(one)
-    for member in gone:
-        _drop(cib, group, parts[member])
-    ordered = [here[slot] for slot in slots if slot not in wanted.dropped]
+    for member, spec_text in edits.changed.items():
+        entry = primitives.parse(spec_text)
+        if not _update_parameters(members[member], entry):  # another agent is another resource
+            by_slot[member] = append_member(entry)
+            _remove_member(cib, group, members[member])
+    for index, (after, spec_text) in enumerate(reversed(edits.added)):  # each is put right behind `after`
+        entry = primitives.parse(spec_text)
+        moved = next(
+            (member for member, old_spec in dropped.items() if old_spec == entry), ""
+        )  # it stays the same resource
+        dropped.pop(moved, None)
+        slots.insert(slots.index(after) + 1 if after else 0, f"+{index}")
+        by_slot[f"+{index}"] = members[moved] if moved else append_member(entry)
+    for member in dropped:
+        _remove_member(cib, group, members[member])
+    ordered = [by_slot[slot] for slot in slots if slot not in edits.dropped]
     if ordered != group.findall("primitive"):
-        place = next(place for place, one in enumerate(group) if one.tag == "primitive")
+        position = next(position for position, entry in enumerate(group) if entry.tag == "primitive")
         for primitive in ordered:
             group.remove(primitive)
         for primitive in reversed(ordered):
-            group.insert(place, primitive)
+            group.insert(position, primitive)
 
 
-def _changed(primitive: Element, wanted: Wanted) -> bool:
+def _update_parameters(primitive: Element, spec: PrimitiveSpec) -> bool:
     """Give it new parameters; False where it has another agent. Raises ControlError where it shares them."""
     if primitives.is_shared(primitive):
         raise ControlError("pcmk-template", name=primitive.get("id"))
-    if primitives.of(primitive).agent != wanted.agent:
+    if primitives.from_element(primitive).agent != spec.agent:
         return False
-    primitives.give(primitive, wanted.parameters)
+    primitives.set_parameters(primitive, spec.parameters)
     return True
 
 
-def _member(cib: Element, group: str, wanted: Wanted, advice: Advice) -> Element:
-    short = "service" if wanted.short == group else wanted.short
-    return primitives.element(_free(cib, f"{group}-{short}"), wanted, advice(wanted))
+def _build_member(cib: Element, group: str, spec: PrimitiveSpec, get_timeouts: TimeoutLookup) -> Element:
+    suffix = "service" if spec.short_name == group else spec.short_name
+    return primitives.build_element(_choose_free_id(cib, f"{group}-{suffix}"), spec, get_timeouts(spec))
 
 
-def _drop(cib: Element, group: Element, member: Element) -> None:
-    constraint_edit.forget(cib, member.get("id", ""))
+def _remove_member(cib: Element, group: Element, member: Element) -> None:
+    constraint_edit.remove_references(cib, member.get("id", ""))
     group.remove(member)
 
 
-def _grouped(cib: Element, alone: Element) -> tuple[str, Element]:
+def _wrap_in_group(cib: Element, primitive: Element) -> tuple[str, Element]:
     """A resource that stood alone, in a group of its own. It runs on, and the rules about it are the group's."""
-    place = cib.find(RESOURCES)
-    assert place is not None, "the resource stands in it"
-    old = alone.get("id", "")
-    group = Element("group", {"id": _free(cib, f"{old}-group")})
-    place.insert(list(place).index(alone), group)
-    place.remove(alone)
-    group.append(alone)
-    constraint_edit.rename(cib, old, group.get("id", ""))
+    section = cib.find(RESOURCES_PATH)
+    assert section is not None, "the resource stands in it"
+    primitive_id = primitive.get("id", "")
+    group = Element("group", {"id": _choose_free_id(cib, f"{primitive_id}-group")})
+    section.insert(list(section).index(primitive), group)
+    section.remove(primitive)
+    group.append(primitive)
+    constraint_edit.rename_references(cib, primitive_id, group.get("id", ""))
     return group.get("id", ""), group
 
 
-def _describe(cib: Element, name: str, about: About) -> None:
-    item = found(cib, name)
-    if about.note:
-        item.set("description", about.note)
-    elif about.note == "":
+def _apply_settings(cib: Element, name: str, settings: CibGroupSettings) -> None:
+    item = find_element(cib, name)
+    if settings.note:
+        item.set("description", settings.note)
+    elif settings.note == "":
         item.attrib.pop("description", None)
-    for kind, others in about.relations.items():
-        constraint_edit.write(cib, name, kind, others)
+    for kind, others in settings.relations.items():
+        constraint_edit.write_relations(cib, name, kind, others)
 
 
-def _named(cib: Element, name: str) -> str:
-    if _ID.fullmatch(name) is None:
+def _validate_new_id(cib: Element, name: str) -> str:
+    if _ID_PATTERN.fullmatch(name) is None:
         raise ControlError("pcmk-name", name=name)
-    if name in _ids(cib.iter()):
+    if name in _collect_ids(cib.iter()):
         raise ControlError("pcmk-name-used", name=name)
     return name
 
 
-def _free(cib: Element, wanted: str) -> str:
+def _choose_free_id(cib: Element, base: str) -> str:
     """A name that nothing in the configuration has yet."""
-    return _unused(wanted if _ID.match(wanted) else f"r-{wanted}", _ids(cib.iter()))
+    return _make_unique(base if _ID_PATTERN.match(base) else f"r-{base}", _collect_ids(cib.iter()))
 
 
-def _unused(wanted: str, used: set[str]) -> str:
-    return next(name for n in range(1, len(used) + 2) if (name := f"{wanted}-{n}" if n > 1 else wanted) not in used)
+def _make_unique(base: str, used: set[str]) -> str:
+    return next(name for n in range(1, len(used) + 2) if (name := f"{base}-{n}" if n > 1 else base) not in used)
 
 
-def _tell_apart(cib: Element, former: set[Element]) -> None:
+def _deduplicate_ids(cib: Element, existing: set[Element]) -> None:
     """Another id for each new parameter, operation and rule whose id something else has."""
-    used = _ids(one for one in cib.iter() if one in former or one.tag in ITEMS)
-    for one in cib.iter():
-        if one not in former and one.tag not in (*ITEMS, *constraint_edit.NAMING) and (wanted := one.get("id")):
-            one.set("id", _unused(wanted, used))
-            used.add(one.get("id", ""))
+    used = _collect_ids(element for element in cib.iter() if element in existing or element.tag in RESOURCE_TAGS)
+    for element in cib.iter():
+        if (
+            element not in existing
+            and element.tag not in (*RESOURCE_TAGS, *constraint_edit.REFERENCE_ATTRS)
+            and (base := element.get("id"))
+        ):
+            element.set("id", _make_unique(base, used))
+            used.add(element.get("id", ""))
 
 
-def _ids(elements: Iterator[Element]) -> set[str]:
+def _collect_ids(elements: Iterator[Element]) -> set[str]:
     """`resource_ref` and the like have the id of what they refer to."""
-    return {one.get("id", "") for one in elements if one.tag not in constraint_edit.NAMING}
+    return {element.get("id", "") for element in elements if element.tag not in constraint_edit.REFERENCE_ATTRS}

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.pacemaker.backend import Backend
+from hbcore.pacemaker.backend import PacemakerBackend
 
 CRM_MON = """#!/bin/sh
 cd "${0%/*}"
@@ -33,12 +33,12 @@ async def test_an_older_look_that_ends_last_changes_nothing(tmp_path: Path, monk
         (tmp_path / "delay").write_text(f"{delay}\n")
 
     cluster("first", 0)
-    backend = await Backend.begin()
+    backend = await PacemakerBackend.create()
     assert backend.get_status().coordinator == "first"
     cluster("second", 1)
-    late = asyncio.create_task(backend.look())
+    late = asyncio.create_task(backend.refresh())
     await asyncio.sleep(0.5)
     cluster("third", 0)
-    await backend.look()
+    await backend.refresh()
     await late
     assert backend.get_status().coordinator == "third"

@@ -21,8 +21,8 @@ import pytest
 from hbcore.api.schema import ClusterStatus, GroupStatus
 from hbcore.pacemaker import history, tools
 from hbcore.pacemaker.cib import groups
-from hbcore.pacemaker.snapshot import STATUS, Picture
-from hbcore.pacemaker.status import status_of
+from hbcore.pacemaker.snapshot import CRM_MON_ARGV, PacemakerSnapshot
+from hbcore.pacemaker.status import build_status
 
 pytestmark = pytest.mark.needs("crm_mon")
 SOURCE = "http://deb.debian.org/debian/pool/main/p/pacemaker/pacemaker_2.1.5.orig.tar.gz"
@@ -56,11 +56,11 @@ def meta(name: str, value: str) -> str:
 
 def crm_mon(path: Path) -> Element:
     environment = {**os.environ, "CIB_file": str(path), "LC_ALL": "C", "TZ": "UTC"}
-    return parsed(subprocess.run(STATUS, env=environment, capture_output=True, text=True, check=True).stdout)
+    return parsed(subprocess.run(CRM_MON_ARGV, env=environment, capture_output=True, text=True, check=True).stdout)
 
 
 def parsed(text: str) -> Element:
-    found = tools.parsed(text)
+    found = tools.parse_xml(text)
     assert found is not None
     return found
 
@@ -68,7 +68,7 @@ def parsed(text: str) -> Element:
 def seen(path: Path) -> ClusterStatus:
     """The status that a cluster with this CIB would have."""
     cib = parsed(path.read_text())
-    return status_of(Picture(crm_mon(path), cib, {}), history.operations(cib), time.time())
+    return build_status(PacemakerSnapshot(crm_mon(path), cib, {}), history.parse_operations(cib), time.time())
 
 
 def made(
@@ -167,12 +167,12 @@ def test_what_is_held_for_a_change_starts_again_by_itself(tmp_path: Path) -> Non
     actions = []
     for until in ("2000-01-01T00:00:00Z", "2100-01-01T00:00:00Z"):
         cib = parsed(text)
-        groups.hold(cib, "db", until)
+        groups.hold_stopped(cib, "db", until)
         path.write_text(ElementTree.tostring(cib, encoding="unicode"))
         argv = ["crm_simulate", "--xml-file", str(path), "--run", "--output-as=xml"]
         said = subprocess.run(argv, capture_output=True, text=True, check=True).stdout
         actions.append([one.get("action") for one in parsed(said).iterfind("actions/rsc_action")])
-        groups.let_go(cib, ["db"])
+        groups.release_holds(cib, ["db"])
         assert "held" not in ElementTree.tostring(cib, encoding="unicode")
     assert "stop" not in actions[0] and "stop" in actions[1], actions
 

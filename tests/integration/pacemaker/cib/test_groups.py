@@ -13,9 +13,9 @@ import pytest
 from hbcore.api.errors import ControlError
 from hbcore.lab.pacemaker import ADDRESS, CIB
 from hbcore.pacemaker.cib import constraint_edit, groups, primitives
-from hbcore.pacemaker.cib.groups import About, Edit
-from hbcore.pacemaker.cib.primitives import Wanted
-from hbcore.pacemaker.tools import parsed
+from hbcore.pacemaker.cib.groups import CibGroupSettings, CibMemberEdits
+from hbcore.pacemaker.cib.primitives import PrimitiveSpec
+from hbcore.pacemaker.tools import parse_xml
 
 IP = "192.168.100.101/24"
 DISK = "Filesystem::/dev/sdb1::/srv::ext4"
@@ -24,12 +24,12 @@ SHOP = (IP, DISK, DUMMY)
 
 
 def xml(text: str) -> Element:
-    found = parsed(text)
+    found = parse_xml(text)
     assert found is not None
     return found
 
 
-def advice(_: Wanted) -> Mapping[str, int]:
+def advice(_: PrimitiveSpec) -> Mapping[str, int]:
     return {"start": 60, "stop": 20}
 
 
@@ -37,12 +37,12 @@ def advice(_: Wanted) -> Mapping[str, int]:
 def cib() -> Element:
     """With the website, and the group `shop`."""
     made = xml(CIB.format(address=ADDRESS, fencing="false", agent="fence_lab"))
-    assert groups.add(made, SHOP, About(name="shop"), advice) == "shop"
+    assert groups.add(made, SHOP, CibGroupSettings(name="shop"), advice) == "shop"
     return made
 
 
 def shown(cib: Element, name: str) -> list[str]:
-    return groups.described(cib)[name]
+    return groups.describe_all(cib)[name]
 
 
 def accept(cib: Element, folder: Path) -> None:
@@ -77,8 +77,8 @@ def accept(cib: Element, folder: Path) -> None:
 )
 def test_a_word_is_a_primitive_and_the_same_word_again(word: str, again: str) -> None:
     wanted = primitives.parse(word)
-    assert primitives.of(primitives.element("x", wanted, {})) == wanted
-    assert primitives.word(wanted) == (again or word)
+    assert primitives.from_element(primitives.build_element("x", wanted, {})) == wanted
+    assert primitives.format_spec(wanted) == (again or word)
 
 
 @pytest.mark.parametrize(
@@ -99,75 +99,77 @@ def test_a_word_that_is_none_is_refused(word: str, code: str) -> None:
 @pytest.mark.needs("crm_verify")
 def test_a_new_group_has_names_times_and_rules(cib: Element, tmp_path: Path) -> None:
     ties = {"starts-after": ["website"], "never-with": ["website"], "home": ["node2"]}
-    name = groups.add(cib, ["192.168.100.102", "httpd"], About(note="for people", relations=ties), advice)
-    assert (name, list(groups.members(cib, name))) == ("httpd", ["httpd-ip", "httpd-service"])
+    name = groups.add(cib, ["192.168.100.102", "httpd"], CibGroupSettings(note="for people", relations=ties), advice)
+    assert (name, list(groups.get_members(cib, name))) == ("httpd", ["httpd-ip", "httpd-service"])
     assert shown(cib, name) == [
         "# for people", "httpd-ip: 192.168.100.102", "    times: start 60s", "httpd-service: httpd",
         "    times: start 60s", "httpd starts after website.", "httpd never runs where website runs.",
         "httpd prefers node2.",
     ]  # fmt: skip
-    assert groups.add(cib, [DUMMY], About(), advice) == "dummy", "one resource stands alone"
-    assert groups.found(cib, "dummy").tag == "primitive"
+    assert groups.add(cib, [DUMMY], CibGroupSettings(), advice) == "dummy", "one resource stands alone"
+    assert groups.find_element(cib, "dummy").tag == "primitive"
     accept(cib, tmp_path)
 
 
 @pytest.mark.parametrize(
     ("wanted", "words"),
     [
-        (Edit(changed={"shop-ip": "192.168.100.103/24"}), ["192.168.100.103/24", DISK, DUMMY]),
-        (Edit(dropped=["shop-disk"]), [IP, DUMMY]),
-        (Edit(added=[("shop-ip", "192.168.100.104"), ("shop-ip", "192.168.100.105")]),
+        (CibMemberEdits(changed={"shop-ip": "192.168.100.103/24"}), ["192.168.100.103/24", DISK, DUMMY]),
+        (CibMemberEdits(dropped=["shop-disk"]), [IP, DUMMY]),
+        (CibMemberEdits(added=[("shop-ip", "192.168.100.104"), ("shop-ip", "192.168.100.105")]),
          [IP, "192.168.100.104", "192.168.100.105", DISK, DUMMY]),
-        (Edit(added=[("", "httpd")]), ["httpd", *SHOP]),
-        (Edit(changed={"shop-dummy": "httpd"}), [IP, DISK, "httpd"]),
-        (Edit(dropped=["shop-ip"], added=[("shop-dummy", IP)]), [DISK, DUMMY, IP]),
-        (Edit(dropped=["shop-ip"], added=[("shop-ip", IP)]), [*SHOP]),
-        (Edit(changed={"shop-dummy": "httpd"}, added=[("shop-dummy", "systemd:nginx")]),
+        (CibMemberEdits(added=[("", "httpd")]), ["httpd", *SHOP]),
+        (CibMemberEdits(changed={"shop-dummy": "httpd"}), [IP, DISK, "httpd"]),
+        (CibMemberEdits(dropped=["shop-ip"], added=[("shop-dummy", IP)]), [DISK, DUMMY, IP]),
+        (CibMemberEdits(dropped=["shop-ip"], added=[("shop-ip", IP)]), [*SHOP]),
+        (CibMemberEdits(changed={"shop-dummy": "httpd"}, added=[("shop-dummy", "systemd:nginx")]),
          [IP, DISK, "httpd", "systemd:nginx"]),
     ],
 )  # fmt: skip
 @pytest.mark.needs("crm_verify")
 def test_a_group_changes_as_wanted_and_nothing_else(
-    cib: Element, wanted: Edit, words: Sequence[str], tmp_path: Path
+    cib: Element, wanted: CibMemberEdits, words: Sequence[str], tmp_path: Path
 ) -> None:
-    website = ElementTree.tostring(groups.found(cib, "website"))
-    constraint_edit.write(cib, "shop", "starts-after", ["website"])
-    assert groups.edit(cib, "shop", wanted, About(), advice) == "shop"
-    assert [primitives.word(one) for one in groups.members(cib, "shop").values()] == words
-    assert ElementTree.tostring(groups.found(cib, "website")) == website
-    assert constraint_edit.read(cib, "shop")["starts-after"] == ["website"]
+    website = ElementTree.tostring(groups.find_element(cib, "website"))
+    constraint_edit.write_relations(cib, "shop", "starts-after", ["website"])
+    assert groups.edit(cib, "shop", wanted, CibGroupSettings(), advice) == "shop"
+    assert [primitives.format_spec(one) for one in groups.get_members(cib, "shop").values()] == words
+    assert ElementTree.tostring(groups.find_element(cib, "website")) == website
+    assert constraint_edit.read_relations(cib, "shop")["starts-after"] == ["website"]
     accept(cib, tmp_path)
 
 
 def test_a_resource_that_only_moves_stays_the_same(cib: Element) -> None:
     """A new one in its place would be stopped and started."""
-    groups.edit(cib, "shop", Edit(dropped=["shop-ip"], added=[("shop-dummy", IP)]), About(), advice)
-    assert list(groups.members(cib, "shop")) == ["shop-disk", "shop-dummy", "shop-ip"]
+    groups.edit(
+        cib, "shop", CibMemberEdits(dropped=["shop-ip"], added=[("shop-dummy", IP)]), CibGroupSettings(), advice
+    )
+    assert list(groups.get_members(cib, "shop")) == ["shop-disk", "shop-dummy", "shop-ip"]
 
 
 @pytest.mark.needs("crm_verify")
 def test_rules_follow_a_new_name_and_go_with_the_group(cib: Element, tmp_path: Path) -> None:
-    constraint_edit.write(cib, "website", "runs-with", ["shop"])
-    assert groups.edit(cib, "shop", Edit(), About(name="store"), advice) == "store"
+    constraint_edit.write_relations(cib, "website", "runs-with", ["shop"])
+    assert groups.edit(cib, "shop", CibMemberEdits(), CibGroupSettings(name="store"), advice) == "store"
     assert "website runs where store runs." in shown(cib, "website")
     accept(cib, tmp_path)
     groups.delete(cib, "store")
-    assert groups.names(cib) == ["website", "power"]
+    assert groups.list_names(cib) == ["website", "power"]
     assert not any("store" in line for line in shown(cib, "website"))
     accept(cib, tmp_path)
 
 
 @pytest.mark.needs("crm_verify")
 def test_one_resource_alone_becomes_a_group_when_another_comes(cib: Element, tmp_path: Path) -> None:
-    groups.add(cib, [DUMMY], About(name="alone", relations={"home": ["node1"]}), advice)
-    name = groups.edit(cib, "alone", Edit(added=[("alone", "httpd")]), About(), advice)
-    assert (name, list(groups.members(cib, name))) == ("alone-group", ["alone", "alone-group-httpd"])
-    assert constraint_edit.read(cib, name)["home"] == ["node1"]
+    groups.add(cib, [DUMMY], CibGroupSettings(name="alone", relations={"home": ["node1"]}), advice)
+    name = groups.edit(cib, "alone", CibMemberEdits(added=[("alone", "httpd")]), CibGroupSettings(), advice)
+    assert (name, list(groups.get_members(cib, name))) == ("alone-group", ["alone", "alone-group-httpd"])
+    assert constraint_edit.read_relations(cib, name)["home"] == ["node1"]
     accept(cib, tmp_path)
 
 
 def test_a_rule_with_more_to_it_is_neither_shown_nor_touched(cib: Element) -> None:
-    place = cib.find(constraint_edit.CONSTRAINTS)
+    place = cib.find(constraint_edit.CONSTRAINTS_PATH)
     assert place is not None
     for text in (
         '<rsc_order id="a" first="website" then="shop" kind="Optional"/>',
@@ -177,9 +179,14 @@ def test_a_rule_with_more_to_it_is_neither_shown_nor_touched(cib: Element) -> No
     ):
         place.append(xml(text))
     before = ElementTree.tostring(place)
-    assert constraint_edit.read(cib, "shop") == {"starts-after": [], "runs-with": [], "never-with": [], "home": []}
-    for kind in constraint_edit.KINDS:
-        constraint_edit.write(cib, "shop", kind, [])
+    assert constraint_edit.read_relations(cib, "shop") == {
+        "starts-after": [],
+        "runs-with": [],
+        "never-with": [],
+        "home": [],
+    }
+    for kind in constraint_edit.RELATION_FORMS:
+        constraint_edit.write_relations(cib, "shop", kind, [])
     assert ElementTree.tostring(place) == before
 
 
@@ -188,13 +195,15 @@ def test_a_rule_with_more_to_it_is_neither_shown_nor_touched(cib: Element) -> No
 )
 def test_a_name_that_cannot_be_is_refused(cib: Element, name: str, code: str) -> None:
     with pytest.raises(ControlError) as refused:
-        groups.add(cib, SHOP, About(name=name), advice)
+        groups.add(cib, SHOP, CibGroupSettings(name=name), advice)
     assert refused.value.code == code
 
 
 def test_nothing_is_left_without_a_resource(cib: Element) -> None:
     with pytest.raises(ControlError) as refused:
-        groups.edit(cib, "shop", Edit(dropped=["shop-ip", "shop-disk", "shop-dummy"]), About(), advice)
+        groups.edit(
+            cib, "shop", CibMemberEdits(dropped=["shop-ip", "shop-disk", "shop-dummy"]), CibGroupSettings(), advice
+        )
     assert refused.value.code == "group-last-resource"
 
 
@@ -202,10 +211,10 @@ def test_nothing_is_left_without_a_resource(cib: Element) -> None:
 def test_each_new_part_has_a_name_of_its_own(cib: Element, tmp_path: Path) -> None:
     """A parameter may be called as a rule is, and a renamed group leaves its rules' names behind."""
     oracle = "ocf:heartbeat:oracle::sid=X::home=/opt/oracle"
-    groups.add(cib, [oracle], About(relations={"home": ["node1"]}), advice)
-    constraint_edit.write(cib, "shop", "starts-after", ["website"])
-    groups.edit(cib, "shop", Edit(), About(name="store"), advice)
-    groups.add(cib, [IP, DUMMY], About(name="shop", relations={"starts-after": ["website"]}), advice)
+    groups.add(cib, [oracle], CibGroupSettings(relations={"home": ["node1"]}), advice)
+    constraint_edit.write_relations(cib, "shop", "starts-after", ["website"])
+    groups.edit(cib, "shop", CibMemberEdits(), CibGroupSettings(name="store"), advice)
+    groups.add(cib, [IP, DUMMY], CibGroupSettings(name="shop", relations={"starts-after": ["website"]}), advice)
     accept(cib, tmp_path)
 
 
@@ -220,7 +229,7 @@ def test_what_else_names_a_group_follows_it_and_goes_with_it(cib: Element, tmp_p
     insert(cib, "configuration", '<tags><tag id="t"><obj_ref id="shop"/><obj_ref id="website"/></tag></tags>')
     insert(cib, "configuration", '<fencing-topology><fencing-level id="l" target="node1" index="1" devices="power"/>'
                                  "</fencing-topology>")  # fmt: skip
-    groups.edit(cib, "shop", Edit(), About(name="store"), advice)
+    groups.edit(cib, "shop", CibMemberEdits(), CibGroupSettings(name="store"), advice)
     accept(cib, tmp_path)
     groups.delete(cib, "store")
     assert "The fencing level l uses power." in shown(cib, "power")
@@ -230,21 +239,23 @@ def test_what_else_names_a_group_follows_it_and_goes_with_it(cib: Element, tmp_p
 
 
 def test_a_rule_that_is_lost_with_a_resource_is_shown(cib: Element) -> None:
-    insert(cib, constraint_edit.CONSTRAINTS, '<rsc_order id="o" first="shop-dummy" then="website"/>')
+    insert(cib, constraint_edit.CONSTRAINTS_PATH, '<rsc_order id="o" first="shop-dummy" then="website"/>')
     assert "website starts after shop-dummy." in shown(cib, "website")
-    groups.edit(cib, "shop", Edit(changed={"shop-dummy": "httpd"}), About(), advice)
+    groups.edit(cib, "shop", CibMemberEdits(changed={"shop-dummy": "httpd"}), CibGroupSettings(), advice)
     assert "website starts after shop-dummy." not in shown(cib, "website")
 
 
 def test_another_home_keeps_the_second_best_node(cib: Element) -> None:
     for node, score in (("node1", 200), ("node2", 100)):
         text = f'<rsc_location id="{node}" rsc="shop" node="{node}" score="{score}"/>'
-        insert(cib, constraint_edit.CONSTRAINTS, text)
+        insert(cib, constraint_edit.CONSTRAINTS_PATH, text)
     insert(
-        cib, constraint_edit.CONSTRAINTS, '<rsc_location id="r" rsc="shop" node="node3" score="300" role="Promoted"/>'
+        cib,
+        constraint_edit.CONSTRAINTS_PATH,
+        '<rsc_location id="r" rsc="shop" node="node3" score="300" role="Promoted"/>',
     )
-    constraint_edit.write(cib, "shop", "home", ["node2"])
-    place = cib.find(constraint_edit.CONSTRAINTS)
+    constraint_edit.write_relations(cib, "shop", "home", ["node2"])
+    place = cib.find(constraint_edit.CONSTRAINTS_PATH)
     assert place is not None
     assert [(one.get("node"), one.get("score")) for one in place] == [
         ("node2", "200"), ("node1", "100"), ("node3", "300")
@@ -253,22 +264,22 @@ def test_another_home_keeps_the_second_best_node(cib: Element) -> None:
 
 def test_what_a_resource_shares_stays(cib: Element) -> None:
     """Agent and parameters of a template; and what the tools of Pacemaker put into sets of their own."""
-    insert(cib, groups.RESOURCES, '<primitive id="made" template="t"/>')
+    insert(cib, groups.RESOURCES_PATH, '<primitive id="made" template="t"/>')
     with pytest.raises(ControlError) as refused:
-        groups.edit(cib, "made", Edit(changed={"made": DUMMY}), About(), advice)
+        groups.edit(cib, "made", CibMemberEdits(changed={"made": DUMMY}), CibGroupSettings(), advice)
     assert refused.value.code == "pcmk-template"
     dummy = next(one for one in cib.iter("primitive") if one.get("id") == "shop-dummy")
     dummy.append(xml('<instance_attributes id="b"><nvpair id="x" name="state" value="/run/x"/></instance_attributes>'))
     word = f"{DUMMY}::state=/run/y::fake=1"
-    groups.edit(cib, "shop", Edit(changed={"shop-dummy": word}), About(), advice)
+    groups.edit(cib, "shop", CibMemberEdits(changed={"shop-dummy": word}), CibGroupSettings(), advice)
     assert [one.get("id") for one in dummy.iter("nvpair")] == ["x", "shop-dummy-fake"]
 
 
 def test_comments_stay_where_they_are(cib: Element) -> None:
     """A patch counts them: a resource would come to another place."""
-    group = groups.found(cib, "shop")
+    group = groups.find_element(cib, "shop")
     group.insert(0, Comment("one"))
-    groups.edit(cib, "shop", Edit(added=[("shop-ip", "192.168.100.104")]), About(), advice)
+    groups.edit(cib, "shop", CibMemberEdits(added=[("shop-ip", "192.168.100.104")]), CibGroupSettings(), advice)
     assert [one.get("id") for one in group] == [None, "shop-ip", "shop-ip-2", "shop-disk", "shop-dummy"]
-    again = parsed(ElementTree.tostring(cib, encoding="unicode"))
-    assert again is not None and len(groups.found(again, "shop")) == 5
+    again = parse_xml(ElementTree.tostring(cib, encoding="unicode"))
+    assert again is not None and len(groups.find_element(again, "shop")) == 5
