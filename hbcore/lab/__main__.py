@@ -14,31 +14,31 @@ import signal
 import sys
 from pathlib import Path
 
-from hbcore.lab.demo import PATIENCE_S, Play
+from hbcore.lab.demo import STEP_TIMEOUT_S, FailoverDemo
 from hbcore.lab.errors import LabError
-from hbcore.lab.lab import TEMPLATE, Lab, Plan, hbcored
-from hbcore.lab.machines.sandbox import Room, enter
-from hbcore.lab.protocol import Server, text_fields, write
+from hbcore.lab.lab import TEMPLATE_DIR, Lab, LabSpec, build_hbcored_argv
+from hbcore.lab.machines.sandbox import LabSandbox, enter_sandbox
+from hbcore.lab.protocol import LabServer, text_fields, write_message
 from hbcore.messages import i18n
 
 
-def parse(argv: list[str] | None = None) -> argparse.Namespace:
+def parse_args(argv: list[str] | None = None) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m hbcore.lab", description="Real daemons in network namespaces.")
     parser.add_argument(
         "--once", action="store_true", help="play the failover script, print it, exit 0 if it went well"
     )
     parser.add_argument("--json", action="store_true", help="with --once: one JSON object instead of sentences")
-    parser.add_argument("--patience", type=float, default=PATIENCE_S, help="with --once: seconds for each step")
-    parser.add_argument("--nodes", default=",".join(Plan().nodes), help="host names, by commas")
+    parser.add_argument("--patience", type=float, default=STEP_TIMEOUT_S, help="with --once: seconds for each step")
+    parser.add_argument("--nodes", default=",".join(LabSpec().nodes), help="host names, by commas")
     parser.add_argument("--interfaces", default="", help="interface names of the nodes, by commas (default: eth0)")
     parser.add_argument("--state-mb", type=int, default=0, help="give each node a state file system of this size")
-    parser.add_argument("--config", type=Path, default=TEMPLATE, help="what each node gets as /etc/ha.d")
+    parser.add_argument("--config", type=Path, default=TEMPLATE_DIR, help="what each node gets as /etc/ha.d")
     parser.add_argument(
-        "--command", default=shlex.join(hbcored()), help="what each node starts at boot; empty: nothing"
+        "--command", default=shlex.join(build_hbcored_argv()), help="what each node starts at boot; empty: nothing"
     )
     parser.add_argument("--disk", type=Path, help="a folder to keep the nodes' configuration, state and logs in")
     parser.add_argument(
-        "--address", default=Plan().address, help="the address that serves, as the configuration has it"
+        "--address", default=LabSpec().address, help="the address that serves, as the configuration has it"
     )
     parser.add_argument("--beat-port", type=int, default=694, help="the UDP port that `cut` cuts")
     parser.add_argument("--demo", action="store_true", help="generate a strong key and add a second web server")
@@ -46,17 +46,17 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
 
 
 def main(argv: list[str] | None = None) -> int:
-    parent = os.pidfd_open(os.getppid())  # readable when whoever started us is gone, by kill -9 too
-    options = parse(argv)
+    parent_pidfd = os.pidfd_open(os.getppid())  # readable when whoever started us is gone, by kill -9 too
+    options = parse_args(argv)
     if options.once and not options.json:
         i18n.set_language(os.environ)
-    plan = Plan(
+    spec = LabSpec(
         nodes=tuple(options.nodes.split(",")),
         config=options.config.resolve(),
         command=tuple(shlex.split(options.command)),
         disk=options.disk.resolve() if options.disk else None,
         address=options.address,
-        beat_port=options.beat_port,
+        heartbeat_port=options.beat_port,
         demo=options.demo,
         interfaces=tuple(filter(None, options.interfaces.split(","))),
         state_mb=options.state_mb,
@@ -64,37 +64,37 @@ def main(argv: list[str] | None = None) -> int:
     if sys.version_info < (3, 12):  # the child watcher of 3.11 would use a thread for each child
         asyncio.set_child_watcher(asyncio.PidfdChildWatcher())
     try:
-        room = enter()
+        sandbox = enter_sandbox()
         try:
-            return asyncio.run(stage(plan, options, room, parent))
+            return asyncio.run(run_lab(spec, options, sandbox, parent_pidfd))
         finally:
-            room.close()
+            sandbox.close()
     except LabError as error:
         if options.once:
             print(error, file=sys.stderr)
         else:
-            write({"event": "failed", "code": error.code, **text_fields(error.coded)})
+            write_message({"event": "failed", "code": error.code, **text_fields(error.coded)})
         return 1
     except BrokenPipeError:
         return 1
 
 
-async def stage(plan: Plan, options: argparse.Namespace, room: Room, parent: int) -> int:
-    lab = Lab(plan, room)
+async def run_lab(spec: LabSpec, options: argparse.Namespace, sandbox: LabSandbox, parent_pidfd: int) -> int:
+    lab = Lab(spec, sandbox)
     if not options.once:
-        await Server(lab).serve()
+        await LabServer(lab).serve()
         return 0
-    play = asyncio.create_task(Play(lab, options.json, options.patience).run())
+    demo = asyncio.create_task(FailoverDemo(lab, options.json, options.patience).run())
     loop = asyncio.get_running_loop()
-    for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
-        loop.add_signal_handler(number, play.cancel)
-    loop.add_reader(parent, play.cancel)
+    for signum in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
+        loop.add_signal_handler(signum, demo.cancel)
+    loop.add_reader(parent_pidfd, demo.cancel)
     try:
-        return await play
+        return await demo
     except asyncio.CancelledError:
         return 130
     finally:
-        loop.remove_reader(parent)
+        loop.remove_reader(parent_pidfd)
         await lab.close()
 
 

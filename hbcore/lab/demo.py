@@ -15,16 +15,16 @@ from msgspec import Struct, field
 from hbcore.lab.lab import Lab
 from hbcore.messages import format_message
 
-PATIENCE_S = 60.0  # for each step: initdead is 12 s, and the machine may be slow
+STEP_TIMEOUT_S = 60.0  # for each step: initdead is 12 s, and the machine may be slow
 
 
-class Play(Struct):
+class FailoverDemo(Struct):
     lab: Lab
     as_json: bool = False
-    patience_s: float = PATIENCE_S
-    figures: dict[str, Any] = field(default_factory=dict)
+    step_timeout_s: float = STEP_TIMEOUT_S
+    results: dict[str, Any] = field(default_factory=dict)
 
-    def say(self, code: str, **args: object) -> None:
+    def print_message(self, code: str, **args: object) -> None:
         if not self.as_json:
             print(format_message(code, **args), flush=True)
 
@@ -33,60 +33,72 @@ class Play(Struct):
         lab = self.lab
         first, second = list(lab.nodes)[:2]
         await lab.client.start()
-        began = time.monotonic()
-        self.say(
-            "lab-once-begin", nodes=", ".join(n.machine.host for n in lab.nodes.values()), address=lab.plan.address
+        started = time.monotonic()
+        self.print_message(
+            "lab-once-begin", nodes=", ".join(n.machine.hostname for n in lab.nodes.values()), address=lab.spec.address
         )
         for name in lab.nodes:
             lab.power_on(name)
         moved = False
-        home = False
-        if await self._served(first, "start", began):
+        failed_back = False
+        if await self._measure_step(first, "start", started):
             at = lab.power_off(first).at
-            self.say("lab-once-off", node=first)
-            moved = await self._served(second, "takeover", at)
+            self.print_message("lab-once-off", node=first)
+            moved = await self._measure_step(second, "takeover", at)
         if moved:
             at = time.monotonic()
             lab.power_on(first)
-            self.say("lab-once-on", node=first)
-            home = await self._served(first, "failback", at)
-        whole = lab.client.report(began, time.monotonic())
-        good = home and not whole["two_owners"]
-        self.figures |= {"ok": good, "moved": moved, "came_back": home, "two_owners": whole["two_owners"]}
-        if whole["two_owners"]:
-            self.say("lab-once-two-owners", conflicts=whole["conflicts"])
-        self.say("lab-once-good" if good else "lab-once-bad")
+            self.print_message("lab-once-on", node=first)
+            failed_back = await self._measure_step(first, "failback", at)
+        report = lab.client.build_report(started, time.monotonic())
+        ok = failed_back and not report["two_owners"]
+        self.results |= {"ok": ok, "moved": moved, "came_back": failed_back, "two_owners": report["two_owners"]}
+        if report["two_owners"]:
+            self.print_message("lab-once-two-owners", conflicts=report["conflicts"])
+        self.print_message("lab-once-good" if ok else "lab-once-bad")
         if self.as_json:
-            print(json.dumps(self.figures), flush=True)
-        return 0 if good else 1
+            print(json.dumps(self.results), flush=True)
+        return 0 if ok else 1
 
-    async def _served(self, node: str, step: str, since: float) -> bool:
+    async def _measure_step(self, node: str, step: str, since: float) -> bool:
         """Waits until address and page are this node's; tells and keeps what it cost."""
-        served = await self.lab.client.wait_served(node, self.patience_s)
+        served = await self.lab.client.wait_served(node, self.step_timeout_s)
         took_s = time.monotonic() - since
-        await self.lab.client.caught_up(since + took_s)
-        report = self.lab.client.report(since, since + took_s)
-        figures = {"node": node, "served": served, "settled_s": round(took_s, 3)}
+        await self.lab.client.wait_caught_up(since + took_s)
+        report = self.lab.client.build_report(since, since + took_s)
+        result = {"node": node, "served": served, "settled_s": round(took_s, 3)}
         if step != "start":
-            figures |= {name: report[name] for name in ("echo", "page")}
-        self.figures[step] = figures
+            result |= {name: report[name] for name in ("echo", "page")}
+        self.results[step] = result
         if not served:
-            seen = self.lab.client.served()
-            self.say("lab-once-not-served", node=node, seconds=round(self.patience_s), echo=seen.node, page=seen.page)
+            current = self.lab.client.take_snapshot()
+            self.print_message(
+                "lab-once-not-served",
+                node=node,
+                seconds=round(self.step_timeout_s),
+                echo=current.node,
+                page=current.page,
+            )
             if not self.as_json:
-                self._logs()
+                self._print_log_tails()
         else:
-            self.say(f"lab-once-{step}", node=node, echo=ms(report["echo"]), page=ms(report["page"]), seconds=took_s)
+            self.print_message(
+                f"lab-once-{step}",
+                node=node,
+                echo=format_gap(report["echo"]),
+                page=format_gap(report["page"]),
+                seconds=took_s,
+            )
         return served
 
-    def _logs(self) -> None:
+    def _print_log_tails(self) -> None:
         """The last lines of what the nodes wrote, for whoever reads why it failed."""
         for name, node in self.lab.nodes.items():
             for log in sorted(node.disk.log.glob("*")):
                 if log.is_file():
                     lines = log.read_text(errors="replace").splitlines()[-15:]
-                    self.say("lab-once-log", node=name, file=log.name, lines="\n  ".join(lines))
+                    self.print_message("lab-once-log", node=name, file=log.name, lines="\n  ".join(lines))
 
 
-def ms(gap: object) -> str:
+def format_gap(gap: object) -> str:
     return f"{gap['ms']:.0f} ms" if isinstance(gap, dict) else "-"

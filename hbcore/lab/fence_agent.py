@@ -11,8 +11,8 @@ from __future__ import annotations
 import socket
 import sys
 
-ADDRESS, PORT = "192.168.100.254", 6230
-ANSWER_S = 10.0
+PDU_ADDRESS, PDU_PORT = "192.168.100.254", 6230
+TIMEOUT_S = 10.0
 METADATA = """<?xml version="1.0"?>
 <resource-agent name="fence_lab" shortdesc="The power switch of hbtui's lab">
 <longdesc>It switches nodes of the lab off and on.</longdesc>
@@ -28,34 +28,34 @@ METADATA = """<?xml version="1.0"?>
 <action name="list"/><action name="metadata"/></actions>
 </resource-agent>
 """
-STEPS = {"reboot": ("off", "on"), "monitor": ("list",)}
+ACTION_STEPS = {"reboot": ("off", "on"), "monitor": ("list",)}
 
 
 def main() -> int:
-    given = dict(line.strip().split("=", 1) for line in sys.stdin if "=" in line)
-    action = given.get("action", "reboot")
+    options = dict(line.strip().split("=", 1) for line in sys.stdin if "=" in line)
+    action = options.get("action", "reboot")
     if action == "metadata":
         sys.stdout.write(METADATA)
         return 0
-    answer = ""
-    for step in STEPS.get(action, (action,)):
-        answer = ask(step, given.get("port", given.get("nodename", "")))
-        if answer.startswith("failed"):
-            sys.stderr.write(f"fence_lab: {answer}\n")
+    reply = ""
+    for step in ACTION_STEPS.get(action, (action,)):
+        reply = call_pdu(step, options.get("port", options.get("nodename", "")))
+        if reply.startswith("failed"):
+            sys.stderr.write(f"fence_lab: {reply}\n")
             return 1
     if action == "list":
-        sys.stdout.write("".join(f"{name},\n" for name in answer.split()))
-    return 2 if action == "status" and answer == "off" else 0
+        sys.stdout.write("".join(f"{name},\n" for name in reply.split()))
+    return 2 if action == "status" and reply == "off" else 0
 
 
-def ask(action: str, node: str) -> str:
+def call_pdu(action: str, node: str) -> str:
     """What the switch says."""
     try:
-        with socket.create_connection((ADDRESS, PORT), ANSWER_S) as wire:
-            wire.sendall(f"{action} {node}\n".encode())
-            return wire.makefile().readline().strip() or "failed: no answer"
+        with socket.create_connection((PDU_ADDRESS, PDU_PORT), TIMEOUT_S) as sock:
+            sock.sendall(f"{action} {node}\n".encode())
+            return sock.makefile().readline().strip() or "failed: no answer"
     except OSError as error:
-        return f"failed: the power switch at {ADDRESS} does not answer: {error}"
+        return f"failed: the power switch at {PDU_ADDRESS} does not answer: {error}"
 
 
 if __name__ == "__main__":

@@ -17,12 +17,12 @@ from pathlib import Path
 from hbcore import python_argv
 from hbcore.lab.machines import syscalls
 
-AGENT = "fence_lab"
-PROGRAMS = Path("/usr/sbin")  # where Pacemaker looks for agents
-ADDRESS = "192.168.100.100"
-CONNECTED_S = 20.0
-KEPT = Path("/var/lib/hbcore/pacemaker")
-COROSYNC = """totem {{
+FENCE_AGENT = "fence_lab"
+SBIN_DIR = Path("/usr/sbin")  # where Pacemaker looks for agents
+SERVICE_ADDRESS = "192.168.100.100"
+COROSYNC_TIMEOUT_S = 20.0
+STATE_DIR = Path("/var/lib/hbcore/pacemaker")
+COROSYNC_TEMPLATE = """totem {{
     version: 2
     cluster_name: demo
     transport: knet
@@ -42,8 +42,8 @@ logging {{
     to_stderr: no
 }}
 """
-NODE = "    node {{\n        ring0_addr: {address}\n        name: {name}\n        nodeid: {number}\n    }}\n"
-CIB = """<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.0" epoch="1" num_updates="0" admin_epoch="1">
+NODE_TEMPLATE = "    node {{\n        ring0_addr: {address}\n        name: {name}\n        nodeid: {number}\n    }}\n"
+CIB_TEMPLATE = """<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.0" epoch="1" num_updates="0" admin_epoch="1">
 <configuration>
   <crm_config>
     <cluster_property_set id="cib-bootstrap-options">
@@ -83,12 +83,12 @@ CIB = """<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.0" epoch="1" n
 
 
 def main() -> int:
-    folders()
-    agent()
+    prepare_directories()
+    install_fence_agent()
     corosync = subprocess.Popen(["corosync", "-f"])
-    until = time.monotonic() + CONNECTED_S
+    deadline = time.monotonic() + COROSYNC_TIMEOUT_S
     while subprocess.run(["corosync-cfgtool", "-s"], capture_output=True, check=False).returncode:
-        if corosync.poll() is not None or time.monotonic() > until:
+        if corosync.poll() is not None or time.monotonic() > deadline:
             return 1
         time.sleep(0.1)
     subprocess.Popen(python_argv("hbcore.pacemaker", "--listen"))
@@ -96,7 +96,7 @@ def main() -> int:
     os.execvp("pacemakerd", ["pacemakerd"])
 
 
-def folders() -> None:
+def prepare_directories() -> None:
     """As the packages make them on a machine, since a node begins without them."""
     syscalls.mount("shm", "/dev/shm", "tmpfs", data="mode=1777")
     for path, mode in (
@@ -108,44 +108,49 @@ def folders() -> None:
         Path(path).mkdir(parents=True, exist_ok=True)
         Path(path).chmod(mode)
     shutil.chown("/run/crm", "hacluster", "haclient")
-    KEPT.parent.chmod(0o711)
-    first = not KEPT.exists()
+    STATE_DIR.parent.chmod(0o711)
+    first_boot = not STATE_DIR.exists()
     for name in ("", "blackbox", "cib", "cores", "pengine"):
-        (KEPT / name).mkdir(exist_ok=True)
-        shutil.chown(KEPT / name, "hacluster", "haclient")
-        (KEPT / name).chmod(0o755 if not name else 0o750)
-    Path("/var/lib/pacemaker").symlink_to(KEPT)
-    if first:
-        (KEPT / "cib/cib.xml").write_text(CIB.format(address=ADDRESS, fencing="true", agent=AGENT))
-        shutil.chown(KEPT / "cib/cib.xml", "hacluster", "haclient")
-        (KEPT / "cib/cib.xml").chmod(0o600)
+        (STATE_DIR / name).mkdir(exist_ok=True)
+        shutil.chown(STATE_DIR / name, "hacluster", "haclient")
+        (STATE_DIR / name).chmod(0o755 if not name else 0o750)
+    Path("/var/lib/pacemaker").symlink_to(STATE_DIR)
+    if first_boot:
+        (STATE_DIR / "cib/cib.xml").write_text(
+            CIB_TEMPLATE.format(address=SERVICE_ADDRESS, fencing="true", agent=FENCE_AGENT)
+        )
+        shutil.chown(STATE_DIR / "cib/cib.xml", "hacluster", "haclient")
+        (STATE_DIR / "cib/cib.xml").chmod(0o600)
     Path("/etc/ha.d/ha.cf").unlink(missing_ok=True)  # the lab's template is for hbcored
-    own = Path("/etc/corosync")
-    own.unlink()
-    own.mkdir()
-    (own / "corosync.conf").write_text(corosync_conf(Path("/etc/hosts").read_text()))
+    corosync_dir = Path("/etc/corosync")
+    corosync_dir.unlink()
+    corosync_dir.mkdir()
+    (corosync_dir / "corosync.conf").write_text(render_corosync_conf(Path("/etc/hosts").read_text()))
     script = Path("/etc/init.d/httpd")
     script.unlink(missing_ok=True)
     script.symlink_to("/etc/ha.d/resource.d/httpd")
 
 
-def agent() -> None:
+def install_fence_agent() -> None:
     """The lab's fence agent beside those of this machine, which stay as they are."""
     upper, work = Path("/run/sbin/upper"), Path("/run/sbin/work")
-    for folder in (upper, work):
-        folder.mkdir(parents=True)
-    script = upper / AGENT
+    for directory in (upper, work):
+        directory.mkdir(parents=True)
+    script = upper / FENCE_AGENT
     shutil.copy(Path(__file__).with_name("fence_agent.py"), script)
     script.chmod(0o755)
-    data = f"lowerdir={PROGRAMS},upperdir={upper},workdir={work}"
-    syscalls.mount("overlay", str(PROGRAMS), "overlay", data=data)
+    data = f"lowerdir={SBIN_DIR},upperdir={upper},workdir={work}"
+    syscalls.mount("overlay", str(SBIN_DIR), "overlay", data=data)
 
 
-def corosync_conf(hosts: str) -> str:
+def render_corosync_conf(hosts: str) -> str:
     """`hosts`: /etc/hosts, of which all but the first line names nodes."""
-    found = [line.split()[:2] for line in hosts.splitlines()[1:]]
-    nodes = [NODE.format(address=address, name=name, number=number) for number, (address, name) in enumerate(found, 1)]
-    return COROSYNC.format(nodes="".join(nodes), two=int(len(found) == 2))
+    entries = [line.split()[:2] for line in hosts.splitlines()[1:]]
+    nodes = [
+        NODE_TEMPLATE.format(address=address, name=name, number=node_id)
+        for node_id, (address, name) in enumerate(entries, 1)
+    ]
+    return COROSYNC_TEMPLATE.format(nodes="".join(nodes), two=int(len(entries) == 2))
 
 
 if __name__ == "__main__":

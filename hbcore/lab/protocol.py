@@ -67,19 +67,19 @@ from msgspec.structs import asdict
 from hbcore.lab.errors import LabError
 from hbcore.lab.lab import Lab
 from hbcore.lab.machines import pdu
-from hbcore.lab.machines.switch import Impairment
+from hbcore.lab.machines.switch import NetworkImpairment
 from hbcore.messages.coded_text import coded, ref_of
 
-STATS_S = 0.25
+STATS_INTERVAL_S = 0.25
 OVERLAP_S = 2.0  # a gap or a conflict may reach back so far into what was judged already; longer gaps are kept whole
-LINE_LIMIT = 1 << 20
+MAX_LINE_BYTES = 1 << 20
 SIGNALS = ("KILL", "TERM", "STOP", "CONT", "HUP", "INT", "USR1", "USR2")
 
-Command = Mapping[str, Any]
-Result = dict[str, Any]
+LabCommand = Mapping[str, Any]
+LabResult = dict[str, Any]
 
 
-class Worst(Struct, frozen=True):
+class WorstOutages(Struct, frozen=True):
     """The worst outages between the mark and `until`."""
 
     mark: float
@@ -89,31 +89,33 @@ class Worst(Struct, frozen=True):
     two_owners: bool = False
 
 
-class Server:
+class LabServer:
     def __init__(self, lab: Lab) -> None:
         self.lab = lab
         self.mark = time.monotonic()
         self._closing = asyncio.Event()
-        self._known = Worst(self.mark, self.mark)
+        self._worst = WorstOutages(self.mark, self.mark)
         self._tasks: set[asyncio.Task[None]] = set()
-        faults: dict[str, Callable[[Command], Result | None]] = {
+        fault_handlers: dict[str, Callable[[LabCommand], LabResult | None]] = {
             "start": self._start,
-            "power_on": lambda c: lab.power_on(word(c, "node")),
-            "power_off": lambda c: asdict(lab.power_off(word(c, "node"))),
-            "freeze": lambda c: {"pids": lab.freeze(word(c, "node"), bool(c.get("whole", False)))},
-            "thaw": lambda c: {"pids": lab.thaw(word(c, "node"))},
+            "power_on": lambda c: lab.power_on(get_string(c, "node")),
+            "power_off": lambda c: asdict(lab.power_off(get_string(c, "node"))),
+            "freeze": lambda c: {"pids": lab.freeze(get_string(c, "node"), bool(c.get("whole", False)))},
+            "thaw": lambda c: {"pids": lab.thaw(get_string(c, "node"))},
             "kill": self._kill,
             "cut": self._cut,
-            "restore_link": lambda c: lab.restore_link(word(c, "node")),
-            "impair": lambda c: lab.impair(Impairment(int(c.get("loss_percent", 0)), int(c.get("pings_per_s", 0)))),
+            "restore_link": lambda c: lab.restore_link(get_string(c, "node")),
+            "impair": lambda c: lab.impair(
+                NetworkImpairment(int(c.get("loss_percent", 0)), int(c.get("pings_per_s", 0)))
+            ),
             "heal": lambda c: lab.heal(),
-            "ping_on": lambda c: lab.set_ping(True),
-            "ping_off": lambda c: lab.set_ping(False),
-            "foreign_on": lambda c: lab.set_foreign(True),
-            "foreign_off": lambda c: lab.set_foreign(False),
+            "ping_on": lambda c: lab.set_ping_node(True),
+            "ping_off": lambda c: lab.set_ping_node(False),
+            "foreign_on": lambda c: lab.set_foreign_host(True),
+            "foreign_off": lambda c: lab.set_foreign_host(False),
         }
-        self._faults = faults
-        self._questions: dict[str, Callable[[Command], Awaitable[Result]]] = {
+        self._fault_handlers = fault_handlers
+        self._query_handlers: dict[str, Callable[[LabCommand], Awaitable[LabResult]]] = {
             "run": self._run,
             "find": self._find,
             "wait_served": self._wait_served,
@@ -126,104 +128,112 @@ class Server:
 
     # commands
 
-    def _start(self, c: Command) -> None:
-        names = c.get("nodes") or [name for name, node in self.lab.nodes.items() if not node.on]
+    def _start(self, command: LabCommand) -> None:
+        names = command.get("nodes") or [name for name, node in self.lab.nodes.items() if not node.is_on]
         for name in names:
             self.lab.power_on(str(name))
 
-    def _kill(self, c: Command) -> Result:
-        name = word(c, "signal", "KILL")
+    def _kill(self, command: LabCommand) -> LabResult:
+        name = get_string(command, "signal", "KILL")
         if name not in SIGNALS:
             raise LabError("lab-bad-command", why=f"signal {name!r}")
-        return {"pids": self.lab.kill(word(c, "node"), word(c, "kind"), signal.Signals[f"SIG{name}"])}
+        return {
+            "pids": self.lab.kill(
+                get_string(command, "node"), get_string(command, "kind"), signal.Signals[f"SIG{name}"]
+            )
+        }
 
-    def _cut(self, c: Command) -> None:
-        match word(c, "what"):
+    def _cut(self, command: LabCommand) -> None:
+        match get_string(command, "what"):
             case "beats":
-                self.lab.cut_beats(c.get("from"), c.get("to"))
+                self.lab.cut_heartbeats(command.get("from"), command.get("to"))
             case "link":
-                self.lab.cut_link(word(c, "node"))
+                self.lab.cut_link(get_string(command, "node"))
             case "traffic":
-                self.lab.cut_link(word(c, "node"), silent=True)
+                self.lab.cut_link(get_string(command, "node"), silent=True)
             case other:
                 raise LabError("lab-bad-command", why=f"cut {other!r}")
 
-    async def _run(self, c: Command) -> Result:
-        argv = [str(a) for a in c.get("argv") or ()]
+    async def _run(self, command: LabCommand) -> LabResult:
+        argv = [str(a) for a in command.get("argv") or ()]
         if not argv:
             raise LabError("lab-bad-command", why="argv is empty")
-        seconds = float(c.get("timeout", 30))
-        code, out, err = await self.lab.run(word(c, "node"), argv, seconds, str(c.get("stdin", "")))
-        return {"code": code, "stdout": out, "stderr": err}
+        timeout_s = float(command.get("timeout", 30))
+        exit_code, out, err = await self.lab.run(
+            get_string(command, "node"), argv, timeout_s, str(command.get("stdin", ""))
+        )
+        return {"code": exit_code, "stdout": out, "stderr": err}
 
-    async def _find(self, c: Command) -> Result:
-        return {"pids": self.lab.node(word(c, "node")).find(word(c, "kind"))}
+    async def _find(self, command: LabCommand) -> LabResult:
+        return {"pids": self.lab.get_node(get_string(command, "node")).find_pids(get_string(command, "kind"))}
 
-    async def _wait_served(self, c: Command) -> Result:
-        by = self.lab.node(str(c["by"])).machine.name if c.get("by") else None
-        seconds, steady = float(c.get("timeout", 30)), float(c.get("steady", 0.5))
-        served = await self.lab.client.wait_served(by, seconds, steady, bool(c.get("page", True)))
-        return {"served": served, "at": time.monotonic(), "client": asdict(self.lab.client.served())}
+    async def _wait_served(self, command: LabCommand) -> LabResult:
+        node = self.lab.get_node(str(command["by"])).machine.name if command.get("by") else None
+        timeout_s, steady_s = float(command.get("timeout", 30)), float(command.get("steady", 0.5))
+        served = await self.lab.client.wait_served(node, timeout_s, steady_s, bool(command.get("page", True)))
+        return {"served": served, "at": time.monotonic(), "client": asdict(self.lab.client.take_snapshot())}
 
-    async def _report(self, c: Command) -> Result:
-        until = float(c.get("until", time.monotonic()))
-        await self.lab.client.caught_up(until)
-        return self.lab.client.report(float(c.get("since", self.mark)), until)
+    async def _report(self, command: LabCommand) -> LabResult:
+        until = float(command.get("until", time.monotonic()))
+        await self.lab.client.wait_caught_up(until)
+        return self.lab.client.build_report(float(command.get("since", self.mark)), until)
 
-    async def _capture_start(self, c: Command) -> Result:
-        return {"file": f"{self.lab.room.outside}{self.lab.start_capture()}"}
+    async def _capture_start(self, command: LabCommand) -> LabResult:
+        return {"file": f"{self.lab.sandbox.external_root}{self.lab.start_capture()}"}
 
-    async def _capture_stop(self, c: Command) -> Result:
-        found = self.lab.stop_capture()
-        if found is None:
+    async def _capture_stop(self, command: LabCommand) -> LabResult:
+        result = self.lab.stop_capture()
+        if result is None:
             raise LabError("lab-no-capture")
-        return found
+        return result
 
-    async def _state(self, c: Command) -> Result:
-        return self.lab.state()
+    async def _state(self, command: LabCommand) -> LabResult:
+        return self.lab.get_state()
 
-    async def _close(self, c: Command) -> Result:
+    async def _close(self, command: LabCommand) -> LabResult:
         self._closing.set()
         return {}
 
     # the wire
 
-    async def answer(self, line: bytes) -> None:
-        ident = None
+    async def handle_line(self, line: bytes) -> None:
+        request_id = None
         try:
             command = json.loads(line)
             if not isinstance(command, dict):
                 raise LabError("lab-bad-command", why="not an object")
-            ident, name = command.get("id"), command.get("cmd")
-            result: Result | None
-            if name in self._faults:
+            request_id, name = command.get("id"), command.get("cmd")
+            result: LabResult | None
+            if name in self._fault_handlers:
                 self.mark = time.monotonic()
-                result = {"at": self.mark, **(self._faults[name](command) or {})}
-                write({"event": "lab", **self.lab.state()})
-            elif name in self._questions:
-                result = await self._questions[name](command)
+                result = {"at": self.mark, **(self._fault_handlers[name](command) or {})}
+                write_message({"event": "lab", **self.lab.get_state()})
+            elif name in self._query_handlers:
+                result = await self._query_handlers[name](command)
             else:
                 raise LabError("lab-bad-command", why=f"cmd {name!r}")
-            write({"id": ident, "ok": True, "result": result})
+            write_message({"id": request_id, "ok": True, "result": result})
         except (ValueError, TypeError, KeyError) as error:
-            write(refusal(ident, "lab-bad-command", coded("lab-bad-command", why=error)))
+            write_message(build_error(request_id, "lab-bad-command", coded("lab-bad-command", why=error)))
         except LabError as error:
-            write(refusal(ident, error.code, error.coded))
+            write_message(build_error(request_id, error.code, error.coded))
         except OSError as error:
-            write(refusal(ident, "lab-kernel", coded("lab-kernel", why=error)))
+            write_message(build_error(request_id, "lab-kernel", coded("lab-kernel", why=error)))
 
-    def stats(self) -> None:
+    def emit_stats(self) -> None:
         client = self.lab.client
         now = time.monotonic()
-        worst = self._worst(now)
-        counts = client.echo.counts(self.mark, now)
-        last = client.echo.last
-        write(
+        worst = self._update_worst(now)
+        counts = client.echo.count_probes(self.mark, now)
+        last_reply_at = client.echo.last_reply_at
+        write_message(
             {
                 "event": "client",
                 "t": now,
-                **asdict(client.served()),
-                "silent_ms": None if last is None else round((client.echo.known - last) * 1000, 1),
+                **asdict(client.take_snapshot()),
+                "silent_ms": None
+                if last_reply_at is None
+                else round((client.echo.reported_until - last_reply_at) * 1000, 1),
                 "mark": self.mark,
                 "outage_ms": worst.outage_ms,
                 "page_outage_ms": worst.page_outage_ms,
@@ -233,112 +243,114 @@ class Server:
                 "lost": counts.lost,
             }
         )
-        if client.failed:
-            write({"event": "failed", **text_fields(coded("lab-client-failed", why=client.failed))})
+        if client.error:
+            write_message({"event": "failed", **text_fields(coded("lab-client-failed", why=client.error))})
             self._closing.set()
 
-    def _worst(self, now: float) -> Worst:
+    def _update_worst(self, now: float) -> WorstOutages:
         """The worst since the mark: what was known at the last call, and what came since, for the mark may be old."""
-        if self._known.mark != self.mark:
-            self._known = Worst(self.mark, self.mark)
-        old = self._known
-        new = self.lab.client.report(max(self.mark, old.until - OVERLAP_S), now)
-        self._known = Worst(
+        if self._worst.mark != self.mark:
+            self._worst = WorstOutages(self.mark, self.mark)
+        previous = self._worst
+        report = self.lab.client.build_report(max(self.mark, previous.until - OVERLAP_S), now)
+        self._worst = WorstOutages(
             self.mark,
             now,
-            longer(old.outage_ms, new["echo"]),
-            longer(old.page_outage_ms, new["page"]),
-            old.two_owners or bool(new["two_owners"]),
+            max_outage_ms(previous.outage_ms, report["echo"]),
+            max_outage_ms(previous.page_outage_ms, report["page"]),
+            previous.two_owners or bool(report["two_owners"]),
         )
-        return self._known
+        return self._worst
 
     async def serve(self) -> None:
         """Until `close`, the end of stdin, or SIGTERM, SIGINT, SIGHUP."""
         loop = asyncio.get_running_loop()
-        for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
-            loop.add_signal_handler(number, self._closing.set)
+        for signum in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
+            loop.add_signal_handler(signum, self._closing.set)
         await self.lab.client.start()
-        switch = await pdu.begin(self.lab.gateway, self._switched)
-        self._ready()
-        jobs = [asyncio.create_task(self._listen()), asyncio.create_task(self._tell())]
+        pdu_server = await pdu.start_server(self.lab.gateway, self._handle_pdu_request)
+        self._emit_ready()
+        jobs = [asyncio.create_task(self._read_commands()), asyncio.create_task(self._emit_stats_forever())]
         closing = asyncio.create_task(self._closing.wait())
         await asyncio.wait([*jobs, closing], return_when=asyncio.FIRST_COMPLETED)
         await asyncio.sleep(0)  # the answer to `close`
         for job in (*jobs, closing, *self._tasks):
             job.cancel()
-        switch.close()
+        pdu_server.close()
         await self.lab.close()
 
-    def _switched(self, action: str, name: str) -> str:
+    def _handle_pdu_request(self, action: str, name: str) -> str:
         """What the power switch is told to do. Raises LabError."""
         if action == "list":
             return " ".join(self.lab.nodes)
-        node = self.lab.node(name)
-        if action in ("on", "off") and node.on is not (action == "on"):
+        node = self.lab.get_node(name)
+        if action in ("on", "off") and node.is_on is not (action == "on"):
             self.mark = time.monotonic()
-            self._faults[f"power_{action}"]({"node": name})
-            write({"event": "lab", **self.lab.state()})
+            self._fault_handlers[f"power_{action}"]({"node": name})
+            write_message({"event": "lab", **self.lab.get_state()})
         elif action not in ("on", "off", "status"):
             raise LabError("lab-bad-command", why=action)
-        return "on" if node.on else "off"
+        return "on" if node.is_on else "off"
 
-    def _ready(self) -> None:
-        lab, outside = self.lab, self.lab.room.outside
+    def _emit_ready(self) -> None:
+        lab, root = self.lab, self.lab.sandbox.external_root
         nodes = {
             name: {
-                "host": node.machine.host,
+                "host": node.machine.hostname,
                 "address": node.machine.address,
-                "six": node.machine.six,
+                "six": node.machine.address6,
                 "mac": node.machine.mac,
-                "socket": lab.socket(name),
-                "config": f"{outside}{node.disk.config}",
-                "state": f"{outside}{node.disk.state}",
-                "log": f"{outside}{node.disk.log}",
+                "socket": lab.get_socket_path(name),
+                "config": f"{root}{node.disk.config}",
+                "state": f"{root}{node.disk.state}",
+                "log": f"{root}{node.disk.log}",
             }
             for name, node in lab.nodes.items()
         }
-        sockets = {name: lab.socket(name) for name in lab.nodes}
-        address = lab.plan.address
-        write({"event": "ready", "pid": lab.room.pid, "address": address, "nodes": nodes, "sockets": sockets})
+        sockets = {name: lab.get_socket_path(name) for name in lab.nodes}
+        address = lab.spec.address
+        write_message(
+            {"event": "ready", "pid": lab.sandbox.pid, "address": address, "nodes": nodes, "sockets": sockets}
+        )
 
-    async def _listen(self) -> None:
-        reader = asyncio.StreamReader(limit=LINE_LIMIT)
+    async def _read_commands(self) -> None:
+        reader = asyncio.StreamReader(limit=MAX_LINE_BYTES)
         await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), sys.stdin)
         while line := await reader.readline():
             if line.strip():
-                task = asyncio.create_task(self.answer(line))
+                task = asyncio.create_task(self.handle_line(line))
                 self._tasks.add(task)
                 task.add_done_callback(self._tasks.discard)
 
-    async def _tell(self) -> None:
+    async def _emit_stats_forever(self) -> None:
         while True:
-            await asyncio.sleep(STATS_S)
-            self.stats()
+            await asyncio.sleep(STATS_INTERVAL_S)
+            self.emit_stats()
 
 
-def word(command: Command, key: str, default: str | None = None) -> str:
+def get_string(command: LabCommand, key: str, default: str | None = None) -> str:
     value = command.get(key, default)
     if not isinstance(value, str):
         raise LabError("lab-bad-command", why=f"{key} is missing")
     return value
 
 
-def refusal(ident: object, code: str, text: str) -> Result:
-    return {"id": ident, "ok": False, "error": {"code": code, **text_fields(text)}}
+def build_error(request_id: object, code: str, text: str) -> LabResult:
+    return {"id": request_id, "ok": False, "error": {"code": code, **text_fields(text)}}
 
 
-def text_fields(text: str) -> Result:
+def text_fields(text: str) -> LabResult:
     """Return the fields of a line that carry a message: its English text, and its code and arguments."""
     return {"text": text, "text_ref": ref_of(text)}
 
 
-def longer(known: float | None, gap: object) -> float | None:
+def max_outage_ms(previous_ms: float | None, gap: object) -> float | None:
     """The greater of a known outage and a report's gap, in ms; None where there is neither."""
-    new = gap["ms"] if isinstance(gap, dict) else None
-    return max((ms for ms in (known, new) if ms is not None), default=None)
+    gap_ms = gap["ms"] if isinstance(gap, dict) else None
+    return max((ms for ms in (previous_ms, gap_ms) if ms is not None), default=None)
 
 
-def write(message: Mapping[str, Any]) -> None:
+def write_message(message: Mapping[str, Any]) -> None:
     """One line, at once. A reader that is gone ends the lab (SIGPIPE is off: BrokenPipeError)."""
     sys.stdout.write(json.dumps(message, separators=(",", ":")) + "\n")
     sys.stdout.flush()

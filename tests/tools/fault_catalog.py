@@ -19,7 +19,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from hbcore.lab.lab import TEMPLATE
+from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import HBCORED, HOST, at_home, repair
 from tests.support.paths import ROOT
@@ -202,7 +202,7 @@ def main(word: str = "") -> None:
     rows = []
     with tempfile.TemporaryDirectory() as place:
         config = Path(place) / "ha.d"
-        shutil.copytree(TEMPLATE, config)
+        shutil.copytree(TEMPLATE_DIR, config)
         for name, text in (("authkeys", KEY), ("hbcore.yaml", CARE)):
             (config / name).write_text(text)
             (config / name).chmod(0o600)

@@ -19,50 +19,50 @@ from msgspec import Struct
 
 from hbcore.lab.errors import LabError
 from hbcore.lab.machines import namespace, power_loss
-from hbcore.lab.machines.namespace import CODE, PATH, Cell
-from hbcore.lab.machines.rootfs import Disk, become_root
-from hbcore.lab.machines.switch import Switch
+from hbcore.lab.machines.namespace import PATH, SOURCE_ROOT, LabContainer
+from hbcore.lab.machines.rootfs import NodeDisk, enter_rootfs
+from hbcore.lab.machines.switch import LabSwitch
 
 ECHO_PORT = 7007
-STOPPED_S = 1.0  # a process in the kernel takes its SIGSTOP when it leaves it
-MARK = b"hbcore"  # in the command line of every process of ours (safety.md 7)
+SIGSTOP_TIMEOUT_S = 1.0  # a process in the kernel takes its SIGSTOP when it leaves it
+CMDLINE_MARKER = b"hbcore"  # in the command line of every process of ours (safety.md 7)
 
 # Which processes a word stands for, by their command line (NUL-separated).
-KINDS: Mapping[str, Callable[[bytes], bool]] = {
-    "daemon": lambda line: b"hbcore.daemon" in line,
-    "pulse": lambda line: b"hbcored" in line and b"hbcore.daemon" not in line,
-    "ours": lambda line: MARK in line,
-    "web": lambda line: line.partition(b"\0")[0].endswith((b"lighttpd", b"apache2")),
-    "all": lambda line: True,
+PROCESS_MATCHERS: Mapping[str, Callable[[bytes], bool]] = {
+    "daemon": lambda cmdline: b"hbcore.daemon" in cmdline,
+    "pulse": lambda cmdline: b"hbcored" in cmdline and b"hbcore.daemon" not in cmdline,
+    "ours": lambda cmdline: CMDLINE_MARKER in cmdline,
+    "web": lambda cmdline: cmdline.partition(b"\0")[0].endswith((b"lighttpd", b"apache2")),
+    "all": lambda cmdline: True,
 }
 
 
-class Machine(Struct, frozen=True):
+class LabMachine(Struct, frozen=True):
     """Who a host of the lab is. `port` is its port on the switch; `host` what `uname -n` says there; `six` its IPv6
     address, which it has where this machine lets it.
     """
 
     name: str
-    host: str
+    hostname: str
     port: str
     address: str
-    six: str
+    address6: str
     mac: str
     interface: str = "eth0"
 
-    def wire(self, cell: Cell, switch: Switch, gateway: str = "") -> None:
+    def connect(self, container: LabContainer, switch: LabSwitch, gateway: str = "") -> None:
         """Connect a new cell to the switch and add its addresses. Without `brd +`, broadcasts go to 0.0.0.0."""
         device = self.interface
-        switch.plug(self.port, cell, self.mac, device)
+        switch.plug(self.port, container, self.mac, device)
         lines = ["link set lo up", f"addr add {self.address}/24 brd + dev {device}", f"link set {device} up"]
         if gateway:
             lines.append(f"route add default via {gateway}")
-        cell.run(["ip", "-batch", "-"], "\n".join(lines) + "\n")
+        container.run(["ip", "-batch", "-"], "\n".join(lines) + "\n")
         with suppress(LabError):  # a machine without IPv6
-            cell.run(["ip", "addr", "add", f"{self.six}/64", "dev", device, "nodad"])
+            container.run(["ip", "addr", "add", f"{self.address6}/64", "dev", device, "nodad"])
 
 
-class Off(Struct, frozen=True):
+class PowerOffTiming(Struct, frozen=True):
     """A power off: CLOCK_MONOTONIC seconds of its beginning, and when (ms later) the link was down, the kill was
     sent, every process was dead, and the interface was gone."""
 
@@ -73,49 +73,49 @@ class Off(Struct, frozen=True):
     gone_ms: float
 
 
-class Node:
+class LabNode:
     def __init__(
-        self, machine: Machine, disk: Disk, switch: Switch, gateway: str, hosts: Iterable[tuple[str, str]]
+        self, machine: LabMachine, disk: NodeDisk, switch: LabSwitch, gateway: str, hosts: Iterable[tuple[str, str]]
     ) -> None:
         self.machine = machine
         self._gateway = gateway
         self.disk = disk
         self._switch = switch
         self._hosts = tuple(hosts)
-        self._cell: Cell | None = None
+        self._container: LabContainer | None = None
 
     @property
-    def on(self) -> bool:
-        return self._cell is not None
+    def is_on(self) -> bool:
+        return self._container is not None
 
     @property
-    def cell(self) -> Cell:
-        if self._cell is None:
+    def container(self) -> LabContainer:
+        if self._container is None:
             raise LabError("lab-node-off", node=self.machine.name)
-        return self._cell
+        return self._container
 
     def power_on(self, command: Sequence[str] | None) -> None:
         """A fresh boot; `command` is started in it, as its init system would start hbcored."""
-        if self._cell is not None:
+        if self._container is not None:
             raise LabError("lab-node-on", node=self.machine.name)
-        self.disk.forget_runtime()
-        cell = namespace.make(namespace.NODE_KINDS, self._boot)
+        self.disk.clear_runtime()
+        container = namespace.create_container(namespace.NODE_NAMESPACES, self._boot)
         try:
-            self.machine.wire(cell, self._switch, self._gateway)
-            self._cell = cell
-            echo = Path(__file__).with_name("echo_server.py").read_text()
-            argv = [os.path.realpath(sys.executable), "-I", "-S", "-c", echo, self.machine.name, str(ECHO_PORT)]
-            cell.start(argv, self.environment, "/run/echo.log").forget()
+            self.machine.connect(container, self._switch, self._gateway)
+            self._container = container
+            echo_source = Path(__file__).with_name("echo_server.py").read_text()
+            argv = [os.path.realpath(sys.executable), "-I", "-S", "-c", echo_source, self.machine.name, str(ECHO_PORT)]
+            container.start(argv, self.environment, "/run/echo.log").close()
             if command:
-                cell.start(command, self.environment, "/var/log/hbcored.err").forget()
+                container.start(command, self.environment, "/var/log/hbcored.err").close()
         except BaseException:
-            cell.first.signal(signal.SIGKILL)
-            self._cell = None
+            container.init.send_signal(signal.SIGKILL)
+            self._container = None
             raise
 
     def _boot(self) -> None:
-        socket.sethostname(self.machine.host)
-        become_root(self.disk, self._hosts)
+        socket.sethostname(self.machine.hostname)
+        enter_rootfs(self.disk, self._hosts)
         for key in ("accept_dad", "router_solicitations"):  # no second after boot with half an address, nobody to ask
             with suppress(FileNotFoundError):  # a kernel without IPv6
                 Path(f"/proc/sys/net/ipv6/conf/default/{key}").write_text("0")
@@ -126,58 +126,58 @@ class Node:
             "PATH": PATH,
             "HOME": "/root",
             "LANG": "C.UTF-8",
-            "PYTHONPATH": str(CODE),
+            "PYTHONPATH": str(SOURCE_ROOT),
         }
 
-    def power_off(self) -> Off:
+    def power_off(self) -> PowerOffTiming:
         """Link and disks first, then every process: nothing of it can answer or write while it dies."""
-        cell = self.cell
+        container = self.container
         at = time.monotonic()
-        stamps = []
+        elapsed_ms = []
         steps: tuple[Callable[[], object], ...] = (
-            lambda: self._silence(cell),
-            lambda: cell.first.signal(signal.SIGKILL),
-            cell.first.wait_dead,
+            lambda: self._cut_io(container),
+            lambda: container.init.send_signal(signal.SIGKILL),
+            container.init.wait_exit,
             lambda: self._switch.unplug(self.machine.port),
         )
         for step in steps:
             step()
-            stamps.append(round((time.monotonic() - at) * 1000, 3))
-        self._cell = None
-        return Off(at, *stamps)
+            elapsed_ms.append(round((time.monotonic() - at) * 1000, 3))
+        self._container = None
+        return PowerOffTiming(at, *elapsed_ms)
 
-    def _silence(self, cell: Cell) -> None:
-        self._switch.silence(self.machine.port)
-        power_loss.cut(cell.pid)
+    def _cut_io(self, container: LabContainer) -> None:
+        self._switch.disable_port(self.machine.port)
+        power_loss.shut_down_filesystems(container.pid)
 
-    def find(self, kind: str) -> list[int]:
+    def find_pids(self, kind: str) -> list[int]:
         """Processes of this kind (`KINDS`), by their number outside."""
-        if kind not in KINDS:
-            raise LabError("lab-unknown-kind", kind=kind, kinds=", ".join(KINDS))
-        found = []
-        for pid in self.cell.processes():
+        if kind not in PROCESS_MATCHERS:
+            raise LabError("lab-unknown-kind", kind=kind, kinds=", ".join(PROCESS_MATCHERS))
+        pids = []
+        for pid in self.container.list_pids():
             with suppress(OSError):
-                line = Path(f"/proc/{pid}/cmdline").read_bytes()
-                if line and KINDS[kind](line):  # a zombie has none
-                    found.append(pid)
-        return found
+                cmdline = Path(f"/proc/{pid}/cmdline").read_bytes()
+                if cmdline and PROCESS_MATCHERS[kind](cmdline):  # a zombie has none
+                    pids.append(pid)
+        return pids
 
-    def signal(self, kind: str, number: signal.Signals) -> list[int]:
+    def signal_processes(self, kind: str, signum: signal_processes.Signals) -> list[int]:
         """Sends a signal to all of a kind until no new one appears (they may fork meanwhile); returns whom it hit.
         After SIGSTOP they have stopped."""
-        hit: set[int] = set()
-        while new := set(self.find(kind)) - hit:
+        signaled: set[int] = set()
+        while new := set(self.find_pids(kind)) - signaled:
             for pid in new:
                 with suppress(ProcessLookupError):
-                    os.kill(pid, number)
-            hit |= new
-        end = time.monotonic() + STOPPED_S
-        while number == signal.SIGSTOP and not all(map(stopped, hit)) and time.monotonic() < end:
+                    os.kill(pid, signum)
+            signaled |= new
+        deadline = time.monotonic() + SIGSTOP_TIMEOUT_S
+        while signum == signal.SIGSTOP and not all(map(is_stopped, signaled)) and time.monotonic() < deadline:
             time.sleep(0.001)
-        return sorted(hit)
+        return sorted(signaled)
 
 
-def stopped(pid: int) -> bool:
+def is_stopped(pid: int) -> bool:
     """Whether a process is stopped, or no more."""
     try:
         return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] in "TZX"

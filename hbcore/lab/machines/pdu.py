@@ -13,37 +13,37 @@ import socket
 from collections.abc import Callable
 
 from hbcore.lab.errors import LabError
-from hbcore.lab.fence_agent import PORT
+from hbcore.lab.fence_agent import PDU_PORT
 from hbcore.lab.machines import syscalls
-from hbcore.lab.machines.namespace import Cell
+from hbcore.lab.machines.namespace import LabContainer
 
-LINE_S = 5.0
+REQUEST_TIMEOUT_S = 5.0
 
-Do = Callable[[str, str], str]  # (action, node) -> the answer
+PduHandler = Callable[[str, str], str]  # (action, node) -> the answer
 
 
-async def begin(cell: Cell, do: Do) -> asyncio.Server:
+async def start_server(container: LabContainer, handler: PduHandler) -> asyncio.Server:
     """`cell`: the machine that it is. `do` raises LabError."""
 
-    async def served(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def handle_client(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
-            async with asyncio.timeout(LINE_S):
+            async with asyncio.timeout(REQUEST_TIMEOUT_S):
                 action, _, node = (await reader.readline()).decode("ascii", "replace").strip().partition(" ")
-                answer = do(action, node)
+                reply = handler(action, node)
         except (LabError, OSError, TimeoutError, ValueError) as error:
-            answer = f"failed: {error}"
-        writer.write(f"{answer}\n".encode())
+            reply = f"failed: {error}"
+        writer.write(f"{reply}\n".encode())
         writer.close()
 
-    return await asyncio.start_server(served, sock=_socket(cell))
+    return await asyncio.start_server(handle_client, sock=_open_listener(container))
 
 
-def _socket(cell: Cell) -> socket.socket:
+def _open_listener(container: LabContainer) -> socket.socket:
     """It stays in the network in which it is made."""
-    own = os.open("/proc/self/ns/net", os.O_RDONLY)
+    original_netns = os.open("/proc/self/ns/net", os.O_RDONLY)
     try:
-        cell.enter(syscalls.NEWNET)
-        return socket.create_server(("0.0.0.0", PORT))
+        container.enter(syscalls.NEWNET)
+        return socket.create_server(("0.0.0.0", PDU_PORT))
     finally:
-        syscalls.setns(own, syscalls.NEWNET)
-        os.close(own)
+        syscalls.setns(original_netns, syscalls.NEWNET)
+        os.close(original_netns)

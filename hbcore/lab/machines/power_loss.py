@@ -12,37 +12,37 @@ import re
 from contextlib import suppress
 from pathlib import Path
 
-SHUTDOWN = 0x8004587D  # EXT4_IOC_SHUTDOWN, XFS_IOC_GOINGDOWN: _IOR('X', 125, __u32)
-NO_FLUSH = (2).to_bytes(4, "little")  # ..._GOING_FLAGS_NOLOGFLUSH: neither data nor journal
-KINDS = ("ext4", "xfs")
+IOC_SHUTDOWN = 0x8004587D  # EXT4_IOC_SHUTDOWN, XFS_IOC_GOINGDOWN: _IOR('X', 125, __u32)
+NOLOGFLUSH = (2).to_bytes(4, "little")  # ..._GOING_FLAGS_NOLOGFLUSH: neither data nor journal
+FSTYPES = ("ext4", "xfs")
 
 
-def cut(pid: int) -> list[str]:
+def shut_down_filesystems(pid: int) -> list[str]:
     """Ends all writing of the machine whose first process this is, at once. The mount points that it struck."""
-    ours = {device for device, *_ in _mounts("self")}
-    struck = []
-    for device, point, kind, source in _mounts(str(pid)):
-        if device not in ours and kind in KINDS and source.startswith("/dev/loop"):
+    host_devices = {device for device, *_ in _read_mounts("self")}
+    mount_points = []
+    for device, mount_point, fstype, source in _read_mounts(str(pid)):
+        if device not in host_devices and fstype in FSTYPES and source.startswith("/dev/loop"):
             with suppress(OSError):
-                _shut_down(f"/proc/{pid}/root{point}")
-                struck.append(point)
-    return struck
+                _shut_down(f"/proc/{pid}/root{mount_point}")
+                mount_points.append(mount_point)
+    return mount_points
 
 
 def _shut_down(path: str) -> None:
-    folder = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
+    dir_fd = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
     try:
-        fcntl.ioctl(folder, SHUTDOWN, NO_FLUSH)
+        fcntl.ioctl(dir_fd, IOC_SHUTDOWN, NOLOGFLUSH)
     finally:
-        os.close(folder)
+        os.close(dir_fd)
 
 
-def _mounts(pid: str) -> list[tuple[str, str, str, str]]:
+def _read_mounts(pid: str) -> list[tuple[str, str, str, str]]:
     """Device number, mount point, kind and source of each (proc_pid_mountinfo(5))."""
-    found = []
+    mounts = []
     for line in Path(f"/proc/{pid}/mountinfo").read_text().splitlines():
         left, _, right = line.partition(" - ")
-        fields, (kind, source, *_) = left.split(), right.split()
-        point = re.sub(r"\\([0-7]{3})", lambda octal: chr(int(octal[1], 8)), fields[4])
-        found.append((fields[2], point, kind, source))
-    return found
+        fields, (fstype, source, *_) = left.split(), right.split()
+        mount_point = re.sub(r"\\([0-7]{3})", lambda octal: chr(int(octal[1], 8)), fields[4])
+        mounts.append((fields[2], mount_point, fstype, source))
+    return mounts

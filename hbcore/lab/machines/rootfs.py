@@ -17,15 +17,15 @@ from pathlib import Path
 from msgspec import Struct
 
 from hbcore.lab.machines import syscalls
-from hbcore.lab.machines.namespace import CODE
-from hbcore.lab.machines.sandbox import PLACE
+from hbcore.lab.machines.namespace import SOURCE_ROOT
+from hbcore.lab.machines.sandbox import SANDBOX_DIR
 
 HOST_ETC = "/.host/etc"
-PRIVATE = ("etc", "var", "run", "tmp", "srv", "mnt", "proc", "sys", "lost+found")
-OWN_ETC = ("hostname", "hosts", "ha.d", "mtab", "init.d", "resolv.conf")
+PRIVATE_DIRS = ("etc", "var", "run", "tmp", "srv", "mnt", "proc", "sys", "lost+found")
+PRIVATE_ETC_ENTRIES = ("hostname", "hosts", "ha.d", "mtab", "init.d", "resolv.conf")
 
 
-class Disk(Struct, frozen=True):
+class NodeDisk(Struct, frozen=True):
     """The folders of one node as the room sees them; `run` is emptied at each boot, the others last."""
 
     config: Path  # the node's /etc/ha.d
@@ -35,14 +35,16 @@ class Disk(Struct, frozen=True):
     host_services: bool = True  # whether the host's init scripts appear in /etc/init.d
 
     @staticmethod
-    def make(place: Path, runtime: Path, template: Path, host_services: bool = True, state_mb: int = 0) -> Disk:
+    def create(
+        base_dir: Path, runtime: Path, template: Path, host_services: bool = True, state_mb: int = 0
+    ) -> NodeDisk:
         """Create the folders and copy the configuration from `template`; authkeys is readable by its owner only.
 
         With `state_mb`, the state folder is a file system of that size, so that it can be filled.
         """
-        disk = Disk(place / "ha.d", place / "state", place / "log", runtime, host_services)
-        for folder in (disk.state, disk.log, disk.run):
-            folder.mkdir(parents=True, exist_ok=True)
+        disk = NodeDisk(base_dir / "ha.d", base_dir / "state", base_dir / "log", runtime, host_services)
+        for directory in (disk.state, disk.log, disk.run):
+            directory.mkdir(parents=True, exist_ok=True)
         if state_mb:
             syscalls.mount("state", str(disk.state), "tmpfs", data=f"size={state_mb}m")
         disk.state.chmod(0o700)
@@ -54,7 +56,7 @@ class Disk(Struct, frozen=True):
                 keys.chmod(0o600)
         return disk
 
-    def forget_runtime(self) -> None:
+    def clear_runtime(self) -> None:
         """What a power off does to /run."""
         for entry in self.run.iterdir():
             if entry.is_dir() and not entry.is_symlink():
@@ -63,7 +65,7 @@ class Disk(Struct, frozen=True):
                 entry.unlink()
 
     @property
-    def binds(self) -> tuple[tuple[Path, str], ...]:
+    def bind_mounts(self) -> tuple[tuple[Path, str], ...]:
         return (
             (self.config, "/etc/ha.d"),
             (self.state, "/var/lib/hbcore"),
@@ -72,62 +74,67 @@ class Disk(Struct, frozen=True):
         )
 
 
-def programs() -> list[Path]:
+def list_python_dirs() -> list[Path]:
     """Where this Python and this code live: a node must see them under the same paths."""
-    return [CODE, Path(sys.prefix).resolve(), Path(sys.base_prefix).resolve(), Path(sys.executable).absolute().parent]
+    return [
+        SOURCE_ROOT,
+        Path(sys.prefix).resolve(),
+        Path(sys.base_prefix).resolve(),
+        Path(sys.executable).absolute().parent,
+    ]
 
 
-def become_root(disk: Disk, hosts: Iterable[tuple[str, str]]) -> None:
+def enter_rootfs(disk: NodeDisk, hosts: Iterable[tuple[str, str]]) -> None:
     """Makes a new root and enters it. For the first process of a node, in its own mount and PID namespace."""
-    new = PLACE / "root"
-    new.mkdir(exist_ok=True)
-    syscalls.mount("node", str(new), "tmpfs", data="mode=755")
-    _host_folders(new)
-    _etc(new, hosts, disk.host_services)
-    for folder in ("var/lib", "var/cache", "var/spool", "var/tmp", "run/lock", "tmp", "srv", "mnt", "proc", "sys"):
-        (new / folder).mkdir(parents=True)
-    for folder in ("tmp", "var/tmp"):
-        (new / folder).chmod(0o1777)
-    (new / "var/run").symlink_to("/run")
-    (new / "var/lock").symlink_to("/run/lock")
-    for source, target in disk.binds:
-        _bind(source, new / target.lstrip("/"))
-    for path in programs():
-        if not (new / path.relative_to("/")).exists():
-            _bind(path, new / path.relative_to("/"))
-    syscalls.mount("proc", str(new / "proc"), "proc")
+    root = SANDBOX_DIR / "root"
+    root.mkdir(exist_ok=True)
+    syscalls.mount("node", str(root), "tmpfs", data="mode=755")
+    _bind_host_dirs(root)
+    _build_etc(root, hosts, disk.host_services)
+    for directory in ("var/lib", "var/cache", "var/spool", "var/tmp", "run/lock", "tmp", "srv", "mnt", "proc", "sys"):
+        (root / directory).mkdir(parents=True)
+    for directory in ("tmp", "var/tmp"):
+        (root / directory).chmod(0o1777)
+    (root / "var/run").symlink_to("/run")
+    (root / "var/lock").symlink_to("/run/lock")
+    for source, target in disk.bind_mounts:
+        _bind_mount(source, root / target.lstrip("/"))
+    for path in list_python_dirs():
+        if not (root / path.relative_to("/")).exists():
+            _bind_mount(path, root / path.relative_to("/"))
+    syscalls.mount("proc", str(root / "proc"), "proc")
     try:
-        syscalls.mount("sysfs", str(new / "sys"), "sysfs")  # of this node's network
+        syscalls.mount("sysfs", str(root / "sys"), "sysfs")  # of this node's network
     except PermissionError:
-        syscalls.mount("/sys", str(new / "sys"), flags=syscalls.MS_BIND | syscalls.MS_REC)
-    os.chdir(new)
-    syscalls.mount(str(new), "/", flags=syscalls.MS_MOVE)
+        syscalls.mount("/sys", str(root / "sys"), flags=syscalls.MS_BIND | syscalls.MS_REC)
+    os.chdir(root)
+    syscalls.mount(str(root), "/", flags=syscalls.MS_MOVE)
     os.chroot(".")
     os.chdir("/")
 
 
-def _bind(source: Path, target: Path) -> None:
+def _bind_mount(source: Path, target: Path) -> None:
     target.mkdir(parents=True, exist_ok=True)
     syscalls.mount(str(source), str(target), flags=syscalls.MS_BIND | syscalls.MS_REC)
 
 
-def _host_folders(new: Path) -> None:
+def _bind_host_dirs(root: Path) -> None:
     for entry in os.scandir("/"):
-        if entry.name in PRIVATE:
+        if entry.name in PRIVATE_DIRS:
             continue
         if entry.is_symlink():
-            (new / entry.name).symlink_to(os.readlink(entry.path))
+            (root / entry.name).symlink_to(os.readlink(entry.path))
         elif entry.is_dir():
-            _bind(Path(entry.path), new / entry.name)
-    _bind(Path("/etc"), new / HOST_ETC.lstrip("/"))
+            _bind_mount(Path(entry.path), root / entry.name)
+    _bind_mount(Path("/etc"), root / HOST_ETC.lstrip("/"))
 
 
-def _etc(new: Path, hosts: Iterable[tuple[str, str]], host_services: bool) -> None:
+def _build_etc(root: Path, hosts: Iterable[tuple[str, str]], host_services: bool) -> None:
     """Build a writable /etc of symbolic links to the host's entries. /etc/init.d is empty unless `host_services`."""
-    etc = new / "etc"
+    etc = root / "etc"
     (etc / "init.d").mkdir(parents=True)
     for entry in os.scandir("/etc"):
-        if entry.name not in OWN_ETC:
+        if entry.name not in PRIVATE_ETC_ENTRIES:
             link = os.readlink(entry.path) if entry.is_symlink() else f"{HOST_ETC}/{entry.name}"
             (etc / entry.name).symlink_to(link)
     if host_services and os.path.isdir("/etc/init.d"):

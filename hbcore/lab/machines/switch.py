@@ -13,59 +13,59 @@ from typing import Literal
 from msgspec import Struct
 
 from hbcore.lab.machines.link_control import LinkControl
-from hbcore.lab.machines.namespace import Cell, run
+from hbcore.lab.machines.namespace import LabContainer, run_command
 
 BRIDGE = "switch"
 
 
-class Cut(Struct, frozen=True):
+class SwitchCut(Struct, frozen=True):
     """Frames from port `source` to port `target` are dropped: the heartbeats among them (UDP port), or all."""
 
-    what: Literal["beats", "traffic"]
+    kind: Literal["beats", "traffic"]
     source: str
     target: str
 
 
-class Impairment(Struct, frozen=True):
+class NetworkImpairment(Struct, frozen=True):
     """Network-wide faults: the share of all frames that is lost, and a limit on ICMP echo requests (0: none)."""
 
     loss_percent: int = 0
     pings_per_s: int = 0
 
 
-def ruleset(cuts: Iterable[Cut], beat_port: int, impairment: Impairment) -> str:
+def build_ruleset(cuts: Iterable[SwitchCut], heartbeat_port: int, impairment: NetworkImpairment) -> str:
     """All cuts as one nftables transaction, which replaces the one before."""
     rules = []
     if impairment.loss_percent:
         rules.append(f"numgen random mod 100 <= {impairment.loss_percent - 1} drop")
     if impairment.pings_per_s:
         rules.append(f"icmp type echo-request limit rate over {impairment.pings_per_s}/second drop")
-    for cut in sorted(cuts, key=lambda c: (c.source, c.target, c.what)):
-        which = f"udp dport {beat_port} " if cut.what == "beats" else ""
-        rules.append(f'iifname "{cut.source}" oifname "{cut.target}" {which}drop')
+    for cut in sorted(cuts, key=lambda c: (c.source, c.target, c.kind)):
+        match = f"udp dport {heartbeat_port} " if cut.kind == "beats" else ""
+        rules.append(f'iifname "{cut.source}" oifname "{cut.target}" {match}drop')
     chain = "\n".join(["chain forward {", "type filter hook forward priority 0;", *rules, "}"])
     return f"table bridge lab\ndelete table bridge lab\ntable bridge lab {{\n{chain}\n}}\n"
 
 
-class Switch:
-    def __init__(self, beat_port: int = 694) -> None:
-        self._beat_port = beat_port
+class LabSwitch:
+    def __init__(self, heartbeat_port: int = 694) -> None:
+        self._heartbeat_port = heartbeat_port
         self._links = LinkControl()
         self._plugged: set[str] = set()
-        self.cuts: frozenset[Cut] = frozenset()
-        self.impairment = Impairment()
-        self.down: frozenset[str] = frozenset()
+        self.cuts: frozenset[SwitchCut] = frozenset()
+        self.impairment = NetworkImpairment()
+        self.down_ports: frozenset[str] = frozenset()
         bridge = f"link add {BRIDGE} type bridge forward_delay 0 stp_state 0 mcast_snooping 0"
-        run(["ip", "-batch", "-"], f"{bridge}\nlink set lo up\nlink set {BRIDGE} up\n")
+        run_command(["ip", "-batch", "-"], f"{bridge}\nlink set lo up\nlink set {BRIDGE} up\n")
 
-    def plug(self, port: str, cell: Cell, mac: str, interface: str) -> None:
+    def plug(self, port: str, container: LabContainer, mac: str, interface: str) -> None:
         """Connect `port` to a new `interface` in the cell."""
         lines = [
-            f"link add {port} type veth peer name {interface} address {mac} netns {cell.net}",
+            f"link add {port} type veth peer name {interface} address {mac} netns {container.netns_path}",
             f"link set {port} master {BRIDGE}",
-            *([f"link set {port} up"] if port not in self.down else []),
+            *([f"link set {port} up"] if port not in self.down_ports else []),
         ]
-        run(["ip", "-batch", "-"], "\n".join(lines) + "\n")
+        run_command(["ip", "-batch", "-"], "\n".join(lines) + "\n")
         self._plugged.add(port)
 
     def unplug(self, port: str) -> None:
@@ -77,20 +77,20 @@ class Switch:
             if error.errno != errno.ENODEV:  # the kernel may have been quicker, when its namespace ended
                 raise
 
-    def silence(self, port: str) -> None:
+    def disable_port(self, port: str) -> None:
         """No frame leaves or enters by this port from now on; the step before `unplug`, in microseconds."""
         self._links.set_link(port, up=False)
 
-    def set_down(self, ports: Iterable[str]) -> None:
+    def set_down_ports(self, ports: Iterable[str]) -> None:
         """These ports have no carrier, all others have."""
-        wanted = frozenset(ports)
-        for port in (wanted ^ self.down) & self._plugged:
-            self._links.set_link(port, up=port not in wanted)
-        self.down = wanted
+        down_ports = frozenset(ports)
+        for port in (down_ports ^ self.down_ports) & self._plugged:
+            self._links.set_link(port, up=port not in down_ports)
+        self.down_ports = down_ports
 
-    def set_cuts(self, cuts: Iterable[Cut], impairment: Impairment) -> None:
+    def set_cuts(self, cuts: Iterable[SwitchCut], impairment: NetworkImpairment) -> None:
         """Replace all cuts and the impairment in one step."""
-        wanted = frozenset(cuts)
-        if (wanted, impairment) != (self.cuts, self.impairment):
-            run(["nft", "-f", "-"], ruleset(wanted, self._beat_port, impairment))
-            self.cuts, self.impairment = wanted, impairment
+        new_cuts = frozenset(cuts)
+        if (new_cuts, impairment) != (self.cuts, self.impairment):
+            run_command(["nft", "-f", "-"], build_ruleset(new_cuts, self._heartbeat_port, impairment))
+            self.cuts, self.impairment = new_cuts, impairment

@@ -31,33 +31,33 @@ PR_SET_PDEATHSIG: Final = 1  # linux/prctl.h
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
-def _check(result: int, what: str) -> None:
+def _check_result(result: int, operation: str) -> None:
     if result != 0:
-        number = ctypes.get_errno()
-        raise OSError(number, f"{what}: {os.strerror(number)}")
+        error_code = ctypes.get_errno()
+        raise OSError(error_code, f"{operation}: {os.strerror(error_code)}")
 
 
 def unshare(flags: int) -> None:
-    _check(_libc.unshare(flags), "unshare")
+    _check_result(_libc.unshare(flags), "unshare")
 
 
 def setns(fd: int, flags: int) -> None:
     """Enters the namespaces `flags` of the process that the pidfd `fd` stands for (Linux 5.8)."""
-    _check(_libc.setns(fd, flags), "setns")
+    _check_result(_libc.setns(fd, flags), "setns")
 
 
-def mount(source: str, target: str, kind: str = "", flags: int = 0, data: str = "") -> None:
-    arguments = [os.fsencode(x) if x else None for x in (source, target, kind)]
+def mount(source: str, target: str, fstype: str = "", flags: int = 0, data: str = "") -> None:
+    arguments = [os.fsencode(x) if x else None for x in (source, target, fstype)]
     options = os.fsencode(data) if data else None
-    _check(_libc.mount(*arguments, ctypes.c_ulong(flags), options), f"mount {source or kind} on {target}")
+    _check_result(_libc.mount(*arguments, ctypes.c_ulong(flags), options), f"mount {source or fstype} on {target}")
 
 
 def die_with_parent() -> None:
     """SIGKILL for me when the thread that forked me ends."""
-    _check(_libc.prctl(PR_SET_PDEATHSIG, ctypes.c_ulong(signal.SIGKILL), 0, 0, 0), "prctl")
+    _check_result(_libc.prctl(PR_SET_PDEATHSIG, ctypes.c_ulong(signal.SIGKILL), 0, 0, 0), "prctl")
 
 
-def hurry() -> None:
+def raise_priority() -> None:
     """A better place in the CPU's queue where I may have it: a delay of a client would look like an outage."""
     with suppress(OSError):
         os.nice(-10)

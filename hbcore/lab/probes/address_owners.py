@@ -17,21 +17,21 @@ from msgspec import Struct
 from hbcore.host.neighbor import protocol
 from hbcore.host.neighbor.arp_frames import REPLY, REQUEST
 
-AROUND_S = 0.5
-MANY = 100  # conflicts told, and sightings of each
-MAX_PCAP = 1 << 30
+CONTEXT_S = 0.5
+MAX_REPORTED = 100  # conflicts told, and sightings of each
+MAX_PCAP_BYTES = 1 << 30
 IPV4, IPV6 = b"\x08\x00", b"\x86\xdd"
 
 
-class Sighting(Struct, frozen=True):
+class OwnerSighting(Struct, frozen=True):
     """At `t` (seconds) this MAC spoke for the address. `round`: the probe it answered, 0 where none was asked."""
 
     t: float
     mac: str
-    round: int = 0
+    probe_seq: int = 0
 
 
-class Episode(Struct, frozen=True):
+class OwnerPeriod(Struct, frozen=True):
     """One owner, seen `count` times in a row."""
 
     mac: str
@@ -40,89 +40,105 @@ class Episode(Struct, frozen=True):
     count: int
 
 
-def episodes(sightings: Iterable[Sighting]) -> list[Episode]:
-    found: list[Episode] = []
-    for seen in sightings:
-        if found and found[-1].mac == seen.mac:
-            last = found[-1]
-            found[-1] = Episode(last.mac, last.start, seen.t, last.count + 1)
+def group_by_owner(sightings: Iterable[OwnerSighting]) -> list[OwnerPeriod]:
+    periods: list[OwnerPeriod] = []
+    for sighting in sightings:
+        if periods and periods[-1].mac == sighting.mac:
+            last = periods[-1]
+            periods[-1] = OwnerPeriod(last.mac, last.start, sighting.t, last.count + 1)
         else:
-            found.append(Episode(seen.mac, seen.t, seen.t, 1))
-    return found
+            periods.append(OwnerPeriod(sighting.mac, sighting.t, sighting.t, 1))
+    return periods
 
 
-class Conflict(Struct, frozen=True):
+class OwnerConflict(Struct, frozen=True):
     """At `t` two MACs spoke for the address at once; `seen` is what says so, 0.5 s around it."""
 
     t: float
     macs: tuple[str, str]
-    seen: tuple[Sighting, ...]
+    sightings: tuple[OwnerSighting, ...]
 
 
-def two_owners(sightings: Sequence[Sighting]) -> list[Conflict]:
+def find_conflicts(sightings: Sequence[OwnerSighting]) -> list[OwnerConflict]:
     """Each question that two answered. Not every change of owner back and forth is one: a start may fail at once."""
-    answered: dict[int, str] = {}
-    found = []
-    for seen in sightings:
-        if seen.round:
-            other = answered.setdefault(seen.round, seen.mac)
-            if other != seen.mac:
-                found.append((seen.t, other, seen.mac))
+    first_responders: dict[int, str] = {}
+    conflicts = []
+    for sighting in sightings:
+        if sighting.probe_seq:
+            other_mac = first_responders.setdefault(sighting.probe_seq, sighting.mac)
+            if other_mac != sighting.mac:
+                conflicts.append((sighting.t, other_mac, sighting.mac))
     return [
-        Conflict(t, (one, other), tuple(s for s in sightings if abs(s.t - t) <= AROUND_S)[:MANY])
-        for t, one, other in found[:MANY]
+        OwnerConflict(
+            t, (first_mac, other_mac), tuple(s for s in sightings if abs(s.t - t) <= CONTEXT_S)[:MAX_REPORTED]
+        )
+        for t, first_mac, other_mac in conflicts[:MAX_REPORTED]
     ]
 
 
-def verdict(sightings: Sequence[Sighting], name: Callable[[str], str]) -> dict[str, Any]:
+def summarize_owners(sightings: Sequence[OwnerSighting], resolve_name: Callable[[str], str]) -> dict[str, Any]:
     """Owners and conflicts as the protocol tells them (hbcore/lab/protocol.py); `name` tells whose a MAC is."""
-    conflicts = two_owners(sightings)
+    conflicts = find_conflicts(sightings)
     return {
         "owners": [
-            {"node": name(e.mac), "mac": e.mac, "from": e.start, "to": e.end, "seen": e.count}
-            for e in episodes(sightings)[-MANY:]
+            {
+                "node": resolve_name(period.mac),
+                "mac": period.mac,
+                "from": period.start,
+                "to": period.end,
+                "seen": period.count,
+            }
+            for period in group_by_owner(sightings)[-MAX_REPORTED:]
         ],
         "two_owners": bool(conflicts),
         "conflicts": [
-            {"t": c.t, "nodes": sorted(map(name, c.macs)), "seen": [(s.t, name(s.mac), s.round) for s in c.seen]}
+            {
+                "t": c.t,
+                "nodes": sorted(map(resolve_name, c.macs)),
+                "seen": [(s.t, resolve_name(s.mac), s.probe_seq) for s in c.sightings],
+            }
             for c in conflicts
         ],
     }
 
 
-def capture(path: Path, address: str, offset_s: float) -> list[Sighting]:
+def read_sightings(path: Path, address: str, offset_s: float) -> list[OwnerSighting]:
     """Every frame in a pcap file (microseconds, Ethernet) that speaks for `address`: ARP, NDP or from it; an answer to
     a question has that one's number. `offset_s` is added to times.
 
     Raises ValueError for a file of another kind; a truncated last packet is left out.
     """
-    how = protocol.get_codec(address)
+    codec = protocol.get_codec(address)
     source = IPV6 + inet_pton(AF_INET6, address) if ":" in address else IPV4 + inet_pton(AF_INET, address)
-    asked: dict[bytes, int] = {}  # MAC of who asks -> number of its last question
-    found = []
-    for t, frame in _packets(path.read_bytes()[:MAX_PCAP]):
-        to, mac, kind = frame[:6], frame[6:12], frame[12:14]
-        spoken = how.parse_frame(frame)
-        if spoken is None:
-            if kind + (frame[22:38] if kind == IPV6 else frame[26:30]) == source:
-                found.append(Sighting(t + offset_s, mac.hex(":")))
-        elif spoken.sender_ip == address:
-            found.append(Sighting(t + offset_s, mac.hex(":"), asked.get(to, 0) if spoken.op == REPLY else 0))
-        elif spoken.op == REQUEST and spoken.target_ip == address:
-            asked[mac] = max(asked.values(), default=0) + 1
-    return found
+    last_requests: dict[bytes, int] = {}  # MAC of who asks -> number of its last question
+    sightings = []
+    for t, frame in _iter_packets(path.read_bytes()[:MAX_PCAP_BYTES]):
+        destination, mac, ethertype = frame[:6], frame[6:12], frame[12:14]
+        packet = codec.parse_frame(frame)
+        if packet is None:
+            if ethertype + (frame[22:38] if ethertype == IPV6 else frame[26:30]) == source:
+                sightings.append(OwnerSighting(t + offset_s, mac.hex(":")))
+        elif packet.sender_ip == address:
+            sightings.append(
+                OwnerSighting(
+                    t + offset_s, mac.hex(":"), last_requests.get(destination, 0) if packet.op == REPLY else 0
+                )
+            )
+        elif packet.op == REQUEST and packet.target_ip == address:
+            last_requests[mac] = max(last_requests.values(), default=0) + 1
+    return sightings
 
 
-def _packets(data: bytes) -> Iterator[tuple[float, bytes]]:
+def _iter_packets(data: bytes) -> Iterator[tuple[float, bytes]]:
     if len(data) < 24 or data[:4] not in (b"\xd4\xc3\xb2\xa1", b"\xa1\xb2\xc3\xd4"):
         raise ValueError("not a pcap file of microseconds")
-    order = "<" if data[0] == 0xD4 else ">"
-    if struct.unpack_from(order + "I", data, 20)[0] & 0xFFFF != 1:
+    byte_order = "<" if data[0] == 0xD4 else ">"
+    if struct.unpack_from(byte_order + "I", data, 20)[0] & 0xFFFF != 1:
         raise ValueError("not a capture of Ethernet")
-    at = 24
-    while at + 16 <= len(data):
-        seconds, micros, length, _ = struct.unpack_from(order + "IIII", data, at)
-        if at + 16 + length > len(data):
+    offset = 24
+    while offset + 16 <= len(data):
+        seconds, micros, length, _ = struct.unpack_from(byte_order + "IIII", data, offset)
+        if offset + 16 + length > len(data):
             return
-        yield seconds + micros / 1e6, data[at + 16 : at + 16 + length]
-        at += 16 + length
+        yield seconds + micros / 1e6, data[offset + 16 : offset + 16 + length]
+        offset += 16 + length

@@ -16,45 +16,45 @@ from contextlib import suppress
 
 from hbcore.host.neighbor import protocol
 from hbcore.host.neighbor.arp_frames import REPLY
-from hbcore.lab.machines.syscalls import hurry
+from hbcore.lab.machines.syscalls import raise_priority
 from hbcore.lab.probes.outages import SLICE_S
 
-EVERY_S = 0.02
+INTERVAL_S = 0.02
 
 
 def main(address: str) -> None:
-    hurry()
-    how = protocol.get_codec(address)
-    wire = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(how.ETHERTYPE))
-    wire.bind(("eth0", how.ETHERTYPE))
-    wire.setblocking(False)
-    mine = wire.getsockname()[4]
+    raise_priority()
+    codec = protocol.get_codec(address)
+    sock = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(codec.ETHERTYPE))
+    sock.bind(("eth0", codec.ETHERTYPE))
+    sock.setblocking(False)
+    local_mac = sock.getsockname()[4]
     with socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_DGRAM) as s:
         s.connect((address, 9))  # sends nothing, tells my own address
-        question = how.build_request(mine, s.getsockname()[0], address)
-    turn = 0
-    next_question = time.monotonic()
-    next_slice = next_question + SLICE_S
-    seen: list[tuple[float, str, int]] = []
+        request = codec.build_request(local_mac, s.getsockname()[0], address)
+    probe_seq = 0
+    next_request = time.monotonic()
+    next_slice = next_request + SLICE_S
+    sightings: list[tuple[float, str, int]] = []
     while True:
         now = time.monotonic()
         if now >= next_slice:
-            print(json.dumps({"t": now, "sightings": seen}), flush=True)
-            seen.clear()
+            print(json.dumps({"t": now, "sightings": sightings}), flush=True)
+            sightings.clear()
             next_slice = max(next_slice + SLICE_S, now)
-        if now >= next_question:
-            turn += 1
+        if now >= next_request:
+            probe_seq += 1
             with suppress(OSError):
-                wire.send(question)
-            next_question = max(next_question + EVERY_S, now)
-        select.select([wire], [], [], max(0.0, min(next_question, next_slice) - time.monotonic()))
+                sock.send(request)
+            next_request = max(next_request + INTERVAL_S, now)
+        select.select([sock], [], [], max(0.0, min(next_request, next_slice) - time.monotonic()))
         with suppress(BlockingIOError):
             while True:
-                frame, origin = wire.recvfrom(128)
-                spoken = how.parse_frame(frame) if origin[2] != socket.PACKET_OUTGOING else None
-                if spoken is not None and spoken.sender_ip == address:
-                    asked = spoken.op == REPLY and frame[:6] == mine
-                    seen.append((time.monotonic(), spoken.sender_mac.hex(":"), turn if asked else 0))
+                frame, origin = sock.recvfrom(128)
+                packet = codec.parse_frame(frame) if origin[2] != socket.PACKET_OUTGOING else None
+                if packet is not None and packet.sender_ip == address:
+                    is_reply = packet.op == REPLY and frame[:6] == local_mac
+                    sightings.append((time.monotonic(), packet.sender_mac.hex(":"), probe_seq if is_reply else 0))
 
 
 if __name__ == "__main__":

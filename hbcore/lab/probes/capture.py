@@ -13,37 +13,37 @@ from typing import Any
 
 from hbcore import python_argv
 from hbcore.lab.errors import LabError
-from hbcore.lab.machines.namespace import CODE, PATH, start
-from hbcore.lab.machines.sandbox import PLACE
+from hbcore.lab.machines.namespace import PATH, SOURCE_ROOT, start_process
+from hbcore.lab.machines.sandbox import SANDBOX_DIR
 from hbcore.lab.machines.switch import BRIDGE
 from hbcore.lab.probes import address_owners
 
-READY_S = 10.0
+START_TIMEOUT_S = 10.0
 
 
-class Capture:
+class PacketCapture:
     """Runs from when it is made. Raises LabError where it cannot."""
 
-    def __init__(self, address: str, beat_port: int) -> None:
-        self.file = PLACE / f"capture-{time.monotonic_ns()}.pcap"
-        self._words = self.file.with_suffix(".log")
+    def __init__(self, address: str, heartbeat_port: int) -> None:
+        self.file = SANDBOX_DIR / f"capture-{time.monotonic_ns()}.pcap"
+        self._log_file = self.file.with_suffix(".log")
         self._address = address
-        argv = python_argv("hbcore.lab.probes.pcap", BRIDGE, str(self.file), address, str(beat_port))
-        self._process = start(argv, {"PATH": PATH, "PYTHONPATH": str(CODE)}, str(self._words))
-        end = time.monotonic() + READY_S
-        while "ready" not in self._said():
-            if self._process.wait_dead(0.01) or time.monotonic() > end:
-                raise LabError("lab-command-failed", command="capture", said=self._said())
+        argv = python_argv("hbcore.lab.probes.pcap", BRIDGE, str(self.file), address, str(heartbeat_port))
+        self._process = start_process(argv, {"PATH": PATH, "PYTHONPATH": str(SOURCE_ROOT)}, str(self._log_file))
+        deadline = time.monotonic() + START_TIMEOUT_S
+        while "ready" not in self._read_log():
+            if self._process.wait_exit(0.01) or time.monotonic() > deadline:
+                raise LabError("lab-command-failed", command="capture", said=self._read_log())
 
-    def _said(self) -> str:
-        return self._words.read_text().strip() if self._words.exists() else ""
+    def _read_log(self) -> str:
+        return self._log_file.read_text().strip() if self._log_file.exists() else ""
 
-    def stop(self, name: Callable[[str], str]) -> dict[str, Any]:
+    def stop(self, resolve_name: Callable[[str], str]) -> dict[str, Any]:
         """The verdict; `name` tells whose a MAC is."""
-        self._process.signal(signal.SIGTERM)
-        self._process.wait_dead()
-        seen = address_owners.capture(self.file, self._address, time.monotonic() - time.time())
+        self._process.send_signal(signal.SIGTERM)
+        self._process.wait_exit()
+        sightings = address_owners.read_sightings(self.file, self._address, time.monotonic() - time.time())
         return {
-            **json.loads(self._said().splitlines()[-1]),
-            **address_owners.verdict(seen, name),
+            **json.loads(self._read_log().splitlines()[-1]),
+            **address_owners.summarize_owners(sightings, resolve_name),
         }

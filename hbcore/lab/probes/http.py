@@ -17,80 +17,80 @@ import time
 
 from msgspec import Struct
 
-from hbcore.lab.machines.syscalls import hurry
-from hbcore.lab.probes.outages import SLICE_S, Tally
+from hbcore.lab.machines.syscalls import raise_priority
+from hbcore.lab.probes.outages import SLICE_S, ProbeCounter
 
-EVERY_S = 0.015
-PATIENCE_S = 0.2
-MAX_PAGE = 4096
-PAGE = re.compile(rb"^HTTP/1\.[01] 200 .*<h1>([\w.-]{1,64})</h1>", re.DOTALL)
+INTERVAL_S = 0.015
+TIMEOUT_S = 0.2
+MAX_PAGE_BYTES = 4096
+PAGE_PATTERN = re.compile(rb"^HTTP/1\.[01] 200 .*<h1>([\w.-]{1,64})</h1>", re.DOTALL)
 
 
-class Fetch(Struct):
+class PageFetch(Struct):
     socket: socket.socket
-    number: int
-    until: float
-    got: bytes = b""
+    seq: int
+    deadline: float
+    response: bytes = b""
 
     @property
     def node(self) -> str | None:
         """The node that the page names, once it is whole."""
-        found = PAGE.match(self.got)
-        return found[1].decode() if found else None
+        match = PAGE_PATTERN.match(self.response)
+        return match[1].decode() if match else None
 
     def advance(self, address: str, events: int) -> bool:
         """One step; False when it is over, well or not."""
         try:
-            if events & select.POLLOUT and not self.got:
+            if events & select.POLLOUT and not self.response:
                 host = f"[{address}]" if ":" in address else address
                 self.socket.send(b"GET / HTTP/1.0\r\nHost: %s\r\n\r\n" % host.encode())
                 return True
-            piece = self.socket.recv(MAX_PAGE)
+            chunk = self.socket.recv(MAX_PAGE_BYTES)
         except BlockingIOError:
             return True
         except OSError:
             return False
-        self.got += piece
-        return bool(piece) and len(self.got) < MAX_PAGE and self.node is None
+        self.response += chunk
+        return bool(chunk) and len(self.response) < MAX_PAGE_BYTES and self.node is None
 
 
 def main(address: str) -> None:
-    hurry()
-    tally = Tally()
-    wait = select.poll()
-    open_now: dict[int, Fetch] = {}
+    raise_priority()
+    counter = ProbeCounter()
+    poller = select.poll()
+    in_flight: dict[int, PageFetch] = {}
     next_fetch = time.monotonic()
     next_slice = next_fetch + SLICE_S
 
-    def close(fetch: Fetch) -> None:
-        wait.unregister(fetch.socket)
-        del open_now[fetch.socket.fileno()]
+    def close(fetch: PageFetch) -> None:
+        poller.unregister(fetch.socket)
+        del in_flight[fetch.socket.fileno()]
         fetch.socket.close()
 
     while True:
         now = time.monotonic()
-        for fetch in [f for f in open_now.values() if now >= f.until]:
+        for fetch in [f for f in in_flight.values() if now >= f.deadline]:
             close(fetch)
         if now >= next_fetch:
-            number = tally.asked(now)
+            seq = counter.record_request(now)
             client = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET)
             client.setblocking(False)
             if client.connect_ex((address, 80)) in (0, errno.EINPROGRESS):
-                open_now[client.fileno()] = Fetch(client, number, now + PATIENCE_S)
-                wait.register(client, select.POLLOUT)
+                in_flight[client.fileno()] = PageFetch(client, seq, now + TIMEOUT_S)
+                poller.register(client, select.POLLOUT)
             else:  # no neighbour answers
                 client.close()
-            next_fetch = max(next_fetch + EVERY_S, now)
+            next_fetch = max(next_fetch + INTERVAL_S, now)
         if now >= next_slice:
-            print(json.dumps(tally.slice(now)), flush=True)
+            print(json.dumps(counter.take_slice(now)), flush=True)
             next_slice = max(next_slice + SLICE_S, now)
-        for descriptor, events in wait.poll(max(0.0, (min(next_fetch, next_slice) - time.monotonic()) * 1000)):
-            fetch = open_now[descriptor]
+        for descriptor, events in poller.poll(max(0.0, (min(next_fetch, next_slice) - time.monotonic()) * 1000)):
+            fetch = in_flight[descriptor]
             if fetch.advance(address, events):
-                wait.modify(descriptor, select.POLLIN)
+                poller.modify(descriptor, select.POLLIN)
             else:
                 if fetch.node:
-                    tally.answer(time.monotonic(), fetch.node, fetch.number)
+                    counter.record_reply(time.monotonic(), fetch.node, fetch.seq)
                 close(fetch)
 
 

@@ -13,13 +13,13 @@ from typing import Any
 
 from msgspec import Struct, field
 
-SHORTEST_S = 0.004  # two lost echoes at one each 2 ms
+MIN_GAP_S = 0.004  # two lost echoes at one each 2 ms
 SLICE_S = 0.1
-WAITING_S = 0.2  # a question this old is lost, unless its answer comes later after all
-KEPT = 50_000  # slices, 1.4 hours; as many gaps
+LOSS_TIMEOUT_S = 0.2  # a question this old is lost, unless its answer comes later after all
+RETAINED_ITEMS = 50_000  # slices, 1.4 hours; as many gaps
 
 
-class Gap(Struct, frozen=True):
+class ReplyGap(Struct, frozen=True):
     """Silence between two answers, and who gave them. `stall_s`: the longest pause of the asker itself within it."""
 
     start: float
@@ -33,58 +33,58 @@ class Gap(Struct, frozen=True):
         return self.end - self.start
 
 
-class Tally(Struct):
+class ProbeCounter(Struct):
     """Counts in a probing process; `slice` empties it."""
 
     sent: int = 0
     answered: int = 0
-    last: float | None = None
-    by: str = ""
-    _asked: float | None = None
-    _stall: float = 0.0
-    _longest: Gap | None = None
-    _gaps: list[Gap] = field(default_factory=list)
+    last_reply_at: float | None = None
+    last_node: str = ""
+    _last_request_at: float | None = None
+    _stall_s: float = 0.0
+    _longest: ReplyGap | None = None
+    _gaps: list[ReplyGap] = field(default_factory=list)
     _nodes: dict[str, int] = field(default_factory=dict)
-    _open: dict[int, float] = field(default_factory=dict)
+    _pending: dict[int, float] = field(default_factory=dict)
 
-    def asked(self, now: float) -> int:
+    def record_request(self, now: float) -> int:
         """The number of this question."""
         self.sent += 1
-        self._open[self.sent] = now
-        if self._asked is not None:
-            self._stall = max(self._stall, now - self._asked)
-        self._asked = now
+        self._pending[self.sent] = now
+        if self._last_request_at is not None:
+            self._stall_s = max(self._stall_s, now - self._last_request_at)
+        self._last_request_at = now
         return self.sent
 
-    def answer(self, now: float, node: str, number: int) -> None:
+    def record_reply(self, now: float, node: str, seq: int) -> None:
         self.answered += 1
-        self._open.pop(number, None)
+        self._pending.pop(seq, None)
         self._nodes[node] = self._nodes.get(node, 0) + 1
-        if self.last is not None:
-            gap = Gap(self.last, now, self.by, node, self._stall)
-            if gap.seconds >= SHORTEST_S or node != self.by:
+        if self.last_reply_at is not None:
+            gap = ReplyGap(self.last_reply_at, now, self.last_node, node, self._stall_s)
+            if gap.seconds >= MIN_GAP_S or node != self.last_node:
                 self._gaps.append(gap)
             elif self._longest is None or gap.seconds > self._longest.seconds:
                 self._longest = gap
-        self.last, self.by, self._stall = now, node, 0.0
+        self.last_reply_at, self.last_node, self._stall_s = now, node, 0.0
 
-    def slice(self, now: float) -> dict[str, Any]:
-        self._open = {number: t for number, t in self._open.items() if now - t < WAITING_S}
+    def take_slice(self, now: float) -> dict[str, Any]:
+        self._pending = {seq: t for seq, t in self._pending.items() if now - t < LOSS_TIMEOUT_S}
         gaps = self._gaps + ([self._longest] if self._longest else [])
-        out = {
+        message = {
             "t": now,
             "sent": self.sent,
             "answered": self.answered,
-            "lost": self.sent - self.answered - len(self._open),
+            "lost": self.sent - self.answered - len(self._pending),
             "nodes": self._nodes,
-            "last": self.last,
+            "last": self.last_reply_at,
             "gaps": [(g.start, g.end, g.before, g.after, g.stall_s) for g in sorted(gaps, key=lambda g: g.start)],
         }
         self._gaps, self._longest, self._nodes = [], None, {}
-        return out
+        return message
 
 
-class Slice(Struct, frozen=True):
+class ProbeSlice(Struct, frozen=True):
     """`sent`, `answered`, `lost` count from the beginning; `nodes`: answers in this slice by node."""
 
     t: float
@@ -94,7 +94,7 @@ class Slice(Struct, frozen=True):
     nodes: Mapping[str, int]
 
 
-class Counts(Struct, frozen=True):
+class ProbeCounts(Struct, frozen=True):
     """Questions sent, answered, and given up, in so many seconds."""
 
     sent: int
@@ -108,58 +108,69 @@ class Counts(Struct, frozen=True):
         return round(self.answered / self.seconds, 1) if self.seconds else 0.0
 
 
-class Record(Struct):
+class ProbeHistory(Struct):
     """All that one kind of question brought, in the lab; both lists in the order of time."""
 
-    slices: list[Slice] = field(default_factory=list)
-    gaps: list[Gap] = field(default_factory=list)
-    last: float | None = None
+    slices: list[ProbeSlice] = field(default_factory=list)
+    gaps: list[ReplyGap] = field(default_factory=list)
+    last_reply_at: float | None = None
 
     def add(self, message: Mapping[str, Any]) -> None:
-        self.slices.append(Slice(message["t"], message["sent"], message["answered"], message["lost"], message["nodes"]))
-        self.gaps.extend(Gap(*g) for g in message["gaps"])
+        self.slices.append(
+            ProbeSlice(message["t"], message["sent"], message["answered"], message["lost"], message["nodes"])
+        )
+        self.gaps.extend(ReplyGap(*g) for g in message["gaps"])
         if message["last"] is not None:
-            self.last = message["last"]
-        trim(self.slices)
-        trim(self.gaps)
+            self.last_reply_at = message["last"]
+        trim_oldest(self.slices)
+        trim_oldest(self.gaps)
 
     @property
-    def known(self) -> float:
+    def reported_until(self) -> float:
         """Up to when all is told."""
         return self.slices[-1].t if self.slices else 0.0
 
-    def longest(self, since: float, until: float) -> Gap | None:
+    def find_longest_gap(self, since: float, until: float) -> ReplyGap | None:
         """The longest gap that ended after `since` and began before `until`, the one still open included. None where
         nothing was ever answered."""
-        if self.last is None:
+        if self.last_reply_at is None:
             return None
-        found = [g for g in self.gaps[bisect_right(self.gaps, since, key=lambda g: g.end) :] if g.start < until]
-        if min(until, self.known) > self.last:
-            found.append(Gap(self.last, min(until, self.known), self.gaps[-1].after if self.gaps else "", ""))
-        return max(found, key=lambda g: g.seconds, default=None)
+        gaps = [g for g in self.gaps[bisect_right(self.gaps, since, key=lambda g: g.end) :] if g.start < until]
+        if min(until, self.reported_until) > self.last_reply_at:
+            gaps.append(
+                ReplyGap(
+                    self.last_reply_at, min(until, self.reported_until), self.gaps[-1].after if self.gaps else "", ""
+                )
+            )
+        return max(gaps, key=lambda g: g.seconds, default=None)
 
-    def within(self, since: float, until: float) -> list[Slice]:
+    def get_slices(self, since: float, until: float) -> list[ProbeSlice]:
         """The slices told after `since`, up to `until`."""
-        return self.slices[self._at(since) : self._at(until)]
+        return self.slices[self._find_index(since) : self._find_index(until)]
 
-    def answers(self, since: float, until: float) -> dict[str, int]:
+    def count_replies_by_node(self, since: float, until: float) -> dict[str, int]:
         """Answers by node in the slices of this time."""
-        total: dict[str, int] = {}
-        for piece in self.within(since, until):
-            for node, number in piece.nodes.items():
-                total[node] = total.get(node, 0) + number
-        return total
+        totals: dict[str, int] = {}
+        for item in self.get_slices(since, until):
+            for node, count in item.nodes.items():
+                totals[node] = totals.get(node, 0) + count
+        return totals
 
-    def counts(self, since: float, until: float) -> Counts:
+    def count_probes(self, since: float, until: float) -> ProbeCounts:
         """Between the last slices told by these times."""
-        a, b = (self.slices[i - 1] if i else Slice(since, 0, 0, 0, {}) for i in (self._at(since), self._at(until)))
-        return Counts(b.sent - a.sent, b.answered - a.answered, b.lost - a.lost, b.t - a.t)
+        first, last = (
+            self.slices[i - 1] if i else ProbeSlice(since, 0, 0, 0, {})
+            for i in (self._find_index(since), self._find_index(until))
+        )
+        return ProbeCounts(
+            last.sent - first.sent, last.answered - first.answered, last.lost - first.lost, last.t - first.t
+        )
 
-    def _at(self, t: float) -> int:
+    def _find_index(self, t: float) -> int:
         return bisect_right(self.slices, t, key=lambda s: s.t)
 
 
-def trim(things: list[Any], kept: int = KEPT) -> None:
+def trim_oldest(items: list[Any], keep: int = RETAINED_ITEMS) -> None:
     """Bounds a list to twice `kept`; in halves, so that it costs nothing each time."""
-    if len(things) > 2 * kept:
-        del things[:kept]
+    if len(items) > 2 * keep:
+        del items[:keep]

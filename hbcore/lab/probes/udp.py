@@ -13,36 +13,36 @@ import sys
 import time
 from contextlib import suppress
 
-from hbcore.lab.machines.syscalls import hurry
-from hbcore.lab.probes.outages import SLICE_S, Tally
+from hbcore.lab.machines.syscalls import raise_priority
+from hbcore.lab.probes.outages import SLICE_S, ProbeCounter
 
-EVERY_S = 0.002
+INTERVAL_S = 0.002
 
 
 def main(address: str, port: int) -> None:
-    hurry()
-    echo = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_DGRAM)
-    echo.setblocking(False)
-    tally = Tally()
+    raise_priority()
+    sock = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_DGRAM)
+    sock.setblocking(False)
+    counter = ProbeCounter()
     next_echo = time.monotonic()
     next_slice = next_echo + SLICE_S
     while True:
         now = time.monotonic()
         if now >= next_echo:
-            number = tally.asked(now)
+            seq = counter.record_request(now)
             with suppress(OSError):  # no route or no neighbour is an answer that does not come
-                echo.sendto(b"%d" % number, (address, port))
-            next_echo = max(next_echo + EVERY_S, now)
+                sock.sendto(b"%d" % seq, (address, port))
+            next_echo = max(next_echo + INTERVAL_S, now)
         if now >= next_slice:
-            print(json.dumps(tally.slice(now)), flush=True)
+            print(json.dumps(counter.take_slice(now)), flush=True)
             next_slice = max(next_slice + SLICE_S, now)
-        select.select([echo], [], [], max(0.0, min(next_echo, next_slice) - time.monotonic()))
+        select.select([sock], [], [], max(0.0, min(next_echo, next_slice) - time.monotonic()))
         with suppress(OSError):
             while True:
-                data, origin = echo.recvfrom(256)
+                data, origin = sock.recvfrom(256)
                 if origin[0] == address:
-                    number_said, node = data.decode(errors="replace").split()
-                    tally.answer(time.monotonic(), node, int(number_said))
+                    reply_seq, node = data.decode(errors="replace").split()
+                    counter.record_reply(time.monotonic(), node, int(reply_seq))
 
 
 if __name__ == "__main__":

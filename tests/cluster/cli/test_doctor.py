@@ -17,7 +17,7 @@ from typing import Any
 
 import pytest
 
-from hbcore.lab.lab import TEMPLATE
+from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support import programs
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import HBCORED, HOST, alarms, at_home, codes, heard, until
@@ -46,7 +46,7 @@ GlobalKnownHostsFile /dev/null
 @pytest.fixture(scope="module")
 def c(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     config = tmp_path_factory.mktemp("doctor") / "ha.d"
-    shutil.copytree(TEMPLATE, config)
+    shutil.copytree(TEMPLATE_DIR, config)
     (config / "authkeys").write_text(KEY)
     (config / "authkeys").chmod(0o600)
     with Cluster(config=config) as made:
@@ -171,7 +171,7 @@ def named(c: Cluster, node: str) -> str:
 def test_two_live_machines_of_one_name_both_say_so_with_the_other_ones_card(c: Cluster) -> None:
     """node2's hbcored is started again, but told that it is node1."""
     c.run("node2", "nft", "delete", "table", "inet", "wall")
-    shutil.copy(TEMPLATE / "resource.d/httpd", c.folder("node2", "config") / "resource.d")
+    shutil.copy(TEMPLATE_DIR / "resource.d/httpd", c.folder("node2", "config") / "resource.d")
     c.kill("node2", "pulse", "TERM")
     until(lambda: not c.pids("node2", "ours"))
     name = HOST["node1"]

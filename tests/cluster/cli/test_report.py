@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.lab.lab import TEMPLATE
+from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.hotplug import WIRE, cable
 from tests.support.cluster.queries import HOST, acquainted, told, until, write
@@ -41,7 +41,7 @@ groups:
 @pytest.fixture
 def pair(tmp_path: Path) -> Iterator[Cluster]:
     """With a website, a database, and two ways for the heartbeats."""
-    config = strong(tmp_path, TEMPLATE)
+    config = strong(tmp_path, TEMPLATE_DIR)
     with (config / "ha.cf").open("a") as file:
         file.write(f"mcast {WIRE} 225.100.0.2 694 1 0\n")
     with (config / "haresources").open("a") as file:

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.lab.lab import TEMPLATE
+from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import Cluster, Ran, Refused
 from tests.support.cluster.queries import HOST, acquainted, start_again, until
 from tests.support.cluster.tutorial_setups import strong
@@ -44,7 +44,7 @@ def _agree(c: Cluster) -> bool:
 @pytest.mark.slow
 @pytest.mark.timeout(900)
 def test_a_change_that_is_cut_off_is_whole_or_never_was(tmp_path: Path, soak: bool) -> None:
-    config = strong(tmp_path, TEMPLATE)
+    config = strong(tmp_path, TEMPLATE_DIR)
     done, rounds = 0, 20 if soak else 10
     with Cluster(config=config) as c, ThreadPoolExecutor(1) as pool:
         c.start()

@@ -16,7 +16,7 @@ from typing import Any
 
 import pytest
 
-from hbcore.lab.lab import TEMPLATE
+from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import HOST, acquainted, until
 from tests.support.cluster.tutorial_setups import strong
@@ -29,7 +29,7 @@ SECOND, THIRD = "192.168.100.101", "192.168.100.102"
 
 @pytest.fixture(scope="module")
 def c(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    config = strong(tmp_path_factory.mktemp("changes"), TEMPLATE)
+    config = strong(tmp_path_factory.mktemp("changes"), TEMPLATE_DIR)
     with Cluster(config=config) as cluster:
         cluster.start()
         cluster.wait_served(by="node1")
@@ -161,7 +161,7 @@ def test_a_window_sees_what_a_change_does_and_makes_exactly_that(c: Cluster) -> 
 def test_one_group_changes_while_five_others_run(tmp_path: Path) -> None:
     """It gets a second address: no answer of any of them is lost, its own first one included."""
     addresses = [f"192.168.100.{number}" for number in range(100, 106)]
-    config = strong(tmp_path, TEMPLATE)
+    config = strong(tmp_path, TEMPLATE_DIR)
     lines = [f"{HOST[f'node{place % 2 + 1}']} {address}\n" for place, address in enumerate(addresses)]
     (config / "haresources").write_text("".join(lines))
     stop = tmp_path / "stop"

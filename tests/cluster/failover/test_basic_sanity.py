@@ -234,8 +234,8 @@ def test_one_node_beside_a_peer_that_is_never_there(lab: Lab) -> None:
         print(f"all is held {time.monotonic() - begun:.1f} s after the start")
     assert IP in addresses(c) and ip_addr(c, "status").code == ip_addr(c, "monitor").code == 0
     until(lambda: cl_status("nodestatus", DUMMY) == (1, "dead"))  # "init" again for a deadtime after an own pause
-    announced = address_owners.capture(Path(seen["file"]), IP, 0)
-    assert announced and {(one.mac, one.round) for one in announced} == {(c.ready["nodes"]["node1"]["mac"], 0)}
+    announced = address_owners.read_sightings(Path(seen["file"]), IP, 0)
+    assert announced and {(one.mac, one.probe_seq) for one in announced} == {(c.ready["nodes"]["node1"]["mac"], 0)}
     for line in (
         f": error: peer-not-met: {DUMMY} has not been heard",
         f"taken-over: {IP}: this node takes it over, since {DUMMY}",

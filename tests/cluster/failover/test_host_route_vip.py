@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.lab.lab import TEMPLATE
+from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import VIP, Cluster
 from tests.support.cluster.hotplug import WIRE, cable
 from tests.support.cluster.queries import HOST, has_address, until
@@ -16,7 +16,7 @@ from tests.support.cluster.queries import HOST, has_address, until
 @pytest.mark.system
 @pytest.mark.needs("ip", "nft")
 def test_group_survives_a_ruleset_reload_and_fails_over_when_the_cable_is_pulled(tmp_path: Path) -> None:
-    config = shutil.copytree(TEMPLATE, tmp_path / "ha.d")
+    config = shutil.copytree(TEMPLATE_DIR, tmp_path / "ha.d")
     nodes = " ".join(HOST.values())
     (config / "ha.cf").write_text(f"bcast eth0\nbcast {WIRE}\nnode {nodes}\nping 192.168.100.254\n")
     (config / "haresources").write_text(f"{HOST['node1']} {VIP}/32/eth0 httpd\n")

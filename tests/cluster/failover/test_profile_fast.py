@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.lab.lab import TEMPLATE
+from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import assert_one_owner, codes, until
 
@@ -22,7 +22,7 @@ OUTAGE_MS = 1500.0
 @pytest.mark.slow
 def test_it_serves_and_takes_over_or_says_what_it_lacks(tmp_path: Path) -> None:
     config = tmp_path / "ha.d"
-    shutil.copytree(TEMPLATE, config)
+    shutil.copytree(TEMPLATE_DIR, config)
     (config / "hbcore.yaml").write_text("schema: 1\nprofile: fast\n")
     with Cluster(config=config) as c:
         c.start()

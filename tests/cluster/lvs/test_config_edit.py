@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from hbcore.lab.lab import TEMPLATE
+from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import HOST, acquainted, until
 from tests.support.cluster.tutorial_setups import strong
@@ -28,7 +28,7 @@ FILE = f"""virtual=192.168.100.101:80
 
 @pytest.fixture(scope="module")
 def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    config = strong(tmp_path_factory.mktemp("balanced"), TEMPLATE)
+    config = strong(tmp_path_factory.mktemp("balanced"), TEMPLATE_DIR)
     (config / "ldirectord.cf").write_text(FILE)
     with (config / "haresources").open("a") as file:
         file.write(f"{HOST['node1']} 192.168.100.101 ldirectord::ldirectord.cf\n")

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.lab.lab import TEMPLATE
+from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import VIP, Cluster
 from tests.support.cluster.queries import HOST, alarms, events, heard, until
 from tests.support.cluster.tutorial_setups import strong
@@ -43,7 +43,7 @@ DELIVERY_TIMEOUT_S = 120
 @contextmanager
 def told_by_letter(folder: Path) -> Iterator[tuple[Cluster, Path]]:
     """A pair that runs, and the file in which its messages arrive."""
-    config, box = strong(folder, TEMPLATE), folder / "letters"
+    config, box = strong(folder, TEMPLATE_DIR), folder / "letters"
     (config / "hbcore.yaml").write_text(YAML)
     (config / "alerts.secret").write_text(HOOK)
     (config / "alerts.secret").chmod(0o600)

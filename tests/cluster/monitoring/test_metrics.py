@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.lab.lab import TEMPLATE
+from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import HOST, acquainted, group, until
 from tests.support.paths import ROOT
@@ -61,7 +61,7 @@ def test_metrics_and_check_follow_a_takeover() -> None:
 def watched(tmp_path: Path) -> Iterator[Cluster]:
     """A cluster with a load balancer, and on node1 a Prometheus that reads both nodes and has our alerting rules."""
     config = tmp_path / "ha.d"
-    shutil.copytree(TEMPLATE, config)
+    shutil.copytree(TEMPLATE_DIR, config)
     (config / "ldirectord.cf").write_text(BALANCER)
     with (config / "haresources").open("a") as file:
         file.write(f"{HOST['node1']} 192.168.100.101 ldirectord::ldirectord.cf\n")

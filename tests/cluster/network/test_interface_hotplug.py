@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from hbcore.lab.lab import TEMPLATE
+from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.hotplug import BRIDGE, WIRE, cable
 from tests.support.cluster.queries import HOST, codes, until
@@ -43,7 +43,7 @@ def awaited(c: Cluster, node: str) -> set[str]:
 @pytest.mark.needs("ip", "nsenter")
 def test_a_device_is_used_as_soon_as_it_appears(tmp_path: Path) -> None:
     config = tmp_path / "ha.d"
-    shutil.copytree(TEMPLATE, config)
+    shutil.copytree(TEMPLATE_DIR, config)
     with (config / "ha.cf").open("a") as file:
         file.write(f"mcast {WIRE} 225.100.0.2 694 1 0\n")
     with (config / "haresources").open("a") as file:

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from hbcore.lab.lab import TEMPLATE
+from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import HOST, alarms, at_home, both_hear, group, heard, until, write
 
@@ -37,7 +37,7 @@ KEYS = "auth 2\n2 sha1 {}\n"
 @pytest.fixture(scope="module")
 def joined(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     config = tmp_path_factory.mktemp("links") / "ha.d"
-    shutil.copytree(TEMPLATE, config)
+    shutil.copytree(TEMPLATE_DIR, config)
     (config / "ha.cf").write_text(FILE)
     with Cluster(config=config) as c:
         c.start()

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.lab.lab import TEMPLATE
+from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import (
     HOST,
@@ -40,7 +40,7 @@ CUT_S = 8.0
 @pytest.fixture(scope="module")
 def joined(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Cluster, Cable]]:
     config: Path = tmp_path_factory.mktemp("serial") / "ha.d"
-    shutil.copytree(TEMPLATE, config)
+    shutil.copytree(TEMPLATE_DIR, config)
     (config / "ha.cf").write_text((config / "ha.cf").read_text() + f"baud {BAUD}\nserial {LINE}\n")
     with Cluster(config=config) as c:
         a, b = (c.folder(node, "config") / "line" for node in HOST)

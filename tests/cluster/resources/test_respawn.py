@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.lab.lab import TEMPLATE
+from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import at_home, codes, until, write
 
@@ -30,7 +30,7 @@ while :; do sleep 0.05; done
 
 def test_one_copy_over_a_death_of_the_daemon_and_a_last_word_after_the_release(tmp_path: Path) -> None:
     config = tmp_path / "ha.d"
-    shutil.copytree(TEMPLATE, config)
+    shutil.copytree(TEMPLATE_DIR, config)
     write(config / "child", PROGRAM, 0o755)
     ha_cf = (config / "ha.cf").read_text()
     (config / "ha.cf").write_text(

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from msgspec import Struct
 
-from hbcore.lab.lab import TEMPLATE
+from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import acquainted, until
 from tests.support.cluster.tutorial_setups import strong
@@ -39,7 +39,7 @@ class Engine(Struct):
 @pytest.fixture(params=["hbcore", PACEMAKER])
 def engine(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Engine]:
     if request.param == "hbcore":
-        with Cluster(config=strong(tmp_path, TEMPLATE)) as c:
+        with Cluster(config=strong(tmp_path, TEMPLATE_DIR)) as c:
             c.start()
             c.wait_served()
             acquainted(c)

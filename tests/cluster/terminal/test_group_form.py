@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.lab.lab import TEMPLATE
+from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import TUTORIAL, VIP, Cluster
 from tests.support.cluster.queries import HOST, acquainted, until
 from tests.support.cluster.shared_disk import SharedDisk
@@ -40,7 +40,7 @@ PACE_S = 0.15  # of a quick typist
 
 @pytest.fixture
 def c(tmp_path: Path) -> Iterator[Cluster]:
-    config = strong(tmp_path, TEMPLATE)
+    config = strong(tmp_path, TEMPLATE_DIR)
     with Cluster(config=config) as cluster:
         cluster.start()
         cluster.wait_served(by="node1")
@@ -80,7 +80,7 @@ def test_a_group_comes_changes_and_goes_by_keys_alone(c: Cluster, size: tuple[in
         open_last(tmux, "DC", f"Delete {SECOND}")
         tmux.type_name(SECOND)
         tmux.press("Enter")
-        good = (TEMPLATE / "haresources").read_text()
+        good = (TEMPLATE_DIR / "haresources").read_text()
         until(lambda: {(c.folder(node, "config") / "haresources").read_text() for node in HOST} == {good}, 30)
         until(lambda: list(_groups(c)) == ["192.168.100.100"], 30)
 

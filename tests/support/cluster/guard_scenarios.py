@@ -82,7 +82,7 @@ def remove_guard(c: Cluster, command: str) -> Hurt:
 def spoke(c: Cluster, pcap: str, node: str) -> list[float]:
     """When this node sent a frame for the address: CLOCK_MONOTONIC seconds."""
     mac = c.ready["nodes"][node]["mac"]
-    frames = address_owners.capture(Path(pcap), c.ready["address"], time.monotonic() - time.time())
+    frames = address_owners.read_sightings(Path(pcap), c.ready["address"], time.monotonic() - time.time())
     return [frame.t for frame in frames if frame.mac == mac]
 
 

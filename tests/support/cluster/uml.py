@@ -29,8 +29,8 @@ from types import TracebackType
 from typing import Self
 
 from hbcore.host.neighbor import arp_frames
-from hbcore.lab.machines.rootfs import programs
-from hbcore.lab.probes.address_owners import Sighting, verdict
+from hbcore.lab.machines.rootfs import list_python_dirs
+from hbcore.lab.probes.address_owners import OwnerSighting, summarize_owners
 from tests.support.cluster.queries import until
 from tests.support.paths import ROOT
 
@@ -119,7 +119,7 @@ class Wire(threading.Thread):
 
     def __init__(self, ports: Sequence[socket.socket], address: str) -> None:
         super().__init__(daemon=True)
-        self.sightings: list[Sighting] = []
+        self.sightings: list[OwnerSighting] = []
         self._address = address
         self._ports = list(ports)
         self.cut: frozenset[socket.socket] = frozenset()  # nothing comes from these, nor gets to them
@@ -176,7 +176,7 @@ class Wire(threading.Thread):
                 )
         elif spoken is not None and spoken.sender_ip == self._address:
             asked = self._question if frame[:6] == OBSERVER_MAC else 0
-            self.sightings.append(Sighting(time.monotonic(), spoken.sender_mac.hex(":"), asked))
+            self.sightings.append(OwnerSighting(time.monotonic(), spoken.sender_mac.hex(":"), asked))
         elif frame[12:14] == IPV4 and (frame[23], frame[30:35]) == (socket.IPPROTO_ICMP, ECHO_PING):
             self._answer_ping(frame, port)
 
@@ -257,7 +257,7 @@ class Machines:
         argv += ["root=/dev/root", "rootfstype=hostfs", "rootflags=/", "panic=-1", "noreboot"]
         argv += ["con=null", "con0=null,fd:1", "ssl=null"]
         argv += [f"vec0:transport=fd,fd={fd},mac={mac},vec=0,gro=0", f"uml_dir={folder}"]
-        argv += [f"PROGRAMS={' '.join(map(str, programs()))}"]
+        argv += [f"PROGRAMS={' '.join(map(str, list_python_dirs()))}"]
         argv += [f"HOST_FOLDER={folder}", f"HOST_NAME={name}", f"HOST_ADDRESS={NET}.{number + 1}"]
         with (folder / "console").open("wb") as console:
             self._guests[name] = subprocess.Popen(
@@ -332,16 +332,16 @@ class Machines:
         """Returns when this one alone has answered for half a second. AssertionError."""
 
         def now() -> bool:
-            recent = [s for s in self.wire.sightings if s.t > time.monotonic() - 0.5 and s.round]
+            recent = [s for s in self.wire.sightings if s.t > time.monotonic() - 0.5 and s.probe_seq]
             return len(recent) >= 5 and {self.macs[s.mac] for s in recent} == {by}
 
         until(now, seconds)
 
     def owners(self, since: float) -> dict[str, object]:
         """As the lab's verdict: who answered the observer, and whether two did at once."""
-        return verdict([s for s in self.wire.sightings if s.t >= since], lambda mac: self.macs.get(mac, mac))
+        return summarize_owners([s for s in self.wire.sightings if s.t >= since], lambda mac: self.macs.get(mac, mac))
 
     def longest_silence(self, since: float) -> float:
         """Seconds between two answers of anybody, until now."""
-        times = [since, *(s.t for s in self.wire.sightings if s.t >= since and s.round), time.monotonic()]
+        times = [since, *(s.t for s in self.wire.sightings if s.t >= since and s.probe_seq), time.monotonic()]
         return max(b - a for a, b in itertools.pairwise(times))

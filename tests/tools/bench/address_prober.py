@@ -18,7 +18,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 from hbcore.host.neighbor import arp_frames
-from hbcore.lab.machines.syscalls import hurry
+from hbcore.lab.machines.syscalls import raise_priority
 from hbcore.lab.probes.pcap import SO_RCVBUFFORCE
 
 EVERY_S = 0.02  # a turn: a part of all that are missing is asked
@@ -63,7 +63,7 @@ def heard(opened: socket.socket) -> Iterator[bytes]:
 
 
 def main(mac: str, own: str, *addresses: str) -> None:
-    hurry()
+    raise_priority()
     target = bytes.fromhex(mac.replace(":", ""))
     pings, arp = wire(IPV4), wire(arp_frames.ETHERTYPE)
     mine = pings.getsockname()[4]

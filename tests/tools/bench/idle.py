@@ -14,7 +14,7 @@ from pathlib import Path
 from msgspec import Struct
 
 from hbcore.daemon.monitors import installation
-from hbcore.lab.machines.node import ECHO_PORT, KINDS
+from hbcore.lab.machines.node import ECHO_PORT, PROCESS_MATCHERS
 from tests.support.cluster.harness import Cluster
 from tests.tools.bench.pair import Asker, Shape, progress, running
 
@@ -51,7 +51,7 @@ def processes(cluster: Cluster, node: str) -> dict[int, Ticks]:
             if not line.endswith(f"\0{ECHO_PORT}\0".encode()):
                 stat = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
                 user, system, user_ended, system_ended = map(int, stat[11:15])
-                kind = next((kind for kind in PROCESSES if KINDS[kind](line)), "")
+                kind = next((kind for kind in PROCESSES if PROCESS_MATCHERS[kind](line)), "")
                 found[pid] = Ticks(kind, user + system, user + system + user_ended + system_ended)
     return found
 

@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 from msgspec import Struct
 
-from hbcore.lab.lab import TEMPLATE
+from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.system
@@ -95,7 +95,7 @@ def check(folder: Path, machine: str) -> str:
 
 
 def changed(folder: Path, files: dict[str, str]) -> Path:
-    shutil.copytree(TEMPLATE, folder)
+    shutil.copytree(TEMPLATE_DIR, folder)
     (folder / "authkeys").chmod(0o600)
     (folder / "resource.d/httpd").chmod(0o755)
     for name, change in files.items():

@@ -11,7 +11,7 @@ from xml.etree.ElementTree import Comment, Element
 import pytest
 
 from hbcore.api.errors import ControlError
-from hbcore.lab.pacemaker import ADDRESS, CIB
+from hbcore.lab.pacemaker import CIB_TEMPLATE, SERVICE_ADDRESS
 from hbcore.pacemaker.cib import constraint_edit, groups, primitives
 from hbcore.pacemaker.cib.groups import CibGroupSettings, CibMemberEdits
 from hbcore.pacemaker.cib.primitives import PrimitiveSpec
@@ -36,7 +36,7 @@ def advice(_: PrimitiveSpec) -> Mapping[str, int]:
 @pytest.fixture
 def cib() -> Element:
     """With the website, and the group `shop`."""
-    made = xml(CIB.format(address=ADDRESS, fencing="false", agent="fence_lab"))
+    made = xml(CIB_TEMPLATE.format(address=SERVICE_ADDRESS, fencing="false", agent="fence_lab"))
     assert groups.add(made, SHOP, CibGroupSettings(name="shop"), advice) == "shop"
     return made
 
