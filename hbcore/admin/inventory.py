@@ -10,54 +10,61 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from hbcore.admin.doctor.collect import at_boot, output
+from hbcore.admin.doctor.collect import capture_output, is_enabled_at_boot
 from hbcore.agents.lookup import INIT_DIR, UNIT_DIRS
 from hbcore.agents.search_path import MAX_DIR_ENTRIES, iter_executables
 from hbcore.api.schema import DiskInfo, NodeInventory, ServiceInfo
 from hbcore.host.procfs import ROOT, list_directory
 
-COLUMNS = ("path", "fstype", "label", "uuid", "size", "mountpoint")  # of lsblk(8)
-MOST_DISKS = 500
-BY_UUID = "/dev/disk/by-uuid"  # sdb1 may be sdc1 after a boot
-NO_FILES = ("swap", "LVM2_member", "crypto_LUKS", "linux_raid_member", "drbd", "mpath_member")  # as blkid calls them
+LSBLK_COLUMNS = ("path", "fstype", "label", "uuid", "size", "mountpoint")  # of lsblk(8)
+MAX_DISKS = 500
+BY_UUID_DIR = "/dev/disk/by-uuid"  # sdb1 may be sdc1 after a boot
+UNMOUNTABLE_FSTYPES = (
+    "swap",
+    "LVM2_member",
+    "crypto_LUKS",
+    "linux_raid_member",
+    "drbd",
+    "mpath_member",
+)  # as blkid calls them
 
 
-def here(node: str, folder: Path, root: Path = ROOT) -> NodeInventory:
+def survey_node(node: str, config_dir: Path, root: Path = ROOT) -> NodeInventory:
     """`folder`: the configuration directory."""
-    return NodeInventory(node=node, services=list(services(folder, root)), disks=list(disks(root)))
+    return NodeInventory(node=node, services=list(list_services(config_dir, root)), disks=list(list_disks(root)))
 
 
-def services(folder: Path, root: Path = ROOT) -> Iterator[ServiceInfo]:
+def list_services(config_dir: Path, root: Path = ROOT) -> Iterator[ServiceInfo]:
     """As haresources has them: scripts of resource.d, then systemd's units, or init scripts where it does not run."""
-    for name in filter(_writable, iter_executables(folder / "resource.d")):
+    for name in filter(_is_valid_in_haresources, iter_executables(config_dir / "resource.d")):
         yield ServiceInfo(word=name)
-    booted = (root / "run/systemd/system").is_dir()  # sd_booted(3)
-    if booted:
-        found = {path.name for place in UNIT_DIRS for path in list_directory(root / str(place).lstrip("/"))}
-        names = [name for name in found if name.endswith(".service") and "@" not in name]
+    has_systemd = (root / "run/systemd/system").is_dir()  # sd_booted(3)
+    if has_systemd:
+        unit_files = {path.name for unit_dir in UNIT_DIRS for path in list_directory(root / str(unit_dir).lstrip("/"))}
+        names = [name for name in unit_files if name.endswith(".service") and "@" not in name]
     else:
         names = list(iter_executables(root / str(INIT_DIR).lstrip("/")))
-    for name in sorted(filter(_writable, names))[:MAX_DIR_ENTRIES]:
-        word = f"systemd:{name.removesuffix('.service')}" if booted else name
-        yield ServiceInfo(word=word, at_boot=at_boot(name, root, booted))
+    for name in sorted(filter(_is_valid_in_haresources, names))[:MAX_DIR_ENTRIES]:
+        spec = f"systemd:{name.removesuffix('.service')}" if has_systemd else name
+        yield ServiceInfo(word=spec, at_boot=is_enabled_at_boot(name, root, has_systemd))
 
 
-def _writable(name: str) -> bool:
+def _is_valid_in_haresources(name: str) -> bool:
     """Whether haresources can have it."""
     return name.isascii() and name.isprintable() and " " not in name
 
 
-def disks(root: Path = ROOT) -> Iterator[DiskInfo]:
+def list_disks(root: Path = ROOT) -> Iterator[DiskInfo]:
     """Those with a file system."""
-    said = output(["lsblk", "--json", "--bytes", "--list", "--output", ",".join(COLUMNS)])
+    lsblk_json = capture_output(["lsblk", "--json", "--bytes", "--list", "--output", ",".join(LSBLK_COLUMNS)])
     try:
-        found: list[dict[str, Any]] = json.loads(said or "{}").get("blockdevices") or []
+        devices: list[dict[str, Any]] = json.loads(lsblk_json or "{}").get("blockdevices") or []
     except ValueError:
         return
-    for one in found[:MOST_DISKS]:
-        if one["fstype"] and one["fstype"] not in NO_FILES:
-            name = f"{BY_UUID}/{one['uuid']}"
+    for device in devices[:MAX_DISKS]:
+        if device["fstype"] and device["fstype"] not in UNMOUNTABLE_FSTYPES:
+            uuid_path = f"{BY_UUID_DIR}/{device['uuid']}"
             yield DiskInfo(
-                path=name if (root / name.lstrip("/")).exists() else one["path"], device=one["path"], fs=one["fstype"],
-                label=one["label"] or "", size=int(one["size"] or 0), mounted=one["mountpoint"] or "",
+                path=uuid_path if (root / uuid_path.lstrip("/")).exists() else device["path"], device=device["path"], fs=device["fstype"],
+                label=device["label"] or "", size=int(device["size"] or 0), mounted=device["mountpoint"] or "",
             )  # fmt: skip

@@ -14,7 +14,7 @@ from hbcore.model.config import ClusterConfig, Problem, Severity
 from hbcore.model.keys import Keyring
 
 
-def readable(path: Path, command: str) -> tuple[ClusterConfig, Keyring, tuple[Problem, ...]]:
+def load_valid_config(path: Path, command: str) -> tuple[ClusterConfig, Keyring, tuple[Problem, ...]]:
     """The cluster of a directory (or of one file of it), its keys, and what is said of it.
 
     Raises ControlError no-such-path, or COMMAND-wrong with the place of the first error.
@@ -24,10 +24,10 @@ def readable(path: Path, command: str) -> tuple[ClusterConfig, Keyring, tuple[Pr
     path = path.parent if path.is_file() else path
     loaded = load_config(path.absolute())
     if loaded.config is None or loaded.keys is None:
-        wrong = next(problem for problem in loaded.problems if problem.severity is Severity.ERROR)
-        place = path.absolute() / wrong.location.file  # which is the directory itself where that is missing
-        where = f"{place}:{wrong.location.line}" if wrong.location.line else place
+        error = next(problem for problem in loaded.problems if problem.severity is Severity.ERROR)
+        file = path.absolute() / error.location.file  # which is the directory itself where that is missing
+        location = f"{file}:{error.location.line}" if error.location.line else file
         raise ControlError(
-            f"{command}-wrong", where=where, what=format_message(wrong.code, **dict(wrong.args)), path=path
+            f"{command}-wrong", where=location, what=format_message(error.code, **dict(error.args)), path=path
         )
     return loaded.config, loaded.keys, loaded.problems

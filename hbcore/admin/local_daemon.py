@@ -13,22 +13,22 @@ from hbcore.api.client.public import ApiClient, ControlError, connect
 from hbcore.api.schema import ClusterStatus
 
 T = TypeVar("T")
-ANSWER_S = 10.0
+TIMEOUT_S = 10.0
 
 
-def ask(question: Callable[[ApiClient], Awaitable[T]], *, tool: str = "hbctl", seconds: float = ANSWER_S) -> T:
+def call(request: Callable[[ApiClient], Awaitable[T]], *, tool: str = "hbctl", timeout_s: float = TIMEOUT_S) -> T:
     """Raises ControlError, also where the answer takes longer than `seconds`."""
 
-    async def asked() -> T:
-        async with asyncio.timeout(seconds), connect(tool=tool) as client:
-            return await question(client)
+    async def connect_and_call() -> T:
+        async with asyncio.timeout(timeout_s), connect(tool=tool) as client:
+            return await request(client)
 
     try:
-        return asyncio.run(asked())
+        return asyncio.run(connect_and_call())
     except TimeoutError:
-        raise ControlError("no-answer", where="hbcored", seconds=seconds) from None
+        raise ControlError("no-answer", where="hbcored", seconds=timeout_s) from None
 
 
-def status(*, tool: str = "hbctl", seconds: float = ANSWER_S) -> ClusterStatus:
+def get_status(*, tool: str = "hbctl", timeout_s: float = TIMEOUT_S) -> ClusterStatus:
     """Raises ControlError."""
-    return ask(ApiClient.get_status, tool=tool, seconds=seconds)
+    return call(ApiClient.get_status, tool=tool, timeout_s=timeout_s)

@@ -20,18 +20,20 @@ from hbcore.config.parsers.haresources import UNIT_SUFFIXES
 from hbcore.daemon.api.agent_info import to_api_agent
 
 
-async def names(kind: str | None) -> list[str]:
-    with _catalogue() as catalogue:
-        return await catalogue.list_agents(kind or "")
+async def list_agents(kind: str | None) -> list[str]:
+    with _open_catalog() as catalog:
+        return await catalog.list_agents(kind or "")
 
 
-async def show(word: str) -> AgentDetails:
-    with _catalogue() as catalogue:
-        return to_api_agent(word, await catalogue.describe(word))
+async def describe_agent(name: str) -> AgentDetails:
+    with _open_catalog() as catalog:
+        return to_api_agent(name, await catalog.describe(name))
 
 
 @contextmanager
-def _catalogue() -> Iterator[AgentCatalog]:
-    node, config = os.uname().nodename.lower(), Path(default_config())
-    with tempfile.TemporaryDirectory() as scratch:
-        yield AgentCatalog(AgentPaths(config), UNIT_SUFFIXES, build_environment(node, config, {}), Path(scratch))
+def _open_catalog() -> Iterator[AgentCatalog]:
+    node, config_dir = os.uname().nodename.lower(), Path(default_config())
+    with tempfile.TemporaryDirectory() as temp_dir:
+        yield AgentCatalog(
+            AgentPaths(config_dir), UNIT_SUFFIXES, build_environment(node, config_dir, {}), Path(temp_dir)
+        )

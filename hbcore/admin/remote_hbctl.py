@@ -15,36 +15,36 @@ from hbcore.api.client.transport import ApiTransport
 from hbcore.api.errors import ControlError
 from hbcore.api.sanitize import MalformedMessageError, decode
 
-ANSWER_S = 30.0
-MAX_ANSWER = 4 << 20
+REPLY_TIMEOUT_S = 30.0
+MAX_REPLY_BYTES = 4 << 20
 
 T = TypeVar("T")
 
 
-class Conversation:
+class RemoteHbctl:
     """`where`: for sentences. `unlike`: code for an answer that is not of ours."""
 
-    def __init__(self, wire: ApiTransport, where: str, unlike: str) -> None:
-        self._wire, self._where, self._unlike = wire, where, unlike
+    def __init__(self, transport: ApiTransport, host: str, bad_reply_code: str) -> None:
+        self._transport, self._host, self._bad_reply_code = transport, host, bad_reply_code
 
     async def open(self) -> None:
-        self._reader = await self._wire.open()
+        self._reader = await self._transport.open()
 
-    async def call(self, message: msgspec.Struct, kind: type[T]) -> T:
+    async def call(self, request: msgspec.Struct, reply_type: type[T]) -> T:
         """Raises ControlError: the way is broken, or what answers is not of ours."""
-        self._wire.write(msgspec.json.encode(message) + b"\n")
+        self._transport.write(msgspec.json.encode(request) + b"\n")
         try:
-            async with asyncio.timeout(ANSWER_S):
+            async with asyncio.timeout(REPLY_TIMEOUT_S):
                 while (line := await self._reader.readline()) and not line.lstrip().startswith(b"{"):
                     pass  # what a login script prints
         except TimeoutError:
-            raise ControlError("no-answer", where=self._where, seconds=ANSWER_S) from None
+            raise ControlError("no-answer", where=self._host, seconds=REPLY_TIMEOUT_S) from None
         except (OSError, ValueError):
             line = b""
         if not line:
             await asyncio.sleep(0)
-            raise self._wire.get_exit_error() or ControlError("lost", where=self._where)
+            raise self._transport.get_exit_error() or ControlError("lost", where=self._host)
         try:
-            return decode(line[:MAX_ANSWER], kind)
+            return decode(line[:MAX_REPLY_BYTES], reply_type)
         except MalformedMessageError:
-            raise ControlError(self._unlike, where=self._where) from None
+            raise ControlError(self._bad_reply_code, where=self._host) from None

@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from hbcore.admin.change import changeset
-from hbcore.admin.change.changeset import Draft
+from hbcore.admin.change.changeset import Changeset
 from hbcore.api.schema import ValidateConfigResult
 from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.host.storage.config_versions import FileContents, VersionStore
@@ -26,44 +26,46 @@ def change(args: argparse.Namespace, versions: VersionStore, before: FileContent
     Raises ControlError if a file has changed meanwhile, a node refuses the change, or it does not take effect.
     """
     folder = Path(args.config).absolute()
-    made = changeset.make(folder, versions, before, after, only_here=args.only_here)
+    made = changeset.prepare(folder, versions, before, after, local_only=args.only_here)
     if not args.json:
         show(made, folder)
     number = 0
-    if made.names and not made.refused and not args.dry_run and agreed(args):
+    if made.changed_files and not made.has_errors and not args.dry_run and agreed(args):
         number = made.write(args.line, args.reason)
-        made.load()
+        made.reload()
         made.verify()
     if args.json:
-        found = {node: there.found for node, there in made.found.items()}
-        put_json({"files": made.differences(), "found": found, "version": number or None})
-    elif made.refused:
+        found = {node: there.found for node, there in made.validations.items()}
+        put_json({"files": made.diff_files(), "found": found, "version": number or None})
+    elif made.has_errors:
         sys.stderr.write(format_message("review-refused") + "\n")
-    elif not made.names:
+    elif not made.changed_files:
         put_lines([format_message("show-nothing")])
     elif number:
-        put_lines([format_message("review-written", version=number, names=", ".join(made.names))])
-        if made.cluster is None:
+        put_lines([format_message("review-written", version=number, names=", ".join(made.changed_files))])
+        if made.rollout is None:
             put_lines([format_message("review-next")])
         else:
-            put_lines([format_message("review-loaded", nodes=", ".join((*made.cluster.others, made.cluster.me)))])
             put_lines(
-                [format_message("review-down", node=node) for node in made.down if node in made.found]
+                [format_message("review-loaded", nodes=", ".join((*made.rollout.peers, made.rollout.local_node)))]
+            )
+            put_lines(
+                [format_message("review-down", node=node) for node in made.down_nodes if node in made.validations]
             )  # since then
     elif not args.dry_run:
         sys.stderr.write(format_message("act-nothing-done") + "\n")
-    return 0 if (args.dry_run or number or not made.names) and not made.refused else 1
+    return 0 if (args.dry_run or number or not made.changed_files) and not made.has_errors else 1
 
 
-def show(made: Draft, folder: Path) -> None:
+def show(made: Changeset, folder: Path) -> None:
     """What would change, and what follows from it."""
-    for name, lines in made.differences().items():
+    for name, lines in made.diff_files().items():
         put_lines([f"{folder / name}", *lines])
-    put_lines(_problems(made.found))
-    if made.cluster is not None:
-        put_lines([format_message("review-down", node=node) for node in made.down])
-        put_lines([format_message("review-stops", group=group) for group in made.gone])
-        put_lines([format_message("review-later", group=group) for group in made.later])
+    put_lines(_problems(made.validations))
+    if made.rollout is not None:
+        put_lines([format_message("review-down", node=node) for node in made.down_nodes])
+        put_lines([format_message("review-stops", group=group) for group in made.removed_groups])
+        put_lines([format_message("review-later", group=group) for group in made.deferred_groups])
 
 
 def _problems(found: Mapping[str, ValidateConfigResult]) -> list[str]:

@@ -19,7 +19,7 @@ from typing import NoReturn
 from msgspec.structs import replace
 
 from hbcore import __version__, set_process_name
-from hbcore.admin.check.preflight import examine, render
+from hbcore.admin.check.preflight import format_problems, run_preflight
 from hbcore.config.load import load_config
 from hbcore.host import clock, procfs
 from hbcore.host.process import async_writer, instance_lock
@@ -95,8 +95,8 @@ def _read(options: argparse.Namespace) -> PulseSettings | None:
     node = (options.node or os.uname().nodename).lower()
     with contextlib.suppress(atomic_file.StateFileError, OSError):  # else the files count as they are
         VersionStore(options.config).complete_pending()
-    found = examine(options.config, node)
-    for line in render(found.problems, f"{options.config}/"):
+    found = run_preflight(options.config, node)
+    for line in format_problems(found.problems, f"{options.config}/"):
         print(line, file=sys.stderr, flush=True)
     if found.config is None or found.keys is None:
         refused = format_message("hbcored-refuses", path=str(options.config))
@@ -220,7 +220,7 @@ def _rereader(start: PulseSettings) -> Callable[[], tuple[Keyring | None, list[P
         wrong = [p for p in loaded.problems if p.location.file == "authkeys" and p.severity is Severity.ERROR]
         notes = []
         if loaded.keys is None:
-            line = render(wrong)[0] if wrong else "authkeys"
+            line = format_problems(wrong)[0] if wrong else "authkeys"
             notes.append(PulseLogEvent("keys-kept", (("problem", line),), "error", "config"))
         else:
             sign = loaded.keys.signing_key

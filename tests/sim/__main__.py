@@ -34,11 +34,11 @@ def main() -> int:
     print(
         f"boots {one.boot_times_ns} ppm {one.ppm} noise {one.noise} neighbours {one.has_neighbors} capable {one.supports_guard}"
     )
-    print(*drill_transcript.faults(one), sep="\n")
+    print(*drill_transcript.format_faults(one), sep="\n")
     happened: list[SimLogEntry] = worlds[0].log
     if result.violations and not options.all:
         happened = [h for h in happened if h.at_ns <= result.violations[0].at_ns][-60:]
-    print(*drill_transcript.lines(happened if result.violations or options.all else []), sep="\n")
+    print(*drill_transcript.format_entries(happened if result.violations or options.all else []), sep="\n")
     print("BROKEN" if result.violations else "held", [(b.invariant, b.text) for b in result.violations[:3]])
     return 1 if result.violations else 0
 

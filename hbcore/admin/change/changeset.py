@@ -16,8 +16,8 @@ from pathlib import Path
 import msgspec
 from msgspec import Struct
 
-from hbcore.admin.change.rollout import Cluster, Gone, told
-from hbcore.admin.change.staging import examine_offered
+from hbcore.admin.change.rollout import NodeWentDownError, Rollout, node_change_to_api
+from hbcore.admin.change.staging import validate_files
 from hbcore.api.errors import ControlError
 from hbcore.api.schema import ConfigVersionInfo, ValidateConfigResult
 from hbcore.cli.render import difference
@@ -36,153 +36,155 @@ from hbcore.host.storage.config_versions import (
 from hbcore.model.config import Resource
 
 
-class Draft(Struct, frozen=True):
+class Changeset(Struct, frozen=True):
     """`cluster` None: only the files here. `found`: by node, "" where there is no cluster. `nodes`: what changes in
     each node's ha.cf. `needs_quorum`: see `make`.
     """
 
-    versions: VersionStore
+    store: VersionStore
     before: FileContents
     after: FileContents
-    cluster: Cluster | None
-    found: Mapping[str, ValidateConfigResult]
-    nodes: NodeEdit | None = None
+    rollout: Rollout | None
+    validations: Mapping[str, ValidateConfigResult]
+    node_change: NodeEdit | None = None
     needs_quorum: bool = True
 
     @property
-    def names(self) -> list[str]:
+    def changed_files(self) -> list[str]:
         """Of the files that change."""
         return [name for name in VERSIONED_FILES if self.before[name] != self.after[name]]
 
     @property
-    def refused(self) -> bool:
-        return any(one.severity == "error" for there in self.found.values() for one in there.found)
+    def has_errors(self) -> bool:
+        return any(finding.severity == "error" for result in self.validations.values() for finding in result.found)
 
     @property
-    def gone(self) -> list[str]:
+    def removed_groups(self) -> list[str]:
         """Groups that are stopped first: also those that run here though somebody took them out of the files."""
-        known = self.cluster.groups if self.cluster is not None else _groups(self.before)
-        return sorted(set(known) - set(_groups(self.after)))
+        known = self.rollout.groups if self.rollout is not None else _parse_groups(self.before)
+        return sorted(set(known) - set(_parse_groups(self.after)))
 
     @property
-    def renamed(self) -> dict[str, str]:
+    def renamed_groups(self) -> dict[str, str]:
         """Each new name of a group, with the one that it had, "" for a new group. A group is called by its first
         resource, so a change of that is another name.
         """
-        before, after = _groups(self.before), _groups(self.after)
-        places = dict(zip(after, before, strict=True)) if len(after) == len(before) else {}
-        former = {_words(resources): name for name, resources in before.items() if name not in after}
+        before, after = _parse_groups(self.before), _parse_groups(self.after)
+        by_position = dict(zip(after, before, strict=True)) if len(after) == len(before) else {}
+        by_signature = {_compute_signature(resources): name for name, resources in before.items() if name not in after}
         return {
-            name: places.get(name) or former.get(_words(resources), "")
+            name: by_position.get(name) or by_signature.get(_compute_signature(resources), "")
             for name, resources in after.items()
             if name not in before
         }
 
     @property
-    def later(self) -> list[str]:
+    def deferred_groups(self) -> list[str]:
         """Groups of which something that runs is changed or dropped: that counts from their next start or move."""
-        after = _groups(self.after) if self.cluster is not None else {}
+        after = _parse_groups(self.after) if self.rollout is not None else {}
         return [
             group
-            for group, before in _groups(self.before).items()
-            if group in after and any(after[group].get(name) != one for name, one in before.items())
+            for group, before in _parse_groups(self.before).items()
+            if group in after and any(after[group].get(name) != resource for name, resource in before.items())
         ]
 
     @property
-    def down(self) -> list[str]:
+    def down_nodes(self) -> list[str]:
         """Nodes that take the change on their return."""
-        return self.cluster.down if self.cluster is not None else []
+        return self.rollout.down_nodes if self.rollout is not None else []
 
-    def differences(self) -> dict[str, list[str]]:
+    def diff_files(self) -> dict[str, list[str]]:
         """By file, as diff -u has them."""
-        return {n: difference(self.before[n] or b"", self.after[n] or b"", n, n)[2:] for n in self.names}
+        return {n: difference(self.before[n] or b"", self.after[n] or b"", n, n)[2:] for n in self.changed_files}
 
-    def write(self, what: str, reason: str = "", by: str = "") -> int:
+    def write(self, command: str, reason: str = "", author: str = "") -> int:
         """The number of the new version here. The nodes replace their files in the order of their names, so of two
         changes at the same time the first node takes one and refuses the other. Raises ControlError.
         """
-        cluster = self.cluster
+        rollout = self.rollout
         files = {name: self.after[name] for name in SHARED_FILES}
-        by, at = by or who(), time.time()
+        author, at = author or get_invoking_user(), time.time()
         version = ConfigVersionInfo(
-            id=generate_version_id(), digest=compute_shared_digest(self.after), at=at, by=by, what=what, reason=reason, files=files,
-            nodes=told(self.nodes),
+            id=generate_version_id(), digest=compute_shared_digest(self.after), at=at, by=author, what=command, reason=reason, files=files,
+            nodes=node_change_to_api(self.node_change),
         )  # fmt: skip
-        if cluster is None:
-            return self._write_here(version)
+        if rollout is None:
+            return self._write_locally(version)
         self.require_quorum()  # it may have been lost while the operator was reading the draft
-        for name, former in self.renamed.items():
-            cluster.inherit(name, former, reason)
-        stopped = cluster.stop(self.gone, reason)
+        for name, old_name in self.renamed_groups.items():
+            rollout.inherit_overrides(name, old_name, reason)
+        stopped = rollout.stop_groups(self.removed_groups, reason)
         number = 0
-        done: list[str] = []
-        for node in sorted((cluster.me, *cluster.others)):
+        updated_nodes: list[str] = []
+        for node in sorted((rollout.local_node, *rollout.peers)):
             try:
-                if node == cluster.me:
-                    number = self._write_here(version)
+                if node == rollout.local_node:
+                    number = self._write_locally(version)
                 else:
-                    self._write_on_peer(cluster, node, version)
-            except Gone:
-                if self.nodes is not None:
+                    self._write_on_peer(rollout, node, version)
+            except NodeWentDownError:
+                if self.node_change is not None:
                     raise  # who stays has to be up
                 continue
             except ControlError as error:
-                if done:
-                    raise ControlError("review-partly", node=node, why=error, done=", ".join(done)) from None
-                cluster.start(stopped, reason)
+                if updated_nodes:
+                    raise ControlError("review-partly", node=node, why=error, done=", ".join(updated_nodes)) from None
+                rollout.start_groups(stopped, reason)
                 raise ControlError("review-elsewhere", node=node, why=error) from None
-            done.append(node)
+            updated_nodes.append(node)
         return number
 
     def require_quorum(self) -> None:
         """Raise ControlError if the change is replicated and the cluster may not accept it now."""
-        if self.cluster is not None and self.needs_quorum:
-            self.cluster.require_quorum()
+        if self.rollout is not None and self.needs_quorum:
+            self.rollout.require_quorum()
 
-    def _write_on_peer(self, cluster: Cluster, node: str, version: ConfigVersionInfo) -> None:
+    def _write_on_peer(self, rollout: Rollout, node: str, version: ConfigVersionInfo) -> None:
         """Raise Gone if the node was lost and the change can go on without it, otherwise ControlError on failure."""
         try:
-            cluster.take(node, version, compute_shared_digest(self.before))
-        except Gone:
-            if self.nodes is None:
+            rollout.push_version(node, version, compute_shared_digest(self.before))
+        except NodeWentDownError:
+            if self.node_change is None:
                 self.require_quorum()
             raise
 
-    def _write_here(self, new: ConfigVersionInfo) -> int:
+    def _write_locally(self, version: ConfigVersionInfo) -> int:
         try:
-            made = self.versions.commit(
-                self.before, self.after, id=new.id, at=new.at, by=new.by, command=new.what, reason=new.reason,
-                nodes=msgspec.to_builtins(new.nodes),
+            committed = self.store.commit(
+                self.before, self.after, id=version.id, at=version.at, by=version.by, command=version.what, reason=version.reason,
+                nodes=msgspec.to_builtins(version.nodes),
             )  # fmt: skip
-            return made.number
+            return committed.number
         except ConcurrentChangeError as name:
             raise ControlError("review-changed", name=name) from None
         except OSError as error:
             raise ControlError("receive-failed", path=error.filename or "-", error=error.strerror or error) from None
 
-    def load(self, *, together: bool = False) -> None:
+    def reload(self, *, simultaneous: bool = False) -> None:
         """All nodes run by the new files then. `together`: in the same moment. Raises ControlError."""
-        if self.cluster is not None:
-            self.cluster.load({node: there.definition for node, there in self.found.items()}, together=together)
+        if self.rollout is not None:
+            self.rollout.reload(
+                {node: result.definition for node, result in self.validations.items()}, simultaneous=simultaneous
+            )
 
     def verify(self) -> None:
         """Wait until the loaded change has taken effect: load balancers have applied it, and new groups run.
 
         Raises ControlError otherwise. The change stays in place.
         """
-        if self.cluster is None:
+        if self.rollout is None:
             return
-        if LDIRECTORD_CF in self.names:
-            self.cluster.await_directors(LDIRECTORD_CF)
-        for name, former in self.renamed.items():
-            if not former:
-                self.cluster.await_started(name)
+        if LDIRECTORD_CF in self.changed_files:
+            self.rollout.await_directors(LDIRECTORD_CF)
+        for name, old_name in self.renamed_groups.items():
+            if not old_name:
+                self.rollout.await_started(name)
 
 
-def make(
-    folder: Path, versions: VersionStore, before: FileContents, after: FileContents, *, only_here: bool = False,
-    nodes: NodeEdit | None = None, needs_quorum: bool = True,
-) -> Draft:  # fmt: skip
+def prepare(
+    config_dir: Path, store: VersionStore, before: FileContents, after: FileContents, *, local_only: bool = False,
+    node_change: NodeEdit | None = None, needs_quorum: bool = True,
+) -> Changeset:  # fmt: skip
     """Draft a change and validate it on every node that is up.
 
     Raises ControlError if a node cannot take part or has a different configuration, if a resource still runs under
@@ -191,55 +193,55 @@ def make(
     Every replicated edit passes through this function. `needs_quorum` is False only to finish or roll back a change of
     the node list whose first step had quorum.
     """
-    changes = nodes is not None or any(before[name] != after[name] for name in VERSIONED_FILES)
-    cluster = Cluster.around(folder) if changes and not only_here else None
-    running = cluster.definition if cluster else ""
-    found = {cluster.me if cluster else "": examine_offered(folder, after, running)}
-    if cluster is not None:
-        found |= cluster.examine({name: after[name] for name in SHARED_FILES}, nodes)
-        for node in cluster.others:
-            if found[node].base != compute_shared_digest(before):
-                newest = cluster.newest(node)
-                code = "files-newer" if newest.what and newest.digest == found[node].base else "files-differ"
-                raise ControlError(code, node=node, here=cluster.me, by=newest.by, what=newest.what)
-        wanted = _groups(after)
-        for group, resource in ((group, resource) for group, names in wanted.items() for resource in names):
-            owners = cluster.running.get(resource, {group})
-            left = [owner for owner in owners if owner in wanted and resource not in wanted[owner]]
-            if group not in owners and left:  # a group that is gone from the files is stopped first
-                raise ControlError("still-runs", resource=resource, group=left[0])
-    draft = Draft(versions, before, after, cluster, found, nodes, needs_quorum)
+    has_changes = node_change is not None or any(before[name] != after[name] for name in VERSIONED_FILES)
+    rollout = Rollout.from_config_dir(config_dir) if has_changes and not local_only else None
+    running_digest = rollout.config_digest if rollout else ""
+    validations = {rollout.local_node if rollout else "": validate_files(config_dir, after, running_digest)}
+    if rollout is not None:
+        validations |= rollout.validate_on_peers({name: after[name] for name in SHARED_FILES}, node_change)
+        for node in rollout.peers:
+            if validations[node].base != compute_shared_digest(before):
+                latest = rollout.fetch_latest_version(node)
+                code = "files-newer" if latest.what and latest.digest == validations[node].base else "files-differ"
+                raise ControlError(code, node=node, here=rollout.local_node, by=latest.by, what=latest.what)
+        new_groups = _parse_groups(after)
+        for group, resource in ((group, resource) for group, names in new_groups.items() for resource in names):
+            owners = rollout.groups_by_resource.get(resource, {group})
+            former_owners = [owner for owner in owners if owner in new_groups and resource not in new_groups[owner]]
+            if group not in owners and former_owners:  # a group that is gone from the files is stopped first
+                raise ControlError("still-runs", resource=resource, group=former_owners[0])
+    draft = Changeset(store, before, after, rollout, validations, node_change, needs_quorum)
     draft.require_quorum()
     return draft
 
 
-def stop_leftovers(folder: Path) -> None:
+def stop_leftovers(config_dir: Path) -> None:
     """Stop what runs on this node of groups that the configuration in `folder` no longer has.
 
     A node that missed a rename or deletion may boot with a service of the old group running. That keeps it from loading
     the change, which in turn keeps the new group from starting. A group that is started is left to the operator.
     Raises ControlError if a group does not stop.
     """
-    if (cluster := Cluster.around(folder)) is not None:
-        gone = set(cluster.groups) - set(_groups(VersionStore(folder).read_files()))
-        cluster.stop([name for name in sorted(gone) if cluster.is_partly_running_here(name)], "")
+    if (rollout := Rollout.from_config_dir(config_dir)) is not None:
+        removed = set(rollout.groups) - set(_parse_groups(VersionStore(config_dir).read_files()))
+        rollout.stop_groups([name for name in sorted(removed) if rollout.is_partly_running_locally(name)], "")
 
 
-def who() -> str:
+def get_invoking_user() -> str:
     """The user who called sudo, else the user of this process."""
-    with_sudo = os.environ.get("SUDO_USER", "")
+    sudo_user = os.environ.get("SUDO_USER", "")
     try:
-        return with_sudo or pwd.getpwuid(os.getuid()).pw_name
+        return sudo_user or pwd.getpwuid(os.getuid()).pw_name
     except KeyError:
         return str(os.getuid())
 
 
-def _words(resources: Mapping[str, Resource]) -> tuple[object, ...]:
+def _compute_signature(resources: Mapping[str, Resource]) -> tuple[object, ...]:
     """Agent, arguments and address of each resource, without its name."""
-    return tuple((one.agent, one.kind, one.args, one.address) for one in resources.values())
+    return tuple((resource.agent, resource.kind, resource.args, resource.address) for resource in resources.values())
 
 
-def _groups(texts: FileContents) -> dict[str, dict[str, Resource]]:
+def _parse_groups(files: FileContents) -> dict[str, dict[str, Resource]]:
     """Groups and their resources, by name."""
-    groups = haresources.parse((texts["haresources"] or b"").decode("utf-8", "replace"))[0]
-    return {group.name: {one.name: one for one in group.resources} for group in groups}
+    groups = haresources.parse((files["haresources"] or b"").decode("utf-8", "replace"))[0]
+    return {group.name: {resource.name: resource for resource in group.resources} for group in groups}

@@ -47,176 +47,184 @@ from hbcore.pacemaker.planner import MAX_PATCH_ATTEMPTS, POLL_INTERVAL_S
 from hbcore.pacemaker.status import build_status
 from hbcore.pacemaker.stop_reasons import find_cluster_blocker, strip_clone_suffix
 
-STOP_S = 300.0
-PLACES = AgentPaths(Path("/nonexistent"))  # Pacemaker runs no scripts of resource.d
-_COMPLAINT = re.compile(r"\b(?:error|warning) ?: (.+)")
-OURS_ONLY = {"weight": "--weight", "care": "--care"}  # of the options: Pacemaker has nothing like it
+STOP_TIMEOUT_S = 300.0
+AGENT_PATHS = AgentPaths(Path("/nonexistent"))  # Pacemaker runs no scripts of resource.d
+_VERIFY_MESSAGE_PATTERN = re.compile(r"\b(?:error|warning) ?: (.+)")
+UNSUPPORTED_OPTIONS = {"weight": "--weight", "care": "--care"}  # of the options: Pacemaker has nothing like it
 
 
-class GroupChange(Struct, frozen=True):
+class CibChange(Struct, frozen=True):
     """`group`: its name afterwards, "" where it is deleted. `stops`: what has to be stopped before, with the resources
     that run in it. `digest`: of what is written, with its passwords.
     """
 
     group: str
     patch: str
-    files: Mapping[str, list[str]]
+    diffs: Mapping[str, list[str]]
     digest: str
     effects: Sequence[PlannedEffect]
-    found: Sequence[ConfigFinding]
-    stops: Mapping[str, Sequence[str]]
+    findings: Sequence[ConfigFinding]
+    to_stop: Mapping[str, Sequence[str]]
     node: str
 
 
-async def written(name: str) -> GroupConfigInfo:
+async def read_group_definition(name: str) -> GroupConfigInfo:
     """A group as the configuration has it. Raises ControlError."""
     cib = (await snapshot.capture()).cib
-    group = name_matching.resolve("group", name, groups.list_names(cib))
-    ties = constraint_edit.read_relations(cib, group)
-    words = [primitives.format_spec(one) for one in groups.get_members(cib, group).values()]
+    group = name_matching.resolve_name("group", name, groups.list_names(cib))
+    relations = constraint_edit.read_relations(cib, group)
+    specs = [primitives.format_spec(member) for member in groups.get_members(cib, group).values()]
     return GroupConfigInfo(
-        home=" ".join(ties.pop(constraint_edit.PREFERRED_NODE)),
-        resources=words,
+        home=" ".join(relations.pop(constraint_edit.PREFERRED_NODE)),
+        resources=specs,
         note=groups.find_element(cib, group).get("description", ""),
         title=group,
-        relations={kind: " ".join(others) for kind, others in ties.items()},
+        relations={kind: " ".join(others) for kind, others in relations.items()},
     )
 
 
-async def drafted(words: Sequence[str]) -> DraftResult:
+async def preview_change(argv: Sequence[str]) -> DraftResult:
     """What a change would do, for a person to read before it is made."""
-    command = line(words)
+    command = line(argv)
     try:
-        made = await _change(words)
+        change = await _build_change(argv)
     except ControlError as error:
         return DraftResult(command=command, refused=error.message)
     return DraftResult(
-        command=command, files=dict(made.files), found={made.node: list(made.found)}, stops=list(made.stops),
-        base=made.digest, effects=list(made.effects),
+        command=command, files=dict(change.diffs), found={change.node: list(change.findings)}, stops=list(change.to_stop),
+        base=change.digest, effects=list(change.effects),
     )  # fmt: skip
 
 
-async def applied(asked: ApplyParams) -> ApplyResult:
+async def apply_change(params: ApplyParams) -> ApplyResult:
     """Returns when the configuration is changed; what follows from it takes its time."""
     try:
-        made = await _change(asked.words)
-        if made.digest != asked.base:
+        change = await _build_change(params.words)
+        if change.digest != params.base:
             raise ControlError("state-changed")
-        if any(one.severity == "error" for one in made.found):
+        if any(finding.severity == "error" for finding in change.findings):
             raise ControlError("pcmk-wrong")
         try:
-            await _stop(made.stops)
-            return ApplyResult(group=await _write(asked))
+            await _stop_resources(change.to_stop)
+            return ApplyResult(group=await _commit_change(params))
         except BaseException:
-            if made.stops:
+            if change.to_stop:
                 with contextlib.suppress(ControlError):  # then it starts again by itself
-                    await _patched(partial(groups.release_holds, names=list(made.stops)))
+                    await _patch_cib(partial(groups.release_holds, names=list(change.to_stop)))
             raise
     except ControlError as error:
         return ApplyResult(refused=error.message)
 
 
-async def _write(asked: ApplyParams) -> str:
+async def _commit_change(params: ApplyParams) -> str:
     """The group's name afterwards. Made anew where somebody changes the configuration at that moment. ControlError."""
     for _ in range(MAX_PATCH_ATTEMPTS):
-        made = await _change(asked.words)
-        if made.digest != asked.base:
+        change = await _build_change(params.words)
+        if change.digest != params.base:
             break
-        refused = await planner.apply_patch(made.patch)
-        if refused is None:
-            return made.group
-        if refused.code != "state-changed":
-            raise ControlError(refused.code, refused.coded)
+        refusal = await planner.apply_patch(change.patch)
+        if refusal is None:
+            return change.group
+        if refusal.code != "state-changed":
+            raise ControlError(refusal.code, refusal.coded)
     raise ControlError("state-changed")
 
 
-async def _change(words: Sequence[str]) -> GroupChange:
+async def _build_change(argv: Sequence[str]) -> CibChange:
     """Raises ControlError."""
-    args = parsed(words)
-    look = await snapshot.capture()
-    operations = history.parse_operations(look.cib)
-    status = build_status(look, operations, time.time())
-    before, after = look.cib, copy.deepcopy(look.cib)
-    group = _changed(args, after, [node.name for node in status.nodes])
-    stops = _stops(
-        before, after, {one.name.partition("@")[0] for g in status.groups for one in g.resources if one.node}
+    args = parsed(argv)
+    state = await snapshot.capture()
+    operations = history.parse_operations(state.cib)
+    status = build_status(state, operations, time.time())
+    before, after = state.cib, copy.deepcopy(state.cib)
+    group = _edit_cib(args, after, [node.name for node in status.nodes])
+    to_stop = _find_resources_to_stop(
+        before, after, {item.name.partition("@")[0] for g in status.groups for item in g.resources if item.node}
     )
-    with tools.private_temp_dir() as folder:
-        old, new = folder / "before.xml", folder / "after.xml"
-        for path, cib in ((old, before), (new, after)):
+    with tools.private_temp_dir() as temp_dir:
+        old_path, new_path = temp_dir / "before.xml", temp_dir / "after.xml"
+        for path, cib in ((old_path, before), (new_path, after)):
             path.write_text(ElementTree.tostring(cib, encoding="unicode"))
-        (actions, patch), known, complaints = await asyncio.gather(
-            planner.simulate_change(old, new, status), _complaints(old), _complaints(new)
+        (actions, patch), old_problems, new_problems = await asyncio.gather(
+            planner.simulate_change(old_path, new_path, status), _run_crm_verify(old_path), _run_crm_verify(new_path)
         )
-        interrupted = await _interrupted(before, stops, folder)
-        forbidden = not await planner.try_patch(patch, old)
-    found = list(_of_resources(before, after, group))
-    for text in [one for one in complaints if one not in known] or ["-"] * forbidden:
-        text = coded("pcmk-forbidden", why=text) if forbidden else text
-        found.append(
-            ConfigFinding(severity="error" if forbidden else "warning", code="pcmk-verify", text=text, place=group)
+        interrupted = await _simulate_interruptions(before, to_stop, temp_dir)
+        rejected = not await planner.try_patch(patch, old_path)
+    findings = list(_check_changed_resources(before, after, group))
+    for text in [item for item in new_problems if item not in old_problems] or ["-"] * rejected:
+        text = coded("pcmk-forbidden", why=text) if rejected else text
+        findings.append(
+            ConfigFinding(severity="error" if rejected else "warning", code="pcmk-verify", text=text, place=group)
         )
-    waits = find_cluster_blocker(replace(look, cib=after))
-    news = waits is not None and (bool(group) or waits != find_cluster_blocker(look))
-    if waits is not None and news and not any(one.severity == "error" for one in found):
-        found.append(ConfigFinding(severity="warning", code=waits.code, text=waits.coded, place=group))
-    home = {**planner.map_resources_to_groups(status), **groups.map_resources_to_groups(after)}
-    effects = [*planner.actions_to_effects(actions, home, operations)]
-    effects += [one for one in planner.actions_to_effects(interrupted, home, operations) if one not in effects]
-    files = dict(_differences(before, after))
-    digest = hashlib.sha256(msgspec.json.encode(files)).hexdigest()
-    shown = {name: [mask_secrets(text) for text in texts] for name, texts in files.items()}
-    return GroupChange(group, patch, shown, digest, effects, found, stops, status.node)
+    blocker = find_cluster_blocker(replace(state, cib=after))
+    is_relevant = blocker is not None and (bool(group) or blocker != find_cluster_blocker(state))
+    if blocker is not None and is_relevant and not any(item.severity == "error" for item in findings):
+        findings.append(ConfigFinding(severity="warning", code=blocker.code, text=blocker.coded, place=group))
+    group_by_resource = {**planner.map_resources_to_groups(status), **groups.map_resources_to_groups(after)}
+    effects = [*planner.actions_to_effects(actions, group_by_resource, operations)]
+    effects += [
+        item for item in planner.actions_to_effects(interrupted, group_by_resource, operations) if item not in effects
+    ]
+    diffs = dict(_diff_groups(before, after))
+    digest = hashlib.sha256(msgspec.json.encode(diffs)).hexdigest()
+    redacted = {name: [mask_secrets(text) for text in diff_lines] for name, diff_lines in diffs.items()}
+    return CibChange(group, patch, redacted, digest, effects, findings, to_stop, status.node)
 
 
 # -- what the words mean -----------------------------------------------------------------------------------------------
 
 
-def _changed(args: argparse.Namespace, cib: Element, nodes: Sequence[str]) -> str:
+def _edit_cib(args: argparse.Namespace, cib: Element, nodes: Sequence[str]) -> str:
     """Change `cib`. The group's name afterwards, "" where there is none."""
     if args.act == "undo":
         raise ControlError("pcmk-no-undo")
-    known = groups.list_names(cib)
-    name = "" if args.act == "add" else name_matching.resolve("group", args.group, known, prefix=args.act != "delete")
+    group_names = groups.list_names(cib)
+    name = (
+        ""
+        if args.act == "add"
+        else name_matching.resolve_name("group", args.group, group_names, allow_prefix=args.act != "delete")
+    )
     if args.act == "delete":
         groups.delete(cib, name)
         return ""
-    for option, written_as in OURS_ONLY.items():
+    for option, flag in UNSUPPORTED_OPTIONS.items():
         if getattr(args, option):
-            raise ControlError("pcmk-option", option=written_as)
+            raise ControlError("pcmk-option", option=flag)
     given = {kind: getattr(args, kind.replace("-", "_")) for kind in constraint_edit.RELATION_FORMS}
-    others = [one for one in (*known, *groups.map_resources_to_groups(cib)) if one != name]
-    ties = {
-        kind: [name_matching.resolve("group", one, others) for one in text.replace(",", " ").split()]
+    others = [other for other in (*group_names, *groups.map_resources_to_groups(cib)) if other != name]
+    relations = {
+        kind: [name_matching.resolve_name("group", other, others) for other in text.replace(",", " ").split()]
         for kind, text in given.items() if text is not None
     }  # fmt: skip
     if args.home is not None:
-        ties[constraint_edit.PREFERRED_NODE] = [name_matching.resolve("node", args.home, nodes)] if args.home else []
-    about = CibGroupSettings(name=args.name, note=args.note, relations=ties)
+        relations[constraint_edit.PREFERRED_NODE] = (
+            [name_matching.resolve_name("node", args.home, nodes)] if args.home else []
+        )
+    settings = CibGroupSettings(name=args.name, note=args.note, relations=relations)
     if args.act == "add":
-        return groups.add(cib, args.resources, about, _advice)
+        return groups.add(cib, args.resources, settings, _get_advised_timeouts)
     members = groups.get_members(cib, name)
-    wanted = CibMemberEdits(
-        changed={_member(old, members): new for old, new in args.changed},
-        dropped=[_member(one, members) for one in args.drop],
+    member_edits = CibMemberEdits(
+        changed={_resolve_member(old, members): new for old, new in args.changed},
+        dropped=[_resolve_member(other, members) for other in args.drop],
         added=[
-            (groups.choose_predecessor(cib, name, word) if after is None else _member(after, members), word)
-            for word, after in args.add
+            (groups.choose_predecessor(cib, name, spec) if after is None else _resolve_member(after, members), spec)
+            for spec, after in args.add
         ],
     )  # fmt: skip
-    return groups.edit(cib, name, wanted, about, _advice)
+    return groups.edit(cib, name, member_edits, settings, _get_advised_timeouts)
 
 
-def _member(given: str, members: Mapping[str, PrimitiveSpec]) -> str:
+def _resolve_member(given: str, members: Mapping[str, PrimitiveSpec]) -> str:
     """By its name in `hbctl status`, or as `written` has it."""
-    for name, one in members.items():
-        if given == primitives.format_spec(one):
+    for name, member in members.items():
+        if given == primitives.format_spec(member):
             return name
-    return name_matching.resolve("resource", given.partition("@")[0], list(members))
+    return name_matching.resolve_name("resource", given.partition("@")[0], list(members))
 
 
-def _advice(wanted: PrimitiveSpec) -> Mapping[str, int]:
-    agent = _agent(wanted)
+def _get_advised_timeouts(spec: PrimitiveSpec) -> Mapping[str, int]:
+    agent = _find_agent(spec)
     return (
         metadata.read_advised_timeouts(agent.path)
         if isinstance(agent, ResolvedAgent) and agent.kind is AgentClass.OCF
@@ -224,18 +232,18 @@ def _advice(wanted: PrimitiveSpec) -> Mapping[str, int]:
     )
 
 
-def _agent(wanted: PrimitiveSpec) -> ResolvedAgent | MissingAgent | None:
+def _find_agent(spec: PrimitiveSpec) -> ResolvedAgent | MissingAgent | None:
     """None where only Pacemaker knows where it is."""
-    resource = _resource(wanted)
-    return find_agent(resource, PLACES) if resource is not None else None
+    resource = _spec_to_resource(spec)
+    return find_agent(resource, AGENT_PATHS) if resource is not None else None
 
 
-def _resource(wanted: PrimitiveSpec) -> Resource | None:
-    cls, provider, kind = wanted.agent
-    given = tuple(f"{name}={value}" for name, value in wanted.parameters.items())
+def _spec_to_resource(spec: PrimitiveSpec) -> Resource | None:
+    cls, provider, kind = spec.agent
+    args = tuple(f"{name}={value}" for name, value in spec.parameters.items())
     match cls:
         case "ocf":
-            return Resource(kind, cls, f"{provider}:{kind}", given)
+            return Resource(kind, cls, f"{provider}:{kind}", args)
         case "systemd":
             return Resource(kind, cls, kind if kind.endswith(UNIT_SUFFIXES) else f"{kind}.service")
         case "lsb":
@@ -246,157 +254,185 @@ def _resource(wanted: PrimitiveSpec) -> Resource | None:
 # -- what is to say about it -------------------------------------------------------------------------------------------
 
 
-def _differences(before: Element, after: Element) -> Iterator[tuple[str, list[str]]]:
+def _diff_groups(before: Element, after: Element) -> Iterator[tuple[str, list[str]]]:
     """By group, as diff -u has them."""
     old, new = groups.describe_all(before), groups.describe_all(after)
     for name in dict.fromkeys([*new, *old]):
-        was, now = ("\n".join(there.get(name, ())).encode() for there in (old, new))
-        if was != now:
-            yield name, [text for text in difference(was, now, name, name)[2:] if not text.startswith("@@")]
+        old_text, new_text = ("\n".join(descriptions.get(name, ())).encode() for descriptions in (old, new))
+        if old_text != new_text:
+            yield (
+                name,
+                [
+                    diff_line
+                    for diff_line in difference(old_text, new_text, name, name)[2:]
+                    if not diff_line.startswith("@@")
+                ],
+            )
 
 
-def _of_resources(before: Element, after: Element, group: str) -> Iterator[ConfigFinding]:
+def _check_changed_resources(before: Element, after: Element, group: str) -> Iterator[ConfigFinding]:
     """What this node finds wrong with the resources that are new or changed."""
-    former = {
-        member: one for name in groups.list_names(before) for member, one in groups.get_members(before, name).items()
+    old_members = {
+        member: item for name in groups.list_names(before) for member, item in groups.get_members(before, name).items()
     }
-    present = {
-        member: one for name in groups.list_names(after) for member, one in groups.get_members(after, name).items()
+    new_members = {
+        member: item for name in groups.list_names(after) for member, item in groups.get_members(after, name).items()
     }
-    owners = groups.map_resources_to_groups(after)
-    for member, wanted in (groups.get_members(after, group) if group else {}).items():
-        if former.get(member) == wanted:
+    group_by_resource = groups.map_resources_to_groups(after)
+    for member, spec in (groups.get_members(after, group) if group else {}).items():
+        if old_members.get(member) == spec:
             continue
-        about = [primitives.format_spec(wanted), *wanted.parameters.values()]
-        ip = primitives.get_ip(wanted)
-        rival = next((one for one in present if one != member and ip and primitives.get_ip(present[one]) == ip), None)
-        if rival is not None:
-            text = coded("pcmk-address-used", ip=ip, group=owners[rival])
-            yield ConfigFinding(severity="error", code="pcmk-address-used", text=text, place=group, about=about)
-        for one in _judged(wanted):
-            text = coded(one.code, **dict(one.args))
-            yield ConfigFinding(severity=one.severity.value, code=one.code, text=text, place=group, about=about)
+        subjects = [primitives.format_spec(spec), *spec.parameters.values()]
+        ip = primitives.get_ip(spec)
+        duplicate = next(
+            (item for item in new_members if item != member and ip and primitives.get_ip(new_members[item]) == ip), None
+        )
+        if duplicate is not None:
+            text = coded("pcmk-address-used", ip=ip, group=group_by_resource[duplicate])
+            yield ConfigFinding(severity="error", code="pcmk-address-used", text=text, place=group, about=subjects)
+        for item in _check_resource(spec):
+            text = coded(item.code, **dict(item.args))
+            yield ConfigFinding(severity=item.severity.value, code=item.code, text=text, place=group, about=subjects)
 
 
-def _judged(wanted: PrimitiveSpec) -> Sequence[Problem]:
-    found, resource, agent = ProblemReport(""), _resource(wanted), _agent(wanted)
+def _check_resource(spec: PrimitiveSpec) -> Sequence[Problem]:
+    findings, resource, agent = ProblemReport(""), _spec_to_resource(spec), _find_agent(spec)
     if isinstance(agent, ResolvedAgent) and resource is not None:
-        preflight.judge(agent, resource, 0, found)
+        preflight.check_agent(agent, resource, 0, findings)
     elif isinstance(agent, MissingAgent) and agent.code == "script-missing":
-        near = f"systemd:{agent.suggested_unit.removesuffix('.service')}" if agent.suggested_unit else agent.suggestion
-        found.error(0, "pcmk-no-script-near" if near else "pcmk-no-script", kind=agent.kind, near=near)
-    elif wanted.agent[0] == "stonith":
-        for name in wanted.parameters:
+        suggestion = (
+            f"systemd:{agent.suggested_unit.removesuffix('.service')}" if agent.suggested_unit else agent.suggestion
+        )
+        findings.error(0, "pcmk-no-script-near" if suggestion else "pcmk-no-script", kind=agent.kind, near=suggestion)
+    elif spec.agent[0] == "stonith":
+        for name in spec.parameters:
             if name.startswith("pcmk_") and not fence_agents.PCMK_PARAM_PATTERN.fullmatch(name):
-                found.error(0, "pcmk-parameter", name=name)
+                findings.error(0, "pcmk-parameter", name=name)
     elif isinstance(agent, MissingAgent):
-        preflight.lost_agent(agent, 0, PLACES.config_dir, found)
-    return found.finish()
+        preflight.report_missing_agent(agent, 0, AGENT_PATHS.config_dir, findings)
+    return findings.finish()
 
 
-async def _complaints(cib: Path) -> list[str]:
+async def _run_crm_verify(cib_path: Path) -> list[str]:
     """What Pacemaker itself says of a configuration (crm_verify(8)); what is wrong with fencing says
     hbcore/pacemaker/stop_reasons.py.
     """
-    answer = await tools.run("crm_verify", "--xml-file", str(cib), "--verbose")
-    found = [complaint[1] for line in answer.stderr.splitlines() if (complaint := _COMPLAINT.search(line))]
-    return [text for text in found if "STONITH" not in text and "schema validation" not in text]
+    result = await tools.run("crm_verify", "--xml-file", str(cib_path), "--verbose")
+    messages = [match[1] for line in result.stderr.splitlines() if (match := _VERIFY_MESSAGE_PATTERN.search(line))]
+    return [text for text in messages if "STONITH" not in text and "schema validation" not in text]
 
 
 # -- what has to stop first --------------------------------------------------------------------------------------------
 
 
-def _stops(before: Element, after: Element, running: Set[str]) -> dict[str, list[str]]:
+def _find_resources_to_stop(before: Element, after: Element, running: Set[str]) -> dict[str, list[str]]:
     """What is taken away and runs: Pacemaker would forget in which order it has to stop. An address depends on nothing,
     and stopping it first would interrupt all that starts after it.
     """
-    left, found = groups.map_resources_to_groups(after), dict[str, list[str]]()
+    remaining, to_stop = groups.map_resources_to_groups(after), dict[str, list[str]]()
     for name in groups.list_names(before):
         members = groups.get_members(before, name)
-        gone = [member for member in members if member not in left and member in running]
-        if gone and not any(member in left for member in members):
-            found[name] = gone
+        removed = [member for member in members if member not in remaining and member in running]
+        if removed and not any(member in remaining for member in members):
+            to_stop[name] = removed
         else:
-            found |= {member: [member] for member in gone if members[member].agent != VIP_AGENT}
-    return found
+            to_stop |= {member: [member] for member in removed if members[member].agent != VIP_AGENT}
+    return to_stop
 
 
-async def _interrupted(cib: Element, stops: Mapping[str, Sequence[str]], folder: Path) -> list[Element]:
+async def _simulate_interruptions(cib: Element, to_stop: Mapping[str, Sequence[str]], temp_dir: Path) -> list[Element]:
     """What stops meanwhile though it stays, as actions of the scheduler."""
-    if not stops:
+    if not to_stop:
         return []
-    held, path = copy.deepcopy(cib), folder / "held.xml"
-    for name in stops:
-        groups.hold_stopped(held, name, _until())
-    path.write_text(ElementTree.tostring(held, encoding="unicode"))
+    held_cib, path = copy.deepcopy(cib), temp_dir / "held.xml"
+    for name in to_stop:
+        groups.hold_stopped(held_cib, name, _compute_hold_expiry())
+    path.write_text(ElementTree.tostring(held_cib, encoding="unicode"))
     _, actions = await planner.run_scheduler("--xml-file", str(path))
-    gone = {member for members in stops.values() for member in members}
-    found = [
-        one
-        for one in actions or ()
-        if one.get("action") == "stop" and strip_clone_suffix(one.get("resource", "")) not in gone
+    removed = {member for members in to_stop.values() for member in members}
+    interruptions = [
+        action
+        for action in actions or ()
+        if action.get("action") == "stop" and strip_clone_suffix(action.get("resource", "")) not in removed
     ]
-    for one in found:
-        one.set("action", "restart")
-        one.set("reason", format_message("pcmk-interrupted"))
-    return found
+    for action in interruptions:
+        action.set("action", "restart")
+        action.set("reason", format_message("pcmk-interrupted"))
+    return interruptions
 
 
-def _until() -> str:
+def _compute_hold_expiry() -> str:
     """When what is held starts again by itself, should this process end before its time."""
-    return (datetime.now(UTC) + timedelta(seconds=STOP_S)).strftime("%Y-%m-%dT%H:%M:%SZ")
+    return (datetime.now(UTC) + timedelta(seconds=STOP_TIMEOUT_S)).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
-async def _patched(change: Callable[[Element], None]) -> None:
+async def _patch_cib(modify: Callable[[Element], None]) -> None:
     """Change the cluster's configuration, whatever others change at that moment. Raises ControlError."""
     for _ in range(MAX_PATCH_ATTEMPTS):
         before = (await snapshot.capture()).cib
         after = copy.deepcopy(before)
-        change(after)
-        with tools.private_temp_dir() as folder:
-            old, new = folder / "before.xml", folder / "after.xml"
-            for path, cib in ((old, before), (new, after)):
+        modify(after)
+        with tools.private_temp_dir() as temp_dir:
+            old_path, new_path = temp_dir / "before.xml", temp_dir / "after.xml"
+            for path, cib in ((old_path, before), (new_path, after)):
                 path.write_text(ElementTree.tostring(cib, encoding="unicode"))
-            refused = await planner.apply_patch(await planner.make_patch(old, new))
-        if refused is None:
+            refusal = await planner.apply_patch(await planner.make_patch(old_path, new_path))
+        if refusal is None:
             return
-        if refused.code != "state-changed":
-            raise ControlError(refused.code, refused.coded)
+        if refusal.code != "state-changed":
+            raise ControlError(refusal.code, refusal.coded)
     raise ControlError("state-changed")
 
 
-async def _stop(stops: Mapping[str, Sequence[str]]) -> None:
+async def _stop_resources(to_stop: Mapping[str, Sequence[str]]) -> None:
     """Raises ControlError where something does not stop."""
-    if not stops:
+    if not to_stop:
         return
 
-    def held(cib: Element) -> None:
-        for name in stops:
-            groups.hold_stopped(cib, name, _until())
+    def hold_all(cib: Element) -> None:
+        for name in to_stop:
+            groups.hold_stopped(cib, name, _compute_hold_expiry())
 
-    await _patched(held)
-    end, gone = time.monotonic() + STOP_S, [member for members in stops.values() for member in members]
-    while left := await _running(gone):
+    await _patch_cib(hold_all)
+    deadline, removed = (
+        time.monotonic() + STOP_TIMEOUT_S,
+        [member for members in to_stop.values() for member in members],
+    )
+    while still_running := await _filter_running(removed):
         _, actions = await planner.run_scheduler("--live-check")
-        stuck = all(item.get("blocked") == "true" for item in actions or ()) and bool(await _running(gone))
-        if stuck or time.monotonic() > end:
-            raise ControlError("pcmk-not-stopped", names=", ".join(left), why=await _obstacle(left))
+        stuck = all(action.get("blocked") == "true" for action in actions or ()) and bool(
+            await _filter_running(removed)
+        )
+        if stuck or time.monotonic() > deadline:
+            raise ControlError(
+                "pcmk-not-stopped", names=", ".join(still_running), why=await _find_stop_blocker(still_running)
+            )
         await asyncio.sleep(POLL_INTERVAL_S)
 
 
-async def _running(wanted: Sequence[str]) -> list[str]:
+async def _filter_running(names: Sequence[str]) -> list[str]:
     """Those of them that run somewhere."""
-    mon = (await snapshot.capture()).mon if wanted else None
-    active = [one for one in mon.iter("resource") if one.get("active") == "true"] if mon is not None else []
-    names_of = {strip_clone_suffix(one.get("id", "")) for one in active}
-    return [name for name in wanted if name in names_of]
+    mon = (await snapshot.capture()).mon if names else None
+    active = (
+        [resource for resource in mon.iter("resource") if resource.get("active") == "true"] if mon is not None else []
+    )
+    active_names = {strip_clone_suffix(resource.get("id", "")) for resource in active}
+    return [name for name in names if name in active_names]
 
 
-async def _obstacle(left: Sequence[str]) -> str:
+async def _find_stop_blocker(names: Sequence[str]) -> str:
     """What keeps them from stopping, as the status has it."""
-    look = await snapshot.capture()
-    status = build_status(look, history.parse_operations(look.cib), time.time())
-    around = [group for group in status.groups if any(one.name.partition("@")[0] in left for one in group.resources)]
-    failed = [one for group in around for one in group.resources if one.state in ("blocked", "failed")]
-    reasons = [why.coded for one in failed for why in one.why] or [why.coded for group in around for why in group.why]
+    state = await snapshot.capture()
+    status = build_status(state, history.parse_operations(state.cib), time.time())
+    affected_groups = [
+        group
+        for group in status.groups
+        if any(resource.name.partition("@")[0] in names for resource in group.resources)
+    ]
+    failed = [
+        resource for group in affected_groups for resource in group.resources if resource.state in ("blocked", "failed")
+    ]
+    reasons = [reason.coded for resource in failed for reason in resource.why] or [
+        reason.coded for group in affected_groups for reason in group.why
+    ]
     return reasons[0] if reasons else ""

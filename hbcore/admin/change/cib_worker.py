@@ -16,7 +16,7 @@ import msgspec
 
 from hbcore.admin import inventory, offline_agents
 from hbcore.admin.change import cib
-from hbcore.admin.change.worker import put
+from hbcore.admin.change.worker import write_reply
 from hbcore.api.errors import ControlError
 from hbcore.api.methods import METHODS
 from hbcore.api.sanitize import decode
@@ -30,44 +30,52 @@ from hbcore.api.schema import (
 )
 from hbcore.pacemaker import fence_agents
 
-ANSWER_S = 23.0  # below pacemaker.backend.PATIENCE_S
+REQUEST_TIMEOUT_S = 23.0  # below pacemaker.backend.PATIENCE_S
 
 
-async def answer(params: msgspec.Struct) -> Any:
+async def handle_request(params: msgspec.Struct) -> Any:
     """Raises ControlError."""
     match params:
         case GroupConfigParams(group=name):
-            return await cib.written(name)
-        case DraftParams(words=words):
-            return await cib.drafted(words)
+            return await cib.read_group_definition(name)
+        case DraftParams(words=argv):
+            return await cib.preview_change(argv)
         case ApplyParams():
-            return await cib.applied(params)
+            return await cib.apply_change(params)
         case InventoryParams():  # only this node: there is no channel to the others
-            return [inventory.here(os.uname().nodename, cib.PLACES.config_dir)]
-        case AgentsParams(kind=kind, fencing=wanted):
-            return await (fence_agents.list_agents() if wanted else offline_agents.names(kind))
+            return [inventory.survey_node(os.uname().nodename, cib.AGENT_PATHS.config_dir)]
+        case AgentsParams(kind=kind, fencing=fencing):
+            return await (fence_agents.list_agents() if fencing else offline_agents.list_agents(kind))
         case AgentParams(name=name):
             return await (
-                fence_agents.describe_agent if name.startswith(fence_agents.CLASS_PREFIX) else offline_agents.show
+                fence_agents.describe_agent
+                if name.startswith(fence_agents.CLASS_PREFIX)
+                else offline_agents.describe_agent
             )(name)
     raise ControlError("pcmk-no-order")
 
 
-async def _in_time(job: Coroutine[Any, Any, Any], seconds: float | None) -> Any:
+async def _run_with_timeout(job: Coroutine[Any, Any, Any], timeout_s: float | None) -> Any:
     """Who asks ends this process a little later, and it would leave its files behind."""
     try:
-        async with asyncio.timeout(seconds):
+        async with asyncio.timeout(timeout_s):
             return await job
     except TimeoutError:
-        raise ControlError("files-late", seconds=f"{seconds:g}") from None
+        raise ControlError("files-late", seconds=f"{timeout_s:g}") from None
 
 
 def main() -> int:
     params = decode(sys.stdin.buffer.read(), METHODS[sys.argv[1]].params)
     try:
-        put(asyncio.run(_in_time(answer(params), None if isinstance(params, ApplyParams) else ANSWER_S)))
+        write_reply(
+            asyncio.run(
+                _run_with_timeout(
+                    handle_request(params), None if isinstance(params, ApplyParams) else REQUEST_TIMEOUT_S
+                )
+            )
+        )
     except ControlError as error:
-        put({"error": error.message})
+        write_reply({"error": error.message})
     return 0
 
 

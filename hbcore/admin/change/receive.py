@@ -21,32 +21,32 @@ from typing import Literal, TypeVar
 
 import msgspec
 
-from hbcore.admin.change.reload_keys import reread
-from hbcore.admin.change.staging import Wrong, content, staged
-from hbcore.admin.check.preflight import examine, failed, render
+from hbcore.admin.change.reload_keys import reload_authkeys
+from hbcore.admin.change.staging import RejectedFilesError, read_config_file, stage_files
+from hbcore.admin.check.preflight import format_problems, has_errors, run_preflight
 from hbcore.api.sanitize import MalformedMessageError, decode
 from hbcore.cli.operate.restart import service_started
 from hbcore.config.load import CONFIG_FILES, get_size_limit
 from hbcore.host.storage import atomic_file
 from hbcore.messages import format_message
 
-SECRET = "authkeys"
-KEPT = ".before"
-MAX_LINE = 1 << 20  # all files in base64 fit
+AUTHKEYS_FILE = "authkeys"
+BACKUP_SUFFIX = ".before"
+MAX_LINE_BYTES = 1 << 20  # all files in base64 fit
 
 T = TypeVar("T")
 
 
-class File(msgspec.Struct, frozen=True):
+class OfferedFile(msgspec.Struct, frozen=True):
     name: str
     data: bytes
 
 
-class Offer(msgspec.Struct, frozen=True):
-    files: list[File]
+class FileOffer(msgspec.Struct, frozen=True):
+    files: list[OfferedFile]
 
 
-class Looked(msgspec.Struct, frozen=True):
+class FileComparison(msgspec.Struct, frozen=True):
     """`now`: what is there, None for what must not be shown and for what is not there. `digest`: of what is there."""
 
     name: str
@@ -55,17 +55,17 @@ class Looked(msgspec.Struct, frozen=True):
     digest: str = ""
 
 
-class Seen(msgspec.Struct, frozen=True):
+class OfferReply(msgspec.Struct, frozen=True):
     """`wrong`: the lines of `hbctl check` for what would result, and `refused` where one of them is an error."""
 
     dir: str = ""
-    files: list[Looked] = []
+    files: list[FileComparison] = []
     wrong: list[str] = []
     refused: bool = False
     error: str = ""
 
 
-class Take(msgspec.Struct, frozen=True):
+class InstallFilesRequest(msgspec.Struct, frozen=True):
     """Replace them. `reread`: and the hbcored there takes a new authkeys at once. `start`: and systemd starts it."""
 
     really: bool
@@ -73,7 +73,7 @@ class Take(msgspec.Struct, frozen=True):
     start: bool = False
 
 
-class Taken(msgspec.Struct, frozen=True):
+class InstallFilesReply(msgspec.Struct, frozen=True):
     replaced: list[str] = []
     kept: list[str] = []
     error: str = ""
@@ -82,108 +82,118 @@ class Taken(msgspec.Struct, frozen=True):
 
 def run() -> int:
     """0: what was asked for is done."""
-    folder = Path(os.environ.get("HBCORE_CONFIG") or "/etc/ha.d").absolute()
+    config_dir = Path(os.environ.get("HBCORE_CONFIG") or "/etc/ha.d").absolute()
     try:
-        offered = _offered(_read(Offer))
-        before = {name: content(folder / name) for name in offered}
-        seen = _look(folder, offered, before)
-    except (Wrong, OSError) as error:
-        _write(Seen(error=_sentence(error)))
+        offered = _unpack_offer(_read_message(FileOffer))
+        before = {name: read_config_file(config_dir / name) for name in offered}
+        offer_reply = _inspect_offer(config_dir, offered, before)
+    except (RejectedFilesError, OSError) as error:
+        _write_message(OfferReply(error=_format_error(error)))
         return 1
-    _write(seen)
-    if seen.refused or not (line := sys.stdin.buffer.readline(MAX_LINE)) or not (asked := _parsed(line, Take)).really:
+    _write_message(offer_reply)
+    if (
+        offer_reply.refused
+        or not (line := sys.stdin.buffer.readline(MAX_LINE_BYTES))
+        or not (request := _decode_message(line, InstallFilesRequest)).really
+    ):
         return 0
-    taken = _take(folder, offered, before)
-    if asked.reread and not taken.error:
-        taken = msgspec.structs.replace(taken, error=asyncio.run(reread()))
-    if asked.start and not taken.error:
-        taken = msgspec.structs.replace(taken, started=service_started())
-    _write(taken)
-    return 1 if taken.error else 0
+    result = _install_files(config_dir, offered, before)
+    if request.reread and not result.error:
+        result = msgspec.structs.replace(result, error=asyncio.run(reload_authkeys()))
+    if request.start and not result.error:
+        result = msgspec.structs.replace(result, started=service_started())
+    _write_message(result)
+    return 1 if result.error else 0
 
 
-def _offered(offer: Offer) -> dict[str, bytes]:
+def _unpack_offer(offer: FileOffer) -> dict[str, bytes]:
     for file in offer.files:
         if file.name not in CONFIG_FILES:
-            raise Wrong(format_message("receive-name", name=file.name[:64]))
+            raise RejectedFilesError(format_message("receive-name", name=file.name[:64]))
         if len(file.data) > get_size_limit(file.name):
-            raise Wrong(format_message("receive-large", name=file.name, most=get_size_limit(file.name)))
+            raise RejectedFilesError(format_message("receive-large", name=file.name, most=get_size_limit(file.name)))
     return {file.name: file.data for file in offer.files}
 
 
-def _look(folder: Path, offered: Mapping[str, bytes], before: Mapping[str, bytes | None]) -> Seen:
-    looked = []
+def _inspect_offer(config_dir: Path, offered: Mapping[str, bytes], before: Mapping[str, bytes | None]) -> OfferReply:
+    comparisons = []
     for name, data in offered.items():
-        now = before[name]
-        state: Literal["absent", "same", "differs"] = "absent" if now is None else "same" if now == data else "differs"
-        looked.append(Looked(name, state, None if name == SECRET else now, digest(now or b"")))
-    with staged(folder, offered) as made:
-        problems = examine(made, os.environ.get("HBCORE_NODE")).problems
-    return Seen(str(folder), looked, render(problems, f"{folder}/"), failed(problems))
+        current = before[name]
+        state: Literal["absent", "same", "differs"] = (
+            "absent" if current is None else "same" if current == data else "differs"
+        )
+        comparisons.append(
+            FileComparison(name, state, None if name == AUTHKEYS_FILE else current, compute_file_digest(current or b""))
+        )
+    with stage_files(config_dir, offered) as staging_dir:
+        problems = run_preflight(staging_dir, os.environ.get("HBCORE_NODE")).problems
+    return OfferReply(str(config_dir), comparisons, format_problems(problems, f"{config_dir}/"), has_errors(problems))
 
 
-def digest(data: bytes) -> str:
+def compute_file_digest(data: bytes) -> str:
     return hashlib.sha256(data).hexdigest()
 
 
-def _take(folder: Path, offered: Mapping[str, bytes], before: Mapping[str, bytes | None]) -> Taken:
+def _install_files(
+    config_dir: Path, offered: Mapping[str, bytes], before: Mapping[str, bytes | None]
+) -> InstallFilesReply:
     """All that differs; where one fails, those before it have been replaced, and it is said."""
     replaced: list[str] = []
-    kept: list[str] = []
+    backups: list[str] = []
     try:
-        folder.mkdir(mode=0o755, exist_ok=True)
+        config_dir.mkdir(mode=0o755, exist_ok=True)
         for name in offered:
-            if content(folder / name) != before[name]:
-                raise Wrong(format_message("receive-changed", name=name))
+            if read_config_file(config_dir / name) != before[name]:
+                raise RejectedFilesError(format_message("receive-changed", name=name))
         for name, data in offered.items():
-            path, was = folder / name, before[name]
-            if was == data:
+            path, previous = config_dir / name, before[name]
+            if previous == data:
                 continue
-            mode = _mode(path)
-            if was is not None:
-                atomic_file.write_bytes(path.with_name(name + KEPT), was, mode)
-                kept.append(name + KEPT)
+            mode = _choose_file_mode(path)
+            if previous is not None:
+                atomic_file.write_bytes(path.with_name(name + BACKUP_SUFFIX), previous, mode)
+                backups.append(name + BACKUP_SUFFIX)
             atomic_file.write_bytes(path, data, mode)
             replaced.append(name)
-        if SECRET in offered:
-            _close(folder / SECRET)
-    except (Wrong, OSError) as error:
-        return Taken(replaced, kept, _sentence(error))
-    return Taken(replaced, kept)
+        if AUTHKEYS_FILE in offered:
+            _restrict_permissions(config_dir / AUTHKEYS_FILE)
+    except (RejectedFilesError, OSError) as error:
+        return InstallFilesReply(replaced, backups, _format_error(error))
+    return InstallFilesReply(replaced, backups)
 
 
-def _mode(path: Path) -> int:
+def _choose_file_mode(path: Path) -> int:
     """As it was, but never open to others where it holds keys."""
-    if path.name == SECRET:
+    if path.name == AUTHKEYS_FILE:
         return 0o600
     with contextlib.suppress(OSError):
         return stat.S_IMODE(path.stat().st_mode) & 0o666
     return 0o644
 
 
-def _close(path: Path) -> None:
+def _restrict_permissions(path: Path) -> None:
     """Also where its content is the same: it may have been too open."""
     if stat.S_IMODE(path.stat().st_mode) & 0o077:
         path.chmod(0o600)
 
 
-def _read(kind: type[T]) -> T:
-    return _parsed(sys.stdin.buffer.readline(MAX_LINE), kind)
+def _read_message(message_type: type[T]) -> T:
+    return _decode_message(sys.stdin.buffer.readline(MAX_LINE_BYTES), message_type)
 
 
-def _parsed(line: bytes, kind: type[T]) -> T:
+def _decode_message(line: bytes, message_type: type[T]) -> T:
     try:
-        return decode(line, kind)
+        return decode(line, message_type)
     except MalformedMessageError as error:
-        raise Wrong(format_message("receive-wrong", error=error)) from None
+        raise RejectedFilesError(format_message("receive-wrong", error=error)) from None
 
 
-def _write(message: Seen | Taken) -> None:
+def _write_message(message: OfferReply | InstallFilesReply) -> None:
     sys.stdout.buffer.write(msgspec.json.encode(message) + b"\n")
     sys.stdout.buffer.flush()
 
 
-def _sentence(error: Exception) -> str:
+def _format_error(error: Exception) -> str:
     if isinstance(error, OSError):
         return format_message("receive-failed", path=error.filename or "-", error=error.strerror or error)
     return str(error)

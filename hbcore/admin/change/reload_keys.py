@@ -16,27 +16,27 @@ from hbcore.api.server.listener import SOCKET_NAME
 from hbcore.host.process import instance_lock
 from hbcore.messages import format_message
 
-ANSWER_S = 20.0
-STEP_S = 0.05
-_CODES = ("keys-taken", "keys-kept")
+RELOAD_TIMEOUT_S = 20.0
+POLL_INTERVAL_S = 0.05
+_RESULT_CODES = ("keys-taken", "keys-kept")
 
 
-async def reread() -> str:
+async def reload_authkeys() -> str:
     """ "" where it is in force, or no hbcored runs here; else a sentence."""
-    runtime = Path(os.environ.get("HBCORE_RUNTIME", "/run/hbcore"))
+    runtime_dir = Path(os.environ.get("HBCORE_RUNTIME", "/run/hbcore"))
     try:
-        if not instance_lock.find_holder(runtime):
+        if not instance_lock.find_holder(runtime_dir):
             return ""
-        async with connect(ConnectionTarget(socket=runtime / SOCKET_NAME), tool="hbctl") as client:
-            me, begun = (await client.get_status()).node, time.time()
-            instance_lock.signal_holder(runtime, signal.SIGHUP)
-            async with asyncio.timeout(ANSWER_S):
+        async with connect(ConnectionTarget(socket=runtime_dir / SOCKET_NAME), tool="hbctl") as client:
+            local_node, began_at = (await client.get_status()).node, time.time()
+            instance_lock.signal_holder(runtime_dir, signal.SIGHUP)
+            async with asyncio.timeout(RELOAD_TIMEOUT_S):
                 while True:
-                    for event in await client.get_events(begun, 1000):
-                        if event.node == me and event.code in _CODES:
-                            return "" if event.code == _CODES[0] else event.text
-                    await asyncio.sleep(STEP_S)
+                    for event in await client.get_events(began_at, 1000):
+                        if event.node == local_node and event.code in _RESULT_CODES:
+                            return "" if event.code == _RESULT_CODES[0] else event.text
+                    await asyncio.sleep(POLL_INTERVAL_S)
     except TimeoutError:
-        return format_message("reread-late", seconds=f"{ANSWER_S:g}")
+        return format_message("reread-late", seconds=f"{RELOAD_TIMEOUT_S:g}")
     except (ControlError, OSError) as error:
         return str(error)

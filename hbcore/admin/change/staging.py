@@ -18,89 +18,103 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from hbcore.admin.check.ocf_validate import opinions
-from hbcore.admin.check.preflight import examine
+from hbcore.admin.check.ocf_validate import validate_ocf_resources
+from hbcore.admin.check.preflight import run_preflight
 from hbcore.api.schema import ConfigFinding, ValidateConfigResult
 from hbcore.config.load import CONFIG_FILES, get_size_limit
 from hbcore.host.storage.config_versions import VersionStore, compute_shared_digest
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import Problem
 
-PREFIX = ".hbcore-"
-LEFT_S = 600.0  # nobody looks at files for so long
+STAGING_PREFIX = ".hbcore-"
+STALE_AFTER_S = 600.0  # nobody looks at files for so long
 
 
-class Wrong(Exception):
+class RejectedFilesError(Exception):
     """A sentence for whoever offers the files."""
 
 
 @contextmanager
-def staged(folder: Path, offered: Mapping[str, bytes | None]) -> Iterator[Path]:
+def stage_files(config_dir: Path, files: Mapping[str, bytes | None]) -> Iterator[Path]:
     """`offered`: by name; None: without this file. Raises Wrong, OSError."""
-    place = folder if folder.is_dir() else folder.parent
-    _tidy(place)
-    with tempfile.TemporaryDirectory(prefix=PREFIX, dir=place) as made:
-        staged = Path(made)
+    parent_dir = config_dir if config_dir.is_dir() else config_dir.parent
+    _remove_stale_dirs(parent_dir)
+    with tempfile.TemporaryDirectory(prefix=STAGING_PREFIX, dir=parent_dir) as temp_dir:
+        staging_dir = Path(temp_dir)
         for name in CONFIG_FILES:
-            data = offered.get(name)
+            data = files.get(name)
             if data is not None:
-                fd = os.open(staged / name, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+                fd = os.open(staging_dir / name, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
                 with os.fdopen(fd, "wb") as file:
                     file.write(data)
-        for path in folder.iterdir() if folder.is_dir() else ():
-            if path.name not in offered and not path.name.startswith("."):
-                (staged / path.name).symlink_to(path)
-        yield staged
+        for path in config_dir.iterdir() if config_dir.is_dir() else ():
+            if path.name not in files and not path.name.startswith("."):
+                (staging_dir / path.name).symlink_to(path)
+        yield staging_dir
 
 
-def _tidy(place: Path) -> None:
+def _remove_stale_dirs(parent_dir: Path) -> None:
     """Remove the copies of processes that were killed."""
-    for left in place.glob(f"{PREFIX}*"):
+    for path in parent_dir.glob(f"{STAGING_PREFIX}*"):
         with contextlib.suppress(OSError):
-            if time.time() - left.stat().st_mtime > LEFT_S:
-                shutil.rmtree(left)
+            if time.time() - path.stat().st_mtime > STALE_AFTER_S:
+                shutil.rmtree(path)
 
 
-def examine_offered(folder: Path, offered: Mapping[str, bytes | None], running: str = "") -> ValidateConfigResult:
+def validate_files(
+    config_dir: Path, files: Mapping[str, bytes | None], running_digest: str = ""
+) -> ValidateConfigResult:
     """What `hbctl check` would say with these files; only what it does not say now, unless a node could not
     start with them at all. `running`: definition of what the daemon runs by, "" where that is not to be compared.
     """
     node = os.environ.get("HBCORE_NODE")
-    now = examine(folder, node)
-    old = {(one.code, one.args) for one in now.problems}
-    with staged(folder, offered) as made:
-        result = examine(made, node)
-        new: tuple[Problem, ...] = ()
+    current = run_preflight(config_dir, node)
+    existing_problems = {(item.code, item.args) for item in current.problems}
+    with stage_files(config_dir, files) as staging_dir:
+        result = run_preflight(staging_dir, node)
+        agent_problems: tuple[Problem, ...] = ()
         if result.config is not None:
-            known = [one for group in now.config.groups for one in group.resources] if now.config else []
-            new = opinions(result.config, made, known)
-    problems = [_at_home(one, made, folder) for one in (*result.problems, *new)]
-    found = [_found(one) for one in problems if result.config is None or (one.code, one.args) not in old]
-    if running and now.config is not None and f"{now.config.digest():08x}" != running:
-        found.append(
+            existing_resources = (
+                [item for group in current.config.groups for item in group.resources] if current.config else []
+            )
+            agent_problems = validate_ocf_resources(result.config, staging_dir, existing_resources)
+    problems = [_restore_paths(item, staging_dir, config_dir) for item in (*result.problems, *agent_problems)]
+    findings = [
+        _problem_to_api(item)
+        for item in problems
+        if result.config is None or (item.code, item.args) not in existing_problems
+    ]
+    if running_digest and current.config is not None and f"{current.config.digest():08x}" != running_digest:
+        findings.append(
             ConfigFinding(severity="warning", code="files-pending", text=coded("files-pending"), place="ha.cf")
         )
-    definition = f"{result.config.digest():08x}" if result.config else ""
+    config_digest = f"{result.config.digest():08x}" if result.config else ""
     return ValidateConfigResult(
-        found=found, definition=definition, base=compute_shared_digest(VersionStore(folder).read_files())
+        found=findings, definition=config_digest, base=compute_shared_digest(VersionStore(config_dir).read_files())
     )
 
 
-def _at_home(one: Problem, made: Path, folder: Path) -> Problem:
+def _restore_paths(problem: Problem, staging_dir: Path, config_dir: Path) -> Problem:
     """The same problem, with the path of the real directory."""
-    return replace(one, args=tuple((name, value.replace(str(made), str(folder))) for name, value in one.args))
-
-
-def _found(one: Problem) -> ConfigFinding:
-    place = one.location.file + (f":{one.location.line}" if one.location.line else "")
-    severity: Any = str(one.severity)
-    about = [value for _, value in one.args if value]
-    return ConfigFinding(
-        severity=severity, code=one.code, text=coded(one.code, **dict(one.args)), place=place, about=about
+    return replace(
+        problem, args=tuple((name, value.replace(str(staging_dir), str(config_dir))) for name, value in problem.args)
     )
 
 
-def content(path: Path) -> bytes | None:
+def _problem_to_api(problem: Problem) -> ConfigFinding:
+    location = problem.location.file + (f":{problem.location.line}" if problem.location.line else "")
+    severity: Any = str(problem.severity)
+    subjects = [value for _, value in problem.args if value]
+    return ConfigFinding(
+        severity=severity,
+        code=problem.code,
+        text=coded(problem.code, **dict(problem.args)),
+        place=location,
+        about=subjects,
+    )
+
+
+def read_config_file(path: Path) -> bytes | None:
     """What is there; raises Wrong where it is longer than any configuration: no copy of it could be kept."""
     try:
         with path.open("rb") as file:
@@ -108,5 +122,5 @@ def content(path: Path) -> bytes | None:
     except FileNotFoundError:
         return None
     if len(data) > get_size_limit(path.name):
-        raise Wrong(coded("receive-large", name=path, most=get_size_limit(path.name)))
+        raise RejectedFilesError(coded("receive-large", name=path, most=get_size_limit(path.name)))
     return data

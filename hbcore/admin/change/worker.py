@@ -19,9 +19,9 @@ import msgspec
 
 from hbcore.admin import inventory
 from hbcore.admin.change import changeset
-from hbcore.admin.change.changeset import Draft
-from hbcore.admin.change.rollout import Cluster
-from hbcore.admin.change.staging import examine_offered
+from hbcore.admin.change.changeset import Changeset
+from hbcore.admin.change.rollout import Rollout
+from hbcore.admin.change.staging import validate_files
 from hbcore.api.client.public import ConnectionTarget, ControlError, connect
 from hbcore.api.methods import METHODS
 from hbcore.api.sanitize import decode
@@ -57,203 +57,213 @@ from hbcore.tunnel.protocol import node_socket_path
 
 
 def main() -> int:
-    folder, runtime = Path(os.environ["HBCORE_CONFIG"]), Path(os.environ["HBCORE_RUNTIME"])
-    method, said = sys.argv[1], sys.stdin.buffer.read()
+    config_dir, runtime_dir = Path(os.environ["HBCORE_CONFIG"]), Path(os.environ["HBCORE_RUNTIME"])
+    method, request = sys.argv[1], sys.stdin.buffer.read()
     if method == "catch-up":
-        result = asyncio.run(catch_up(folder, runtime, msgspec.json.decode(said, type=str)))
+        result = asyncio.run(catch_up(config_dir, runtime_dir, msgspec.json.decode(request, type=str)))
         if result.taken or result.definition:
             with contextlib.suppress(ControlError):  # the daemon then refuses to load, and logs what still runs
-                changeset.stop_leftovers(folder)
-        put(result)
+                changeset.stop_leftovers(config_dir)
+        write_reply(result)
         return 0
-    params = decode(said, METHODS[method].params)
+    params = decode(request, METHODS[method].params)
     if isinstance(params, ApplyParams):
-        return apply(folder, params)
+        return apply_change(config_dir, params)
     try:
-        put(_answer(VersionStore(folder), folder, params))
+        write_reply(_handle_request(VersionStore(config_dir), config_dir, params))
     except ControlError as error:
-        put({"error": error.message})
+        write_reply({"error": error.message})
     except OSError as error:
-        put({"error": _unwritable(error)})
+        write_reply({"error": _describe_write_error(error)})
     return 0
 
 
-def _unwritable(error: OSError) -> Message:
+def _describe_write_error(error: OSError) -> Message:
     text = coded("receive-failed", path=error.filename or "-", error=error.strerror or error)
     return Message(code="receive-failed", text=text)
 
 
-def put(answer: Any) -> None:
+def write_reply(reply: Any) -> None:
     """One line, and nothing more. The daemon that asked may have ended meanwhile."""
     with contextlib.suppress(BrokenPipeError), open(1, "wb", buffering=0, closefd=False) as out:
-        out.write(msgspec.json.encode(answer) + b"\n")
+        out.write(msgspec.json.encode(reply) + b"\n")
 
 
-def _answer(kept: VersionStore, folder: Path, params: Any) -> Any:
-    kept.complete_pending()
+def _handle_request(store: VersionStore, config_dir: Path, params: Any) -> Any:
+    store.complete_pending()
     match params:
         case GroupConfigParams(group=name):
-            return group.written(folder, kept, name)
-        case InventoryParams(own=own):
-            return surveyed(folder, own=own)
-        case DraftParams(words=words):
-            return drafted(folder, kept, words)
+            return group.written(config_dir, store, name)
+        case InventoryParams(own=local_only):
+            return survey_nodes(config_dir, local_only=local_only)
+        case DraftParams(words=argv):
+            return preview_change(config_dir, store, argv)
         case ConfigVersionParams(id=id):
-            found = next((one for one in kept.list_versions() if one.id == id), None)
-            if found is None:
-                raise ControlError("no-version", number=id, path=folder)
-            return shown(found, files=True)
+            stored = next((candidate for candidate in store.list_versions() if candidate.id == id), None)
+            if stored is None:
+                raise ControlError("no-version", number=id, path=config_dir)
+            return version_to_api(stored, with_files=True)
         case ValidateConfigParams(files=files, nodes=nodes):
-            running = os.environ.get("HBCORE_RUNNING", "")
-            return examine_offered(
-                folder, {name: files.get(name) for name in SHARED_FILES} | listed_here(kept, nodes), running
+            running_digest = os.environ.get("HBCORE_RUNNING", "")
+            return validate_files(
+                config_dir,
+                {name: files.get(name) for name in SHARED_FILES} | apply_node_change(store, nodes),
+                running_digest,
             )
-        case InstallConfigParams(version=version, onto=onto):
-            return take(kept, version, onto)
+        case InstallConfigParams(version=version, onto=base_digest):
+            return accept_version(store, version, base_digest)
         case _:
-            return listed(kept)
+            return list_versions(store)
 
 
-def drafted(folder: Path, kept: VersionStore, words: Sequence[str]) -> DraftResult:
+def preview_change(config_dir: Path, store: VersionStore, argv: Sequence[str]) -> DraftResult:
     """What a change would do, for a person to read before it is made."""
-    command = _of(words).line(words)
+    command = _select_command_module(argv).line(argv)
     try:
-        made = _draft(folder, kept, words)
+        draft = _build_draft(config_dir, store, argv)
     except ControlError as error:
         return DraftResult(command=command, refused=error.message)
-    found = {node: there.found for node, there in made.found.items()}
+    findings = {node: result.found for node, result in draft.validations.items()}
     return DraftResult(
-        command=command, files=made.differences(), found=found, stops=made.gone, later=made.later, down=made.down,
-        base=config_versions.compute_shared_digest(made.before),
+        command=command, files=draft.diff_files(), found=findings, stops=draft.removed_groups, later=draft.deferred_groups, down=draft.down_nodes,
+        base=config_versions.compute_shared_digest(draft.before),
     )  # fmt: skip
 
 
-def surveyed(folder: Path, *, own: bool) -> list[NodeInventory]:
-    cluster = None if own else Cluster.around(folder)
-    node = cluster.me if cluster else os.environ.get("HBCORE_NODE", "")
-    return [inventory.here(node, folder), *(cluster.survey() if cluster else [])]
+def survey_nodes(config_dir: Path, *, local_only: bool) -> list[NodeInventory]:
+    cluster = None if local_only else Rollout.from_config_dir(config_dir)
+    node = cluster.local_node if cluster else os.environ.get("HBCORE_NODE", "")
+    return [inventory.survey_node(node, config_dir), *(cluster.survey_peers() if cluster else [])]
 
 
-def apply(folder: Path, asked: ApplyParams) -> int:
+def apply_change(config_dir: Path, params: ApplyParams) -> int:
     """Answers once all nodes have the files; then they are loaded, here last."""
-    kept = VersionStore(folder)
-    kept.complete_pending()
+    store = VersionStore(config_dir)
+    store.complete_pending()
     try:
-        made = _draft(folder, kept, asked.words)
-        if config_versions.compute_shared_digest(made.before) != asked.base:
+        draft = _build_draft(config_dir, store, params.words)
+        if config_versions.compute_shared_digest(draft.before) != params.base:
             raise ControlError("review-changed", name=SHARED_FILES[0])
-        if made.refused:
+        if draft.has_errors:
             raise ControlError("review-refused")
-        number = made.write(_of(asked.words).line(asked.words), asked.reason, asked.by)
+        number = draft.write(_select_command_module(params.words).line(params.words), params.reason, params.by)
     except ControlError as error:
-        put(ApplyResult(refused=error.message))
+        write_reply(ApplyResult(refused=error.message))
         return 0
-    here = made.found[made.cluster.me if made.cluster else ""]
-    put(ApplyResult(version=number, definition=here.definition))
+    local_result = draft.validations[draft.rollout.local_node if draft.rollout else ""]
+    write_reply(ApplyResult(version=number, definition=local_result.definition))
     try:
-        made.load()
+        draft.reload()
     except ControlError as error:
         print(f"<3>hbcored: {error}", file=sys.stderr)
         return 1
     return 0
 
 
-def _draft(folder: Path, kept: VersionStore, words: Sequence[str]) -> Draft:
+def _build_draft(config_dir: Path, store: VersionStore, argv: Sequence[str]) -> Changeset:
     """Raises ControlError."""
-    change = _of(words)
-    return changeset.make(folder, kept, *change.changed(change.parsed(words), folder, kept))
+    command = _select_command_module(argv)
+    return changeset.prepare(config_dir, store, *command.changed(command.parsed(argv), config_dir, store))
 
 
-def _of(words: Sequence[str]) -> Any:
+def _select_command_module(argv: Sequence[str]) -> Any:
     """The command that has them: `lvs` stands before its words, and of `group` those behind it are enough."""
-    return lvs if words[:1] == ["lvs"] else group
+    return lvs if argv[:1] == ["lvs"] else group
 
 
-def listed(kept: VersionStore) -> list[ConfigVersionInfo]:
+def list_versions(store: VersionStore) -> list[ConfigVersionInfo]:
     """The newest first; what was edited by hand since is the first."""
-    known = [shown(one) for one in kept.list_versions()]
-    now = kept.list_refs()[0]
-    return known if now.id else [ConfigVersionInfo(id="", digest=now.digest), *known]
+    versions = [version_to_api(version) for version in store.list_versions()]
+    current = store.list_refs()[0]
+    return versions if current.id else [ConfigVersionInfo(id="", digest=current.digest), *versions]
 
 
-def shown(one: config_versions.StoredVersion, *, files: bool = False) -> ConfigVersionInfo:
+def version_to_api(version: config_versions.StoredVersion, *, with_files: bool = False) -> ConfigVersionInfo:
     """As the API has it."""
-    texts = {name: one.files.get(name) for name in SHARED_FILES} if files else {}
+    texts = {name: version.files.get(name) for name in SHARED_FILES} if with_files else {}
     return ConfigVersionInfo(
-        id=one.id, digest=config_versions.compute_shared_digest(one.files), at=one.at, by=one.by, what=one.command,
-        reason=one.reason, files=texts, nodes=msgspec.convert(one.nodes, NodeChange | None),
+        id=version.id, digest=config_versions.compute_shared_digest(version.files), at=version.at, by=version.by, what=version.command,
+        reason=version.reason, files=texts, nodes=msgspec.convert(version.nodes, NodeChange | None),
     )  # fmt: skip
 
 
-def listed_here(kept: VersionStore, nodes: NodeChange | None) -> dict[str, bytes | None]:
+def apply_node_change(store: VersionStore, node_change: NodeChange | None) -> dict[str, bytes | None]:
     """This node's ha.cf with another list of nodes; nothing where that stays."""
-    if nodes is None:
+    if node_change is None:
         return {}
-    change = node_edit.NodeEdit(nodes.add, nodes.drop, tuple(nodes.ucast), tuple(nodes.gone))
-    text = (kept.read_files()["ha.cf"] or b"").decode("utf-8", "surrogateescape")
-    return {"ha.cf": node_edit.edit_ha_cf(text, change).encode("utf-8", "surrogateescape")}
+    edit = node_edit.NodeEdit(node_change.add, node_change.drop, tuple(node_change.ucast), tuple(node_change.gone))
+    text = (store.read_files()["ha.cf"] or b"").decode("utf-8", "surrogateescape")
+    return {"ha.cf": node_edit.edit_ha_cf(text, edit).encode("utf-8", "surrogateescape")}
 
 
-def take(kept: VersionStore, version: ConfigVersionInfo, onto: str) -> InstallConfigResult:
+def accept_version(store: VersionStore, version: ConfigVersionInfo, base_digest: str) -> InstallConfigResult:
     """A version that was made on another node."""
-    made = config_versions.StoredVersion(
+    stored = config_versions.StoredVersion(
         number=0, id=version.id, at=version.at, by=version.by, command=version.what, reason=version.reason,
         files=version.files, nodes=msgspec.to_builtins(version.nodes),
     )  # fmt: skip
     try:
-        kept.apply_remote(made, onto, listed_here(kept, version.nodes))
+        store.apply_remote(stored, base_digest, apply_node_change(store, version.nodes))
     except ConcurrentChangeError:
-        newest = kept.list_versions()[0]
+        newest = store.list_versions()[0]
         code = "take-changed" if newest.command else "take-by-hand"
         return InstallConfigResult(refused=Message(code=code, text=coded(code, by=newest.by, what=newest.command)))
     except OSError as error:
-        return InstallConfigResult(refused=_unwritable(error))
+        return InstallConfigResult(refused=_describe_write_error(error))
     return InstallConfigResult()
 
 
-async def catch_up(folder: Path, runtime: Path, node: str) -> CatchUpResult:
+async def catch_up(config_dir: Path, runtime_dir: Path, node: str) -> CatchUpResult:
     """Take the files of `node` where they are newer than ours, and right here. The daemon loads them."""
-    kept = VersionStore(folder)
-    kept.complete_pending()
+    store = VersionStore(config_dir)
+    store.complete_pending()
     try:
-        async with connect(ConnectionTarget(socket=node_socket_path(runtime, node)), tool="hbcored") as client:
+        async with connect(ConnectionTarget(socket=node_socket_path(runtime_dir, node)), tool="hbcored") as client:
             if client.hello.role != "admin":
                 return CatchUpResult()  # a weak key: the alarm that the files differ says what to do
-            theirs = await client.list_config_versions()
-            mine = kept.list_refs()
-            relation = config_versions.compare_histories(mine, [VersionRef(one.id, one.digest) for one in theirs])
+            peer_versions = await client.list_config_versions()
+            local_steps = store.list_refs()
+            relation = config_versions.compare_histories(
+                local_steps, [VersionRef(version.id, version.digest) for version in peer_versions]
+            )
             if relation is VersionRelation.DIVERGED:
                 return CatchUpResult(code="files-apart", args={"node": node})
-            missed = theirs[: config_versions.count_missing(mine, [VersionRef(one.id, one.digest) for one in theirs])]
-            lists = [one for one in missed if one.nodes is not None]  # each changes ha.cf, which no other one brings
+            missed = peer_versions[
+                : config_versions.count_missing(
+                    local_steps, [VersionRef(version.id, version.digest) for version in peer_versions]
+                )
+            ]
+            node_changes = [
+                version for version in missed if version.nodes is not None
+            ]  # each changes ha.cf, which no other one brings
             if (
                 relation is VersionRelation.SAME
-                and not lists
-                and mine[0].id
-                and kept.read_files() == kept.list_versions()[0].files
+                and not node_changes
+                and local_steps[0].id
+                and store.read_files() == store.list_versions()[0].files
             ):
-                return CatchUpResult(definition=examine_offered(folder, {}).definition)  # nor was ha.cf edited
-            if relation is not VersionRelation.BEHIND and not lists:
+                return CatchUpResult(definition=validate_files(config_dir, {}).definition)  # nor was ha.cf edited
+            if relation is not VersionRelation.BEHIND and not node_changes:
                 return CatchUpResult()
-            wanted = [*reversed(lists), *([] if theirs[0] in lists else theirs[:1])]
-            newer = [await client.get_config_version(one.id) for one in wanted]
+            to_fetch = [*reversed(node_changes), *([] if peer_versions[0] in node_changes else peer_versions[:1])]
+            fetched = [await client.get_config_version(version.id) for version in to_fetch]
     except ControlError:  # the daemon there loads its files just now; it is asked again when it is back
         return CatchUpResult()
-    for one in newer:
-        if refused := _refused(kept, folder, one):
+    for version in fetched:
+        if refusal := _validate_and_accept(store, config_dir, version):
             return CatchUpResult(
-                code="files-not-caught", args={"node": node, "said": str(refused)}, said_ref=ref_of(refused)
+                code="files-not-caught", args={"node": node, "said": str(refusal)}, said_ref=ref_of(refusal)
             )
-    return CatchUpResult(True, "files-caught", {"node": node, "what": newer[-1].what, "by": newer[-1].by})
+    return CatchUpResult(True, "files-caught", {"node": node, "what": fetched[-1].what, "by": fetched[-1].by})
 
 
-def _refused(kept: VersionStore, folder: Path, version: ConfigVersionInfo) -> str:
+def _validate_and_accept(store: VersionStore, config_dir: Path, version: ConfigVersionInfo) -> str:
     """Takes a version that another node has; why not, "" where it did."""
-    found = examine_offered(folder, {**version.files, **listed_here(kept, version.nodes)}).found
-    if wrong := [one for one in found if one.severity == "error"]:
-        return wrong[0].coded
-    said = take(kept, version, kept.list_refs()[0].digest).refused
-    return said.coded if said is not None else ""
+    findings = validate_files(config_dir, {**version.files, **apply_node_change(store, version.nodes)}).found
+    if errors := [finding for finding in findings if finding.severity == "error"]:
+        return errors[0].coded
+    refusal = accept_version(store, version, store.list_refs()[0].digest).refused
+    return refusal.coded if refusal is not None else ""
 
 
 if __name__ == "__main__":

@@ -12,17 +12,17 @@ from hbcore.host.fence_agent_paths import SEARCH_PATH, read_secret
 from hbcore.model.config import ClusterConfig, Problem
 
 
-def problems(config: ClusterConfig) -> tuple[Problem, ...]:
+def find_problems(config: ClusterConfig) -> tuple[Problem, ...]:
     """Warnings: without a device the groups still run, and the status has an alarm."""
-    found = ProblemReport("hbcore.yaml")
+    findings = ProblemReport("hbcore.yaml")
     for device in config.fencing:
         if shutil.which(device.agent, path=SEARCH_PATH) is None:
-            found.warning(device.location.line, "fencing-missing", agent=device.agent, node=device.node)
+            findings.warning(device.location.line, "fencing-missing", agent=device.agent, node=device.node)
         for _, path in device.secrets:
             try:
                 read_secret(path)
             except OSError as error:
-                found.warning(
+                findings.warning(
                     device.location.line, "fencing-file", path=path, node=device.node, why=error.strerror or ""
                 )
-    return found.finish()
+    return findings.finish()

@@ -18,45 +18,54 @@ from hbcore.daemon.drivers.lvs import PROC_IP_VS
 from hbcore.model.config import ClusterConfig, GroupDef, Problem
 
 
-def problems(config: ClusterConfig, folder: Path) -> tuple[Problem, ...]:
+def find_problems(config: ClusterConfig, config_dir: Path) -> tuple[Problem, ...]:
     """By file and line; a file of `folder` has its name alone."""
-    groups: dict[Path, GroupDef] = {}
-    found: list[Problem] = []
-    told = ProblemReport("haresources")
+    group_by_file: dict[Path, GroupDef] = {}
+    file_problems: list[Problem] = []
+    findings = ProblemReport("haresources")
     for group in config.groups:
-        for resource in (one for one in group.resources if one.address is None):
-            agent = find_agent(resource, AgentPaths(folder))
+        for resource in (resource for resource in group.resources if resource.address is None):
+            agent = find_agent(resource, AgentPaths(config_dir))
             if not isinstance(agent, ResolvedAgent) or agent.kind is not AgentClass.DIRECTOR:
                 continue
             if agent.path == NO_DIRECTOR_FILE:
-                told.note(group.location.line, "lvs-swap", word=resource.kind)
+                findings.note(group.location.line, "lvs-swap", word=resource.kind)
                 continue
-            if groups.setdefault(agent.path, group) is not group:
-                told.error(group.location.line, "lvs-shared", file=agent.path, other=groups[agent.path].name)
+            if group_by_file.setdefault(agent.path, group) is not group:
+                findings.error(group.location.line, "lvs-shared", file=agent.path, other=group_by_file[agent.path].name)
                 continue
-            found += _of(agent.path, folder, group)
-    return (*told.finish(), *(_kernel(next(iter(groups))) if groups else ()), *found)
+            file_problems += _check_director_file(agent.path, config_dir, group)
+    return (
+        *findings.finish(),
+        *(_check_ipvs_module(next(iter(group_by_file))) if group_by_file else ()),
+        *file_problems,
+    )
 
 
-def _kernel(file: Path) -> tuple[Problem, ...]:
+def _check_ipvs_module(file: Path) -> tuple[Problem, ...]:
     """Whether this machine could balance; the module is loaded once it has to."""
-    found = ProblemReport(file.name)
+    findings = ProblemReport(file.name)
     if not PROC_IP_VS.exists() and subprocess.run(["modprobe", "-nq", "ip_vs"], check=False).returncode:
-        found.warning(0, "lvs-no-module", release=os.uname().release)
-    return found.finish()
+        findings.warning(0, "lvs-no-module", release=os.uname().release)
+    return findings.finish()
 
 
-def _of(file: Path, folder: Path, group: GroupDef) -> Iterator[Problem]:
-    name = str(file.relative_to(folder)) if file.is_relative_to(folder) else str(file)
-    director, problems = load.load(folder, name)
+def _check_director_file(file: Path, config_dir: Path, group: GroupDef) -> Iterator[Problem]:
+    name = str(file.relative_to(config_dir)) if file.is_relative_to(config_dir) else str(file)
+    director, problems = load.load(config_dir, name)
     yield from problems
-    found, own = ProblemReport(name), {address.ip for address in group.addresses}
+    findings, group_ips = ProblemReport(name), {address.ip for address in group.addresses}
     for virtual in director.services:
-        if own and virtual.endpoint and is_address(virtual.endpoint.host) and virtual.endpoint.host not in own:
-            found.warning(virtual.line, "lvs-no-address", ip=virtual.endpoint.host, group=group.name)
-    yield from found.finish()
+        if (
+            group_ips
+            and virtual.endpoint
+            and is_ip_address(virtual.endpoint.host)
+            and virtual.endpoint.host not in group_ips
+        ):
+            findings.warning(virtual.line, "lvs-no-address", ip=virtual.endpoint.host, group=group.name)
+    yield from findings.finish()
 
 
-def is_address(host: str) -> bool:
+def is_ip_address(host: str) -> bool:
     """And no name."""
     return ":" in host or host.replace(".", "").isdigit()

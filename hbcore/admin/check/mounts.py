@@ -15,51 +15,57 @@ from hbcore.host.procfs import read_text
 from hbcore.model.config import ClusterConfig, GroupDef, Problem
 
 FSTAB = Path("/etc/fstab")
-KINDS = frozenset({  # that mount(8) and the agent know; a kernel without one of them may still get its module
+KNOWN_FSTYPES = frozenset({  # that mount(8) and the agent know; a kernel without one of them may still get its module
     "auto", "bind", "btrfs", "ceph", "cifs", "ext2", "ext3", "ext4", "f2fs", "fuse", "gfs2", "glusterfs", "iso9660",
     "jfs", "lustre", "nfs", "nfs4", "ntfs", "ntfs3", "ocfs2", "overlay", "reiserfs", "smb3", "tmpfs", "vfat", "xfs",
     "zfs",
 })  # fmt: skip
 
 
-def problems(config: ClusterConfig, fstab: Path = FSTAB, kinds: Collection[str] | None = None) -> tuple[Problem, ...]:
+def find_problems(
+    config: ClusterConfig, fstab: Path = FSTAB, fstypes: Collection[str] | None = None
+) -> tuple[Problem, ...]:
     """On this node. `kinds`: file systems that it can mount; None: it is asked."""
-    found = ProblemReport("haresources")
-    at_boot = set(_mounted_at_boot(fstab))
-    folders: dict[str, GroupDef] = {}
+    findings = ProblemReport("haresources")
+    boot_devices = set(_list_boot_devices(fstab))
+    group_by_mount_point: dict[str, GroupDef] = {}
     for mount in iter_mounts(config.groups):
         line = mount.group.location.line
-        if mount.fstype and mount.fstype not in KINDS:
-            kinds = mountable() if kinds is None else kinds
-            if mount.fstype not in kinds:
-                near = find_closest(mount.fstype, {*KINDS, *kinds}) or ""
-                found.warning(line, "mount-kind-near" if near else "mount-kind", kind=mount.fstype, near=near)
-        other = folders.setdefault(mount.directory, mount.group)
+        if mount.fstype and mount.fstype not in KNOWN_FSTYPES:
+            fstypes = list_supported_fstypes() if fstypes is None else fstypes
+            if mount.fstype not in fstypes:
+                suggestion = find_closest(mount.fstype, {*KNOWN_FSTYPES, *fstypes}) or ""
+                findings.warning(
+                    line, "mount-kind-near" if suggestion else "mount-kind", kind=mount.fstype, near=suggestion
+                )
+        other = group_by_mount_point.setdefault(mount.directory, mount.group)
         if mount.directory and other is not mount.group:
-            found.warning(line, "mount-twice", folder=mount.directory, group=mount.group.name, other=other.name)
+            findings.warning(line, "mount-twice", folder=mount.directory, group=mount.group.name, other=other.name)
         if mount.path and not os.path.exists(mount.path):
-            found.warning(line, "disk-missing", device=mount.device, group=mount.group.name)
-        elif mount.path and os.path.realpath(mount.path) in at_boot:
-            found.warning(line, "disk-at-boot", device=mount.device, file=fstab)
-    return found.finish()
+            findings.warning(line, "disk-missing", device=mount.device, group=mount.group.name)
+        elif mount.path and os.path.realpath(mount.path) in boot_devices:
+            findings.warning(line, "disk-at-boot", device=mount.device, file=fstab)
+    return findings.finish()
 
 
-def mountable(proc: Path = Path("/proc"), modules: Path | None = None, helpers: Path = Path("/sbin")) -> set[str]:
+def list_supported_fstypes(
+    proc: Path = Path("/proc"), modules: Path | None = None, helpers: Path = Path("/sbin")
+) -> set[str]:
     """What the kernel mounts now, what it has modules for (modules.alias, depmod(8)), and what has a mount.KIND."""
     modules = modules or Path("/lib/modules", os.uname().release)
-    known = {line.split()[-1] for line in read_text(proc / "filesystems").splitlines() if line.strip()}
+    fstypes = {line.split()[-1] for line in read_text(proc / "filesystems").splitlines() if line.strip()}
     for line in read_text(modules / "modules.alias", 16 << 20).splitlines():
         if line.startswith("alias fs-"):
-            known.add(line.split()[1].removeprefix("fs-"))
-    return known | {path.name.partition(".")[2] for path in helpers.glob("mount.*")}
+            fstypes.add(line.split()[1].removeprefix("fs-"))
+    return fstypes | {path.name.partition(".")[2] for path in helpers.glob("mount.*")}
 
 
-def mounted(proc: Path = Path("/proc")) -> set[str]:
+def list_mount_points(proc: Path = Path("/proc")) -> set[str]:
     """Folders at which something is mounted (proc_pid_mountinfo(5)); none of them is touched."""
     return {line.split()[4] for line in read_text(proc / "self/mountinfo").splitlines()}
 
 
-def _mounted_at_boot(fstab: Path) -> Iterator[str]:
+def _list_boot_devices(fstab: Path) -> Iterator[str]:
     """Devices that fstab(5) mounts without being asked."""
     for line in read_text(fstab).splitlines() if fstab.is_file() else ():
         device, _, _, options, *_ = [*line.partition("#")[0].split(), "", "", "", ""]

@@ -65,10 +65,10 @@ from hbcore.model.config import (
 from hbcore.model.keys import Keyring
 from hbcore.model.timing import STANDARD, compute_lease_timing, needs_realtime, unfenced_takeover_ns
 
-SLOW_NS = 10 * SECOND  # heartbeat's tutorials say 30 s; profile wan has 5 s
+SLOW_DEADTIME_NS = 10 * SECOND  # heartbeat's tutorials say 30 s; profile wan has 5 s
 
 
-class Examined(Struct, frozen=True):
+class PreflightResult(Struct, frozen=True):
     """`scripts`: kind -> the script found. `problems`: by file and line; config is None where one keeps a node out.
     `draft`: as hbcore.config.load has it.
     """
@@ -80,7 +80,9 @@ class Examined(Struct, frozen=True):
     draft: ClusterConfig | None
 
 
-def examine(config_dir: Path, node: str | None = None, *, here: bool = True, proc: Path = PROC) -> Examined:
+def run_preflight(
+    config_dir: Path, node: str | None = None, *, check_host: bool = True, proc: Path = PROC
+) -> PreflightResult:
     """Reads a configuration directory and looks whether this machine can run it.
 
     `node`: my own name, which must then be one of the nodes; None asks `uname -n`, and does not insist. `here`: may
@@ -92,69 +94,81 @@ def examine(config_dir: Path, node: str | None = None, *, here: bool = True, pro
     problems = list(loaded.problems)
     scripts: dict[str, Path] = {}
     config, draft = loaded.config, loaded.draft
-    me = (node or os.uname().nodename).lower()
+    local_node = (node or os.uname().nodename).lower()
     if draft is not None:  # one run tells all that can be told, whatever is wrong first
-        mine = _of_witness(draft) if here and me in draft.witnesses else draft
-        scripts, lost = _scripts(mine, config_dir, here)
-        problems += (*lost, *(_programs(draft) if here else ()))
-        if here and me in draft.nodes:
-            problems += (*_network(mine, proc), *mounts.problems(mine), *fence_agents.problems(draft))
+        local_config = _strip_groups(draft) if check_host and local_node in draft.witnesses else draft
+        scripts, agent_problems = _check_agents(local_config, config_dir, check_host)
+        problems += (*agent_problems, *(_check_respawn_programs(draft) if check_host else ()))
+        if check_host and local_node in draft.nodes:
+            problems += (
+                *_check_network(local_config, proc),
+                *mounts.find_problems(local_config),
+                *fence_agents.find_problems(draft),
+            )
     if config is not None:
-        own = list_local_addresses(proc) if here and me in config.nodes else ()
-        problems += (*_told(config), *_secrets(config, config_dir), *unicast.problems(config, me, own))
-        if here and me in config.nodes:
-            problems += _scheduling(config)
-        elif here:
-            elsewhere = ProblemReport("ha.cf")
-            elsewhere.note(0, "node-elsewhere", node=me)
-            problems += elsewhere.finish()
-        if here and not failed(problems):
-            problems += _users(config)
-        if here and me in config.nodes and not failed(problems):
-            problems += (*_fixed(config, proc), *_answering(config, proc), *_unguarded(mine))
-    config = None if failed(problems) else config
+        local_ips = list_local_addresses(proc) if check_host and local_node in config.nodes else ()
+        problems += (
+            *_check_settings(config),
+            *_check_readable_secrets(config, config_dir),
+            *unicast.find_problems(config, local_node, local_ips),
+        )
+        if check_host and local_node in config.nodes:
+            problems += _check_realtime(config)
+        elif check_host:
+            findings = ProblemReport("ha.cf")
+            findings.note(0, "node-elsewhere", node=local_node)
+            problems += findings.finish()
+        if check_host and not has_errors(problems):
+            problems += _check_respawn_users(config)
+        if check_host and local_node in config.nodes and not has_errors(problems):
+            problems += (
+                *_check_static_addresses(config, proc),
+                *_check_loopback_vips(config, proc),
+                *_check_required_guard(local_config),
+            )
+    config = None if has_errors(problems) else config
     if draft is not None and any(group.is_director for group in draft.groups):
         from hbcore.admin.check import lvs  # with libraries that only those need who balance
 
-        problems += lvs.problems(draft, config_dir)
-    return Examined(config, loaded.keys, scripts, tuple(sorted(problems, key=place)), draft)
+        problems += lvs.find_problems(draft, config_dir)
+    return PreflightResult(config, loaded.keys, scripts, tuple(sorted(problems, key=location_sort_key)), draft)
 
 
-def _of_witness(config: ClusterConfig) -> ClusterConfig:
+def _strip_groups(config: ClusterConfig) -> ClusterConfig:
     """What a witness has to be able to do: it runs no group, so it needs neither scripts nor networks for one."""
     return replace(config, groups=())
 
 
-def own_name() -> str:
+def get_local_node_name() -> str:
     """Of this node, as hbcored takes it."""
     return (os.environ.get("HBCORE_NODE") or os.uname().nodename).lower()
 
 
-def place(problem: Problem) -> tuple[str, int]:
+def location_sort_key(problem: Problem) -> tuple[str, int]:
     """The key to sort problems by: file, then line."""
     return problem.location.file, problem.location.line
 
 
-def failed(problems: Iterable[Problem]) -> bool:
+def has_errors(problems: Iterable[Problem]) -> bool:
     """Whether one of them is an error."""
     return any(p.severity is Severity.ERROR for p in problems)
 
 
-def render(problems: Iterable[Problem], prefix: str = "") -> list[str]:
+def format_problems(problems: Iterable[Problem], prefix: str = "") -> list[str]:
     """`file:line: severity: message` lines, as compilers write them. `prefix`: e.g. "/etc/ha.d/"."""
     lines = []
     for problem in problems:
         file = problem.location.file
-        place = (file if file.startswith("/") else prefix + file) + (
+        location = (file if file.startswith("/") else prefix + file) + (
             f":{problem.location.line}" if problem.location.line else ""
         )
         lines.append(
-            f"{place}: {format_message(f'severity-{problem.severity}')}: {format_message(problem.code, **dict(problem.args))}"
+            f"{location}: {format_message(f'severity-{problem.severity}')}: {format_message(problem.code, **dict(problem.args))}"
         )
     return lines
 
 
-def as_json(problems: Iterable[Problem]) -> list[dict[str, str | int]]:
+def problems_to_json(problems: Iterable[Problem]) -> list[dict[str, str | int]]:
     """The same, for `--json`: file, line (0: the file as a whole), severity, code, text."""
     return [
         {
@@ -171,32 +185,34 @@ def as_json(problems: Iterable[Problem]) -> list[dict[str, str | int]]:
 # -- what the files alone tell --------------------------------------------------------------------------------------
 
 
-def _told(config: ClusterConfig) -> list[Problem]:
+def _check_settings(config: ClusterConfig) -> list[Problem]:
     """Holes and choices a person should know of before the first start."""
-    ha = ProblemReport("ha.cf")
+    ha_cf = ProblemReport("ha.cf")
     if not config.pings:
-        ha.warning(0, "no-control")
-    if len(wires := {link.device for link in config.links}) == 1:
-        ha.note(0, "one-link-of-many" if config.uses_majority else "one-link", device=next(iter(wires)))
+        ha_cf.warning(0, "no-control")
+    if len(interfaces := {link.device for link in config.links}) == 1:
+        ha_cf.note(0, "one-link-of-many" if config.uses_majority else "one-link", device=next(iter(interfaces)))
     deadtime_ns = config.timing.deadtime_ns
-    if deadtime_ns >= SLOW_NS and "deadtime" not in (c.option for c in config.applied_defaults):
-        ha.note(0, "deadtime-slow", deadtime=format_time(deadtime_ns), ours=format_time(STANDARD.deadtime_ns))
-    if other := [c for c in config.applied_defaults if c.value != c.heartbeat_default]:
-        listed = ", ".join(f"{c.option} {c.value} ({c.heartbeat_default})" for c in other)
-        ha.note(0, "chosen", profile=config.applied_defaults[0].profile, listed=listed)
+    if deadtime_ns >= SLOW_DEADTIME_NS and "deadtime" not in (c.option for c in config.applied_defaults):
+        ha_cf.note(0, "deadtime-slow", deadtime=format_time(deadtime_ns), ours=format_time(STANDARD.deadtime_ns))
+    if differing := [c for c in config.applied_defaults if c.value != c.heartbeat_default]:
+        summary = ", ".join(f"{c.option} {c.value} ({c.heartbeat_default})" for c in differing)
+        ha_cf.note(0, "chosen", profile=config.applied_defaults[0].profile, listed=summary)
     if config.logfile and not os.path.isdir(os.path.dirname(config.logfile)):
-        ha.warning(0, "log-no-folder", path=config.logfile, folder=os.path.dirname(config.logfile))
-    res = ProblemReport("haresources")
+        ha_cf.warning(0, "log-no-folder", path=config.logfile, folder=os.path.dirname(config.logfile))
+    haresources = ProblemReport("haresources")
     for group in config.groups:
-        why = format_message(group.weight_why, of=group.weight_of)
+        reason = format_message(group.weight_why, of=group.weight_of)
         if group.weight_why == "weight-unknown-agent":
-            res.note(group.location.line, "group-weight-unknown", group=group.name, weight=group.weight, why=why)
+            haresources.note(
+                group.location.line, "group-weight-unknown", group=group.name, weight=group.weight, why=reason
+            )
         else:
-            res.note(group.location.line, "group-weight", group=group.name, weight=group.weight, why=why)
+            haresources.note(group.location.line, "group-weight", group=group.name, weight=group.weight, why=reason)
         if config.presumes_stop(group):
             lease, allowance_ns = compute_lease_timing(config.timing), config.timing.stop_allowance_ns
             delay = format_time(unfenced_takeover_ns(lease, lease.grace_ns, allowance_ns))
-            res.note(
+            haresources.note(
                 group.location.line,
                 "unfenced-delay",
                 group=group.name,
@@ -204,76 +220,78 @@ def _told(config: ClusterConfig) -> list[Problem]:
                 allowance=format_time(allowance_ns),
             )
         if group.guard is GuardMode.OFF and group.can_be_gated:
-            res.warning(group.location.line, "guard-off", group=group.name)
-    return [*ha.finish(), *res.finish()]
+            haresources.warning(group.location.line, "guard-off", group=group.name)
+    return [*ha_cf.finish(), *haresources.finish()]
 
 
-def _secrets(config: ClusterConfig, config_dir: Path) -> tuple[Problem, ...]:
+def _check_readable_secrets(config: ClusterConfig, config_dir: Path) -> tuple[Problem, ...]:
     """Passwords in a file that every user may read."""
-    found = ProblemReport("haresources")
+    findings = ProblemReport("haresources")
     path = config_dir / "haresources"
     with contextlib.suppress(OSError):
         if path.stat().st_mode & stat.S_IROTH:
             for group in config.groups:
                 for resource in group.resources:
                     if any(map(is_secret, resource.args)):
-                        found.warning(group.location.line, "secret-readable", resource=resource.name, path=path)
-    return found.finish()
+                        findings.warning(group.location.line, "secret-readable", resource=resource.name, path=path)
+    return findings.finish()
 
 
-def _scripts(config: ClusterConfig, config_dir: Path, here: bool) -> tuple[dict[str, Path], tuple[Problem, ...]]:
-    found = ProblemReport("haresources")
-    places = AgentPaths(config_dir) if here else AgentPaths(config_dir, None, (), Path("/nonexistent"))
+def _check_agents(
+    config: ClusterConfig, config_dir: Path, check_host: bool
+) -> tuple[dict[str, Path], tuple[Problem, ...]]:
+    findings = ProblemReport("haresources")
+    search_paths = AgentPaths(config_dir) if check_host else AgentPaths(config_dir, None, (), Path("/nonexistent"))
     scripts: dict[str, Path] = {}
-    lost: set[str] = set()
+    missing_kinds: set[str] = set()
     for group in config.groups:
         for resource in (r for r in group.resources if r.address is None and r.kind not in config.nodes):
-            agent = find_agent(resource, places)
+            agent = find_agent(resource, search_paths)
             if isinstance(agent, ResolvedAgent):
                 scripts[resource.kind] = agent.path
-                judge(agent, resource, group.location.line, found)
-                _patience(agent, resource, group, found)
-            elif resource.kind not in lost and (here or (resource.agent == "script" and agent.path)):
-                lost.add(resource.kind)
-                lost_agent(agent, group.location.line, config_dir, found)
-    return scripts, found.finish()
+                check_agent(agent, resource, group.location.line, findings)
+                _check_start_timeout(agent, resource, group, findings)
+            elif resource.kind not in missing_kinds and (check_host or (resource.agent == "script" and agent.path)):
+                missing_kinds.add(resource.kind)
+                report_missing_agent(agent, group.location.line, config_dir, findings)
+    return scripts, findings.finish()
 
 
-def judge(agent: ResolvedAgent, resource: Resource, line: int, found: ProblemReport) -> None:
+def check_agent(agent: ResolvedAgent, resource: Resource, line: int, findings: ProblemReport) -> None:
     """What is wrong with an agent that is here, or with what it is given."""
-    _trusted(agent.path, line, found)
-    _parameters(agent, resource, line, found)
+    _check_permissions(agent.path, line, findings)
+    _check_ocf_parameters(agent, resource, line, findings)
 
 
-def _patience(agent: ResolvedAgent, resource: Resource, group: GroupDef, found: ProblemReport) -> None:
+def _check_start_timeout(agent: ResolvedAgent, resource: Resource, group: GroupDef, findings: ProblemReport) -> None:
     """Where a unit may take longer than we wait: a database that recovers may need that, and would start on no node."""
     if agent.kind is AgentClass.SYSTEMD and resource.policy.start_ns == DEFAULT_RESOURCE_POLICY.start_ns:
-        seconds = metadata.read_unit_timeouts(agent.path, UNIT_DIRS).get("start", 0)
-        if seconds * SECOND > DEFAULT_RESOURCE_POLICY.start_ns:
-            found.warning(
+        unit_timeout_s = metadata.read_unit_timeouts(agent.path, UNIT_DIRS).get("start", 0)
+        if unit_timeout_s * SECOND > DEFAULT_RESOURCE_POLICY.start_ns:
+            findings.warning(
                 group.location.line,
                 "unit-patience",
                 unit=agent.name,
-                seconds=seconds,
+                seconds=unit_timeout_s,
                 ours=DEFAULT_RESOURCE_POLICY.start_ns // SECOND,
                 group=group.name,
                 resource=resource.name,
             )
 
 
-def _trusted(path: Path, line: int, found: ProblemReport) -> None:
+def _check_permissions(path: Path, line: int, findings: ProblemReport) -> None:
     """Root runs it."""
     with contextlib.suppress(OSError):
         if path.stat().st_mode & stat.S_IWOTH:
-            found.warning(line, "script-open", path=path)
+            findings.warning(line, "script-open", path=path)
 
 
-def lost_agent(missing: MissingAgent, line: int, config_dir: Path, found: ProblemReport) -> None:
+def report_missing_agent(missing: MissingAgent, line: int, config_dir: Path, findings: ProblemReport) -> None:
     """Say what is there instead."""
     code = missing.code
     if code.endswith("-missing"):
         code += ("-near" if missing.suggestion else "") + ("-unit" if missing.suggested_unit else "")
-    found.error(
+    findings.error(
         line,
         code,
         kind=missing.kind,
@@ -284,221 +302,234 @@ def lost_agent(missing: MissingAgent, line: int, config_dir: Path, found: Proble
     )
 
 
-def _parameters(agent: ResolvedAgent, resource: Resource, line: int, found: ProblemReport) -> None:
+def _check_ocf_parameters(agent: ResolvedAgent, resource: Resource, line: int, findings: ProblemReport) -> None:
     """An OCF agent takes its default for a parameter whose name is misspelt, and works on other data without a word."""
-    known = metadata.read_declared_parameters(agent.path) if agent.kind is AgentClass.OCF else {}
+    declared = metadata.read_declared_parameters(agent.path) if agent.kind is AgentClass.OCF else {}
     given = {arg.partition("=")[0] for arg in agent.args}
-    for name in sorted(given - known.keys()) if known else ():
-        near = find_closest(name, known)
-        if near:
-            found.error(line, "ocf-param-near", resource=resource.name, name=name, near=near)
+    for name in sorted(given - declared.keys()) if declared else ():
+        suggestion = find_closest(name, declared)
+        if suggestion:
+            findings.error(line, "ocf-param-near", resource=resource.name, name=name, near=suggestion)
         else:
-            found.warning(
+            findings.warning(
                 line,
                 "ocf-param-unknown",
                 resource=resource.name,
                 name=name,
-                known=vip_placement.format_names(list(known)),
+                known=vip_placement.format_names(list(declared)),
             )
-    for name in (name for name, required in known.items() if required and name not in given):
+    for name in (name for name, required in declared.items() if required and name not in given):
         if (agent.name, name) not in ocf.EFFECTIVELY_OPTIONAL_PARAMETERS:
-            found.error(line, "ocf-param-missing", resource=resource.name, name=name)
+            findings.error(line, "ocf-param-missing", resource=resource.name, name=name)
 
 
-def _programs(config: ClusterConfig) -> tuple[Problem, ...]:
+def _check_respawn_programs(config: ClusterConfig) -> tuple[Problem, ...]:
     """What the `respawn` lines name, as heartbeat asked for at once."""
-    found = ProblemReport("ha.cf")
-    for wanted in config.respawn:
-        program = wanted.argv[0]
+    findings = ProblemReport("ha.cf")
+    for respawn in config.respawn:
+        program = respawn.argv[0]
         if not os.path.isfile(program) or not os.access(program, os.X_OK):
-            found.error(wanted.location.line, "respawn-no-program", program=program)
-    return found.finish()
+            findings.error(respawn.location.line, "respawn-no-program", program=program)
+    return findings.finish()
 
 
-def _users(config: ClusterConfig) -> tuple[Problem, ...]:
+def _check_respawn_users(config: ClusterConfig) -> tuple[Problem, ...]:
     """The users of `respawn` lines. libc may ask a directory service for them, which may start later than hbcored."""
-    found = ProblemReport("ha.cf")
-    for wanted in config.respawn:
+    findings = ProblemReport("ha.cf")
+    for respawn in config.respawn:
         try:
-            pwd.getpwnam(wanted.user)
+            pwd.getpwnam(respawn.user)
         except KeyError:
-            near = find_closest(wanted.user, [entry.pw_name for entry in pwd.getpwall()])
-            found.warning(
-                wanted.location.line, "respawn-no-user-near" if near else "respawn-no-user", user=wanted.user,
-                program=wanted.argv[0], near=near or "",
+            suggestion = find_closest(respawn.user, [entry.pw_name for entry in pwd.getpwall()])
+            findings.warning(
+                respawn.location.line, "respawn-no-user-near" if suggestion else "respawn-no-user", user=respawn.user,
+                program=respawn.argv[0], near=suggestion or "",
             )  # fmt: skip
-    return found.finish()
+    return findings.finish()
 
 
 # -- what this machine tells ----------------------------------------------------------------------------------------
 
 
-def _network(config: ClusterConfig, proc: Path) -> list[Problem]:
+def _check_network(config: ClusterConfig, proc: Path) -> list[Problem]:
     devices = list_interfaces(proc)
     subnets = list_connected_subnets(proc)
-    ha, res = ProblemReport("ha.cf"), ProblemReport("haresources")
+    ha_cf, haresources = ProblemReport("ha.cf"), ProblemReport("haresources")
     for link in config.links:
         if not link.is_network:
-            _line(link, ha)
+            _check_serial_link(link, ha_cf)
         elif link.device not in devices:
-            near = _instead(link.device, config, devices, subnets)
-            _missing(link.device, near, devices, "device-missing", link.location.line, ha)
-        elif whole := find_master(link.device):
-            ha.warning(link.location.line, "device-port", device=link.device, whole=whole)
+            suggestion = _suggest_interface(link.device, config, devices, subnets)
+            _report_missing_interface(link.device, suggestion, devices, "device-missing", link.location.line, ha_cf)
+        elif master := find_master(link.device):
+            ha_cf.warning(link.location.line, "device-port", device=link.device, whole=master)
     for link in config.links:
         if (
             link.is_unicast
-            and not _within_reach(link, subnets)
+            and not _is_target_on_link(link, subnets)
             and link.device not in find_route_interfaces(link.target, proc)
         ):
-            ha.warning(link.location.line, "ucast-no-subnet", device=link.device, target=link.target)
-    own = list_local_addresses(proc)
+            ha_cf.warning(link.location.line, "ucast-no-subnet", device=link.device, target=link.target)
+    local_ips = list_local_addresses(proc)
     for ip in dict.fromkeys(ip.partition("%")[0] for ping in config.pings for ip in config.ping_addresses(ping)):
-        if ip in own:
-            ha.error(0, "ping-is-own", word=ip)
+        if ip in local_ips:
+            ha_cf.error(0, "ping-is-own", word=ip)
     for group in config.groups:
-        homeless: dict[str | None, list[str]] = {}  # by the network device that is missing
+        unplaced_ips: dict[str | None, list[str]] = {}  # by the network device that is missing
         for address in group.addresses:
             device = address.device or find_subnet_interface(address.ip, subnets)
             if device is None or device not in devices:
-                homeless.setdefault(device, []).append(address.ip)
-            elif whole := find_master(device):
-                res.warning(group.location.line, "device-port", device=device, whole=whole)
-            elif wider := _wider(address, device, subnets):
-                res.warning(
-                    group.location.line, "vip-wide", ip=address.ip, mask=address.prefix, device=device, subnet=wider,
-                    right=wider.prefixlen,
+                unplaced_ips.setdefault(device, []).append(address.ip)
+            elif master := find_master(device):
+                haresources.warning(group.location.line, "device-port", device=device, whole=master)
+            elif interface_subnet := _find_narrower_subnet(address, device, subnets):
+                haresources.warning(
+                    group.location.line, "vip-wide", ip=address.ip, mask=address.prefix, device=device, subnet=interface_subnet,
+                    right=interface_subnet.prefixlen,
                 )  # fmt: skip
             elif ":" in address.ip:
                 if not is_ipv6_enabled(device, proc):
-                    res.warning(group.location.line, "ipv6-off", ip=address.ip, device=device)
-            elif silent := _silent(device, read_arp_ignore(device, proc)):
-                res.warning(group.location.line, "arp-ignore", ip=address.ip, device=device, value=silent)
+                    haresources.warning(group.location.line, "ipv6-off", ip=address.ip, device=device)
+            elif ignore_mode := _get_silencing_arp_ignore(device, read_arp_ignore(device, proc)):
+                haresources.warning(group.location.line, "arp-ignore", ip=address.ip, device=device, value=ignore_mode)
             elif has_proxy_arp_pvlan(device, proc):
-                res.warning(group.location.line, "arp-proxy", ip=address.ip, device=device)
-        for device, ips in homeless.items():
+                haresources.warning(group.location.line, "arp-proxy", ip=address.ip, device=device)
+        for device, ips in unplaced_ips.items():
             if device is None:
-                res.warning(group.location.line, "vip-no-subnet", ip=abbreviate_names(ips))
+                haresources.warning(group.location.line, "vip-no-subnet", ip=abbreviate_names(ips))
             else:
-                near = _instead(device, config, devices, subnets)
-                _missing(
-                    device, near, devices, "vip-device-missing", group.location.line, res, ip=abbreviate_names(ips)
+                suggestion = _suggest_interface(device, config, devices, subnets)
+                _report_missing_interface(
+                    device,
+                    suggestion,
+                    devices,
+                    "vip-device-missing",
+                    group.location.line,
+                    haresources,
+                    ip=abbreviate_names(ips),
                 )
-    return [*ha.finish(), *res.finish()]
+    return [*ha_cf.finish(), *haresources.finish()]
 
 
-def _instead(device: str, config: ClusterConfig, devices: Sequence[str], subnets: Subnets) -> str:
+def _suggest_interface(device: str, config: ClusterConfig, devices: Sequence[str], subnets: Subnets) -> str:
     """What a missing device is probably called here, since cards get other names by a new system or on another machine:
     the one whose network has the addresses that the files put on the missing one. Else one whose name is similar.
     """
-    there = [link.target for link in config.links if link.is_unicast and link.device == device]
-    there += [address.ip for group in config.groups for address in group.addresses if address.device == device]
-    return next(filter(None, (find_subnet_interface(ip, subnets) for ip in there)), "") or vip_placement.suggest_device(
+    ips = [link.target for link in config.links if link.is_unicast and link.device == device]
+    ips += [address.ip for group in config.groups for address in group.addresses if address.device == device]
+    return next(filter(None, (find_subnet_interface(ip, subnets) for ip in ips)), "") or vip_placement.suggest_device(
         device, devices
     )
 
 
-def _missing(
-    device: str, near: str, devices: Sequence[str], code: str, line: int, found: ProblemReport, **args: str
+def _report_missing_interface(
+    device: str, suggestion: str, devices: Sequence[str], code: str, line: int, findings: ProblemReport, **args: str
 ) -> None:  # fmt: skip
     """A network device that is not there may come (a bridge, a slow card), and is looked for all the time."""
-    if real := resolve_altname(device):
-        found.error(line, "device-altname", device=device, real=real)
+    if primary_name := resolve_altname(device):
+        findings.error(line, "device-altname", device=device, real=primary_name)
         return
-    found.warning(
-        line, code + "-near" * bool(near), device=device, near=near, devices=vip_placement.format_names(devices), **args
+    findings.warning(
+        line,
+        code + "-near" * bool(suggestion),
+        device=device,
+        near=suggestion,
+        devices=vip_placement.format_names(devices),
+        **args,
     )
 
 
-def _wider(address: Address, device: str, subnets: Subnets) -> IPv4Network | IPv6Network | None:
+def _find_narrower_subnet(address: Address, device: str, subnets: Subnets) -> IPv4Network | IPv6Network | None:
     """The device's own subnet, where the address is written with a wider one: machines between the two would be looked
     for on this network, and not behind the router.
     """
     ip = ip_address(address.ip)
-    own = next((net for net, where in subnets if where == device and ip in net), None)
-    return own if own is not None and address.prefix is not None and address.prefix < own.prefixlen else None
+    subnet = next((net for net, interface in subnets if interface == device and ip in net), None)
+    return subnet if subnet is not None and address.prefix is not None and address.prefix < subnet.prefixlen else None
 
 
-def _within_reach(link: LinkConfig, subnets: Subnets) -> bool:
+def _is_target_on_link(link: LinkConfig, subnets: Subnets) -> bool:
     """Whether the other node is in a subnet of this device. A device without an address may still get one."""
-    here = [net for net, device in subnets if device == link.device and (net.version == 6) is (":" in link.target)]
+    interface_subnets = [
+        net for net, device in subnets if device == link.device and (net.version == 6) is (":" in link.target)
+    ]
     target = ip_address(link.target)
-    return not here or target.is_link_local or any(target in net for net in here)
+    return not interface_subnets or target.is_link_local or any(target in net for net in interface_subnets)
 
 
-def _line(link: LinkConfig, found: ProblemReport) -> None:
+def _check_serial_link(link: LinkConfig, findings: ProblemReport) -> None:
     """A serial line. One that is not there may come (an adapter), and is looked for all the time."""
     try:
         if not stat.S_ISCHR(os.stat(link.device).st_mode):
-            found.error(link.location.line, "serial-no-line", device=link.device)
+            findings.error(link.location.line, "serial-no-line", device=link.device)
         elif not os.access(link.device, os.R_OK | os.W_OK):
-            found.warning(link.location.line, "serial-no-right", device=link.device)
+            findings.warning(link.location.line, "serial-no-right", device=link.device)
     except OSError:
-        found.warning(link.location.line, "serial-not-there", device=link.device)
+        findings.warning(link.location.line, "serial-not-there", device=link.device)
 
 
-def _scheduling(config: ClusterConfig) -> tuple[Problem, ...]:
-    found = ProblemReport("hbcore.yaml")
+def _check_realtime(config: ClusterConfig) -> tuple[Problem, ...]:
+    findings = ProblemReport("hbcore.yaml")
     if needs_realtime(config.timing) and realtime.probe_scheduling():
-        found.error(0, "fast-needs-realtime")
-    return found.finish()
+        findings.error(0, "fast-needs-realtime")
+    return findings.finish()
 
 
-def _fixed(config: ClusterConfig, proc: Path) -> tuple[Problem, ...]:
+def _check_static_addresses(config: ClusterConfig, proc: Path) -> tuple[Problem, ...]:
     """A virtual address that is this machine's own: it would leave with the group, and the machine with it. Its own is
     the one that gives it a subnet, and has no alias. (Of IPv6 none has an alias, so nothing is said.)
     """
-    found = ProblemReport("haresources")
-    virtual = {address.ip for group in config.groups for address in group.addresses}
-    if not virtual & list_local_addresses(proc):
+    findings = ProblemReport("haresources")
+    vips = {address.ip for group in config.groups for address in group.addresses}
+    if not vips & list_local_addresses(proc):
         return ()  # and no socket was opened for it
     try:
-        plain = list_non_alias_addresses()
+        unaliased = list_non_alias_addresses()
     except OSError:
         return ()
-    others = plain.keys() - virtual
+    non_vips = unaliased.keys() - vips
     subnets = list_connected_subnets(proc)
     for group in config.groups:
-        for ip in (address.ip for address in group.addresses if address.ip in plain):
-            subnet = next((net for net, device in subnets if device == plain[ip] and ip_address(ip) in net), None)
-            if subnet is not None and not any(ip_address(other) in subnet for other in others):
-                found.error(group.location.line, "vip-is-own", ip=ip, device=plain[ip], subnet=subnet)
-    return found.finish()
+        for ip in (address.ip for address in group.addresses if address.ip in unaliased):
+            subnet = next((net for net, device in subnets if device == unaliased[ip] and ip_address(ip) in net), None)
+            if subnet is not None and not any(ip_address(other) in subnet for other in non_vips):
+                findings.error(group.location.line, "vip-is-own", ip=ip, device=unaliased[ip], subnet=subnet)
+    return findings.finish()
 
 
-def _answering(config: ClusterConfig, proc: Path) -> tuple[Problem, ...]:
+def _check_loopback_vips(config: ClusterConfig, proc: Path) -> tuple[Problem, ...]:
     """A load balancer's address on lo, for which this machine answers beside the node that runs the group."""
-    found = ProblemReport("haresources")
+    findings = ProblemReport("haresources")
     if not {address.ip for group in config.groups for address in group.addresses} & list_local_addresses(proc):
         return ()  # and no socket was opened for it
     try:
-        there = list_loopback_addresses()
+        loopback_ips = list_loopback_addresses()
     except OSError:
         return ()
     subnets = list_connected_subnets(proc)
     for group in config.groups:
-        for one in (address for address in group.addresses if address.ip in there):
-            device = one.device or find_subnet_interface(one.ip, subnets) or "all"
+        for address in (address for address in group.addresses if address.ip in loopback_ips):
+            device = address.device or find_subnet_interface(address.ip, subnets) or "all"
             if read_arp_ignore(device, proc) not in ARP_SYSCTL_VALUES["arp_ignore"]:
-                found.warning(group.location.line, "vip-on-lo", ip=one.ip)
-    return found.finish()
+                findings.warning(group.location.line, "vip-on-lo", ip=address.ip)
+    return findings.finish()
 
 
-def _silent(device: str, ignore: int) -> int:
+def _get_silencing_arp_ignore(device: str, mode: int) -> int:
     """safety.md 5: 8 never answers; on lo 1 and 2 do not either. The silence would look like a free address."""
-    return ignore if ignore == 8 or (device == "lo" and ignore in (1, 2)) else 0
+    return mode if mode == 8 or (device == "lo" and mode in (1, 2)) else 0
 
 
-def _unguarded(config: ClusterConfig) -> tuple[Problem, ...]:
+def _check_required_guard(config: ClusterConfig) -> tuple[Problem, ...]:
     """What stands against the guard that groups require, on this machine."""
-    found = ProblemReport("hbcore.yaml")
+    findings = ProblemReport("hbcore.yaml")
     required = [group.name for group in config.groups if group.guard is GuardMode.REQUIRED]
-    if required and (trouble := guard_trouble()):
-        found.error(0, "guard-impossible", groups=", ".join(required), error=trouble)
-    return found.finish()
+    if required and (error := probe_guard_error()):
+        findings.error(0, "guard-impossible", groups=", ".join(required), error=error)
+    return findings.finish()
 
 
-def guard_trouble() -> str:
+def probe_guard_error() -> str:
     """Why this kernel cannot guard addresses: the name of an errno, "" where it can. Nothing of it stays."""
     from hbcore.host.firewall.guard import Guard as KernelGuard  # opens sockets: only once the files were found right
 

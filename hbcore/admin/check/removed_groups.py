@@ -11,24 +11,24 @@ from hbcore.api.client.public import ControlError
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.model.config import ClusterConfig, Problem
 
-ASK_S = 3.0
+STATUS_TIMEOUT_S = 3.0
 
 
-def left_out(config: ClusterConfig) -> tuple[Problem, ...]:
+def check_removed_groups(config: ClusterConfig) -> tuple[Problem, ...]:
     """By what hbcored says now; nothing where none runs."""
     try:
-        status = local_daemon.status(seconds=ASK_S)
+        status = local_daemon.get_status(timeout_s=STATUS_TIMEOUT_S)
     except ControlError:
         return ()
-    found = ProblemReport("haresources")
-    named = {group.name: group for group in config.groups}
+    findings = ProblemReport("haresources")
+    configured = {group.name: group for group in config.groups}
     for group in status.groups:
-        if group.name in named or all(r.state == "stopped" or r.node != status.node for r in group.resources):
+        if group.name in configured or all(r.state == "stopped" or r.node != status.node for r in group.resources):
             continue
-        known = {r.name for r in group.resources}
-        now = next((g for g in config.groups if known & {r.name for r in g.resources}), None)
-        if now is None:
-            found.warning(0, "group-left-out", group=group.name)
+        resource_names = {r.name for r in group.resources}
+        renamed = next((g for g in config.groups if resource_names & {r.name for r in g.resources}), None)
+        if renamed is None:
+            findings.warning(0, "group-left-out", group=group.name)
         else:
-            found.warning(now.location.line, "group-renamed", group=group.name, now=now.name)
-    return found.finish()
+            findings.warning(renamed.location.line, "group-renamed", group=group.name, now=renamed.name)
+    return findings.finish()

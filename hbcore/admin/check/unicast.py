@@ -14,41 +14,43 @@ from hbcore.config.syntax.lines import ProblemReport
 from hbcore.host.procfs import read_text
 from hbcore.model.config import ClusterConfig, Problem
 
-HOSTS = Path("/etc/hosts")
+HOSTS_FILE = Path("/etc/hosts")
 
 
-def problems(config: ClusterConfig, me: str, own: Collection[str] = (), hosts: Path = HOSTS) -> tuple[Problem, ...]:
+def find_problems(
+    config: ClusterConfig, local_node: str, local_ips: Collection[str] = (), hosts_file: Path = HOSTS_FILE
+) -> tuple[Problem, ...]:
     """`own`: the addresses of this machine, where it is the node `me`.
 
     Each other node is named equally often: on one device or on two, or each on a cable of its own. The file is either
     the same everywhere and names this node, too, or was written for this one.
     """
-    found = ProblemReport("ha.cf")
-    lines = [link for link in config.links if link.is_unicast]
-    targets = {link.target for link in lines}
-    count = len(config.nodes)
-    for_all = len(lines) % count == 0
-    for_me = len(lines) % (count - 1) == 0 and targets.isdisjoint(own)
-    if not config.uses_majority or for_all or for_me:
+    findings = ProblemReport("ha.cf")
+    ucast_links = [link for link in config.links if link.is_unicast]
+    targets = {link.target for link in ucast_links}
+    node_count = len(config.nodes)
+    covers_all_nodes = len(ucast_links) % node_count == 0
+    covers_peers = len(ucast_links) % (node_count - 1) == 0 and targets.isdisjoint(local_ips)
+    if not config.uses_majority or covers_all_nodes or covers_peers:
         return ()
-    addresses = known(hosts)
-    others = config.peers_of(me)
-    missing = [node for node in others if targets.isdisjoint(addresses.get(node, ()))]
-    last = lines[-1]
-    if 0 < len(missing) < len(others):  # else /etc/hosts has other addresses than the lines
-        found.error(
+    addresses = read_hosts_file(hosts_file)
+    peers = config.peers_of(local_node)
+    missing = [node for node in peers if targets.isdisjoint(addresses.get(node, ()))]
+    last = ucast_links[-1]
+    if 0 < len(missing) < len(peers):  # else /etc/hosts has other addresses than the lines
+        findings.error(
             last.location.line, "ucast-missing", nodes=", ".join(missing), option=last.media, device=last.device
         )
     else:
-        found.error(last.location.line, "ucast-few", lines=len(lines), count=count)
-    return found.finish()
+        findings.error(last.location.line, "ucast-few", lines=len(ucast_links), count=node_count)
+    return findings.finish()
 
 
-def known(hosts: Path = HOSTS) -> dict[str, set[str]]:
+def read_hosts_file(path: Path = HOSTS_FILE) -> dict[str, set[str]]:
     """The addresses that /etc/hosts has for each name."""
-    found: dict[str, set[str]] = {}
-    for line in read_text(hosts).splitlines():
+    addresses: dict[str, set[str]] = {}
+    for line in read_text(path).splitlines():
         address, *names = line.partition("#")[0].split() or [""]
         for name in names:
-            found.setdefault(name.lower(), set()).add(address)
-    return found
+            addresses.setdefault(name.lower(), set()).add(address)
+    return addresses

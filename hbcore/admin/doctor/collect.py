@@ -18,21 +18,21 @@ from typing import Literal
 from hbcore.admin import local_daemon
 from hbcore.admin.check import preflight
 from hbcore.admin.doctor.facts import (
-    LONGEST,
-    MOST,
-    AlarmSeen,
-    Checked,
-    Down,
-    Facts,
-    FileSeen,
-    Folder,
-    LinkSeen,
-    Manager,
-    Occupied,
-    Owner,
-    Service,
-    Shut,
-    User,
+    MAX_ITEMS,
+    MAX_TEXT_CHARS,
+    AlarmFact,
+    BlockedPort,
+    ClusterManagerFact,
+    ConfigFileDigest,
+    ConfigProblemFact,
+    DownGroup,
+    LinkFact,
+    MissingMountPoint,
+    NodeFacts,
+    OccupiedPort,
+    ServiceFact,
+    UnknownFileOwner,
+    UserFact,
 )
 from hbcore.agents.lookup import list_service_names
 from hbcore.api.client.public import ControlError
@@ -46,188 +46,212 @@ from hbcore.host.procfs import ROOT, find_udp_port_owners, list_directory, list_
 from hbcore.messages import format_message
 from hbcore.model.config import ClusterConfig, Problem, Resource, Severity
 
-ASK_S = 3.0  # for getent, nft and the daemon each
-MOST_BYTES = 4 << 20
-NOBODY = 65534  # whose files an NFS server shows where it does not know the user (exports(5), idmapd(8))
-MANAGERS = ("heartbeat", "corosync", "pacemakerd", "pacemaker", "keepalived", "ucarp", "vrrpd", "cman", "rgmanager")
+QUERY_TIMEOUT_S = 3.0  # for getent, nft and the daemon each
+MAX_READ_BYTES = 4 << 20
+NOBODY_UID = 65534  # whose files an NFS server shows where it does not know the user (exports(5), idmapd(8))
+OTHER_CLUSTER_MANAGERS = (
+    "heartbeat",
+    "corosync",
+    "pacemakerd",
+    "pacemaker",
+    "keepalived",
+    "ucarp",
+    "vrrpd",
+    "cman",
+    "rgmanager",
+)
 # Users that services run as beside those of the services' own names: Debian's, Red Hat's, SUSE's.
-USERS = {
+SERVICE_USERS = {
     "httpd": ("www-data", "wwwrun"), "nginx": ("www-data",), "named": ("bind",), "slapd": ("openldap",),
     "squid": ("proxy",), "exim": ("Debian-exim",), "nfs": ("nobody", "rpcuser", "statd"), "rsyslog": ("syslog",),
 }  # fmt: skip
 
 
-def facts(folder: Path, root: Path = ROOT) -> Facts:
+def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
     """This node, by the configuration in `folder`. Blocks for some seconds at most."""
     uname = os.uname().nodename
-    node = preflight.own_name()
-    examined = preflight.examine(folder, node)
-    config = examined.config or load_config(folder).config
-    unseen: list[str] = []
-    status, trouble = _status()
-    if trouble not in ("", "no-daemon"):
-        unseen.append("daemon")
-    running = dict(list_processes(root))
-    own = sorted(procfs_net.list_local_addresses(root / "proc"))
-    known = Facts(
+    node = preflight.get_local_node_name()
+    preflight_result = preflight.run_preflight(config_dir, node)
+    config = preflight_result.config or load_config(config_dir).config
+    unchecked: list[str] = []
+    status, daemon_error = _query_status()
+    if daemon_error not in ("", "no-daemon"):
+        unchecked.append("daemon")
+    processes = dict(list_processes(root))
+    local_ips = sorted(procfs_net.list_local_addresses(root / "proc"))
+    base_facts = NodeFacts(
         node=node,
         uname=uname,
-        config=str(folder),
-        problems=checked(folder, examined.problems),
-        resolved=resolved(node),
-        addresses=own[:MOST],
-        macs=macs(root)[:MOST],
-        managers=list(managers(root, set(running.values())))[:MOST],
-        daemon=trouble != "no-daemon",
-        at_boot=not (root / "run/systemd/system").is_dir() or at_boot("hbcored.service", root),
-        files=list(digests(folder)),
-        unseen=unseen,
-        held=[g.name for g in status.groups if g.node == status.node][:MOST] if status else [],
-        alarms=[AlarmSeen(a.code, a.severity, a.text[:LONGEST]) for a in status.alarms][:MOST] if status else [],
-        down=list(down(status))[:MOST] if status else [],
-        audited=audited(root, set(running.values())),
-        links=[LinkSeen(link.name, link.state, link.reason or "") for link in status.links][:MOST] if status else [],
+        config=str(config_dir),
+        problems=convert_problems(config_dir, preflight_result.problems),
+        resolved=resolve_hostname(node),
+        addresses=local_ips[:MAX_ITEMS],
+        macs=list_mac_addresses(root)[:MAX_ITEMS],
+        managers=list(find_other_managers(root, set(processes.values())))[:MAX_ITEMS],
+        daemon=daemon_error != "no-daemon",
+        at_boot=not (root / "run/systemd/system").is_dir() or is_enabled_at_boot("hbcored.service", root),
+        files=list(compute_file_digests(config_dir)),
+        unseen=unchecked,
+        held=[g.name for g in status.groups if g.node == status.node][:MAX_ITEMS] if status else [],
+        alarms=[AlarmFact(a.code, a.severity, a.text[:MAX_TEXT_CHARS]) for a in status.alarms][:MAX_ITEMS]
+        if status
+        else [],
+        down=list(find_down_groups(status))[:MAX_ITEMS] if status else [],
+        audited=is_netfilter_audited(root, set(processes.values())),
+        links=[LinkFact(link.name, link.state, link.reason or "") for link in status.links][:MAX_ITEMS]
+        if status
+        else [],
     )
     if config is None:
-        return known
+        return base_facts
     ports = {link.port for link in config.links if link.is_network}
-    wanted = openings(config, set(own))
-    rules = asyncio.run(inspect_nftables.read_ruleset())
-    if rules is None:
-        unseen.append("firewall")
-    found = {
+    required_packets = openings(config, set(local_ips))
+    ruleset = asyncio.run(inspect_nftables.read_ruleset())
+    if ruleset is None:
+        unchecked.append("firewall")
+    config_facts = {
         "nodes": list(config.nodes),
         "pings": list(config.pings),
-        "services": list(services(config, root, set(running.values())))[:MOST],
-        "users": list(users(config))[:MOST],
-        "folders": list(folders(config, root))[:MOST],
-        "owners": list(owners(config, root))[:MOST],
-        "taken": [] if status else list(occupied(root, ports)),
-        "shut": list(shut(rules or [], wanted))[:MOST],
+        "services": list(find_managed_services(config, root, set(processes.values())))[:MAX_ITEMS],
+        "users": list(find_service_users(config))[:MAX_ITEMS],
+        "folders": list(find_missing_mount_points(config, root))[:MAX_ITEMS],
+        "owners": list(find_unknown_owners(config, root))[:MAX_ITEMS],
+        "taken": [] if status else list(find_occupied_ports(root, ports)),
+        "shut": list(find_blocked_ports(ruleset or [], required_packets))[:MAX_ITEMS],
     }
-    return Facts(**{name: getattr(known, name) for name in known.__struct_fields__} | found)
+    return NodeFacts(**{name: getattr(base_facts, name) for name in base_facts.__struct_fields__} | config_facts)
 
 
-def checked(folder: Path, problems: Iterable[Problem]) -> list[Checked]:
+def convert_problems(config_dir: Path, problems: Iterable[Problem]) -> list[ConfigProblemFact]:
     """What `hbctl check` says, without its notes."""
-    found = []
-    for one in problems:
-        if one.severity is Severity.NOTE:
+    converted = []
+    for problem in problems:
+        if problem.severity is Severity.NOTE:
             continue
-        place = f"{folder / one.location.file}" + (f":{one.location.line}" if one.location.line else "")
-        args = dict(one.args)
-        severity: Literal["error", "warning"] = "error" if one.severity is Severity.ERROR else "warning"
-        text, kind = format_message(one.code, **args), args.get("kind", "")
-        found.append(Checked(place[:LONGEST], severity, one.code, text[:LONGEST], kind[:LONGEST]))
-    return found[:MOST]
+        location = f"{config_dir / problem.location.file}" + (
+            f":{problem.location.line}" if problem.location.line else ""
+        )
+        args = dict(problem.args)
+        severity: Literal["error", "warning"] = "error" if problem.severity is Severity.ERROR else "warning"
+        text, kind = format_message(problem.code, **args), args.get("kind", "")
+        converted.append(
+            ConfigProblemFact(
+                location[:MAX_TEXT_CHARS], severity, problem.code, text[:MAX_TEXT_CHARS], kind[:MAX_TEXT_CHARS]
+            )
+        )
+    return converted[:MAX_ITEMS]
 
 
-def digests(folder: Path) -> Iterator[FileSeen]:
+def compute_file_digests(config_dir: Path) -> Iterator[ConfigFileDigest]:
     """Of the files that the two nodes should have alike."""
     for name in CONFIG_FILES:
-        if text := read_text(folder / name, MOST_BYTES):
+        if text := read_text(config_dir / name, MAX_READ_BYTES):
             digest = hashlib.sha256(text.encode("utf-8", "replace")).hexdigest()
-            yield FileSeen(name, digest[: 4 if name == "authkeys" else 16])
+            yield ConfigFileDigest(name, digest[: 4 if name == "authkeys" else 16])
 
 
-def down(status: ClusterStatus) -> Iterator[Down]:
+def find_down_groups(status: ClusterStatus) -> Iterator[DownGroup]:
     """Groups that should run and do not, without those that an alarm names."""
-    told = {alarm.about for alarm in status.alarms}
+    alarmed = {alarm.about for alarm in status.alarms}
     for group in status.groups:
-        if group.down and group.name not in told:
-            yield Down(group.name, "; ".join(said.text for said in group.why)[:LONGEST] or "-")
+        if group.down and group.name not in alarmed:
+            yield DownGroup(group.name, "; ".join(reason.text for reason in group.why)[:MAX_TEXT_CHARS] or "-")
 
 
 # -- names, addresses, cards -------------------------------------------------------------------------------------------
 
 
-def resolved(name: str) -> list[str]:
+def resolve_hostname(name: str) -> list[str]:
     """What the resolver of this machine makes of a name; empty where nothing, or not in time."""
-    said = output(["getent", "ahosts", "--", name])
-    return list(dict.fromkeys(line.split()[0] for line in said.splitlines() if line.strip()))[:MOST]
+    getent_output = capture_output(["getent", "ahosts", "--", name])
+    return list(dict.fromkeys(line.split()[0] for line in getent_output.splitlines() if line.strip()))[:MAX_ITEMS]
 
 
-def macs(root: Path = ROOT) -> list[str]:
+def list_mac_addresses(root: Path = ROOT) -> list[str]:
     """Hardware addresses of all network cards. The loopback has only zeros and is left out."""
-    found = (read_text(path / "address").strip() for path in list_directory(root / "sys/class/net"))
-    return sorted({mac for mac in found if mac and mac.strip("0:")})
+    addresses = (read_text(path / "address").strip() for path in list_directory(root / "sys/class/net"))
+    return sorted({mac for mac in addresses if mac and mac.strip("0:")})
 
 
 # -- services ----------------------------------------------------------------------------------------------------------
 
 
-def services(config: ClusterConfig, root: Path, running: set[str]) -> Iterator[Service]:
+def find_managed_services(config: ClusterConfig, root: Path, running: set[str]) -> Iterator[ServiceFact]:
     """For each resource every systemd unit that may be the same service; without systemd, the program."""
-    booted = (root / "run/systemd/system").is_dir()
+    has_systemd = (root / "run/systemd/system").is_dir()
     for group in config.groups:
         for resource in (r for r in group.resources if r.address is None):
-            names = _names(resource)
+            names = _get_service_names(resource)
             for name in names:
                 unit = name if "." in name else f"{name}.service"
-                enabled, active = at_boot(unit, root, booted), in_cgroup(unit, root)
-                program = not booted and bool({name[:15], f"{name}d"[:15]} & running)
-                if enabled or active or program:
-                    yield Service(group.name, resource.name, unit if booted else name, enabled, active or program)
+                enabled, active = is_enabled_at_boot(unit, root, has_systemd), is_unit_running(unit, root)
+                program_running = not has_systemd and bool({name[:15], f"{name}d"[:15]} & running)
+                if enabled or active or program_running:
+                    yield ServiceFact(
+                        group.name, resource.name, unit if has_systemd else name, enabled, active or program_running
+                    )
 
 
-def at_boot(unit: str, root: Path, booted: bool = True) -> bool:
+def is_enabled_at_boot(unit: str, root: Path, has_systemd: bool = True) -> bool:
     """`systemctl enable` left a link, or, where systemd does not run, update-rc.d did."""
-    if booted:
-        wanting = (f for f in list_directory(root / "etc/systemd/system") if f.suffix in (".wants", ".requires"))
-        return any(os.path.lexists(folder / unit) for folder in wanting)
+    if has_systemd:
+        dependency_dirs = (
+            f for f in list_directory(root / "etc/systemd/system") if f.suffix in (".wants", ".requires")
+        )
+        return any(os.path.lexists(directory / unit) for directory in dependency_dirs)
     name = unit.removesuffix(".service")
     return any(True for level in "2345" for _ in (root / f"etc/rc{level}.d").glob(f"S[0-9][0-9]{name}"))
 
 
-def in_cgroup(unit: str, root: Path) -> bool:
+def is_unit_running(unit: str, root: Path) -> bool:
     """A process of that unit runs: asked of the kernel, not of systemd."""
-    for tree in ("sys/fs/cgroup", "sys/fs/cgroup/systemd"):
-        place = root / tree / "system.slice" / unit
-        if "populated 1" in read_text(place / "cgroup.events") or read_text(place / "cgroup.procs").strip():
+    for hierarchy in ("sys/fs/cgroup", "sys/fs/cgroup/systemd"):
+        cgroup = root / hierarchy / "system.slice" / unit
+        if "populated 1" in read_text(cgroup / "cgroup.events") or read_text(cgroup / "cgroup.procs").strip():
             return True
     return False
 
 
-def _names(resource: Resource) -> tuple[str, ...]:
+def _get_service_names(resource: Resource) -> tuple[str, ...]:
     """The usual names of the service. A systemd unit has only its own."""
     if resource.agent == "systemd":
         return (resource.kind,)
     return tuple(name for name in list_service_names(resource.kind.rpartition(":")[2]) if "/" not in name)
 
 
-def users(config: ClusterConfig) -> Iterator[User]:
+def find_service_users(config: ClusterConfig) -> Iterator[UserFact]:
     """Whom the services may run as, as far as there are such users here, and those of respawn lines."""
-    wanted = {one.user for one in config.respawn}
+    candidates = {respawn.user for respawn in config.respawn}
     for resource in (r for group in config.groups for r in group.resources if r.address is None):
         names = set(list_service_names(resource.kind.rpartition(":")[2].removesuffix(".service")))
-        wanted |= names | {user for name in names for user in USERS.get(name, ())}
-    for name in sorted(wanted - {"root"}):
+        candidates |= names | {user for name in names for user in SERVICE_USERS.get(name, ())}
+    for name in sorted(candidates - {"root"}):
         try:
             entry = pwd.getpwnam(name)
         except (KeyError, ValueError):
             continue
-        yield User(name, entry.pw_uid, entry.pw_gid)
+        yield UserFact(name, entry.pw_uid, entry.pw_gid)
 
 
-def folders(config: ClusterConfig, root: Path) -> Iterator[Folder]:
+def find_missing_mount_points(config: ClusterConfig, root: Path) -> Iterator[MissingMountPoint]:
     """Mount points that are not there."""
     for mount in iter_mounts(config.groups):
         if mount.directory.startswith("/") and not (root / mount.directory.lstrip("/")).is_dir():
-            yield Folder(mount.group.name, mount.directory)
+            yield MissingMountPoint(mount.group.name, mount.directory)
 
 
-def owners(config: ClusterConfig, root: Path) -> Iterator[Owner]:
+def find_unknown_owners(config: ClusterConfig, root: Path) -> Iterator[UnknownFileOwner]:
     """Of what is mounted here and belongs to nobody. A program looks: the server of a share may hang."""
-    at = {line.split()[4] for line in read_text(root / "proc/self/mountinfo").splitlines()}
+    mount_points = {line.split()[4] for line in read_text(root / "proc/self/mountinfo").splitlines()}
     for mount in iter_mounts(config.groups):
-        if mount.directory in at:
-            listed = output(["find", mount.directory, "-maxdepth", "1", "-printf", "%U\\n"])
-            for uid in sorted({int(line) for line in listed.splitlines()}):
-                if uid == NOBODY or not _is_known(uid):
-                    yield Owner(mount.group.name, mount.directory, uid)
+        if mount.directory in mount_points:
+            uid_lines = capture_output(["find", mount.directory, "-maxdepth", "1", "-printf", "%U\\n"])
+            for uid in sorted({int(line) for line in uid_lines.splitlines()}):
+                if uid == NOBODY_UID or not _is_known_uid(uid):
+                    yield UnknownFileOwner(mount.group.name, mount.directory, uid)
 
 
-def _is_known(uid: int) -> bool:
+def _is_known_uid(uid: int) -> bool:
     try:
         pwd.getpwuid(uid)
     except KeyError:
@@ -238,21 +262,21 @@ def _is_known(uid: int) -> bool:
 # -- programs and ports ------------------------------------------------------------------------------------------------
 
 
-def occupied(root: Path, ports: set[int]) -> Iterator[Occupied]:
+def find_occupied_ports(root: Path, ports: set[int]) -> Iterator[OccupiedPort]:
     """By others than hbcored, which may run though it cannot be asked."""
     for port, program in find_udp_port_owners(root, ports):
         if not program.startswith("hbcored"):
-            yield Occupied(port, program)
+            yield OccupiedPort(port, program)
 
 
-def managers(root: Path, running: set[str]) -> Iterator[Manager]:
-    booted = (root / "run/systemd/system").is_dir()
-    for name in MANAGERS:
-        if name in running or at_boot(f"{name}.service", root, booted):
-            yield Manager(name, name in running)
+def find_other_managers(root: Path, running: set[str]) -> Iterator[ClusterManagerFact]:
+    has_systemd = (root / "run/systemd/system").is_dir()
+    for name in OTHER_CLUSTER_MANAGERS:
+        if name in running or is_enabled_at_boot(f"{name}.service", root, has_systemd):
+            yield ClusterManagerFact(name, name in running)
 
 
-def audited(root: Path, running: set[str]) -> bool:
+def is_netfilter_audited(root: Path, running: set[str]) -> bool:
     """Whether auditd keeps a line for each commit to the packet filter: 20 a second for each group, which leaves two
     hours of audit history. A rule `exclude` for NETFILTER_CFG ends that (auditctl(8)).
     """
@@ -260,27 +284,31 @@ def audited(root: Path, running: set[str]) -> bool:
     return "auditd" in running and "NETFILTER_CFG" not in rules + read_text(root / "etc/audit/audit.rules")
 
 
-def shut(rules: Iterable[dict[str, object]], wanted: Iterable[inspect_nftables.SimulatedPacket]) -> Iterator[Shut]:
+def find_blocked_ports(
+    rules: Iterable[dict[str, object]], required_packets: Iterable[inspect_nftables.SimulatedPacket]
+) -> Iterator[BlockedPort]:
     """Those of another node that a rule here surely drops."""
-    book = list(rules)
-    for packet in wanted:
-        ruled = inspect_nftables.find_dropping_chain(book, packet)
-        if ruled is not None and ruled.certain:
-            yield Shut(packet.device, packet.port, ruled.chain, packet.protocol)
+    ruleset = list(rules)
+    for packet in required_packets:
+        verdict = inspect_nftables.find_dropping_chain(ruleset, packet)
+        if verdict is not None and verdict.certain:
+            yield BlockedPort(packet.device, packet.port, verdict.chain, packet.protocol)
 
 
-def _status() -> tuple[ClusterStatus | None, str]:
+def _query_status() -> tuple[ClusterStatus | None, str]:
     """What hbcored says here, or None and the code of why not."""
     try:
-        return local_daemon.status(seconds=ASK_S), ""
+        return local_daemon.get_status(timeout_s=QUERY_TIMEOUT_S), ""
     except ControlError as error:
         return None, error.code
 
 
-def output(argv: list[str]) -> str:
+def capture_output(argv: list[str]) -> str:
     """What a program prints, "" where it fails or takes too long."""
     try:
-        done = subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, timeout=ASK_S, check=False)
+        result = subprocess.run(
+            argv, stdin=subprocess.DEVNULL, capture_output=True, timeout=QUERY_TIMEOUT_S, check=False
+        )
     except (OSError, subprocess.TimeoutExpired):
         return ""
-    return done.stdout[:MOST_BYTES].decode("utf-8", "replace") if done.returncode == 0 else ""
+    return result.stdout[:MAX_READ_BYTES].decode("utf-8", "replace") if result.returncode == 0 else ""

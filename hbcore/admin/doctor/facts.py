@@ -13,144 +13,144 @@ from typing import Annotated, Literal
 import msgspec
 from msgspec import Meta
 
-MOST = 256  # of anything: groups, services, addresses
-LONGEST = 1000  # letters
-Text = Annotated[str, Meta(max_length=LONGEST)]
-Texts = Annotated[list[Text], Meta(max_length=MOST)]
-Number = Annotated[int, Meta(ge=0, le=2**32)]
+MAX_ITEMS = 256  # of anything: groups, services, addresses
+MAX_TEXT_CHARS = 1000  # letters
+BoundedText = Annotated[str, Meta(max_length=MAX_TEXT_CHARS)]
+BoundedTextList = Annotated[list[BoundedText], Meta(max_length=MAX_ITEMS)]
+BoundedInt = Annotated[int, Meta(ge=0, le=2**32)]
 
 
-class Ask(msgspec.Struct, frozen=True):
+class DoctorRequest(msgspec.Struct, frozen=True):
     what: Literal["facts", "clock"]
 
 
-class Clock(msgspec.Struct, frozen=True):
+class ClockReply(msgspec.Struct, frozen=True):
     """The wall clock, nanoseconds since 1970."""
 
     unix_ns: Annotated[int, Meta(ge=0, le=2**62)]
 
 
-class Checked(msgspec.Struct, frozen=True):
+class ConfigProblemFact(msgspec.Struct, frozen=True):
     """One line of `hbctl check` that is no note. `place`: file, or file:line. `kind`: what is missing, or ""."""
 
-    place: Text
+    place: BoundedText
     severity: Literal["error", "warning"]
-    code: Text
-    text: Text
-    kind: Text = ""
+    code: BoundedText
+    text: BoundedText
+    kind: BoundedText = ""
 
 
-class Service(msgspec.Struct, frozen=True):
+class ServiceFact(msgspec.Struct, frozen=True):
     """What a group manages. `unit`: systemd's for it, or the program where there is none."""
 
-    group: Text
-    resource: Text
-    unit: Text
+    group: BoundedText
+    resource: BoundedText
+    unit: BoundedText
     enabled: bool
     runs: bool
 
 
-class Manager(msgspec.Struct, frozen=True):
+class ClusterManagerFact(msgspec.Struct, frozen=True):
     """Another cluster manager on this machine."""
 
-    name: Text
+    name: BoundedText
     runs: bool
 
 
-class User(msgspec.Struct, frozen=True):
-    name: Text
-    uid: Number
-    gid: Number
+class UserFact(msgspec.Struct, frozen=True):
+    name: BoundedText
+    uid: BoundedInt
+    gid: BoundedInt
 
 
-class Folder(msgspec.Struct, frozen=True):
+class MissingMountPoint(msgspec.Struct, frozen=True):
     """A mount point that is no directory here."""
 
-    group: Text
-    path: Text
+    group: BoundedText
+    path: BoundedText
 
 
-class Occupied(msgspec.Struct, frozen=True):
+class OccupiedPort(msgspec.Struct, frozen=True):
     """A port of ours that another program has."""
 
-    port: Number
-    program: Text
+    port: BoundedInt
+    program: BoundedText
 
 
-class Shut(msgspec.Struct, frozen=True):
+class BlockedPort(msgspec.Struct, frozen=True):
     """What the firewall drops of another node's: heartbeats by UDP, connections by TCP. `chain`: where."""
 
-    device: Text
-    port: Number
-    chain: Text
+    device: BoundedText
+    port: BoundedInt
+    chain: BoundedText
     kind: Literal["udp", "tcp"] = "udp"
 
 
-class Owner(msgspec.Struct, frozen=True):
+class UnknownFileOwner(msgspec.Struct, frozen=True):
     """Files of a mounted folder belong to a user id that no user here has, or to nobody."""
 
-    group: Text
-    path: Text
-    uid: Number
+    group: BoundedText
+    path: BoundedText
+    uid: BoundedInt
 
 
-class AlarmSeen(msgspec.Struct, frozen=True):
+class AlarmFact(msgspec.Struct, frozen=True):
     """As the control API has it."""
 
-    code: Text
+    code: BoundedText
     severity: Literal["warning", "critical"]
-    text: Text
+    text: BoundedText
 
 
-class Down(msgspec.Struct, frozen=True):
+class DownGroup(msgspec.Struct, frozen=True):
     """A group that should run and does not, with the reason as hbcored tells it."""
 
-    group: Text
-    why: Text
+    group: BoundedText
+    why: BoundedText
 
 
-class FileSeen(msgspec.Struct, frozen=True):
+class ConfigFileDigest(msgspec.Struct, frozen=True):
     """`digest`: enough to see a difference; of authkeys too little to try keys by."""
 
-    name: Text
-    digest: Text
+    name: BoundedText
+    digest: BoundedText
 
 
-class LinkSeen(msgspec.Struct, frozen=True):
-    name: Text
-    state: Text
-    reason: Text
+class LinkFact(msgspec.Struct, frozen=True):
+    name: BoundedText
+    state: BoundedText
+    reason: BoundedText
 
 
-class Facts(msgspec.Struct, frozen=True, kw_only=True):
+class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
     """`resolved`: what this node's own name leads to here. `held`: groups that its hbcored has here, in whatever state;
     `daemon`: one runs. `at_boot`: the system starts it. `alarms`, `down`: what it reports. `audited`: auditd keeps
     every renewal of the kernel's guard. `files`: those of the configuration. `unseen`: codes of what could not be
     looked at.
     """
 
-    node: Text
-    uname: Text
-    config: Text
-    nodes: Texts = []
-    problems: Annotated[list[Checked], Meta(max_length=MOST)] = []
-    resolved: Texts = []
-    addresses: Texts = []
-    macs: Texts = []
-    pings: Texts = []
-    services: Annotated[list[Service], Meta(max_length=MOST)] = []
-    users: Annotated[list[User], Meta(max_length=MOST)] = []
-    folders: Annotated[list[Folder], Meta(max_length=MOST)] = []
-    managers: Annotated[list[Manager], Meta(max_length=MOST)] = []
-    taken: Annotated[list[Occupied], Meta(max_length=MOST)] = []
-    shut: Annotated[list[Shut], Meta(max_length=MOST)] = []
-    links: Annotated[list[LinkSeen], Meta(max_length=MOST)] = []
+    node: BoundedText
+    uname: BoundedText
+    config: BoundedText
+    nodes: BoundedTextList = []
+    problems: Annotated[list[ConfigProblemFact], Meta(max_length=MAX_ITEMS)] = []
+    resolved: BoundedTextList = []
+    addresses: BoundedTextList = []
+    macs: BoundedTextList = []
+    pings: BoundedTextList = []
+    services: Annotated[list[ServiceFact], Meta(max_length=MAX_ITEMS)] = []
+    users: Annotated[list[UserFact], Meta(max_length=MAX_ITEMS)] = []
+    folders: Annotated[list[MissingMountPoint], Meta(max_length=MAX_ITEMS)] = []
+    managers: Annotated[list[ClusterManagerFact], Meta(max_length=MAX_ITEMS)] = []
+    taken: Annotated[list[OccupiedPort], Meta(max_length=MAX_ITEMS)] = []
+    shut: Annotated[list[BlockedPort], Meta(max_length=MAX_ITEMS)] = []
+    links: Annotated[list[LinkFact], Meta(max_length=MAX_ITEMS)] = []
     daemon: bool = False
-    held: Texts = []
+    held: BoundedTextList = []
     at_boot: bool = True
-    alarms: Annotated[list[AlarmSeen], Meta(max_length=MOST)] = []
-    down: Annotated[list[Down], Meta(max_length=MOST)] = []
-    files: Annotated[list[FileSeen], Meta(max_length=MOST)] = []
-    owners: Annotated[list[Owner], Meta(max_length=MOST)] = []
+    alarms: Annotated[list[AlarmFact], Meta(max_length=MAX_ITEMS)] = []
+    down: Annotated[list[DownGroup], Meta(max_length=MAX_ITEMS)] = []
+    files: Annotated[list[ConfigFileDigest], Meta(max_length=MAX_ITEMS)] = []
+    owners: Annotated[list[UnknownFileOwner], Meta(max_length=MAX_ITEMS)] = []
     audited: bool = False
-    unseen: Texts = []
+    unseen: BoundedTextList = []

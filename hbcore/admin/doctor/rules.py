@@ -10,11 +10,11 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from msgspec import Struct, field
 
-from hbcore.admin.doctor.facts import Checked, Facts, Service
+from hbcore.admin.doctor.facts import ConfigProblemFact, NodeFacts, ServiceFact
 from hbcore.model.config import SECOND, Severity
 
-CLOCK_NS = SECOND  # logs are read side by side, and rules expire by the wall clock; no lease knows it
-FIXES = {
+MAX_CLOCK_SKEW_NS = SECOND  # logs are read side by side, and rules expire by the wall clock; no lease knows it
+PROBLEM_FIXES = {
     "node-not-here": "name", "key-weak": "key",
     "authkeys-mode": "mode", "guard-impossible": "guard", "fast-needs-realtime": "realtime",
     "device-missing": "device", "device-missing-near": "device", "vip-device-missing": "device",
@@ -24,11 +24,11 @@ ALARM_FIXES = {
     "alarm-namesake": "fix-namesake", "alarm-refused": "fix-namesake", "alarm-beside": "fix-namesake",
     "alarm-last-life": "fix-last-life",
 }  # fmt: skip
-FOUND_BY_CHECK = ("alarm-device",)
-ABSENT = ("script-missing", "agent-missing", "unit-missing")
+ALARMS_COVERED_BY_CHECK = ("alarm-device",)
+MISSING_AGENT_CODES = ("script-missing", "agent-missing", "unit-missing")
 
 
-class Finding(Struct, frozen=True):
+class DoctorFinding(Struct, frozen=True):
     """About `node`. `code`: "dr-..." of words, or check's own; `fix`: "fix-..." of words, "" where the sentence
     says what to do. `text`: the sentence of check or of hbcored.
     """
@@ -41,170 +41,185 @@ class Finding(Struct, frozen=True):
     text: str = ""
 
 
-def alone(here: Facts, other: Facts | None = None) -> Iterator[Finding]:
+def diagnose_node(facts: NodeFacts, peer: NodeFacts | None = None) -> Iterator[DoctorFinding]:
     """What one node's facts show by themselves. `other`: to tell what is missing on one node only."""
-    yield from _checked(here, other)
-    yield from _reported(here, other)
-    if here.audited:
-        yield _warning(here, "audited", "audited")
-    yield from _name(here)
-    yield from _services(here)
-    for manager in here.managers:
+    yield from _diagnose_config(facts, peer)
+    yield from _diagnose_daemon(facts, peer)
+    if facts.audited:
+        yield _make_warning(facts, "audited", "audited")
+    yield from _diagnose_hostname(facts)
+    yield from _diagnose_services(facts)
+    for manager in facts.managers:
         if manager.runs:
-            yield _error(here, "manager-runs", "manager", name=manager.name)
+            yield _make_error(facts, "manager-runs", "manager", name=manager.name)
         else:
-            yield _warning(here, "manager-enabled", "manager-enabled", name=manager.name)
-    for one in here.taken:
-        yield _error(here, "port-taken", "port-taken", port=one.port, program=one.program or "?")
-    for shut in here.shut:
-        args = {"port": shut.port, "device": shut.device, "chain": shut.chain}
-        if shut.kind == "udp":
-            yield _error(here, "port-shut", "port-shut", **args)
+            yield _make_warning(facts, "manager-enabled", "manager-enabled", name=manager.name)
+    for occupied in facts.taken:
+        yield _make_error(facts, "port-taken", "port-taken", port=occupied.port, program=occupied.program or "?")
+    for blocked in facts.shut:
+        args = {"port": blocked.port, "device": blocked.device, "chain": blocked.chain}
+        if blocked.kind == "udp":
+            yield _make_error(facts, "port-shut", "port-shut", **args)
         else:
-            yield _warning(here, "channel-shut", "port-shut", **args)
-    for folder in here.folders:
-        fix = "folder" if other is None or any(f.path == folder.path for f in other.folders) else "folder-as-there"
-        yield _error(here, "folder", fix, group=folder.group, path=folder.path, other=other.node if other else "")
-    for owner in here.owners:
-        yield _warning(here, "owner", "owner", group=owner.group, path=owner.path, uid=owner.uid)
-    for what in here.unseen:
-        yield Finding(here.node, Severity.NOTE, f"dr-unseen-{what}", f"fix-unseen-{what}")
+            yield _make_warning(facts, "channel-shut", "port-shut", **args)
+    for mount_point in facts.folders:
+        fix = "folder" if peer is None or any(f.path == mount_point.path for f in peer.folders) else "folder-as-there"
+        yield _make_error(
+            facts, "folder", fix, group=mount_point.group, path=mount_point.path, other=peer.node if peer else ""
+        )
+    for owner in facts.owners:
+        yield _make_warning(facts, "owner", "owner", group=owner.group, path=owner.path, uid=owner.uid)
+    for subject in facts.unseen:
+        yield DoctorFinding(facts.node, Severity.NOTE, f"dr-unseen-{subject}", f"fix-unseen-{subject}")
 
 
-def together(here: Facts, there: Facts, offset_ns: int, unsure_ns: int) -> Iterator[Finding]:
+def diagnose_pair(local: NodeFacts, peer: NodeFacts, offset_ns: int, uncertainty_ns: int) -> Iterator[DoctorFinding]:
     """What only two nodes side by side show. `offset_ns`: its clock minus ours, give or take `unsure_ns`."""
-    if here.macs and here.macs == there.macs:
-        yield _error(here, "peer-is-self", "peer-is-self", node=here.node)
+    if local.macs and local.macs == peer.macs:
+        yield _make_error(local, "peer-is-self", "peer-is-self", node=local.node)
         return
-    if here.node == there.node:
-        macs = {"here": ", ".join(here.macs) or "?", "there": ", ".join(there.macs) or "?"}
-        yield _error(here, "namesake", "namesake", node=here.node, **macs)
-    elif here.nodes and there.node not in here.nodes:
-        yield _error(there, "stranger", "stranger", node=there.node, nodes=", ".join(here.nodes))
-    if abs(offset_ns) - unsure_ns > CLOCK_NS:
-        word = "dr-ahead" if offset_ns > 0 else "dr-behind"
+    if local.node == peer.node:
+        macs = {"here": ", ".join(local.macs) or "?", "there": ", ".join(peer.macs) or "?"}
+        yield _make_error(local, "namesake", "namesake", node=local.node, **macs)
+    elif local.nodes and peer.node not in local.nodes:
+        yield _make_error(peer, "stranger", "stranger", node=peer.node, nodes=", ".join(local.nodes))
+    if abs(offset_ns) - uncertainty_ns > MAX_CLOCK_SKEW_NS:
+        direction = "dr-ahead" if offset_ns > 0 else "dr-behind"
         seconds = f"{abs(offset_ns) / SECOND:.1f}"
-        yield _warning(there, "clock", "clock", node=there.node, other=here.node, word=word, seconds=seconds)
-    yield from _users(here, there)
-    files = list(_files(here, there))
-    yield from files
-    if any(one.code == "dr-keys" for one in files):
+        yield _make_warning(peer, "clock", "clock", node=peer.node, other=local.node, word=direction, seconds=seconds)
+    yield from _compare_users(local, peer)
+    file_findings = list(_compare_files(local, peer))
+    yield from file_findings
+    if any(item.code == "dr-keys" for item in file_findings):
         return  # no heartbeat of the other node can be read then
-    for one, other in ((here, there), (there, here)):
-        for ping in one.pings:
+    for item, other in ((local, peer), (peer, local)):
+        for ping in item.pings:
             if ping in other.addresses:
-                yield _error(one, "ping-member", "ping-member", ping=ping, node=other.node)
-        if one.daemon and other.daemon:
-            for link in one.links:
+                yield _make_error(item, "ping-member", "ping-member", ping=ping, node=other.node)
+        if item.daemon and other.daemon:
+            for link in item.links:
                 if link.state in ("down", "one-way"):
-                    yield _error(one, "link", "link", link=link.name, state=link.state, other=other.node)
+                    yield _make_error(item, "link", "link", link=link.name, state=link.state, other=other.node)
 
 
-def sorted_findings(findings: Iterable[Finding]) -> list[Finding]:
+def sort_findings(findings: Iterable[DoctorFinding]) -> list[DoctorFinding]:
     """The worst first; what two looks found alike once."""
-    order = list(Severity)
-    seen: dict[tuple[object, ...], Finding] = {}
-    for one in findings:
-        seen.setdefault((one.node, one.code, one.text, tuple(one.args.items())), one)
-    return sorted(seen.values(), key=lambda one: order.index(one.severity))
+    severities = list(Severity)
+    unique: dict[tuple[object, ...], DoctorFinding] = {}
+    for finding in findings:
+        unique.setdefault((finding.node, finding.code, finding.text, tuple(finding.args.items())), finding)
+    return sorted(unique.values(), key=lambda finding: severities.index(finding.severity))
 
 
-def wrong(findings: Iterable[Finding]) -> bool:
-    return any(one.severity is not Severity.NOTE for one in findings)
+def has_problems(findings: Iterable[DoctorFinding]) -> bool:
+    return any(finding.severity is not Severity.NOTE for finding in findings)
 
 
-def _checked(here: Facts, other: Facts | None) -> Iterator[Finding]:
-    for one in here.problems:
-        fix = FIXES.get(one.code, "place")
-        if other is not None and one.code.startswith(ABSENT) and not _lacks(other, one):
+def _diagnose_config(facts: NodeFacts, peer: NodeFacts | None) -> Iterator[DoctorFinding]:
+    for problem in facts.problems:
+        fix = PROBLEM_FIXES.get(problem.code, "place")
+        if peer is not None and problem.code.startswith(MISSING_AGENT_CODES) and not _lacks_same_agent(peer, problem):
             fix = "as-there"
         args = {
-            "config": here.config,
-            "place": one.place,
-            "kind": one.kind,
-            "node": here.node,
-            "other": other.node if other else "",
+            "config": facts.config,
+            "place": problem.place,
+            "kind": problem.kind,
+            "node": facts.node,
+            "other": peer.node if peer else "",
         }
-        yield Finding(here.node, Severity(one.severity), one.code, f"fix-{fix}", args, f"{one.place}: {one.text}")
+        yield DoctorFinding(
+            facts.node, Severity(problem.severity), problem.code, f"fix-{fix}", args, f"{problem.place}: {problem.text}"
+        )
 
 
-def _reported(here: Facts, other: Facts | None) -> Iterator[Finding]:
+def _diagnose_daemon(facts: NodeFacts, peer: NodeFacts | None) -> Iterator[DoctorFinding]:
     """What hbcored itself says is wrong, and whether there is one."""
-    if not here.daemon:
-        severity = Severity.ERROR if other is not None and other.daemon else Severity.NOTE
-        yield Finding(here.node, severity, "dr-off", "fix-off")
-    elif not here.at_boot:
-        yield _warning(here, "not-at-boot", "not-at-boot")
-    for alarm in here.alarms:
-        if alarm.code not in FOUND_BY_CHECK:
+    if not facts.daemon:
+        severity = Severity.ERROR if peer is not None and peer.daemon else Severity.NOTE
+        yield DoctorFinding(facts.node, severity, "dr-off", "fix-off")
+    elif not facts.at_boot:
+        yield _make_warning(facts, "not-at-boot", "not-at-boot")
+    for alarm in facts.alarms:
+        if alarm.code not in ALARMS_COVERED_BY_CHECK:
             severity = Severity.ERROR if alarm.severity == "critical" else Severity.WARNING
-            yield Finding(here.node, severity, alarm.code, ALARM_FIXES.get(alarm.code, ""), text=alarm.text)
-    for one in here.down:
-        yield _error(here, "down", "down", group=one.group, why=one.why)
+            yield DoctorFinding(facts.node, severity, alarm.code, ALARM_FIXES.get(alarm.code, ""), text=alarm.text)
+    for down_group in facts.down:
+        yield _make_error(facts, "down", "down", group=down_group.group, why=down_group.why)
 
 
-def _files(here: Facts, there: Facts) -> Iterator[Finding]:
+def _compare_files(local: NodeFacts, peer: NodeFacts) -> Iterator[DoctorFinding]:
     """Where both run, hbcored has compared what the files mean."""
-    if any(alarm.code == "alarm-config" for alarm in (*here.alarms, *there.alarms)):
+    if any(alarm.code == "alarm-config" for alarm in (*local.alarms, *peer.alarms)):
         return
-    others = {file.name: file.digest for file in there.files}
-    for name, digest in ((file.name, file.digest) for file in here.files):
-        if others and others.get(name) != digest:
-            known = {"name": name, "node": here.node}
-            keys = name == "authkeys"
-            yield _error(there, "keys", "keys", **known) if keys else _warning(there, "files", "files", **known)
+    peer_digests = {file.name: file.digest for file in peer.files}
+    for name, digest in ((file.name, file.digest) for file in local.files):
+        if peer_digests and peer_digests.get(name) != digest:
+            args = {"name": name, "node": local.node}
+            is_authkeys = name == "authkeys"
+            yield (
+                _make_error(peer, "keys", "keys", **args)
+                if is_authkeys
+                else _make_warning(peer, "files", "files", **args)
+            )
 
 
-def _lacks(other: Facts, one: Checked) -> bool:
-    return any(p.code.startswith(ABSENT) and p.kind == one.kind for p in other.problems)
+def _lacks_same_agent(peer: NodeFacts, problem: ConfigProblemFact) -> bool:
+    return any(p.code.startswith(MISSING_AGENT_CODES) and p.kind == problem.kind for p in peer.problems)
 
 
-def _name(here: Facts) -> Iterator[Finding]:
-    if here.uname.lower() != here.node:
-        yield _warning(here, "name", "uname", node=here.node, uname=here.uname)
-    if here.uname.lower().partition(".")[0] == "localhost":
+def _diagnose_hostname(facts: NodeFacts) -> Iterator[DoctorFinding]:
+    if facts.uname.lower() != facts.node:
+        yield _make_warning(facts, "name", "uname", node=facts.node, uname=facts.uname)
+    if facts.uname.lower().partition(".")[0] == "localhost":
         return  # it needs a name first, which check says
-    if not here.resolved:
-        yield _warning(here, "unresolved", "hosts", node=here.node, address=_address(here))
-    elif all(ip.startswith("127.") or ip == "::1" for ip in here.resolved):
-        yield _warning(here, "loopback", "hosts", node=here.node, ip=here.resolved[0], address=_address(here))
+    if not facts.resolved:
+        yield _make_warning(facts, "unresolved", "hosts", node=facts.node, address=_pick_routable_address(facts))
+    elif all(ip.startswith("127.") or ip == "::1" for ip in facts.resolved):
+        yield _make_warning(
+            facts, "loopback", "hosts", node=facts.node, ip=facts.resolved[0], address=_pick_routable_address(facts)
+        )
 
 
-def _address(here: Facts) -> str:
+def _pick_routable_address(facts: NodeFacts) -> str:
     """One that others can reach."""
-    alone = ("127.", "fe80:", "::1")
-    return next((ip for ip in here.addresses if not ip.startswith(alone)), "ADDRESS")
+    unroutable_prefixes = ("127.", "fe80:", "::1")
+    return next((ip for ip in facts.addresses if not ip.startswith(unroutable_prefixes)), "ADDRESS")
 
 
-def _services(here: Facts) -> Iterator[Finding]:
-    for one in here.services:
-        args = {"unit": one.unit, "group": one.group, "resource": one.resource}
-        runs = one.runs and one.group not in here.held
-        if one.enabled:
-            code, fix = ("enabled-runs", "disable-now") if runs else ("enabled", "disable")
-            yield _error(here, code, fix if _is_unit(one) else "rc", **args)
-        elif runs:
-            yield _error(here, "runs" if here.daemon else "runs-before", "stop" if _is_unit(one) else "kill", **args)
+def _diagnose_services(facts: NodeFacts) -> Iterator[DoctorFinding]:
+    for service in facts.services:
+        args = {"unit": service.unit, "group": service.group, "resource": service.resource}
+        runs_unmanaged = service.runs and service.group not in facts.held
+        if service.enabled:
+            code, fix = ("enabled-runs", "disable-now") if runs_unmanaged else ("enabled", "disable")
+            yield _make_error(facts, code, fix if _is_systemd_unit(service) else "rc", **args)
+        elif runs_unmanaged:
+            yield _make_error(
+                facts,
+                "runs" if facts.daemon else "runs-before",
+                "stop" if _is_systemd_unit(service) else "kill",
+                **args,
+            )
 
 
-def _is_unit(one: Service) -> bool:
-    return "." in one.unit
+def _is_systemd_unit(service: ServiceFact) -> bool:
+    return "." in service.unit
 
 
-def _users(here: Facts, there: Facts) -> Iterator[Finding]:
-    others = {user.name: user for user in there.users}
-    for user in here.users:
-        other = others.get(user.name)
-        if other is not None and (user.uid, user.gid) != (other.uid, other.gid):
-            yield _error(
-                there, "user", "user", user=user.name, node=here.node, other=there.node,
-                uid=user.uid, gid=user.gid, other_uid=other.uid, other_gid=other.gid,
+def _compare_users(local: NodeFacts, peer: NodeFacts) -> Iterator[DoctorFinding]:
+    peer_users = {user.name: user for user in peer.users}
+    for user in local.users:
+        peer_user = peer_users.get(user.name)
+        if peer_user is not None and (user.uid, user.gid) != (peer_user.uid, peer_user.gid):
+            yield _make_error(
+                peer, "user", "user", user=user.name, node=local.node, other=peer.node,
+                uid=user.uid, gid=user.gid, other_uid=peer_user.uid, other_gid=peer_user.gid,
             )  # fmt: skip
 
 
-def _error(about: Facts, code: str, fix: str, **args: object) -> Finding:
-    return Finding(about.node, Severity.ERROR, f"dr-{code}", f"fix-{fix}", args)
+def _make_error(facts: NodeFacts, code: str, fix: str, **args: object) -> DoctorFinding:
+    return DoctorFinding(facts.node, Severity.ERROR, f"dr-{code}", f"fix-{fix}", args)
 
 
-def _warning(about: Facts, code: str, fix: str, **args: object) -> Finding:
-    return Finding(about.node, Severity.WARNING, f"dr-{code}", f"fix-{fix}", args)
+def _make_warning(facts: NodeFacts, code: str, fix: str, **args: object) -> DoctorFinding:
+    return DoctorFinding(facts.node, Severity.WARNING, f"dr-{code}", f"fix-{fix}", args)

@@ -8,79 +8,91 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from hbcore.admin.explain import two_node
-from hbcore.admin.explain.model import HEAVY, LIGHT, Fault, View, hole
-from hbcore.admin.explain.monitoring import Said
+from hbcore.admin.explain.model import HEAVY_KINDS, LIGHT_KINDS, ClusterDescription, FaultExplanation, describe_gap
+from hbcore.admin.explain.monitoring import MessageSpec
 from hbcore.config.syntax.values import format_time
 from hbcore.model.config import SECOND
 from hbcore.model.timing import WATCHDOG_NS, WATCHDOG_RESET_NS, address_lifetime_s
 
 
-def _power(view: View) -> Fault:
-    deadtime_ns = view.lease.deadtime_ns
-    here = view.of("m-light", "gated", "bare", after=view.deadtime)
-    here += view.of("m-light", "open", after=format_time(deadtime_ns + address_lifetime_s(view.lease) * SECOND))
-    here += view.of("x-fenced", "fenced", grace=view.grace)
-    here += view.of("m-watched", "watched", after=format_time(deadtime_ns + view.lease.grace_ns + WATCHDOG_RESET_NS))
-    here += view.of("m-waits", *HEAVY)
-    return Fault("when-power", (*here, *two_node.waiting(view), *two_node.back(view)))
-
-
-def _frozen(view: View) -> Fault:
-    silent = format_time(view.lease.lease_ns + view.lease.token_ns)
-    here = view.of("m-silenced", "gated", silent=silent)
-    here += view.of("m-expires", "open", valid=f"{address_lifetime_s(view.lease)} s")
-    return Fault("when-frozen", (("m-as-power", {}), *here))
-
-
-def _minority(view: View) -> Fault:
-    here = view.of("m-minority-light", *LIGHT, "bare", lease=format_time(view.lease.lease_ns), majority=view.majority)
-    here += view.of(
-        "m-minority-watched", "watched", grace=view.grace, watchdog=format_time(WATCHDOG_NS), majority=view.majority
+def _explain_power_loss(cluster: ClusterDescription) -> FaultExplanation:
+    deadtime_ns = cluster.lease.deadtime_ns
+    behavior = cluster.describe_groups("m-light", "gated", "bare", after=cluster.deadtime)
+    behavior += cluster.describe_groups(
+        "m-light", "open", after=format_time(deadtime_ns + address_lifetime_s(cluster.lease) * SECOND)
     )
-    here += view.of("m-minority-heavy", *HEAVY, "fenced")
-    return Fault("when-minority", tuple(here))
+    behavior += cluster.describe_groups("x-fenced", "fenced", grace=cluster.grace)
+    behavior += cluster.describe_groups(
+        "m-watched", "watched", after=format_time(deadtime_ns + cluster.lease.grace_ns + WATCHDOG_RESET_NS)
+    )
+    behavior += cluster.describe_groups("m-waits", *HEAVY_KINDS)
+    return FaultExplanation(
+        "when-power", (*behavior, *two_node.describe_delayed_takeovers(cluster), *two_node.describe_failback(cluster))
+    )
 
 
-def _parted(view: View) -> Fault:
-    even: list[Said] = [("m-even", {})] if len(view.config.nodes) % 2 == 0 else []
-    return Fault("when-parted", (("m-parted", {"majority": view.majority}), *even))
+def _explain_freeze(cluster: ClusterDescription) -> FaultExplanation:
+    silenced_after = format_time(cluster.lease.lease_ns + cluster.lease.token_ns)
+    behavior = cluster.describe_groups("m-silenced", "gated", silent=silenced_after)
+    behavior += cluster.describe_groups("m-expires", "open", valid=f"{address_lifetime_s(cluster.lease)} s")
+    return FaultExplanation("when-frozen", (("m-as-power", {}), *behavior))
 
 
-def _witness(view: View) -> Fault | None:
-    if not view.config.witnesses:
+def _explain_minority(cluster: ClusterDescription) -> FaultExplanation:
+    behavior = cluster.describe_groups(
+        "m-minority-light", *LIGHT_KINDS, "bare", lease=format_time(cluster.lease.lease_ns), majority=cluster.majority
+    )
+    behavior += cluster.describe_groups(
+        "m-minority-watched",
+        "watched",
+        grace=cluster.grace,
+        watchdog=format_time(WATCHDOG_NS),
+        majority=cluster.majority,
+    )
+    behavior += cluster.describe_groups("m-minority-heavy", *HEAVY_KINDS, "fenced")
+    return FaultExplanation("when-minority", tuple(behavior))
+
+
+def _explain_partition(cluster: ClusterDescription) -> FaultExplanation:
+    even_split: list[MessageSpec] = [("m-even", {})] if len(cluster.config.nodes) % 2 == 0 else []
+    return FaultExplanation("when-parted", (("m-parted", {"majority": cluster.majority}), *even_split))
+
+
+def _explain_witness_loss(cluster: ClusterDescription) -> FaultExplanation | None:
+    if not cluster.config.witnesses:
         return None
-    left = view.spare - 1
-    return Fault("when-witness", (("m-witness" if left else "m-witness-last", {"left": left}),))
+    remaining = cluster.tolerated_failures - 1
+    return FaultExplanation("when-witness", (("m-witness" if remaining else "m-witness-last", {"left": remaining}),))
 
 
-def _card(view: View) -> Fault:
-    here: Said = ("m-card", {"ping": view.ping}) if view.config.pings else ("m-card-gateway", {})
-    return Fault("when-card", (here,))
+def _explain_interface_failure(cluster: ClusterDescription) -> FaultExplanation:
+    behavior: MessageSpec = ("m-card", {"ping": cluster.ping_nodes}) if cluster.config.pings else ("m-card-gateway", {})
+    return FaultExplanation("when-card", (behavior,))
 
 
-def _paused(view: View) -> Fault:
-    groups = view.groups(*LIGHT, "bare", "watched")
-    return Fault("when-paused", (("m-as-power", {}),), holes=(hole("H5", groups),) if groups else ())
+def _explain_pause(cluster: ClusterDescription) -> FaultExplanation:
+    groups = cluster.format_groups(*LIGHT_KINDS, "bare", "watched")
+    return FaultExplanation("when-paused", (("m-as-power", {}),), gaps=(describe_gap("H5", groups),) if groups else ())
 
 
-def _boot(view: View) -> Fault:
-    return Fault("when-boots", (("m-boot", {"majority": view.majority, "deadtime": view.deadtime}),))
+def _explain_boot(cluster: ClusterDescription) -> FaultExplanation:
+    return FaultExplanation("when-boots", (("m-boot", {"majority": cluster.majority, "deadtime": cluster.deadtime}),))
 
 
-ANSWERS: tuple[Callable[[View], Fault | None], ...] = (
-    _power,
-    _frozen,
-    two_node.process,
-    _paused,
-    _minority,
-    _parted,
-    _witness,
-    two_node.one_link,
-    _card,
-    two_node.idle,
-    _boot,
-    two_node.leave,
-    two_node.service,
-    two_node.start,
-    two_node.stop,
+EXPLAINERS: tuple[Callable[[ClusterDescription], FaultExplanation | None], ...] = (
+    _explain_power_loss,
+    _explain_freeze,
+    two_node.explain_process_failure,
+    _explain_pause,
+    _explain_minority,
+    _explain_partition,
+    _explain_witness_loss,
+    two_node.explain_one_link_down,
+    _explain_interface_failure,
+    two_node.explain_idle_node_failure,
+    _explain_boot,
+    two_node.explain_shutdown,
+    two_node.explain_service_failure,
+    two_node.explain_start_failure,
+    two_node.explain_stop_failure,
 )

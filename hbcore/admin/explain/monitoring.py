@@ -12,44 +12,55 @@ from hbcore.config.syntax.values import format_time
 from hbcore.messages import format_message
 from hbcore.model.config import DEFAULT_RESOURCE_POLICY, GroupDef, OnFail, ResourcePolicy
 
-Said = tuple[str, Mapping[str, object]]  # a code of words with its arguments
+MessageSpec = tuple[str, Mapping[str, object]]  # a code of words with its arguments
 
 
-def failing(groups: Sequence[GroupDef]) -> list[Said]:
+def describe_failure_handling(groups: Sequence[GroupDef]) -> list[MessageSpec]:
     """What follows when a service dies."""
-    return [_failing(care, who) for care, who in _alike(groups, _fate)]
+    return [_describe_failure_policy(policy, names) for policy, names in _group_by_policy(groups, _get_failure_key)]
 
 
-def _fate(care: ResourcePolicy) -> Hashable:
-    if not care.monitor_ns:
+def _get_failure_key(policy: ResourcePolicy) -> Hashable:
+    if not policy.monitor_ns:
         return ()
-    return care.monitor_ns, care.on_fail, (care.restarts, care.forget_ns) if care.on_fail is OnFail.RESTART else ()
+    return (
+        policy.monitor_ns,
+        policy.on_fail,
+        (policy.restarts, policy.forget_ns) if policy.on_fail is OnFail.RESTART else (),
+    )
 
 
-def _failing(care: ResourcePolicy, who: str) -> Said:
+def _describe_failure_policy(policy: ResourcePolicy, names: str) -> MessageSpec:
     args = {
-        "who": who,
-        "every": format_time(care.monitor_ns),
-        "restarts": care.restarts,
-        "forget": format_time(care.forget_ns),
+        "who": names,
+        "every": format_time(policy.monitor_ns),
+        "restarts": policy.restarts,
+        "forget": format_time(policy.forget_ns),
     }
-    if not care.monitor_ns:
+    if not policy.monitor_ns:
         return "x-service-never", args
-    if care.on_fail is OnFail.IGNORE:
+    if policy.on_fail is OnFail.IGNORE:
         return "x-service-ignore", args
-    if care.on_fail is OnFail.MOVE or not care.restarts:
+    if policy.on_fail is OnFail.MOVE or not policy.restarts:
         return "x-service-move", args
     return "x-service", args
 
 
-def hanging(code: str, groups: Sequence[GroupDef], limit: Callable[[ResourcePolicy], int]) -> list[Said]:
+def describe_timeouts(
+    code: str, groups: Sequence[GroupDef], get_timeout_ns: Callable[[ResourcePolicy], int]
+) -> list[MessageSpec]:
     """When an operation that does not end has failed. `limit`: nanoseconds."""
-    return [(code, {"who": who, "limit": format_time(limit(care))}) for care, who in _alike(groups, limit)]
+    return [
+        (code, {"who": names, "limit": format_time(get_timeout_ns(policy))})
+        for policy, names in _group_by_policy(groups, get_timeout_ns)
+    ]
 
 
-def _alike(groups: Sequence[GroupDef], by: Callable[[ResourcePolicy], Hashable]) -> list[tuple[ResourcePolicy, str]]:
+def _group_by_policy(
+    groups: Sequence[GroupDef], key: Callable[[ResourcePolicy], Hashable]
+) -> list[tuple[ResourcePolicy, str]]:
     """For each group of resources with equal settings one of them, and the names of all, "" for every one."""
-    found: dict[Hashable, tuple[ResourcePolicy, list[str]]] = {}
+    buckets: dict[Hashable, tuple[ResourcePolicy, list[str]]] = {}
     for group in groups:
         for resource in (r for r in group.resources if r.address is None):
             name = (
@@ -57,24 +68,28 @@ def _alike(groups: Sequence[GroupDef], by: Callable[[ResourcePolicy], Hashable])
                 if len(groups) == 1
                 else format_message("explain-of", resource=resource.name, group=group.name)
             )
-            found.setdefault(by(resource.policy), (resource.policy, []))[1].append(name)
-    if len(found) == 1:
-        return [(care, "") for care, _ in found.values()]
-    return [(care, format_message("explain-who", names=", ".join(names))) for care, names in found.values()]
+            buckets.setdefault(key(resource.policy), (resource.policy, []))[1].append(name)
+    if len(buckets) == 1:
+        return [(policy, "") for policy, _ in buckets.values()]
+    return [(policy, format_message("explain-who", names=", ".join(names))) for policy, names in buckets.values()]
 
 
-def own(group: GroupDef) -> Iterator[tuple[str, str]]:
+def list_custom_settings(group: GroupDef) -> Iterator[tuple[str, str]]:
     """A resource, and what hbcore.yaml changes for it, with the defaults in brackets."""
     for resource in group.resources:
-        listed = [f"{name} {mine} ({ours})" for name, mine, ours in _fields(resource.policy) if mine != ours]
-        if listed:
-            yield resource.name, ", ".join(listed)
+        changes = [
+            f"{name} {value} ({default})"
+            for name, value, default in _list_settings(resource.policy)
+            if value != default
+        ]
+        if changes:
+            yield resource.name, ", ".join(changes)
 
 
-def _fields(care: ResourcePolicy) -> Iterator[tuple[str, str, str]]:
+def _list_settings(policy: ResourcePolicy) -> Iterator[tuple[str, str, str]]:
     """By hbcore.yaml's names."""
     for name in ("monitor", "start", "stop", "status", "forget"):
-        mine, ours = getattr(care, f"{name}_ns"), getattr(DEFAULT_RESOURCE_POLICY, f"{name}_ns")
-        yield name, format_time(mine) if mine else "never", format_time(ours)
-    yield "restarts", str(care.restarts), str(DEFAULT_RESOURCE_POLICY.restarts)
-    yield "on_fail", str(care.on_fail), str(DEFAULT_RESOURCE_POLICY.on_fail)
+        value_ns, default_ns = getattr(policy, f"{name}_ns"), getattr(DEFAULT_RESOURCE_POLICY, f"{name}_ns")
+        yield name, format_time(value_ns) if value_ns else "never", format_time(default_ns)
+    yield "restarts", str(policy.restarts), str(DEFAULT_RESOURCE_POLICY.restarts)
+    yield "on_fail", str(policy.on_fail), str(DEFAULT_RESOURCE_POLICY.on_fail)

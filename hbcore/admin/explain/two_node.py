@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from hbcore.admin.explain import monitoring
-from hbcore.admin.explain.model import HEAVY, LIGHT, Fault, View, hole
-from hbcore.admin.explain.monitoring import Said
+from hbcore.admin.explain.model import HEAVY_KINDS, LIGHT_KINDS, ClusterDescription, FaultExplanation, describe_gap
+from hbcore.admin.explain.monitoring import MessageSpec
 from hbcore.config.syntax.values import format_time
 from hbcore.engine.groups.lifecycle import STOP_RETRIES
 from hbcore.engine.policy.fencing import FENCE_DELAY_NS
@@ -19,159 +19,186 @@ from hbcore.model.config import MANUAL_TAKEOVER, SECOND
 from hbcore.model.timing import DAEMON_GRACE_NS, address_lifetime_s
 
 
-def _twice(view: View) -> list[Said]:
+def _describe_split_brain_gap(cluster: ClusterDescription) -> list[MessageSpec]:
     """H1, of groups that must not run twice and of those that no address tells of."""
-    groups = view.groups(*HEAVY, "bare")
-    return [hole("H1", groups)] if groups else []
+    groups = cluster.format_groups(*HEAVY_KINDS, "bare")
+    return [describe_gap("H1", groups)] if groups else []
 
 
-def _presumed(view: View, code: str, control: str = "") -> list[Said]:
+def _describe_unfenced_gap(cluster: ClusterDescription, code: str, ping_nodes: str = "") -> list[MessageSpec]:
     """A hole of all groups but those whose machine is switched off first."""
-    groups = view.groups(*LIGHT, *HEAVY, "bare")
-    if groups and view.groups("fenced"):
-        return [hole(code, groups, control=control)]
-    return [] if view.groups("fenced") else [hole(code, control=control)]
+    groups = cluster.format_groups(*LIGHT_KINDS, *HEAVY_KINDS, "bare")
+    if groups and cluster.format_groups("fenced"):
+        return [describe_gap(code, groups, control=ping_nodes)]
+    return [] if cluster.format_groups("fenced") else [describe_gap(code, control=ping_nodes)]
 
 
-def _power(view: View) -> Fault:
-    times = {"takeover": view.takeover, "deadtime": view.deadtime}
-    here = view.of("x-power-light", *LIGHT, **times) + view.of(
-        "x-power-heavy", "heavy", takeover=view.unfenced_takeover
+def _explain_power_loss(cluster: ClusterDescription) -> FaultExplanation:
+    times = {"takeover": cluster.takeover_delay, "deadtime": cluster.deadtime}
+    behavior = cluster.describe_groups("x-power-light", *LIGHT_KINDS, **times) + cluster.describe_groups(
+        "x-power-heavy", "heavy", takeover=cluster.unfenced_takeover_delay
     )
-    here += view.of("x-power-bare", "bare", **times)
-    here += view.of("x-power-bare", "heavy-bare", takeover=view.unfenced_takeover)
-    here += view.of("x-fenced", "fenced", grace=view.grace)
-    here += waiting(view)
-    if view.config.pings:
-        here.append(("x-power-ping", {**times, "ping": view.ping}))
-    here += back(view)
-    heartbeat: list[Said] = [("hb-power", {"deadtime": format_time(view.hb_deadtime_ns)})]
-    if "auto_failback" in view.left_out:
-        heartbeat.append(("hb-power-legacy", {}))
-    return Fault("when-power", tuple(here), tuple(heartbeat))
+    behavior += cluster.describe_groups("x-power-bare", "bare", **times)
+    behavior += cluster.describe_groups("x-power-bare", "heavy-bare", takeover=cluster.unfenced_takeover_delay)
+    behavior += cluster.describe_groups("x-fenced", "fenced", grace=cluster.grace)
+    behavior += describe_delayed_takeovers(cluster)
+    if cluster.config.pings:
+        behavior.append(("x-power-ping", {**times, "ping": cluster.ping_nodes}))
+    behavior += describe_failback(cluster)
+    hb_behavior: list[MessageSpec] = [("hb-power", {"deadtime": format_time(cluster.hb_deadtime_ns)})]
+    if "auto_failback" in cluster.defaulted_options:
+        hb_behavior.append(("hb-power-legacy", {}))
+    return FaultExplanation("when-power", tuple(behavior), tuple(hb_behavior))
 
 
-def waiting(view: View) -> list[Said]:
+def describe_delayed_takeovers(cluster: ClusterDescription) -> list[MessageSpec]:
     """The groups that are not taken over at once."""
     return [
         ("x-power-by-order" if group.takeover_delay_ns == MANUAL_TAKEOVER else "x-power-later",
          {"group": group.name, "after": format_time(group.takeover_delay_ns)})
-        for group in view.config.groups if group.takeover_delay_ns
+        for group in cluster.config.groups if group.takeover_delay_ns
     ]  # fmt: skip
 
 
-def back(view: View) -> list[Said]:
+def describe_failback(cluster: ClusterDescription) -> list[MessageSpec]:
     """What happens when the node returns."""
-    config = view.config
-    said: list[Said] = [
-        ("x-back-on" if config.auto_failback else "x-back-off", {"well": format_time(2 * view.lease.deadtime_ns)})
+    config = cluster.config
+    messages: list[MessageSpec] = [
+        ("x-back-on" if config.auto_failback else "x-back-off", {"well": format_time(2 * cluster.lease.deadtime_ns)})
     ]
     if exceptions := [group.name for group in config.groups if config.has_auto_failback(group) != config.auto_failback]:
-        said.append(("x-back-manual" if config.auto_failback else "x-back-auto", {"groups": ", ".join(exceptions)}))
-    return said
+        messages.append(("x-back-manual" if config.auto_failback else "x-back-auto", {"groups": ", ".join(exceptions)}))
+    return messages
 
 
-def _frozen(view: View) -> Fault:
-    silent = format_time(view.lease.lease_ns + view.lease.token_ns)
-    here = view.of("x-frozen-gated", "gated", silent=silent, takeover=view.takeover)
-    here += view.of("x-frozen-open", "open", valid=f"{address_lifetime_s(view.lease)} s")
-    here += view.of("x-frozen-bare", "bare") + view.of("x-frozen-heavy", *HEAVY)
-    here += view.of("x-fenced", "fenced", grace=view.grace)
-    heavy, unguarded = view.groups(*HEAVY), view.groups("open")
-    holes = [hole("H4", heavy)] if heavy else []
+def _explain_freeze(cluster: ClusterDescription) -> FaultExplanation:
+    silenced_after = format_time(cluster.lease.lease_ns + cluster.lease.token_ns)
+    behavior = cluster.describe_groups(
+        "x-frozen-gated", "gated", silent=silenced_after, takeover=cluster.takeover_delay
+    )
+    behavior += cluster.describe_groups("x-frozen-open", "open", valid=f"{address_lifetime_s(cluster.lease)} s")
+    behavior += cluster.describe_groups("x-frozen-bare", "bare") + cluster.describe_groups(
+        "x-frozen-heavy", *HEAVY_KINDS
+    )
+    behavior += cluster.describe_groups("x-fenced", "fenced", grace=cluster.grace)
+    heavy, unguarded = cluster.format_groups(*HEAVY_KINDS), cluster.format_groups("open")
+    gaps = [describe_gap("H4", heavy)] if heavy else []
     if unguarded:
-        holes.append(hole("H6", unguarded, error="guard: off", seconds=address_lifetime_s(view.lease)))
-    return Fault(
-        "when-frozen", tuple(here), (("hb-frozen", {"deadtime": format_time(view.hb_deadtime_ns)}),), tuple(holes)
+        gaps.append(describe_gap("H6", unguarded, error="guard: off", seconds=address_lifetime_s(cluster.lease)))
+    return FaultExplanation(
+        "when-frozen", tuple(behavior), (("hb-frozen", {"deadtime": format_time(cluster.hb_deadtime_ns)}),), tuple(gaps)
     )
 
 
-def process(view: View) -> Fault:
-    return Fault("when-process", (("x-process", {"hung": format_time(DAEMON_GRACE_NS)}),), (("hb-process", {}),))
+def explain_process_failure(cluster: ClusterDescription) -> FaultExplanation:
+    return FaultExplanation(
+        "when-process", (("x-process", {"hung": format_time(DAEMON_GRACE_NS)}),), (("hb-process", {}),)
+    )
 
 
-def _paused(view: View) -> Fault:
-    heartbeat = (("hb-frozen", {"deadtime": format_time(view.hb_deadtime_ns)}),)
-    return Fault("when-paused", (("x-paused", {}),), heartbeat, (*_presumed(view, "H5"), *_twice(view)))
+def _explain_pause(cluster: ClusterDescription) -> FaultExplanation:
+    hb_behavior = (("hb-frozen", {"deadtime": format_time(cluster.hb_deadtime_ns)}),)
+    return FaultExplanation(
+        "when-paused",
+        (("x-paused", {}),),
+        hb_behavior,
+        (*_describe_unfenced_gap(cluster, "H5"), *_describe_split_brain_gap(cluster)),
+    )
 
 
-def one_link(view: View) -> Fault:
-    links = view.config.links
+def explain_one_link_down(cluster: ClusterDescription) -> FaultExplanation:
+    links = cluster.config.links
     if len({(link.device, link.media) for link in links}) == 1:
-        return Fault("when-one-link", (("x-one-path", {"link": links[0].name}),), (("hb-same", {}),))
-    return Fault("when-one-link", (("x-one-link", {"deadtime": view.deadtime}),), (("hb-same", {}),))
+        return FaultExplanation("when-one-link", (("x-one-path", {"link": links[0].name}),), (("hb-same", {}),))
+    return FaultExplanation("when-one-link", (("x-one-link", {"deadtime": cluster.deadtime}),), (("hb-same", {}),))
 
 
-def _all_links(view: View) -> Fault:
-    here = view.of("x-cut-veto", *LIGHT) + view.of("x-cut-heavy", "heavy")
-    here += view.of("x-cut-block", "bare", "heavy-bare") + view.of("x-fenced", "fenced", grace=view.grace)
-    here += view.of("x-fenced-both", "fenced", behind=format_time(FENCE_DELAY_NS))
-    times = {"lease": format_time(view.lease.lease_ns), "deadtime": view.deadtime, "takeover": view.takeover}
-    here.append(
-        ("x-cut-ping", times | {"ping": view.ping, "grace": view.grace}) if view.config.pings else ("x-cut-gateway", {})
+def _explain_all_links_down(cluster: ClusterDescription) -> FaultExplanation:
+    behavior = cluster.describe_groups("x-cut-veto", *LIGHT_KINDS) + cluster.describe_groups("x-cut-heavy", "heavy")
+    behavior += cluster.describe_groups("x-cut-block", "bare", "heavy-bare") + cluster.describe_groups(
+        "x-fenced", "fenced", grace=cluster.grace
     )
-    cut = _presumed(view, "H2", control=view.ping) if view.config.pings else _presumed(view, "H3")
-    holes = [*cut, *_twice(view)]
-    restart = format_time(view.hb_deadtime_ns + SECOND)  # it sleeps so long, that the other may notice
-    heartbeat = ("hb-cut", {"deadtime": format_time(view.hb_deadtime_ns), "restart": restart})
-    return Fault("when-all-links", tuple(here), (heartbeat,), tuple(holes))
+    behavior += cluster.describe_groups("x-fenced-both", "fenced", behind=format_time(FENCE_DELAY_NS))
+    times = {
+        "lease": format_time(cluster.lease.lease_ns),
+        "deadtime": cluster.deadtime,
+        "takeover": cluster.takeover_delay,
+    }
+    behavior.append(
+        ("x-cut-ping", times | {"ping": cluster.ping_nodes, "grace": cluster.grace})
+        if cluster.config.pings
+        else ("x-cut-gateway", {})
+    )
+    partition_gaps = (
+        _describe_unfenced_gap(cluster, "H2", ping_nodes=cluster.ping_nodes)
+        if cluster.config.pings
+        else _describe_unfenced_gap(cluster, "H3")
+    )
+    gaps = [*partition_gaps, *_describe_split_brain_gap(cluster)]
+    restart = format_time(cluster.hb_deadtime_ns + SECOND)  # it sleeps so long, that the other may notice
+    hb_behavior = ("hb-cut", {"deadtime": format_time(cluster.hb_deadtime_ns), "restart": restart})
+    return FaultExplanation("when-all-links", tuple(behavior), (hb_behavior,), tuple(gaps))
 
 
-def _card(view: View) -> Fault | None:
+def _explain_interface_failure(cluster: ClusterDescription) -> FaultExplanation | None:
     """Where heartbeats and addresses may have different devices."""
-    devices = {a.device for g in view.config.groups for a in g.addresses}
-    if not devices or {link.device for link in view.config.links} == devices:
+    devices = {a.device for g in cluster.config.groups for a in g.addresses}
+    if not devices or {link.device for link in cluster.config.links} == devices:
         return None
-    ping = {"ping": view.ping, "deadtime": view.deadtime, "grace": view.grace}
-    here: Said = ("x-card-ping", ping) if view.config.pings else ("x-card-gateway", ping)
-    if not (view.ipfail and view.config.pings):
-        return Fault("when-card", (here,), (("hb-card", {}),))
-    deadping = format_time(view.hb_deadtime_ns if "deadping" in view.left_out else view.config.timing.deadping_ns)
-    damping = format_time(2 * view.hb_keepalive_ns)
-    return Fault("when-card", (here,), (("hb-card-ipfail", {"deadping": deadping, "damping": damping}),))
+    args = {"ping": cluster.ping_nodes, "deadtime": cluster.deadtime, "grace": cluster.grace}
+    behavior: MessageSpec = ("x-card-ping", args) if cluster.config.pings else ("x-card-gateway", args)
+    if not (cluster.uses_ipfail and cluster.config.pings):
+        return FaultExplanation("when-card", (behavior,), (("hb-card", {}),))
+    deadping = format_time(
+        cluster.hb_deadtime_ns if "deadping" in cluster.defaulted_options else cluster.config.timing.deadping_ns
+    )
+    damping = format_time(2 * cluster.hb_keepalive_ns)
+    return FaultExplanation("when-card", (behavior,), (("hb-card-ipfail", {"deadping": deadping, "damping": damping}),))
 
 
-def _ping(view: View) -> Fault | None:
-    if not view.config.pings:
+def _explain_ping_node_loss(cluster: ClusterDescription) -> FaultExplanation | None:
+    if not cluster.config.pings:
         return None
-    return Fault("when-ping", (("x-ping", {"deadtime": view.deadtime}),), (("hb-ping", {}),))
+    return FaultExplanation("when-ping", (("x-ping", {"deadtime": cluster.deadtime}),), (("hb-ping", {}),))
 
 
-def idle(view: View) -> Fault:
-    return Fault("when-idle", (("x-idle", {}),), (("hb-same", {}),))
+def explain_idle_node_failure(cluster: ClusterDescription) -> FaultExplanation:
+    return FaultExplanation("when-idle", (("x-idle", {}),), (("hb-same", {}),))
 
 
-def _boot(view: View) -> Fault:
-    initdead = view.config.timing.initdead_ns
-    alone = {"initdead": format_time(initdead), "deadtime": view.deadtime}
-    theirs = {"initdead": view.theirs("initdead", initdead)}
-    return Fault("when-boot", (("x-boot-both", {}), ("x-boot-alone", alone)), (("hb-boot", theirs),))
+def _explain_boot(cluster: ClusterDescription) -> FaultExplanation:
+    initdead = cluster.config.timing.initdead_ns
+    alone_args = {"initdead": format_time(initdead), "deadtime": cluster.deadtime}
+    hb_args = {"initdead": cluster.format_hb_value("initdead", initdead)}
+    return FaultExplanation("when-boot", (("x-boot-both", {}), ("x-boot-alone", alone_args)), (("hb-boot", hb_args),))
 
 
-def leave(view: View) -> Fault:
-    return Fault("when-leave", (("x-leave", {}),), (("hb-leave", {}),))
+def explain_shutdown(cluster: ClusterDescription) -> FaultExplanation:
+    return FaultExplanation("when-leave", (("x-leave", {}),), (("hb-leave", {}),))
 
 
-def service(view: View) -> Fault | None:
+def explain_service_failure(cluster: ClusterDescription) -> FaultExplanation | None:
     """`x-address`: of groups that have one."""
-    here = monitoring.failing(view.config.groups)
-    if any(group.addresses for group in view.config.groups):
-        here.append(("x-address", {}))
-    return Fault("when-service", tuple(here), (("hb-service", {}),)) if here else None
+    behavior = monitoring.describe_failure_handling(cluster.config.groups)
+    if any(group.addresses for group in cluster.config.groups):
+        behavior.append(("x-address", {}))
+    return FaultExplanation("when-service", tuple(behavior), (("hb-service", {}),)) if behavior else None
 
 
-def start(view: View) -> Fault:
-    hangs = monitoring.hanging("x-start-hangs", view.config.groups, lambda one: one.start_ns)
-    return Fault("when-start", (("x-start", {}), *hangs), (("hb-start", {}),))
+def explain_start_failure(cluster: ClusterDescription) -> FaultExplanation:
+    timeouts = monitoring.describe_timeouts("x-start-hangs", cluster.config.groups, lambda policy: policy.start_ns)
+    return FaultExplanation("when-start", (("x-start", {}), *timeouts), (("hb-start", {}),))
 
 
-def stop(view: View) -> Fault:
-    hangs = monitoring.hanging("x-stop-hangs", view.config.groups, lambda one: one.stop_ns)
-    fenced = view.of("x-stop-fenced", "fenced", grace=view.grace)
-    return Fault("when-stop", (("x-stop", {"tries": 1 + STOP_RETRIES}), *fenced, *hangs), (("hb-stop", {}),))
+def explain_stop_failure(cluster: ClusterDescription) -> FaultExplanation:
+    timeouts = monitoring.describe_timeouts("x-stop-hangs", cluster.config.groups, lambda policy: policy.stop_ns)
+    fenced = cluster.describe_groups("x-stop-fenced", "fenced", grace=cluster.grace)
+    return FaultExplanation(
+        "when-stop", (("x-stop", {"tries": 1 + STOP_RETRIES}), *fenced, *timeouts), (("hb-stop", {}),)
+    )
 
 
-ANSWERS: tuple[Callable[[View], Fault | None], ...] = (
-    _power, _frozen, process, _paused, one_link, _all_links, _card, _ping, idle, _boot, leave,
-    service, start, stop,
+EXPLAINERS: tuple[Callable[[ClusterDescription], FaultExplanation | None], ...] = (
+    _explain_power_loss, _explain_freeze, explain_process_failure, _explain_pause, explain_one_link_down, _explain_all_links_down, _explain_interface_failure, _explain_ping_node_loss, explain_idle_node_failure, _explain_boot, explain_shutdown,
+    explain_service_failure, explain_start_failure, explain_stop_failure,
 )  # fmt: skip

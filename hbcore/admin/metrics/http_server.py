@@ -13,90 +13,94 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 from ipaddress import ip_address
 
-from hbcore.admin.metrics.prometheus import CONTENT_TYPE, Metric, text
+from hbcore.admin.metrics.prometheus import CONTENT_TYPE, Metric, format_metrics
 from hbcore.api.errors import ControlError
 from hbcore.messages import format_message
 
-FRESH_S = 5.0  # Prometheus asks every 15 s or less often
-VISIT_S = 15.0  # the daemon has metrics.LIMIT_S of it
-MOST_BYTES = 8192
-MOST = 16
-PATH = b"/metrics"
+CACHE_TTL_S = 5.0  # Prometheus asks every 15 s or less often
+REQUEST_TIMEOUT_S = 15.0  # the daemon has metrics.LIMIT_S of it
+MAX_REQUEST_BYTES = 8192
+MAX_CONNECTIONS = 16
+METRICS_PATH = b"/metrics"
 
-Ask = Callable[[], Awaitable[Sequence[Metric]]]
+MetricsCollector = Callable[[], Awaitable[Sequence[Metric]]]
 
 
-def serve(host: str, port: int, ask: Ask) -> int:
+def serve(host: str, port: int, collect: MetricsCollector) -> int:
     """Until it is ended. Raises ControlError where the address is not to be had, or the daemon not to be asked."""
     with contextlib.suppress(asyncio.CancelledError):
-        asyncio.run(_serve(host, port, ask))
+        asyncio.run(_serve(host, port, collect))
     return 0
 
 
-async def _serve(host: str, port: int, ask: Ask) -> None:
-    await ask()
+async def _serve(host: str, port: int, collect: MetricsCollector) -> None:
+    await collect()
     try:
-        server = await asyncio.start_server(Door(ask).visit, host, port, limit=MOST_BYTES)
+        server = await asyncio.start_server(
+            MetricsServer(collect).handle_connection, host, port, limit=MAX_REQUEST_BYTES
+        )
     except OSError as error:
         raise ControlError("metrics-no-address", address=host, port=port, error=error.strerror) from None
-    shown = f"[{host}]" if ":" in host else host
-    at = server.sockets[0].getsockname()[1]
+    url_host = f"[{host}]" if ":" in host else host
+    bound_port = server.sockets[0].getsockname()[1]
     if not ip_address(host).is_loopback:
-        sys.stderr.write(format_message("metrics-open", address=shown) + "\n")
-    sys.stderr.write(format_message("metrics-served", url=f"http://{shown}:{at}/metrics") + "\n")
+        sys.stderr.write(format_message("metrics-open", address=url_host) + "\n")
+    sys.stderr.write(format_message("metrics-served", url=f"http://{url_host}:{bound_port}/metrics") + "\n")
     sys.stderr.flush()
     async with server:
         await server.serve_forever()
 
 
-class Door:
-    def __init__(self, ask: Ask) -> None:
-        self._ask = ask
-        self._asked_s = -FRESH_S
-        self._answer: asyncio.Future[str] | None = None
-        self._visits: dict[asyncio.StreamWriter, None] = {}  # the oldest first
+class MetricsServer:
+    def __init__(self, collect: MetricsCollector) -> None:
+        self._collect = collect
+        self._collected_at_s = -CACHE_TTL_S
+        self._cached: asyncio.Future[str] | None = None
+        self._connections: dict[asyncio.StreamWriter, None] = {}  # the oldest first
 
-    async def visit(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        if len(self._visits) >= MOST:
-            oldest = next(iter(self._visits))
-            del self._visits[oldest]
+    async def handle_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        if len(self._connections) >= MAX_CONNECTIONS:
+            oldest = next(iter(self._connections))
+            del self._connections[oldest]
             oldest.transport.abort()
-        self._visits[writer] = None
+        self._connections[writer] = None
         try:
-            async with asyncio.timeout(VISIT_S):
-                line, _, _ = (await reader.readuntil(b"\r\n\r\n")).partition(b"\r\n")
-                writer.write(await self._reply(line))
+            async with asyncio.timeout(REQUEST_TIMEOUT_S):
+                request_line, _, _ = (await reader.readuntil(b"\r\n\r\n")).partition(b"\r\n")
+                writer.write(await self._handle_request(request_line))
                 await writer.drain()
                 writer.close()
                 await writer.wait_closed()
         except (TimeoutError, EOFError, asyncio.LimitOverrunError, OSError, ControlError):
             pass  # it went away, is too slow, or speaks no HTTP; or we may not ask the daemon any more
         finally:
-            self._visits.pop(writer, None)
+            self._connections.pop(writer, None)
             writer.transport.abort()
 
-    async def _reply(self, line: bytes) -> bytes:
-        method, _, rest = line.partition(b" ")
+    async def _handle_request(self, request_line: bytes) -> bytes:
+        method, _, rest = request_line.partition(b" ")
         path = rest.partition(b" ")[0].partition(b"?")[0]
         if method not in (b"GET", b"HEAD"):
-            return _response("405 Method Not Allowed", "GET\n", "text/plain", method)
-        if path != PATH:
-            return _response("404 Not Found", "/metrics\n", "text/plain", method)
-        return _response("200 OK", await self.latest(), CONTENT_TYPE, method)
+            return _build_response("405 Method Not Allowed", "GET\n", "text/plain", method)
+        if path != METRICS_PATH:
+            return _build_response("404 Not Found", "/metrics\n", "text/plain", method)
+        return _build_response("200 OK", await self.get_metrics_text(), CONTENT_TYPE, method)
 
-    async def latest(self) -> str:
+    async def get_metrics_text(self) -> str:
         """What the daemon said within FRESH_S, or says now; one question serves all who wait."""
         now = time.monotonic()
-        if self._answer is None or (self._answer.done() and now - self._asked_s >= FRESH_S):
-            self._asked_s = now
-            self._answer = asyncio.ensure_future(self._text())
-        return await asyncio.shield(self._answer)
+        if self._cached is None or (self._cached.done() and now - self._collected_at_s >= CACHE_TTL_S):
+            self._collected_at_s = now
+            self._cached = asyncio.ensure_future(self._collect_text())
+        return await asyncio.shield(self._cached)
 
-    async def _text(self) -> str:
-        return text(await self._ask())
+    async def _collect_text(self) -> str:
+        return format_metrics(await self._collect())
 
 
-def _response(status: str, body: str, kind: str, method: bytes) -> bytes:
+def _build_response(status: str, body: str, content_type: str, method: bytes) -> bytes:
     data = body.encode("utf-8", "replace")
-    head = f"HTTP/1.1 {status}\r\nContent-Type: {kind}\r\nContent-Length: {len(data)}\r\nConnection: close\r\n\r\n"
-    return head.encode() + (b"" if method == b"HEAD" else data)
+    headers = (
+        f"HTTP/1.1 {status}\r\nContent-Type: {content_type}\r\nContent-Length: {len(data)}\r\nConnection: close\r\n\r\n"
+    )
+    return headers.encode() + (b"" if method == b"HEAD" else data)

@@ -19,8 +19,8 @@ from hbcore.config.parsers.ha_cf import DEFAULT_CLUSTER
 from hbcore.messages import format_message
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
-UNNAMED = (DEFAULT_CLUSTER, "debian", "hacluster", "")  # what many clusters are called: nobody chose it
-LONGEST = 250  # characters of a label: the sentence of an alarm may have a program's whole complaint in it
+DEFAULT_CLUSTER_NAMES = (DEFAULT_CLUSTER, "debian", "hacluster", "")  # what many clusters are called: nobody chose it
+MAX_LABEL_CHARS = 250  # characters of a label: the sentence of an alarm may have a program's whole complaint in it
 
 Labels = Mapping[str, str]
 
@@ -36,46 +36,52 @@ class Metric(Struct, frozen=True):
     kind: Literal["gauge", "counter"] = "gauge"
 
 
-def silence(at: float) -> list[Metric]:
+def build_down_metrics(timestamp: float) -> list[Metric]:
     """No daemon answered at the moment `at` (unix seconds)."""
-    return [_one("hbcore_up", 0), _one("hbcore_data_timestamp_seconds", at)]
+    return [_make_gauge("hbcore_up", 0), _make_gauge("hbcore_data_timestamp_seconds", timestamp)]
 
 
-def metrics(status: ClusterStatus, directors: Sequence[LvsDirector] = ()) -> list[Metric]:
+def build_metrics(status: ClusterStatus, directors: Sequence[LvsDirector] = ()) -> list[Metric]:
     """`directors`: the load balancers of the answering node."""
-    cluster = {"cluster": called(status)}
-    found = [
-        _one("hbcore_up", 1),
-        _one("hbcore_data_timestamp_seconds", status.at),
-        _one("hbcore_info", 1, node=status.node, software=status.software),
-        *_whole(status),
-        *_nodes(status),
-        *_links(status),
-        *_groups(status),
-        *_balancers(directors),
+    cluster_label = {"cluster": get_cluster_label(status)}
+    metrics = [
+        _make_gauge("hbcore_up", 1),
+        _make_gauge("hbcore_data_timestamp_seconds", status.at),
+        _make_gauge("hbcore_info", 1, node=status.node, software=status.software),
+        *_build_cluster_metrics(status),
+        *_build_node_metrics(status),
+        *_build_link_metrics(status),
+        *_build_group_metrics(status),
+        *_build_director_metrics(directors),
     ]
-    bare = ("hbcore_up", "hbcore_data_timestamp_seconds")  # as they are where nobody answers
-    return [one if one.name in bare else _with(cluster, one) for one in found if one.samples]
+    unlabeled = ("hbcore_up", "hbcore_data_timestamp_seconds")  # as they are where nobody answers
+    return [
+        metric if metric.name in unlabeled else _add_labels(cluster_label, metric)
+        for metric in metrics
+        if metric.samples
+    ]
 
 
-def called(status: ClusterStatus) -> str:
+def get_cluster_label(status: ClusterStatus) -> str:
     """Its name, or that of its first node: what no other cluster has."""
-    nodes = [node.name for node in status.nodes] if status.cluster in UNNAMED else []
+    nodes = [node.name for node in status.nodes] if status.cluster in DEFAULT_CLUSTER_NAMES else []
     return min(nodes, default=status.cluster)
 
 
-def text(found: Iterable[Metric]) -> str:
+def format_metrics(metrics: Iterable[Metric]) -> str:
     """Format metrics with prometheus_client. Of samples whose truncated labels are equal, only the first is kept."""
     import prometheus_client
 
     families = []
-    for metric in found:
+    for metric in metrics:
         # The library appends the suffix to a counter's family name.
         name = metric.name.removesuffix("_total") if metric.kind == "counter" else metric.name
         family = prometheus_client.Metric(name, format_message(f"metric-{metric.name}"), metric.kind)
         series: dict[tuple[tuple[str, str], ...], float] = {}
         for sample in metric.samples:
-            series.setdefault(tuple((key, value[:LONGEST]) for key, value in sample.labels.items()), sample.value)
+            series.setdefault(
+                tuple((key, value[:MAX_LABEL_CHARS]) for key, value in sample.labels.items()), sample.value
+            )
         for labels, value in series.items():
             family.add_sample(metric.name, dict(labels), value)
         families.append(family)
@@ -85,13 +91,13 @@ def text(found: Iterable[Metric]) -> str:
 # -- the parts of a status ---------------------------------------------------------------------------------------------
 
 
-def _whole(status: ClusterStatus) -> Iterator[Metric]:
-    yield Metric("hbcore_health", _states(evaluate_health(status).state, get_args(HealthState)))
-    yield _one("hbcore_quorum", status.quorum.quorate)
-    yield _one("hbcore_quorum_votes", status.quorum.votes)
-    yield _one("hbcore_quorum_votes_expected", status.quorum.expected)
-    yield Metric("hbcore_protection", _states(status.protection.level, get_args(ProtectionLevel), "level"))
-    yield _one("hbcore_orders_pending", status.pending)
+def _build_cluster_metrics(status: ClusterStatus) -> Iterator[Metric]:
+    yield Metric("hbcore_health", _make_state_samples(evaluate_health(status).state, get_args(HealthState)))
+    yield _make_gauge("hbcore_quorum", status.quorum.quorate)
+    yield _make_gauge("hbcore_quorum_votes", status.quorum.votes)
+    yield _make_gauge("hbcore_quorum_votes_expected", status.quorum.expected)
+    yield Metric("hbcore_protection", _make_state_samples(status.protection.level, get_args(ProtectionLevel), "level"))
+    yield _make_gauge("hbcore_orders_pending", status.pending)
     yield Metric(
         "hbcore_alarms",
         [
@@ -107,55 +113,84 @@ def _whole(status: ClusterStatus) -> Iterator[Metric]:
             for a in status.alarms
         ],
     )
-    rules = [{"group": titles.get(r.group, r.group), "node": r.node, "kind": r.kind} for r in status.rules]
-    yield Metric("hbcore_rule", [Sample(of, 1) for of in rules])
-    counted = [Sample({"class": kind}, count) for kind, count in sorted(status.counters.items())]
-    yield Metric("hbcore_datagrams_total", counted, "counter")
+    overrides = [{"group": titles.get(r.group, r.group), "node": r.node, "kind": r.kind} for r in status.rules]
+    yield Metric("hbcore_rule", [Sample(labels, 1) for labels in overrides])
+    counter_samples = [Sample({"class": kind}, count) for kind, count in sorted(status.counters.items())]
+    yield Metric("hbcore_datagrams_total", counter_samples, "counter")
 
 
-def _nodes(status: ClusterStatus) -> Iterator[Metric]:
+def _build_node_metrics(status: ClusterStatus) -> Iterator[Metric]:
     nodes = [({"node": node.name}, node) for node in status.nodes]
-    yield Metric("hbcore_node_state", [s for of, n in nodes for s in _states(n.state, get_args(NodeState), **of)])
-    reached = {"ok": 1, "no": 0}
-    found = [Sample(of, reached[node.control]) for of, node in nodes if node.control in reached]
-    yield Metric("hbcore_node_network_up", found)
-    devices = [({"node": one.node, "agent": one.agent}, one) for one in status.power if one.asked is not None]
-    yield Metric("hbcore_fence_device_up", [Sample(of, not one.error) for of, one in devices])
-    yield Metric("hbcore_fence_device_asked_timestamp_seconds", [Sample(of, one.asked or 0) for of, one in devices])
-
-
-def _links(status: ClusterStatus) -> Iterator[Metric]:
-    links = [({"link": link.name, "peer": link.peer}, link) for link in status.links]
-    yield Metric("hbcore_link_state", [s for of, one in links for s in _states(one.state, get_args(LinkState), **of)])
-    yield Metric("hbcore_link_round_trip_seconds", _seconds((of, link.rtt_ms) for of, link in links))
-    yield Metric("hbcore_link_silence_seconds", _seconds((of, link.age_ms) for of, link in links))
-    yield Metric("hbcore_link_late_beats", [Sample(of, link.late) for of, link in links])
-    pings = [({"ping": ping.name}, ping) for ping in status.pings]
-    yield Metric("hbcore_ping_up", [Sample(of, ping.state == "up") for of, ping in pings])
-    yield Metric("hbcore_ping_round_trip_seconds", _seconds((of, ping.rtt_ms) for of, ping in pings))
-
-
-def _groups(status: ClusterStatus) -> Iterator[Metric]:
-    groups = [({"group": group.called}, group) for group in status.groups]
-    yield Metric("hbcore_group_state", [s for of, g in groups for s in _states(g.state, get_args(GroupState), **of)])
-    yield Metric("hbcore_group_wanted", [Sample(of, group.wanted == "started") for of, group in groups])
-    single = [(of, group) for of, group in groups if not group.placements]
     yield Metric(
-        "hbcore_group_here", [Sample({**of, "node": status.node}, _is_here(group, status)) for of, group in single]
+        "hbcore_node_state",
+        [s for labels, n in nodes for s in _make_state_samples(n.state, get_args(NodeState), **labels)],
     )
-    placed = [(of, group) for of, group in single if group.prefer and group.node]
-    yield Metric("hbcore_group_at_home", [Sample(of, group.node == group.prefer[0]) for of, group in placed])
-    parts = [({**of, "resource": part.name}, part) for of, group in groups for part in group.resources]
-    yield Metric("hbcore_resource_started", [Sample(of, part.state == "started") for of, part in parts])
-    yield Metric("hbcore_resource_failures", [Sample(of, part.failcount) for of, part in parts])
+    connectivity_values = {"ok": 1, "no": 0}
+    network_samples = [
+        Sample(labels, connectivity_values[node.control])
+        for labels, node in nodes
+        if node.control in connectivity_values
+    ]
+    yield Metric("hbcore_node_network_up", network_samples)
+    devices = [
+        ({"node": device.node, "agent": device.agent}, device) for device in status.power if device.asked is not None
+    ]
+    yield Metric("hbcore_fence_device_up", [Sample(labels, not device.error) for labels, device in devices])
+    yield Metric(
+        "hbcore_fence_device_asked_timestamp_seconds", [Sample(labels, device.asked or 0) for labels, device in devices]
+    )
 
 
-def _is_here(group: GroupStatus, status: ClusterStatus) -> bool:
+def _build_link_metrics(status: ClusterStatus) -> Iterator[Metric]:
+    links = [({"link": link.name, "peer": link.peer}, link) for link in status.links]
+    yield Metric(
+        "hbcore_link_state",
+        [s for labels, link in links for s in _make_state_samples(link.state, get_args(LinkState), **labels)],
+    )
+    yield Metric(
+        "hbcore_link_round_trip_seconds", _make_duration_samples((labels, link.rtt_ms) for labels, link in links)
+    )
+    yield Metric("hbcore_link_silence_seconds", _make_duration_samples((labels, link.age_ms) for labels, link in links))
+    yield Metric("hbcore_link_late_beats", [Sample(labels, link.late) for labels, link in links])
+    pings = [({"ping": ping.name}, ping) for ping in status.pings]
+    yield Metric("hbcore_ping_up", [Sample(labels, ping.state == "up") for labels, ping in pings])
+    yield Metric(
+        "hbcore_ping_round_trip_seconds", _make_duration_samples((labels, ping.rtt_ms) for labels, ping in pings)
+    )
+
+
+def _build_group_metrics(status: ClusterStatus) -> Iterator[Metric]:
+    groups = [({"group": group.called}, group) for group in status.groups]
+    yield Metric(
+        "hbcore_group_state",
+        [s for labels, g in groups for s in _make_state_samples(g.state, get_args(GroupState), **labels)],
+    )
+    yield Metric("hbcore_group_wanted", [Sample(labels, group.wanted == "started") for labels, group in groups])
+    single_instance = [(labels, group) for labels, group in groups if not group.placements]
+    yield Metric(
+        "hbcore_group_here",
+        [
+            Sample({**labels, "node": status.node}, _is_running_locally(group, status))
+            for labels, group in single_instance
+        ],
+    )
+    placed = [(labels, group) for labels, group in single_instance if group.prefer and group.node]
+    yield Metric("hbcore_group_at_home", [Sample(labels, group.node == group.prefer[0]) for labels, group in placed])
+    resources = [
+        ({**labels, "resource": resource.name}, resource) for labels, group in groups for resource in group.resources
+    ]
+    yield Metric(
+        "hbcore_resource_started", [Sample(labels, resource.state == "started") for labels, resource in resources]
+    )
+    yield Metric("hbcore_resource_failures", [Sample(labels, resource.failcount) for labels, resource in resources])
+
+
+def _is_running_locally(group: GroupStatus, status: ClusterStatus) -> bool:
     return group.node == status.node and group.state != "stopped"
 
 
-def _balancers(directors: Sequence[LvsDirector]) -> Iterator[Metric]:
-    yield Metric("hbcore_balancer_active", [Sample({"file": one.file}, one.serving) for one in directors])
+def _build_director_metrics(directors: Sequence[LvsDirector]) -> Iterator[Metric]:
+    yield Metric("hbcore_balancer_active", [Sample({"file": item.file}, item.serving) for item in directors])
     servers = [
         ({"service": service.place, "server": server.place}, server)
         for director in directors
@@ -163,27 +198,29 @@ def _balancers(directors: Sequence[LvsDirector]) -> Iterator[Metric]:
         for server in service.servers
         if server.state != "unknown"
     ]
-    yield Metric("hbcore_real_server_up", [Sample(of, one.state != "down") for of, one in servers])
-    yield Metric("hbcore_real_server_weight", [Sample(of, one.weight) for of, one in servers])
-    opened = [Sample(of, one.connections) for of, one in servers if one.connections is not None]
-    yield Metric("hbcore_real_server_connections", opened)
+    yield Metric("hbcore_real_server_up", [Sample(labels, item.state != "down") for labels, item in servers])
+    yield Metric("hbcore_real_server_weight", [Sample(labels, item.weight) for labels, item in servers])
+    connection_samples = [Sample(labels, item.connections) for labels, item in servers if item.connections is not None]
+    yield Metric("hbcore_real_server_connections", connection_samples)
 
 
 # -- samples -----------------------------------------------------------------------------------------------------------
 
 
-def _one(name: str, value: float, **labels: str) -> Metric:
+def _make_gauge(name: str, value: float, **labels: str) -> Metric:
     return Metric(name, [Sample(labels, value)])
 
 
-def _with(more: Labels, metric: Metric) -> Metric:
-    return Metric(metric.name, [Sample({**more, **one.labels}, one.value) for one in metric.samples], metric.kind)
+def _add_labels(labels: Labels, metric: Metric) -> Metric:
+    return Metric(
+        metric.name, [Sample({**labels, **sample.labels}, sample.value) for sample in metric.samples], metric.kind
+    )
 
 
-def _states(now: str, known: Sequence[str], label: str = "state", /, **of: str) -> list[Sample]:
+def _make_state_samples(current: str, states: Sequence[str], label: str = "state", /, **labels: str) -> list[Sample]:
     """A series for each state, 1 for the one that it is: so none begins or ends with a change."""
-    return [Sample({**of, label: state}, state == now) for state in known]
+    return [Sample({**labels, label: state}, state == current) for state in states]
 
 
-def _seconds(found: Iterable[tuple[Labels, float | None]]) -> list[Sample]:
-    return [Sample(of, milliseconds / 1000) for of, milliseconds in found if milliseconds is not None]
+def _make_duration_samples(durations_ms: Iterable[tuple[Labels, float | None]]) -> list[Sample]:
+    return [Sample(labels, milliseconds / 1000) for labels, milliseconds in durations_ms if milliseconds is not None]

@@ -12,72 +12,78 @@ from collections.abc import Mapping
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from hbcore.admin.report.timeline import View
+from hbcore.admin.report.timeline import NodeHistory
 from hbcore.api.client.public import ApiClient, ControlError, replay_records
 from hbcore.api.schema import ClusterEvent, ClusterStatus, HistoryRecord
 
-ALIKE_S = 2.0  # clocks that differ by less are one
+CLOCK_TOLERANCE_S = 2.0  # clocks that differ by less are one
 
 
-class Told(Struct, frozen=True):
+class ClusterHistory(Struct, frozen=True):
     """`missing`: by node, why what it wrote down is not here. `ahead`: by node, how many seconds its clock is before
     that of the node that was asked, where that matters.
     """
 
-    views: list[View]
+    node_histories: list[NodeHistory]
     events: list[ClusterEvent]
-    missing: Mapping[str, str]
-    ahead: Mapping[str, float] = field(default_factory=dict)
+    errors: Mapping[str, str]
+    clock_offsets_s: Mapping[str, float] = field(default_factory=dict)
 
 
-async def gather(client: ApiClient, status: ClusterStatus, since: float, until: float) -> Told:
+async def collect_history(client: ApiClient, status: ClusterStatus, since: float, until: float) -> ClusterHistory:
     """What each node wrote down, as far as it answers."""
-    missing: dict[str, str] = {}
+    errors: dict[str, str] = {}
     records: dict[str, list[HistoryRecord]] = {}
-    clocks: dict[str, float] = {}
+    offsets_s: dict[str, float] = {}
     for node in sorted(status.nodes, key=lambda node: node.name != status.node):
         try:
-            asked = time.time()
-            clock = (await client.get_history(until, node.name)).now - (asked + time.time()) / 2
-            clocks[node.name] = clock - clocks.get(status.node, clock)
-            ahead = clocks[node.name] if abs(clocks[node.name]) > ALIKE_S else 0.0
-            records[node.name] = await _records(client, node.name, since + ahead, until + ahead)
+            sent_at = time.time()
+            raw_offset_s = (await client.get_history(until, node.name)).now - (sent_at + time.time()) / 2
+            offsets_s[node.name] = raw_offset_s - offsets_s.get(status.node, raw_offset_s)
+            offset_s = offsets_s[node.name] if abs(offsets_s[node.name]) > CLOCK_TOLERANCE_S else 0.0
+            records[node.name] = await _fetch_records(client, node.name, since + offset_s, until + offset_s)
         except ControlError as error:
-            missing[node.name] = error.text
-    return together(records, missing, {node: by for node, by in clocks.items() if abs(by) > ALIKE_S})
+            errors[node.name] = error.text
+    return merge_histories(
+        records, errors, {node: skew_s for node, skew_s in offsets_s.items() if abs(skew_s) > CLOCK_TOLERANCE_S}
+    )
 
 
-async def _records(client: ApiClient, node: str, since: float, until: float) -> list[HistoryRecord]:
-    found: list[HistoryRecord] = []
-    at: float | None = since
-    while at is not None and at <= until:
-        past = await client.get_history(at, node)
-        found += past.records
-        at = past.until
-    return found
+async def _fetch_records(client: ApiClient, node: str, since: float, until: float) -> list[HistoryRecord]:
+    records: list[HistoryRecord] = []
+    cursor: float | None = since
+    while cursor is not None and cursor <= until:
+        page = await client.get_history(cursor, node)
+        records += page.records
+        cursor = page.until
+    return records
 
 
-def together(
-    records: Mapping[str, list[HistoryRecord]], missing: Mapping[str, str], ahead: Mapping[str, float]
-) -> Told:
+def merge_histories(
+    records: Mapping[str, list[HistoryRecord]], errors: Mapping[str, str], clock_offsets_s: Mapping[str, float]
+) -> ClusterHistory:
     """`records`: by node, each by its own clock."""
-    views = []
+    histories = []
     events: dict[tuple[str, int, float], ClusterEvent] = {}
-    for node, written in records.items():
-        by = ahead.get(node, 0.0)
-        view = View(node, [])
-        for record, status in replay_records(written):
+    for node, node_records in records.items():
+        offset_s = clock_offsets_s.get(node, 0.0)
+        history = NodeHistory(node, [])
+        for record, status in replay_records(node_records):
             if (event := record.event) is not None:
-                events[event.node, event.id, event.at] = replace(event, at=event.at - ahead.get(event.node, 0.0))
+                events[event.node, event.id, event.at] = replace(
+                    event, at=event.at - clock_offsets_s.get(event.node, 0.0)
+                )
                 if event.code == "daemon-started" and event.node == node:
-                    view.lives.append(event.at - by)
+                    history.daemon_start_times.append(event.at - offset_s)
             elif status is not None:
-                view.steps.append((record.at - by, _earlier(status, by) if by else status))
+                history.snapshots.append(
+                    (record.at - offset_s, _shift_alarm_times(status, offset_s) if offset_s else status)
+                )
                 if record.booted:
-                    view.boots.append(record.at - by)
-        views.append(view)
-    return Told(views, sorted(events.values(), key=lambda event: event.at), missing, ahead)
+                    history.boot_times.append(record.at - offset_s)
+        histories.append(history)
+    return ClusterHistory(histories, sorted(events.values(), key=lambda event: event.at), errors, clock_offsets_s)
 
 
-def _earlier(status: ClusterStatus, by: float) -> ClusterStatus:
-    return replace(status, alarms=[replace(alarm, since=alarm.since - by) for alarm in status.alarms])
+def _shift_alarm_times(status: ClusterStatus, offset_s: float) -> ClusterStatus:
+    return replace(status, alarms=[replace(alarm, since=alarm.since - offset_s) for alarm in status.alarms])

@@ -19,40 +19,40 @@ from hbcore.api.schema import Alarm, ClusterEvent, ClusterStatus, GroupStatus, L
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import get_argument, ref_of, remove_subject
 
-Kind = Literal["node", "service", "link", "alarm"]
+FaultKind = Literal["node", "service", "link", "alarm"]
 
-FAILED = ("resource-failed", "start-failed", "stop-failed", "stop-blocked")
-NO_SPARE = ("why-start-failed-here", "alarm-no-spare", "group-blocked")  # alarms that stay after a failure
-FATES = {"start-failed": "unstartable", "stop-failed": "stuck", "stop-blocked": "stuck"}
-TWICE = ("both-hold", "yielded", "peer-answers")  # a service ran on two nodes
-FROZEN = ("stalled", "abandoned", "lapsed-late")  # said by a node that did not run for a while
+FAILURE_EVENTS = ("resource-failed", "start-failed", "stop-failed", "stop-blocked")
+NO_FAILOVER_ALARMS = ("why-start-failed-here", "alarm-no-spare", "group-blocked")  # alarms that stay after a failure
+FAILURE_DETAILS = {"start-failed": "unstartable", "stop-failed": "stuck", "stop-blocked": "stuck"}
+SPLIT_BRAIN_CODES = ("both-hold", "yielded", "peer-answers")  # a service ran on two nodes
+STALL_EVENTS = ("stalled", "abandoned", "lapsed-late")  # said by a node that did not run for a while
 # Alarms that follow where a node is cut off.
-NETWORKS = ("alarm-control", "alarm-control-restless", "alarm-share", "alarm-power")
-EXPLAINED = (
-    *TWICE,
+ISOLATION_ALARMS = ("alarm-control", "alarm-control-restless", "alarm-share", "alarm-power")
+SECONDARY_ALARMS = (
+    *SPLIT_BRAIN_CODES,
     *CONTACT_LOST_CODES,
     *CONSEQUENCE_CODES,
     *SUPPRESSED_CODES,
-    *NO_SPARE,
+    *NO_FAILOVER_ALARMS,
     "alarm-link",
     "alarm-device",
 )  # by faults of the other kinds
-ORDERED = ("stopped-by-operator", "pinned", "standby-here", "leaving", "failback")
-GONE = ("lost", "left", "never")
-TOGETHER_S = 3.0  # nodes notice a cut at different moments
-SLACK_S = 1.5  # a status is written down up to a second after its event
+PLANNED_STOP_CAUSES = ("stopped-by-operator", "pinned", "standby-here", "leaving", "failback")
+ABSENT_STATES = ("lost", "left", "never")
+CORRELATION_WINDOW_S = 3.0  # nodes notice a cut at different moments
+STATUS_LAG_S = 1.5  # a status is written down up to a second after its event
 
 
-class View(Struct, frozen=True):
+class NodeHistory(Struct, frozen=True):
     """What one node knew: since when, and what. `boots`: when its machine was started; `lives`: when hbcored was."""
 
     node: str
-    steps: list[tuple[float, ClusterStatus]]
-    boots: list[float] = []
-    lives: list[float] = []
+    snapshots: list[tuple[float, ClusterStatus]]
+    boot_times: list[float] = []
+    daemon_start_times: list[float] = []
 
 
-class Outage(Struct):
+class ServiceOutage(Struct):
     """A service that nobody could use. `until` None: it lasts. `ordered`: somebody wanted it, or it went home."""
 
     group: str
@@ -62,113 +62,144 @@ class Outage(Struct):
     ordered: bool = False
 
 
-class Fault(Struct):
+class TimelineFault(Struct):
     """`about`: the node, group, link or alarm's subject; `node`: where. `fate`: of a lost node, what became of it:
     off | booted | restarted | froze | cut; of a service: unstartable | stuck; of an alarm:
     its code. `said`: why, as the nodes have it.
     """
 
-    kind: Kind
+    kind: FaultKind
     about: str
     node: str
     since: float
     until: float | None = None
     fate: str = ""
     said: list[str] = field(default_factory=list)
-    outages: list[Outage] = field(default_factory=list)
+    outages: list[ServiceOutage] = field(default_factory=list)
 
 
-class Story(Struct, frozen=True):
-    faults: list[Fault]
-    ordered: list[Outage]  # services that were gone for a moment, as somebody wanted
-    twice: list[ClusterEvent]  # what says that a service ran on two nodes
+class FaultTimeline(Struct, frozen=True):
+    faults: list[TimelineFault]
+    planned_outages: list[ServiceOutage]  # services that were gone for a moment, as somebody wanted
+    split_brain_events: list[ClusterEvent]  # what says that a service ran on two nodes
 
 
-def tell(views: Sequence[View], events: Sequence[ClusterEvent], since: float, until: float) -> Story:
+def build_timeline(
+    histories: Sequence[NodeHistory], events: Sequence[ClusterEvent], since: float, until: float
+) -> FaultTimeline:
     """`events`: of all nodes, in their order; those before `since` tell what had begun by then."""
-    known = min((view.steps[0][0] for view in views if view.steps), default=since)  # older ones were told a second time
-    seen = [event for event in events if min(known, since) - SLACK_S <= event.at <= until]
-    lost = _lost(views, seen)
-    alarms = [one for one in _alarms(views, since, until) if not _follows(one, lost)]
-    faults = [*lost, *_failures(views, seen), *_links(views, seen), *alarms]
-    faults.sort(key=lambda one: one.since)
-    ordered: list[Outage] = []
-    for outage in _outages(views, seen, lost, known):
+    history_start = min(
+        (history.snapshots[0][0] for history in histories if history.snapshots), default=since
+    )  # older ones were told a second time
+    in_range = [event for event in events if min(history_start, since) - STATUS_LAG_S <= event.at <= until]
+    node_faults = _find_node_faults(histories, in_range)
+    alarms = [
+        fault
+        for fault in _find_alarm_faults(histories, since, until)
+        if not _is_caused_by_isolation(fault, node_faults)
+    ]
+    faults = [
+        *node_faults,
+        *_find_service_faults(histories, in_range),
+        *_find_link_faults(histories, in_range),
+        *alarms,
+    ]
+    faults.sort(key=lambda fault: fault.since)
+    planned: list[ServiceOutage] = []
+    for outage in _find_outages(histories, in_range, node_faults, history_start):
         if outage.until is None or outage.until >= since:
-            cause = None if outage.ordered else _cause(outage, faults)
-            (ordered if cause is None else cause.outages).append(outage)
-    twice = [event for event in seen if event.code in TWICE and event.at >= since]
-    return Story([one for one in faults if one.until is None or one.until >= since], ordered, twice)
+            cause = None if outage.ordered else _find_cause(outage, faults)
+            (planned if cause is None else cause.outages).append(outage)
+    split_brain = [event for event in in_range if event.code in SPLIT_BRAIN_CODES and event.at >= since]
+    return FaultTimeline(
+        [fault for fault in faults if fault.until is None or fault.until >= since], planned, split_brain
+    )
 
 
-def _first(view: View, after: float, true: Callable[[ClusterStatus], bool]) -> float | None:
+def _find_first_time(history: NodeHistory, after: float, predicate: Callable[[ClusterStatus], bool]) -> float | None:
     """When that node first had it so."""
-    return next((max(at, after) for at, status in view.steps if at > after and true(status)), None)
+    return next((max(at, after) for at, status in history.snapshots if at > after and predicate(status)), None)
 
 
-def _at(view: View, at: float) -> ClusterStatus | None:
-    return next((status for begun, status in reversed(view.steps) if begun <= at), None)
+def _find_status_at(history: NodeHistory, at: float) -> ClusterStatus | None:
+    return next((status for recorded_at, status in reversed(history.snapshots) if recorded_at <= at), None)
 
 
 # -- nodes -------------------------------------------------------------------------------------------------------------
 
 
-def _lost(views: Sequence[View], events: Sequence[ClusterEvent]) -> list[Fault]:
+def _find_node_faults(histories: Sequence[NodeHistory], events: Sequence[ClusterEvent]) -> list[TimelineFault]:
     """Nodes that others do not hear: of what all say of each other at one time, as few as explain it."""
-    found: list[Fault] = []
-    missed = [event for event in events if event.code in ("peer-lost", "peer-one-way")]
-    while missed:
-        begun = missed[0].at
-        away = {one.about for one in found if one.until is None or one.until > begun}
-        together = [e for e in missed if e.at - begun < TOGETHER_S and not away & {e.node, e.about}]
-        missed = [event for event in missed if event.at - begun >= TOGETHER_S]
-        while together:
-            first, named = together[0], Counter(name for event in together for name in (event.node, event.about))
-            about = max(named, key=lambda name: (named[name], name == first.about))
-            own = [event for event in together if about in (event.node, event.about)]
-            together = [event for event in together if event not in own]
-            node = own[0].about if own[0].node == about else own[0].node
-            fault = Fault("node", about, node, min(_silent_since(views, event) for event in own))
-            back = (e.at for e in events if e.code == "peer-two-way" and e.at > begun and about in (e.node, e.about))
-            fault.until = next(back, None)
-            short = fault.until is not None and fault.until - begun < TOGETHER_S
-            if not short or any(event.code == "peer-lost" for event in own):  # else they only just met
-                found.append(_explained(fault, views, events))
-    return found
+    faults: list[TimelineFault] = []
+    losses = [event for event in events if event.code in ("peer-lost", "peer-one-way")]
+    while losses:
+        began_at = losses[0].at
+        already_lost = {earlier.about for earlier in faults if earlier.until is None or earlier.until > began_at}
+        concurrent = [
+            e for e in losses if e.at - began_at < CORRELATION_WINDOW_S and not already_lost & {e.node, e.about}
+        ]
+        losses = [event for event in losses if event.at - began_at >= CORRELATION_WINDOW_S]
+        while concurrent:
+            first, mentions = concurrent[0], Counter(name for event in concurrent for name in (event.node, event.about))
+            lost_node = max(mentions, key=lambda name: (mentions[name], name == first.about))
+            related = [event for event in concurrent if lost_node in (event.node, event.about)]
+            concurrent = [event for event in concurrent if event not in related]
+            observer = related[0].about if related[0].node == lost_node else related[0].node
+            fault = TimelineFault(
+                "node", lost_node, observer, min(_find_last_heartbeat_time(histories, event) for event in related)
+            )
+            rejoin_times = (
+                e.at for e in events if e.code == "peer-two-way" and e.at > began_at and lost_node in (e.node, e.about)
+            )
+            fault.until = next(rejoin_times, None)
+            is_brief = fault.until is not None and fault.until - began_at < CORRELATION_WINDOW_S
+            if not is_brief or any(event.code == "peer-lost" for event in related):  # else they only just met
+                faults.append(_classify_node_fault(fault, histories, events))
+    return faults
 
 
-def _silent_since(views: Sequence[View], event: ClusterEvent) -> float:
+def _find_last_heartbeat_time(histories: Sequence[NodeHistory], event: ClusterEvent) -> float:
     """When its last heartbeat came, as far as it is known."""
-    for view in views:
-        step = next((s for at, s in view.steps if view.node == event.node and at > event.at), None)
-        for alarm in step.alarms if step else []:
+    for history in histories:
+        next_status = next((s for at, s in history.snapshots if history.node == event.node and at > event.at), None)
+        for alarm in next_status.alarms if next_status else []:
             if alarm.code in CONTACT_LOST_CODES and alarm.about == event.about and alarm.since <= event.at:
                 return alarm.since
-    return event.at - (_deadtime(views) if event.code == "peer-lost" else 0.0)
+    return event.at - (_find_deadtime_s(histories) if event.code == "peer-lost" else 0.0)
 
 
-def _deadtime(views: Sequence[View]) -> float:
-    values = (one.value for view in views for _, s in view.steps[:1] for one in s.values if one.option == "deadtime")
+def _find_deadtime_s(histories: Sequence[NodeHistory]) -> float:
+    values = (
+        setting.value
+        for history in histories
+        for _, s in history.snapshots[:1]
+        for setting in s.values
+        if setting.option == "deadtime"
+    )
     number, _, unit = next(values, "0 s").partition(" ")
     return float(number) / (1000 if unit == "ms" else 1)
 
 
-def _explained(fault: Fault, views: Sequence[View], events: Sequence[ClusterEvent]) -> Fault:
+def _classify_node_fault(
+    fault: TimelineFault, histories: Sequence[NodeHistory], events: Sequence[ClusterEvent]
+) -> TimelineFault:
     """By the lost node itself, once it can be asked."""
-    own = next((view for view in views if view.node == fault.about), None)
-    end = (fault.until or float("inf")) + SLACK_S
-    if own is None:
+    node_history = next((history for history in histories if history.node == fault.about), None)
+    end = (fault.until or float("inf")) + STATUS_LAG_S
+    if node_history is None:
         fault.fate = "off"
-    elif any(fault.since < at < end for at in own.boots):
+    elif any(fault.since < at < end for at in node_history.boot_times):
         fault.fate = "booted"
-    elif any(fault.since < at < end for at in own.lives):
+    elif any(fault.since < at < end for at in node_history.daemon_start_times):
         fault.fate = "restarted"
-    elif any(one.node == fault.about and one.code in FROZEN and fault.since < one.at < end for one in events):
+    elif any(
+        event.node == fault.about and event.code in STALL_EVENTS and fault.since < event.at < end for event in events
+    ):
         fault.fate = "froze"
     else:
         fault.fate = "cut"
-        fault.said = _reasons(
-            views, fault.since, fault.until, lambda status, link: status.node in (fault.about, fault.node)
+        fault.said = _find_link_reasons(
+            histories, fault.since, fault.until, lambda status, link: status.node in (fault.about, fault.node)
         )
     return fault
 
@@ -176,165 +207,197 @@ def _explained(fault: Fault, views: Sequence[View], events: Sequence[ClusterEven
 # -- links -------------------------------------------------------------------------------------------------------------
 
 
-def _links(views: Sequence[View], events: Sequence[ClusterEvent]) -> Iterator[Fault]:
+def _find_link_faults(histories: Sequence[NodeHistory], events: Sequence[ClusterEvent]) -> Iterator[TimelineFault]:
     """One way of the heartbeats, while others still work."""
-    over: dict[str, float | None] = {}
+    recovered_at: dict[str, float | None] = {}
     for event in events:
-        if event.code != "link-lost" or (event.about in over and (over[event.about] or event.at) >= event.at):
+        if event.code != "link-lost" or (
+            event.about in recovered_at and (recovered_at[event.about] or event.at) >= event.at
+        ):
             continue
-        link = event.about
+        link_name = event.about
         ends = [
-            _first(view, event.at, lambda s: all(one.state == "up" for one in s.links if one.name == link))  # noqa: B023
-            for view in views
+            _find_first_time(
+                history, event.at, lambda s: all(link.state == "up" for link in s.links if link.name == link_name)
+            )  # noqa: B023
+            for history in histories
         ]
         until = None if None in ends else max((end for end in ends if end is not None), default=None)
-        over[link] = until
-        said = _reasons(views, event.at, until, lambda status, one: one.name == link and _all_there(status))  # noqa: B023
-        yield Fault("link", link, event.node, event.at, until, said=said)
+        recovered_at[link_name] = until
+        reasons = _find_link_reasons(
+            histories, event.at, until, lambda status, link: link.name == link_name and _are_all_nodes_present(status)
+        )  # noqa: B023
+        yield TimelineFault("link", link_name, event.node, event.at, until, said=reasons)
 
 
-def _reasons(
-    views: Sequence[View], since: float, until: float | None, which: Callable[[ClusterStatus, LinkStatus], bool]
+def _find_link_reasons(
+    histories: Sequence[NodeHistory],
+    since: float,
+    until: float | None,
+    predicate: Callable[[ClusterStatus, LinkStatus], bool],
 ) -> list[str]:
     """Why nothing came by a link, as each node had it for the longest time: it takes some seconds to find out."""
-    lasted: dict[tuple[str, str, str], float] = {}
-    for view in views:
-        for (at, status), (end, _) in pairwise([*view.steps, *((at + 1, last) for at, last in view.steps[-1:])]):
+    durations: dict[tuple[str, str, str], float] = {}
+    for history in histories:
+        for (at, status), (end, _) in pairwise(
+            [*history.snapshots, *((at + 1, last) for at, last in history.snapshots[-1:])]
+        ):
             if since <= at < (until or float("inf")):
                 for link in status.links:
-                    if link.reason and link.reason != format_message(f"link-is-{link.state}") and which(status, link):
-                        key = view.node, link.name, link.reason
-                        lasted[key] = lasted.get(key, 0.0) + end - at
-    longest = {(node, link): text for node, link, text in sorted(lasted, key=lambda key: lasted[key])}
-    said = [format_message("report-says", node=node, text=text) for (node, _), text in sorted(longest.items())]
-    return list(dict.fromkeys(said))
+                    if (
+                        link.reason
+                        and link.reason != format_message(f"link-is-{link.state}")
+                        and predicate(status, link)
+                    ):
+                        key = history.node, link.name, link.reason
+                        durations[key] = durations.get(key, 0.0) + end - at
+    longest = {(node, link): text for node, link, text in sorted(durations, key=lambda key: durations[key])}
+    reasons = [format_message("report-says", node=node, text=text) for (node, _), text in sorted(longest.items())]
+    return list(dict.fromkeys(reasons))
 
 
-def _all_there(status: ClusterStatus) -> bool:
-    return not any(node.heard in GONE for node in status.nodes)
+def _are_all_nodes_present(status: ClusterStatus) -> bool:
+    return not any(node.heard in ABSENT_STATES for node in status.nodes)
 
 
 # -- services ----------------------------------------------------------------------------------------------------------
 
 
-def _failures(views: Sequence[View], events: Sequence[ClusterEvent]) -> Iterator[Fault]:
+def _find_service_faults(histories: Sequence[NodeHistory], events: Sequence[ClusterEvent]) -> Iterator[TimelineFault]:
     """A service that failed on a node, until it could run there again."""
-    found: dict[tuple[str, str], Fault] = {}
-    ran: set[tuple[str, str]] = set()  # again there, after it had failed
+    faults: dict[tuple[str, str], TimelineFault] = {}
+    restarted: set[tuple[str, str]] = set()  # again there, after it had failed
     for event in events:
         key = event.about, event.node
         if event.code == "group-started":
-            ran.add(key)
-        elif event.code in FAILED:
-            if key in ran and key in found and found[key].until is not None:
-                yield found.pop(key)
-            ran.discard(key)
+            restarted.add(key)
+        elif event.code in FAILURE_EVENTS:
+            if key in restarted and key in faults and faults[key].until is not None:
+                yield faults.pop(key)
+            restarted.discard(key)
             text = remove_subject(event.text, event.about)
-            fault = found.setdefault(key, Fault("service", event.about, event.node, event.at))
+            fault = faults.setdefault(key, TimelineFault("service", event.about, event.node, event.at))
             fault.said = list(dict.fromkeys([*fault.said, text]))
-            fault.fate = FATES.get(event.code, fault.fate)
-            fault.until = _usable(views, event)
-    yield from found.values()
+            fault.fate = FAILURE_DETAILS.get(event.code, fault.fate)
+            fault.until = _find_recovery_time(histories, event)
+    yield from faults.values()
 
 
-def _usable(views: Sequence[View], event: ClusterEvent) -> float | None:
+def _find_recovery_time(histories: Sequence[NodeHistory], event: ClusterEvent) -> float | None:
     """When every node had it that the service could run there again, and that node was there."""
     ends: list[float | None] = []
-    for view in views:
-        known = _at(view, event.at + SLACK_S)
-        if known is not None and _hindered(known, event):
-            ends.append(_first(view, event.at + SLACK_S, lambda status: not _hindered(status, event)))
+    for history in histories:
+        initial = _find_status_at(history, event.at + STATUS_LAG_S)
+        if initial is not None and _is_blocked_on_node(initial, event):
+            ends.append(
+                _find_first_time(
+                    history, event.at + STATUS_LAG_S, lambda status: not _is_blocked_on_node(status, event)
+                )
+            )
     return None if None in ends else max([event.at, *(end for end in ends if end is not None)])
 
 
-def _hindered(status: ClusterStatus, event: ClusterEvent) -> bool:
-    gone = any(node.name == event.node and node.heard in GONE for node in status.nodes)
-    return gone or any(one.code in NO_SPARE and one.about == event.about for one in status.alarms)
+def _is_blocked_on_node(status: ClusterStatus, event: ClusterEvent) -> bool:
+    node_absent = any(node.name == event.node and node.heard in ABSENT_STATES for node in status.nodes)
+    return node_absent or any(
+        alarm.code in NO_FAILOVER_ALARMS and alarm.about == event.about for alarm in status.alarms
+    )
 
 
-def _outages(
-    views: Sequence[View], events: Sequence[ClusterEvent], lost: Sequence[Fault], since: float
-) -> Iterator[Outage]:
+def _find_outages(
+    histories: Sequence[NodeHistory], events: Sequence[ClusterEvent], node_faults: Sequence[TimelineFault], since: float
+) -> Iterator[ServiceOutage]:
     """Of each service, from the events of its owners."""
-    gone: dict[str, Outage] = {}
-    first = [status for view in views if (status := _at(view, since)) is not None]
-    owner = {group.name: group.node for status in first for group in status.groups if group.node}
+    ongoing: dict[str, ServiceOutage] = {}
+    initial_statuses = [status for history in histories if (status := _find_status_at(history, since)) is not None]
+    owners = {group.name: group.node for status in initial_statuses for group in status.groups if group.node}
 
-    def unheard(event: ClusterEvent) -> float:
+    def find_owner_loss_time(event: ClusterEvent) -> float:
         """Since when nobody heard its owner."""
-        times = [one.since for one in lost if one.since <= event.at and owner.get(event.about) in (one.about, one.node)]
+        times = [
+            fault.since
+            for fault in node_faults
+            if fault.since <= event.at and owners.get(event.about) in (fault.about, fault.node)
+        ]
         return max(times, default=event.at)
 
     for event in events:
         group = event.about
         match event.code:
             case "resource-failed" | "start-failed" | "stop-failed":
-                gone.setdefault(group, Outage(group, event.at)).ordered = False
+                ongoing.setdefault(group, ServiceOutage(group, event.at)).ordered = False
             case "group-stopped":
-                gone.setdefault(group, Outage(group, event.at, ordered=_is_ordered(event)))
+                ongoing.setdefault(group, ServiceOutage(group, event.at, ordered=_is_planned_stop(event)))
             case "taken-over":
-                gone.setdefault(group, Outage(group, unheard(event)))
+                ongoing.setdefault(group, ServiceOutage(group, find_owner_loss_time(event)))
             case "group-started":
-                if owner.get(group, event.node) != event.node:  # with a majority nobody says that he takes it over
-                    gone.setdefault(group, Outage(group, unheard(event)))
-                owner[group] = event.node
-                if group in gone:
-                    outage = gone.pop(group)
+                if owners.get(group, event.node) != event.node:  # with a majority nobody says that he takes it over
+                    ongoing.setdefault(group, ServiceOutage(group, find_owner_loss_time(event)))
+                owners[group] = event.node
+                if group in ongoing:
+                    outage = ongoing.pop(group)
                     outage.until, outage.node = event.at, event.node
                     yield outage
-    for outage in gone.values():
-        if not any(_runs(view.steps[-1][1].groups, outage.group) for view in views if view.steps):
+    for outage in ongoing.values():
+        if not any(
+            _is_group_started(history.snapshots[-1][1].groups, outage.group)
+            for history in histories
+            if history.snapshots
+        ):
             yield outage
 
 
-def _is_ordered(event: ClusterEvent) -> bool:
+def _is_planned_stop(event: ClusterEvent) -> bool:
     cause = ref_of(get_argument(event.coded, "why"))
-    return cause is not None and cause["code"].removeprefix("cause-") in ORDERED
+    return cause is not None and cause["code"].removeprefix("cause-") in PLANNED_STOP_CAUSES
 
 
-def _runs(groups: Iterable[GroupStatus], name: str) -> bool:
+def _is_group_started(groups: Iterable[GroupStatus], name: str) -> bool:
     return any(group.name == name and group.state == "started" for group in groups)
 
 
-def _cause(outage: Outage, faults: Sequence[Fault]) -> Fault | None:
+def _find_cause(outage: ServiceOutage, faults: Sequence[TimelineFault]) -> TimelineFault | None:
     """The newest fault that began before it, and could have done it."""
-    able = [
-        one for one in faults
-        if one.since <= outage.since + SLACK_S and (one.until is None or one.until >= outage.since)
-        and (one.kind == "node" or (one.kind == "service" and one.about == outage.group))
+    candidates = [
+        fault for fault in faults
+        if fault.since <= outage.since + STATUS_LAG_S and (fault.until is None or fault.until >= outage.since)
+        and (fault.kind == "node" or (fault.kind == "service" and fault.about == outage.group))
     ]  # fmt: skip
-    own = [one for one in able if one.kind == "service" and abs(one.since - outage.since) < SLACK_S]
-    return next(reversed(own or able), None)
+    direct = [
+        fault for fault in candidates if fault.kind == "service" and abs(fault.since - outage.since) < STATUS_LAG_S
+    ]
+    return next(reversed(direct or candidates), None)
 
 
 # -- the rest ----------------------------------------------------------------------------------------------------------
 
 
-def _alarms(views: Sequence[View], since: float, until: float) -> Iterator[Fault]:
+def _find_alarm_faults(histories: Sequence[NodeHistory], since: float, until: float) -> Iterator[TimelineFault]:
     """What else a person had to know, where it lasted."""
-    found: list[tuple[Alarm, Fault]] = []
-    for view in views:
-        open_: dict[tuple[str, str], Fault] = {}
-        for at, status in view.steps:
-            now = {(one.code, one.about): one for one in status.alarms if one.code not in EXPLAINED}
-            for key in open_.keys() - now.keys():
-                open_.pop(key).until = at
-            for key, alarm in now.items():
-                if key not in open_:
-                    open_[key] = Fault("alarm", alarm.about, view.node, alarm.since, fate=alarm.code)
-                    found.append((alarm, open_[key]))
-                open_[key].said = [alarm.text]
-    told: set[str] = set()
-    for alarm, fault in found:
-        lasted = (fault.until or until) - fault.since
-        in_time = fault.since <= until and (fault.until or until) >= since
-        if in_time and lasted >= DELAY_BY_SEVERITY_S[alarm.severity] and fault.said[0] not in told:
-            told.add(fault.said[0])  # several nodes may have it
+    candidates: list[tuple[Alarm, TimelineFault]] = []
+    for history in histories:
+        ongoing: dict[tuple[str, str], TimelineFault] = {}
+        for at, status in history.snapshots:
+            active = {(alarm.code, alarm.about): alarm for alarm in status.alarms if alarm.code not in SECONDARY_ALARMS}
+            for key in ongoing.keys() - active.keys():
+                ongoing.pop(key).until = at
+            for key, alarm in active.items():
+                if key not in ongoing:
+                    ongoing[key] = TimelineFault("alarm", alarm.about, history.node, alarm.since, fate=alarm.code)
+                    candidates.append((alarm, ongoing[key]))
+                ongoing[key].said = [alarm.text]
+    reported: set[str] = set()
+    for alarm, fault in candidates:
+        duration_s = (fault.until or until) - fault.since
+        in_range = fault.since <= until and (fault.until or until) >= since
+        if in_range and duration_s >= DELAY_BY_SEVERITY_S[alarm.severity] and fault.said[0] not in reported:
+            reported.add(fault.said[0])  # several nodes may have it
             yield fault
 
 
-def _follows(alarm: Fault, lost: Sequence[Fault]) -> bool:
+def _is_caused_by_isolation(alarm: TimelineFault, node_faults: Sequence[TimelineFault]) -> bool:
     """A node that is cut off reaches nothing else, either."""
-    return alarm.fate in NETWORKS and any(
-        one.since - SLACK_S <= alarm.since <= (one.until or float("inf")) + SLACK_S for one in lost
+    return alarm.fate in ISOLATION_ALARMS and any(
+        fault.since - STATUS_LAG_S <= alarm.since <= (fault.until or float("inf")) + STATUS_LAG_S
+        for fault in node_faults
     )

@@ -68,7 +68,7 @@ def _ask(asked: Asked) -> Answer:
     from hbcore.admin import local_daemon
 
     try:
-        return answer(asked, local_daemon.status(tool="cl_status", seconds=ANSWER_S))
+        return answer(asked, local_daemon.get_status(tool="cl_status", timeout_s=ANSWER_S))
     except ControlError as error:
         return without(asked, error)
 

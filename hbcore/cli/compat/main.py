@@ -77,7 +77,7 @@ def _asked(name: str) -> ClusterStatus | None:
     from hbcore.api.client.public import ControlError
 
     try:
-        return local_daemon.status(tool=name)
+        return local_daemon.get_status(tool=name)
     except ControlError:
         return None
 

@@ -15,16 +15,24 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from hbcore.admin.change.receive import SECRET, File, Looked, Offer, Seen, Take, Taken
-from hbcore.admin.check.preflight import examine, failed, own_name, render
-from hbcore.admin.remote_hbctl import Conversation
+from hbcore.admin.change.receive import (
+    AUTHKEYS_FILE,
+    FileComparison,
+    FileOffer,
+    InstallFilesReply,
+    InstallFilesRequest,
+    OfferedFile,
+    OfferReply,
+)
+from hbcore.admin.check.preflight import format_problems, get_local_node_name, has_errors, run_preflight
+from hbcore.admin.remote_hbctl import RemoteHbctl
 from hbcore.api.client.public import ConnectionTarget, ControlError, parse_host
 from hbcore.api.sanitize import sanitize_text
 from hbcore.cli.render import difference
 from hbcore.config.load import CONFIG_FILES, REQUIRED_FILES
 from hbcore.messages import format_message
 
-ALWAYS = ("ha.cf", SECRET)  # as heartbeat's did; haresources stayed out
+ALWAYS = ("ha.cf", AUTHKEYS_FILE)  # as heartbeat's did; haresources stayed out
 DONE, FAILED = 0, 1
 
 
@@ -35,10 +43,10 @@ def main(argv: Sequence[str] | None = None) -> int:
 
 def bring(args: argparse.Namespace, config: Path, names: Sequence[str]) -> int:
     """`names`: of the files. Exit code."""
-    node = own_name()
-    found = examine(config, node if os.environ.get("HBCORE_NODE") else None)
-    if failed(found.problems) or found.config is None:
-        _tell(render(found.problems, f"{config}/"))
+    node = get_local_node_name()
+    found = run_preflight(config, node if os.environ.get("HBCORE_NODE") else None)
+    if has_errors(found.problems) or found.config is None:
+        _tell(format_problems(found.problems, f"{config}/"))
         return _complain(format_message("propagate-wrong-here"))
     try:
         targets = [parse_host(name) for name in args.nodes or [n for n in found.config.nodes if n != node]]
@@ -47,7 +55,9 @@ def bring(args: argparse.Namespace, config: Path, names: Sequence[str]) -> int:
     if not targets:
         return _complain(format_message("propagate-nobody", node=node))
     paths = [config / name for name in names]
-    files = [File(path.name, path.read_bytes()) for path in paths if path.name in REQUIRED_FILES or path.exists()]
+    files = [
+        OfferedFile(path.name, path.read_bytes()) for path in paths if path.name in REQUIRED_FILES or path.exists()
+    ]
 
     import asyncio
 
@@ -57,21 +67,21 @@ def bring(args: argparse.Namespace, config: Path, names: Sequence[str]) -> int:
         try:
             taken = asyncio.run(propagate(target, files, args))
         except ControlError as error:
-            taken = Taken(error=error.text)
+            taken = InstallFilesReply(error=error.text)
         replaced |= set(taken.replaced)
         if taken.error:
             good = False
             _complain(taken.error)
-    if SECRET in replaced:
+    if AUTHKEYS_FILE in replaced:
         print(format_message("propagate-keys-next"))
-    if replaced - {SECRET}:
+    if replaced - {AUTHKEYS_FILE}:
         print(format_message("propagate-files-next"))
     return DONE if good else FAILED
 
 
 async def propagate(
-    target: ConnectionTarget, files: Sequence[File], args: argparse.Namespace, *, start: bool = False
-) -> Taken:  # fmt: skip
+    target: ConnectionTarget, files: Sequence[OfferedFile], args: argparse.Namespace, *, start: bool = False
+) -> InstallFilesReply:  # fmt: skip
     """One node: offer, show, ask, replace, and where it is wished start hbcored. `error` of the result: a sentence,
     where it has not got them all.
     """
@@ -81,24 +91,24 @@ async def propagate(
     ask = asker()
     wire = create_ssh_transport(target, build_remote_command("receive"), ask)
     try:
-        link = Conversation(wire, str(target), "propagate-unlike")
+        link = RemoteHbctl(wire, str(target), "propagate-unlike")
         await link.open()
-        seen = await link.call(Offer(list(files)), Seen)
+        seen = await link.call(FileOffer(list(files)), OfferReply)
         if seen.error:
-            return Taken(error=f"{target}: {sanitize_text(seen.error, 500)}")
+            return InstallFilesReply(error=f"{target}: {sanitize_text(seen.error, 500)}")
         changed = show(str(target), files, seen)
         if seen.refused:
             print(format_message("propagate-wrong", node=target))
             _tell(sanitize_text(line, 500) for line in seen.wrong)
-            return Taken(error=format_message("propagate-kept", node=target))
+            return InstallFilesReply(error=format_message("propagate-kept", node=target))
         if not changed:
             print(format_message("propagate-nothing", node=target))
             # authkeys may still be open to others there: the node closes it
         elif not args.yes and ask is None:
-            return Taken(error=format_message("propagate-no-terminal", node=target))
+            return InstallFilesReply(error=format_message("propagate-no-terminal", node=target))
         elif not args.yes and not _agreed(target, changed, seen):
-            return Taken(error=format_message("propagate-kept", node=target))
-        taken = await link.call(Take(True, start=start), Taken)
+            return InstallFilesReply(error=format_message("propagate-kept", node=target))
+        taken = await link.call(InstallFilesRequest(True, start=start), InstallFilesReply)
         names, where = ", ".join(taken.replaced), sanitize_text(seen.dir, 300)
         if taken.replaced:
             print(format_message("propagate-done", node=target, names=names, dir=where))
@@ -110,26 +120,26 @@ async def propagate(
         await wire.wait_closed()
 
 
-def show(node: str, files: Sequence[File], seen: Seen) -> list[str]:
+def show(node: str, files: Sequence[OfferedFile], seen: OfferReply) -> list[str]:
     """Print how what is there differs; the names that do."""
     looked = {one.name: one for one in seen.files}
     changed = []
     for file in files:
-        there = looked.get(file.name, Looked(file.name, "absent"))
+        there = looked.get(file.name, FileComparison(file.name, "absent"))
         if there.state == "same":
             print(format_message("propagate-same", node=node, name=file.name))
             continue
         changed.append(file.name)
         if there.state == "absent":
             print(format_message("propagate-absent", node=node, name=file.name))
-        elif file.name == SECRET:
+        elif file.name == AUTHKEYS_FILE:
             print(format_message("propagate-differs", node=node, name=file.name))
         else:
             _tell(difference(there.now or b"", file.data, f"{node}:{file.name}", file.name))
     return changed
 
 
-def _agreed(target: ConnectionTarget, names: Sequence[str], seen: Seen) -> bool:
+def _agreed(target: ConnectionTarget, names: Sequence[str], seen: OfferReply) -> bool:
     where = sanitize_text(seen.dir, 300)
     sys.stdout.flush()
     sys.stderr.write(format_message("propagate-ask", node=target, names=", ".join(names), dir=where) + " ")

@@ -146,7 +146,7 @@ def _readable(folder: Path, files: GroupFiles) -> None:
 def _added(args: argparse.Namespace, old: GroupFiles, nodes: Sequence[str], folder: Path) -> GroupFiles:
     groups = haresources.parse(old.haresources)[0]
     if args.home:
-        home = name_matching.resolve("node", args.home, nodes) if nodes else args.home
+        home = name_matching.resolve_name("node", args.home, nodes) if nodes else args.home
     elif nodes:
         home = min(nodes, key=lambda node: sum(group.node == node for group in groups))
     else:
@@ -167,7 +167,7 @@ def _edited(args: argparse.Namespace, old: GroupFiles, nodes: Sequence[str], fol
         for word, after in args.add
     ]
     wanted = GroupEdit(
-        preferred_node=name_matching.resolve("node", args.home, nodes) if args.home else "",
+        preferred_node=name_matching.resolve_name("node", args.home, nodes) if args.home else "",
         comment=None if args.note is None else _line(args.note),
         replaced={_resource(name, group, words): _word(word) for name, word in args.changed},
         removed=dropped,
@@ -225,7 +225,9 @@ def _find(given: str, files: GroupFiles) -> tuple[int, GroupLine]:
     groups = haresources.parse(files.haresources)[0]
     titles = {tag.group: tag.title for tag in _tags(files)}
     known = [group.name for group in groups]
-    place = known.index(name_matching.group(given, {name: titles.get(name, "") for name in known}, prefix=False))
+    place = known.index(
+        name_matching.resolve_group(given, {name: titles.get(name, "") for name in known}, allow_prefix=False)
+    )
     return place, groups[place]
 
 
@@ -243,7 +245,7 @@ def _resource(given: str, group: GroupLine, words: Sequence[str]) -> int:
     if given in words:
         return words.index(given)
     known = [resource.name for resource in group.resources]
-    return known.index(name_matching.resolve("resource", given, known))
+    return known.index(name_matching.resolve_name("resource", given, known))
 
 
 def _word(given: str) -> str:

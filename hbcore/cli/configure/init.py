@@ -19,7 +19,7 @@ from pathlib import Path
 from msgspec import Struct
 
 from hbcore.admin.check import preflight
-from hbcore.admin.doctor.collect import resolved
+from hbcore.admin.doctor.collect import resolve_hostname
 from hbcore.api.errors import ControlError
 from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.config.edit import group_edit
@@ -83,11 +83,16 @@ def init(args: argparse.Namespace) -> int:
             "devices": [device for device, _ in wish.wires], "ping": wish.ping, "address": wish.address,
             "services": list(wish.services),
         }  # fmt: skip
-        put_json({"files": [str(p) for p in paths], **found, "problems": preflight.as_json(problems), "next": steps})
+        put_json(
+            {"files": [str(p) for p in paths], **found, "problems": preflight.problems_to_json(problems), "next": steps}
+        )
     else:
-        unknown = [format_message("init-peer-unknown", peer=peer) for peer in wish.peers if not resolved(peer)]
+        unknown = [format_message("init-peer-unknown", peer=peer) for peer in wish.peers if not resolve_hostname(peer)]
         put_lines(
-            [format_message("init-wrote", path=path) for path in paths] + preflight.render(problems) + unknown + steps
+            [format_message("init-wrote", path=path) for path in paths]
+            + preflight.format_problems(problems)
+            + unknown
+            + steps
         )
     return 0
 
@@ -233,8 +238,8 @@ def _keep(directory: Path, texts: dict[str, str], node: str) -> Sequence[Problem
             _create(directory / name, text, MODES[name])
             written.append(directory / name)
         here = node == os.uname().nodename.lower()
-        problems = preflight.examine(directory, node, here=here).problems
-        kept = not preflight.failed(problems)
+        problems = preflight.run_preflight(directory, node, check_host=here).problems
+        kept = not preflight.has_errors(problems)
     except OSError as error:
         raise ControlError("init-cannot-write", path=error.filename or directory, error=error.strerror) from None
     finally:

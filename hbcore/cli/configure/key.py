@@ -14,10 +14,18 @@ import secrets
 from collections.abc import Sequence
 from pathlib import Path
 
-from hbcore.admin.change.receive import SECRET, File, Offer, Seen, Take, Taken, digest
-from hbcore.admin.change.reload_keys import reread
-from hbcore.admin.check.preflight import own_name
-from hbcore.admin.remote_hbctl import Conversation
+from hbcore.admin.change.receive import (
+    AUTHKEYS_FILE,
+    FileOffer,
+    InstallFilesReply,
+    InstallFilesRequest,
+    OfferedFile,
+    OfferReply,
+    compute_file_digest,
+)
+from hbcore.admin.change.reload_keys import reload_authkeys
+from hbcore.admin.check.preflight import get_local_node_name
+from hbcore.admin.remote_hbctl import RemoteHbctl
 from hbcore.api.client.public import ControlError, parse_host
 from hbcore.api.sanitize import sanitize_text
 from hbcore.cli.operate.status import put_json, put_lines
@@ -37,21 +45,23 @@ def renew(args: argparse.Namespace) -> int:
     time at most one goes on to the second step, and until then all nodes sign with the old key.
     """
     folder = Path(args.config).absolute()
-    me = own_name()
+    me = get_local_node_name()
     found = load_config(folder, me)
     if found.config is None or found.keys is None:
         raise ControlError("key-wrong-here", path=folder)
-    path = (folder / SECRET).resolve()
+    path = (folder / AUTHKEYS_FILE).resolve()
     text = path.read_text()
     nodes = sorted([me, *(args.nodes or [node for node in found.config.nodes if node != me])])
-    before = {node: digest(text.encode()) if node == me else asyncio.run(_put(node, text)) for node in nodes}
+    before = {
+        node: compute_file_digest(text.encode()) if node == me else asyncio.run(_put(node, text)) for node in nodes
+    }
     for number, step in enumerate(steps(text, found.keys, secrets.token_hex(BYTES)), 1):
         for node in nodes:
             if node == me:
                 _put_here(path, step, before[node], me)
             else:
                 asyncio.run(_put(node, step, before[node]))
-            before[node] = digest(step.encode())
+            before[node] = compute_file_digest(step.encode())
         if not args.json:
             put_lines([format_message(f"key-step-{number}", nodes=", ".join(nodes))])
     if args.json:
@@ -60,10 +70,10 @@ def renew(args: argparse.Namespace) -> int:
 
 
 def _put_here(path: Path, text: str, before: str, me: str) -> None:
-    if digest(path.read_bytes()) != before:
-        raise ControlError("key-kept", node=me, why=format_message("review-changed", name=SECRET))
+    if compute_file_digest(path.read_bytes()) != before:
+        raise ControlError("key-kept", node=me, why=format_message("review-changed", name=AUTHKEYS_FILE))
     atomic_file.write_bytes(path, text.encode(), 0o600)
-    if why := asyncio.run(reread()):
+    if why := asyncio.run(reload_authkeys()):
         raise ControlError("key-kept", node=me, why=why)
 
 
@@ -88,16 +98,16 @@ async def _put(node: str, text: str, before: str = "") -> str:
 
     wire = create_ssh_transport(parse_host(node), build_remote_command("receive"), asker())
     try:
-        link = Conversation(wire, node, "propagate-unlike")
+        link = RemoteHbctl(wire, node, "propagate-unlike")
         await link.open()
-        seen = await link.call(Offer([File(SECRET, text.encode())]), Seen)
+        seen = await link.call(FileOffer([OfferedFile(AUTHKEYS_FILE, text.encode())]), OfferReply)
         if seen.error or seen.refused:
             raise ControlError("key-kept", node=node, why=sanitize_text(seen.error or _first(seen.wrong), 500))
         if not before:
             return seen.files[0].digest
         if seen.files[0].digest != before:
-            raise ControlError("key-kept", node=node, why=format_message("review-changed", name=SECRET))
-        taken = await link.call(Take(True, reread=True), Taken)
+            raise ControlError("key-kept", node=node, why=format_message("review-changed", name=AUTHKEYS_FILE))
+        taken = await link.call(InstallFilesRequest(True, reread=True), InstallFilesReply)
         if taken.error:
             raise ControlError("key-kept", node=node, why=sanitize_text(taken.error, 500))
         return before

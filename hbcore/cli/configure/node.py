@@ -17,8 +17,8 @@ from pathlib import Path
 
 from hbcore.admin import local_daemon, name_matching
 from hbcore.admin.change import changeset
-from hbcore.admin.change.receive import File
-from hbcore.admin.change.rollout import Cluster
+from hbcore.admin.change.receive import OfferedFile
+from hbcore.admin.change.rollout import Rollout
 from hbcore.admin.check import unicast
 from hbcore.api.client.target import parse_host
 from hbcore.api.errors import ControlError
@@ -47,7 +47,7 @@ def change(args: argparse.Namespace) -> int:
     present = versions.read_files()
     if present["ha.cf"] is None:
         raise ControlError("node-no-files", path=folder / "ha.cf")
-    cluster = None if args.only_here else Cluster.around(folder)
+    cluster = None if args.only_here else Rollout.from_config_dir(folder)
     if cluster is None and not args.only_here:
         raise ControlError("node-no-daemon")
     back = _interrupted(present, cluster)
@@ -58,20 +58,20 @@ def change(args: argparse.Namespace) -> int:
         _refuse(cluster, wanted)
     steps = [(after, wanted)] if args.only_here else list(_steps(before, after, wanted, back))
     drafts = [
-        changeset.make(folder, versions, present, texts, only_here=args.only_here, nodes=nodes)
+        changeset.prepare(folder, versions, present, texts, local_only=args.only_here, node_change=nodes)
         for texts, nodes in steps
     ]
     heard = None
     if not args.json:
         confirm.show(drafts[-1], folder)
-    refused = any(one.refused for one in drafts)
+    refused = any(one.has_errors for one in drafts)
     if not refused and not args.dry_run:
         if not confirm.agreed(args):
             raise ControlError("act-nothing-done")
         heard = _carried_out(args, folder, versions, steps, wanted)
     if args.json:
-        found = {node: there.found for node, there in drafts[-1].found.items()}
-        put_json({"files": drafts[-1].differences(), "found": found, "nodes": _nodes(after), "heard": heard})
+        found = {node: there.found for node, there in drafts[-1].validations.items()}
+        put_json({"files": drafts[-1].diff_files(), "found": found, "nodes": _nodes(after), "heard": heard})
     elif refused:
         raise ControlError("review-refused")
     elif not args.dry_run:
@@ -79,7 +79,7 @@ def change(args: argparse.Namespace) -> int:
     return 1 if refused else 0
 
 
-def _interrupted(present: FileContents, cluster: Cluster | None) -> NodeEdit:
+def _interrupted(present: FileContents, cluster: Rollout | None) -> NodeEdit:
     """What leads from the files back to the list that is in use: another change was written, and never loaded."""
     if cluster is None:
         return NodeEdit()
@@ -100,7 +100,7 @@ def _wanted(args: argparse.Namespace, before: FileContents) -> NodeEdit:
         return NodeEdit()
     old = _nodes(before)
     add = _name(args.new) if args.act != "remove" else ""
-    drop = name_matching.resolve("node", args.node, old) if args.act != "add" else ""
+    drop = name_matching.resolve_name("node", args.node, old) if args.act != "add" else ""
     if add in old:
         raise ControlError("node-there", node=add)
     home = [one.name for one in haresources.parse(_text(before, "haresources"))[0] if one.node == drop]
@@ -110,7 +110,7 @@ def _wanted(args: argparse.Namespace, before: FileContents) -> NodeEdit:
     targets = {link.target for link in ha_cf.parse(_text(before, "ha.cf"))[0].links if link.is_unicast}
     if add and targets and not ucast:
         raise ControlError("node-ucast", node=add)
-    old_address: list[str] = getattr(args, "old_address", None) or [*unicast.known().get(drop, ())]
+    old_address: list[str] = getattr(args, "old_address", None) or [*unicast.read_hosts_file().get(drop, ())]
     gone = targets.intersection(old_address)
     if drop and targets and not gone:
         raise ControlError("node-old-address", node=drop)
@@ -160,20 +160,20 @@ def _agreeing(texts: FileContents) -> FileContents:
     return {**texts, "hbcore.yaml": yaml.encode("utf-8", "surrogateescape")}
 
 
-def _refuse(cluster: Cluster, wanted: NodeEdit) -> None:
+def _refuse(cluster: Rollout, wanted: NodeEdit) -> None:
     """Raise ControlError if the node to remove may be running, or if a remaining node is down.
 
     Under forced quorum, remaining nodes may be down if they have left cleanly, or are fenced or confirmed off.
     """
-    if wanted.remove == cluster.me:
+    if wanted.remove == cluster.local_node:
         raise ControlError("node-drop-me", node=wanted.remove)
-    if wanted.remove in cluster.others:
+    if wanted.remove in cluster.peers:
         raise ControlError("node-drop-runs", node=wanted.remove)
-    if wanted.remove and wanted.remove not in cluster.ended:
+    if wanted.remove and wanted.remove not in cluster.confirmed_down:
         raise ControlError("node-drop-unproved", node=wanted.remove)
-    down = [node for node in cluster.down if node != wanted.remove]
+    down = [node for node in cluster.down_nodes if node != wanted.remove]
     if cluster.quorum_forced:
-        if unconfirmed := [node for node in down if node not in cluster.ended]:
+        if unconfirmed := [node for node in down if node not in cluster.confirmed_down]:
             raise ControlError("node-drop-unproved", node=unconfirmed[0])
     elif down:
         raise ControlError("node-down", node=", ".join(down))
@@ -197,15 +197,21 @@ def _carried_out(
         needs_quorum = number == 0 or bool(nodes.add)
         present = versions.read_files()
         try:
-            step = changeset.make(
-                folder, versions, present, texts, only_here=args.only_here, nodes=nodes, needs_quorum=needs_quorum
+            step = changeset.prepare(
+                folder,
+                versions,
+                present,
+                texts,
+                local_only=args.only_here,
+                node_change=nodes,
+                needs_quorum=needs_quorum,
             )
-            if step.cluster is not None and nodes.add:
-                _refuse(step.cluster, wanted)  # one may have gone down since the step before
+            if step.rollout is not None and nodes.add:
+                _refuse(step.rollout, wanted)  # one may have gone down since the step before
             step.write(args.line, args.reason)
-            step.load(together=True)
-            if step.cluster is not None:
-                _settle(step.cluster, folder)
+            step.reload(simultaneous=True)
+            if step.rollout is not None:
+                _settle(step.rollout, folder)
         except ControlError as error:
             if number == 0 or not nodes.add:
                 raise
@@ -223,9 +229,9 @@ def _take_back(
     before = {**agreeing, "hbcore.yaml": yaml.encode("utf-8", "surrogateescape")}
     targets = tuple(words.split()[-1] for words in wanted.ucast)
     nodes = NodeEdit("", wanted.add, (), targets)
-    step = changeset.make(folder, versions, versions.read_files(), before, nodes=nodes, needs_quorum=False)
+    step = changeset.prepare(folder, versions, versions.read_files(), before, node_change=nodes, needs_quorum=False)
     step.write(args.line, args.reason)
-    step.load(together=True)
+    step.reload(simultaneous=True)
 
 
 def _copy(args: argparse.Namespace, folder: Path, texts: FileContents, *, start: bool = False) -> bool:
@@ -234,7 +240,7 @@ def _copy(args: argparse.Namespace, folder: Path, texts: FileContents, *, start:
     """
     target = parse_host(args.new)
     own = {name: (folder / name).read_bytes() for name in CONFIG_FILES if name not in texts}
-    files = [File(name, data) for name, data in {**texts, **own}.items() if data is not None]
+    files = [OfferedFile(name, data) for name, data in {**texts, **own}.items() if data is not None]
     with contextlib.redirect_stdout(sys.stderr if args.json else sys.stdout):
         taken = asyncio.run(config_copy.propagate(target, files, args, start=start))
     if taken.error:
@@ -242,10 +248,10 @@ def _copy(args: argparse.Namespace, folder: Path, texts: FileContents, *, start:
     return taken.started
 
 
-def _settle(cluster: Cluster, folder: Path) -> None:
+def _settle(cluster: Rollout, folder: Path) -> None:
     """Returns when the nodes that stay hear each other again, and have the list for a deadtime. Raises ControlError."""
     end = time.monotonic() + SETTLED_S
-    while missing := set(cluster.others) - _hearing():
+    while missing := set(cluster.peers) - _hearing():
         if time.monotonic() > end:
             raise ControlError("node-not-settled", nodes=", ".join(sorted(missing)))
         time.sleep(STEP_S)
@@ -270,7 +276,7 @@ def _heard(node: str) -> bool:
 def _hearing() -> set[str]:
     """The nodes that this one hears, and that hear it."""
     try:
-        return {node.name for node in local_daemon.status().nodes if node.heard == "two-way"}
+        return {node.name for node in local_daemon.get_status().nodes if node.heard == "two-way"}
     except ControlError:  # the daemon loads its files just now
         return set()
 

@@ -23,7 +23,7 @@ from typing import Any
 from msgspec import Struct, field
 
 from hbcore.admin.explain import drill_transcript
-from hbcore.admin.explain.drill_scenario import Scene, scene
+from hbcore.admin.explain.drill_scenario import DrillSetup, load_drill_setup
 from hbcore.api.errors import ControlError
 from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.lab.machines.syscalls import die_with_parent
@@ -82,7 +82,7 @@ def drill(args: argparse.Namespace) -> int:
 
     Ctrl-C ends the runs (130, where nothing broke so far), or the search for shorter ones, and what was found is told.
     """
-    played = scene(Path(args.config))
+    played = load_drill_setup(Path(args.config))
     os.nice(NICE)  # this may be a node that serves; workers inherit it
     begun = time.monotonic()
     passed = 0.0
@@ -109,7 +109,7 @@ def drill(args: argparse.Namespace) -> int:
     return 1 if total.broken else ended
 
 
-def _results(played: Scene, seeds: int) -> Iterator[TwoNodeRunResult | MajorityRunResult]:
+def _results(played: DrillSetup, seeds: int) -> Iterator[TwoNodeRunResult | MajorityRunResult]:
     """Of all seeds, as they come. Raises ControlError where a process that plays them is gone."""
     fork = multiprocessing.get_context("fork")
     with ProcessPoolExecutor(len(os.sched_getaffinity(0)), fork, _worker) as pool:
@@ -129,10 +129,10 @@ def _worker() -> None:
     die_with_parent()
 
 
-def _one(seed: int, played: Scene) -> TwoNodeRunResult | MajorityRunResult:
+def _one(seed: int, played: DrillSetup) -> TwoNodeRunResult | MajorityRunResult:
     if played.config.uses_majority:
         return run_cluster(played.config, seed)
-    return run_plan(draw_plan(seed, played.config, played.capable), measure_outages=True)
+    return run_plan(draw_plan(seed, played.config, played.guard_capable), measure_outages=True)
 
 
 def _shorter(result: TwoNodeRunResult | MajorityRunResult) -> TwoNodeRunResult | MajorityRunResult:
@@ -169,7 +169,7 @@ def _show(text: str) -> None:
 
 
 def _text(
-    played: Scene, total: Sum, shown: Sequence[TwoNodeRunResult | MajorityRunResult], speed: float
+    played: DrillSetup, total: Sum, shown: Sequence[TwoNodeRunResult | MajorityRunResult], speed: float
 ) -> Iterator[str]:
     config = played.config
     timing = config.timing
@@ -178,7 +178,7 @@ def _text(
         "drill-cluster", cluster=config.cluster, nodes=", ".join(config.nodes), groups=groups,
         keepalive=_span(timing.keepalive_ns / MS), deadtime=_span(timing.deadtime_ns / MS),
     )  # fmt: skip
-    for code, args in played.assumed:
+    for code, args in played.assumptions:
         yield format_message(code, **dict(args))
     faults = {name.removeprefix("fault "): n for name, n in total.counts.items() if name.startswith("fault ")}
     yield format_message(
@@ -209,7 +209,7 @@ def _text(
         yield from _broken(one)
 
 
-def _recoveries(played: Scene, total: Sum) -> Iterator[str]:
+def _recoveries(played: DrillSetup, total: Sum) -> Iterator[str]:
     for group in played.config.groups:
         lengths = sorted(total.outages_ms.get(group.name, ()))
         if not lengths:
@@ -249,7 +249,9 @@ def _broken(one: TwoNodeRunResult | MajorityRunResult) -> Iterator[str]:
     )
     happened = [h for h in one.log if h.at_ns <= one.violations[0].at_ns and h.code != "rules-changed"]
     late = happened[-TALE_LINES:]
-    yield from drill_transcript.lines([h for h in happened[:-TALE_LINES] if h.code.startswith("fault-")] + late)
+    yield from drill_transcript.format_entries(
+        [h for h in happened[:-TALE_LINES] if h.code.startswith("fault-")] + late
+    )
 
 
 def _rank(values: Sequence[float], share: float) -> float:
@@ -265,11 +267,11 @@ def _long(seconds: int) -> str:
 
 
 def _as_json(
-    played: Scene, total: Sum, shown: Sequence[TwoNodeRunResult | MajorityRunResult], speed: float
+    played: DrillSetup, total: Sum, shown: Sequence[TwoNodeRunResult | MajorityRunResult], speed: float
 ) -> dict[str, Any]:
     return {
         "cluster": played.config.cluster,
-        "assumed": [{"code": code, "text": format_message(code, **dict(args))} for code, args in played.assumed],
+        "assumed": [{"code": code, "text": format_message(code, **dict(args))} for code, args in played.assumptions],
         "runs": total.runs,
         "simulated_s": total.simulated_ns // SECOND,
         "speed": round(speed),
@@ -289,7 +291,7 @@ def _as_json(
             for b in result.violations[:1]
         ],
         "shortest": [
-            {"seed": one.seed, "faults": list(drill_transcript.faults(one.plan)) if isinstance(one, TwoNodeRunResult) else []}
+            {"seed": one.seed, "faults": list(drill_transcript.format_faults(one.plan)) if isinstance(one, TwoNodeRunResult) else []}
             for one in shown
         ],
     }  # fmt: skip

@@ -14,9 +14,9 @@ from typing import Any
 from msgspec.structs import replace
 
 from hbcore.admin.explain import majority, monitoring, two_node
-from hbcore.admin.explain.model import Fault, View, hole
-from hbcore.admin.explain.monitoring import Said
-from hbcore.admin.load_config import readable
+from hbcore.admin.explain.model import ClusterDescription, FaultExplanation, describe_gap
+from hbcore.admin.explain.monitoring import MessageSpec
+from hbcore.admin.load_config import load_valid_config
 from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.config.parsers.haresources import format_resource
 from hbcore.config.syntax.values import format_time
@@ -29,8 +29,8 @@ from hbcore.model.timing import compute_lease_timing
 
 def explain(args: argparse.Namespace) -> int:
     path = Path(args.dir)
-    config, keys, problems = readable(path, "explain")
-    view = View(
+    config, keys, problems = load_valid_config(path, "explain")
+    view = ClusterDescription(
         config,
         compute_lease_timing(config.timing),
         keys.weakest_bits,
@@ -45,12 +45,12 @@ def explain(args: argparse.Namespace) -> int:
     return 0
 
 
-def _faults(view: View) -> list[Fault]:
+def _faults(view: ClusterDescription) -> list[FaultExplanation]:
     """heartbeat 3 has no answer where a majority decides: its groups knew two nodes only."""
     if view.config.uses_majority:
-        answers = [answer(view) for answer in majority.ANSWERS]
-        return [replace(fault, heartbeat=()) for fault in answers if fault is not None]
-    return [fault for answer in two_node.ANSWERS if (fault := answer(view)) is not None]
+        answers = [answer(view) for answer in majority.EXPLAINERS]
+        return [replace(fault, hb_behavior=()) for fault in answers if fault is not None]
+    return [fault for answer in two_node.EXPLAINERS if (fault := answer(view)) is not None]
 
 
 def ipfail(problems: tuple[Problem, ...]) -> bool:
@@ -61,26 +61,28 @@ def ipfail(problems: tuple[Problem, ...]) -> bool:
 # -- telling -----------------------------------------------------------------------------------------------------------
 
 
-def _cluster(view: View) -> list[Said]:
+def _cluster(view: ClusterDescription) -> list[MessageSpec]:
     config = view.config
     links = ", ".join(dict.fromkeys(_link(view, link) for link in config.links))
-    said: list[Said] = [
+    said: list[MessageSpec] = [
         ("explain-cluster", {"cluster": config.cluster, "nodes": ", ".join(config.nodes)}),
         (
             "explain-beat",
             {"keepalive": format_time(view.lease.keepalive_ns), "links": links, "deadtime": view.deadtime},
         ),
-        ("explain-ping", {"ping": view.ping}) if config.pings else ("explain-no-ping", {}),
+        ("explain-ping", {"ping": view.ping_nodes}) if config.pings else ("explain-no-ping", {}),
         ("explain-lease", {"lease": format_time(view.lease.lease_ns), "ticket": format_time(view.lease.token_ns)}),
     ]
     if config.uses_majority:
-        said.append(("explain-votes", {"votes": len(config.nodes), "majority": view.majority, "spare": view.spare}))
+        said.append(
+            ("explain-votes", {"votes": len(config.nodes), "majority": view.majority, "spare": view.tolerated_failures})
+        )
     if config.witnesses:
         said.append(("explain-witness", {"names": ", ".join(config.witnesses)}))
-    return said + ([hole("H7", bits=view.key_bits)] if view.key_bits < MIN_STRONG_KEY_BITS else [])
+    return said + ([describe_gap("H7", bits=view.key_bits)] if view.key_bits < MIN_STRONG_KEY_BITS else [])
 
 
-def _link(view: View, link: LinkConfig) -> str:
+def _link(view: ClusterDescription, link: LinkConfig) -> str:
     if not link.is_network:  # slower than the others, where it must be
         pace = send_interval_ns(frame_bytes(len(view.config.groups)), link.baud, view.lease.keepalive_ns)
         return format_message("explain-line", device=link.device, baud=link.baud, pace=format_time(pace))
@@ -103,7 +105,10 @@ def _group(group: GroupDef) -> tuple[str, ...]:
 
 
 def _own(group: GroupDef) -> list[str]:
-    return [format_message("explain-care", resource=name, listed=listed) for name, listed in monitoring.own(group)]
+    return [
+        format_message("explain-care", resource=name, listed=listed)
+        for name, listed in monitoring.list_custom_settings(group)
+    ]
 
 
 def _resource(resource: Any) -> str:
@@ -113,7 +118,7 @@ def _resource(resource: Any) -> str:
     return "/".join(str(part) for part in (one.ip, one.prefix, one.device, one.broadcast) if part is not None)
 
 
-def _tell(said: Said) -> str:
+def _tell(said: MessageSpec) -> str:
     code, args = said
     text = format_message(code, **args)
     if not code.startswith("hole-"):
@@ -122,7 +127,7 @@ def _tell(said: Said) -> str:
     return format_message("explain-hole", hole=code.removeprefix("hole-"), whose=whose, text=text)
 
 
-def _text(view: View, faults: list[Fault]) -> Iterator[str]:
+def _text(view: ClusterDescription, faults: list[FaultExplanation]) -> Iterator[str]:
     for said in _cluster(view):
         yield _tell(said)
     yield ""
@@ -134,29 +139,29 @@ def _text(view: View, faults: list[Fault]) -> Iterator[str]:
     for fault in faults:
         yield ""
         yield format_message(fault.code)
-        for said in (*fault.here, *fault.holes):
+        for said in (*fault.behavior, *fault.gaps):
             yield f"  {_tell(said)}"
-        for said in fault.heartbeat:
+        for said in fault.hb_behavior:
             yield f"  {format_message('explain-heartbeat', text=_tell(said))}"
 
 
-def _as_json(view: View, faults: list[Fault]) -> dict[str, Any]:
+def _as_json(view: ClusterDescription, faults: list[FaultExplanation]) -> dict[str, Any]:
     return {
         "cluster": view.config.cluster,
         "nodes": list(view.config.nodes),
         "said": [_coded(said) for said in _cluster(view)],
         "groups": [
-            {"name": g.name, "home": g.prefer[0], "weight": str(g.weight), "kind": view.kind(g), "why": _group(g)[0],
+            {"name": g.name, "home": g.prefer[0], "weight": str(g.weight), "kind": view.classify_group(g), "why": _group(g)[0],
              "resources": [_resource(r) for r in g.resources], "care": _own(g)}
             for g in view.config.groups
         ],
         "faults": [
-            {"code": fault.code, "text": format_message(fault.code), "here": [_coded(said) for said in fault.here],
-             "heartbeat": [_coded(said) for said in fault.heartbeat], "holes": [_coded(said) for said in fault.holes]}
+            {"code": fault.code, "text": format_message(fault.code), "here": [_coded(said) for said in fault.behavior],
+             "heartbeat": [_coded(said) for said in fault.hb_behavior], "holes": [_coded(said) for said in fault.gaps]}
             for fault in faults
         ],
     }  # fmt: skip
 
 
-def _coded(said: Said) -> dict[str, Any]:
+def _coded(said: MessageSpec) -> dict[str, Any]:
     return {"code": said[0], "text": format_message(said[0], **said[1])}

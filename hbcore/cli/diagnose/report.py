@@ -15,8 +15,8 @@ from typing import Any
 
 import msgspec
 
-from hbcore.admin.report.collect import Told, gather
-from hbcore.admin.report.timeline import Fault, Outage, Story, tell
+from hbcore.admin.report.collect import ClusterHistory, collect_history
+from hbcore.admin.report.timeline import FaultTimeline, ServiceOutage, TimelineFault, build_timeline
 from hbcore.api.client.public import ConnectionTarget, ControlError, connect
 from hbcore.api.client.transport import HostKeyPrompt
 from hbcore.api.schema import ClusterStatus
@@ -39,15 +39,15 @@ async def report(args: argparse.Namespace, target: ConnectionTarget, ask: HostKe
     since, until = moment(args.since, now), moment(args.until, now) if args.until else now
     async with connect(target, tool="hbctl", host_key_prompt=ask) as client:
         status = await client.get_status()
-        told = await gather(client, status, since, until)
-    if not told.views:
-        raise ControlError("report-nothing", next(iter(told.missing.values()), ""))
-    story = tell(told.views, told.events, since, until)
+        told = await collect_history(client, status, since, until)
+    if not told.node_histories:
+        raise ControlError("report-nothing", next(iter(told.errors.values()), ""))
+    story = build_timeline(told.node_histories, told.events, since, until)
     names = build_short_names([node.name for node in status.nodes])
     if args.json:
         events = [event for event in told.events if since <= event.at <= until]
-        found = {"since": since, "until": until, "faults": story.faults, "ordered": story.ordered,
-                 "twice": story.twice, "missing": told.missing, "events": events}  # fmt: skip
+        found = {"since": since, "until": until, "faults": story.faults, "ordered": story.planned_outages,
+                 "twice": story.split_brain_events, "missing": told.errors, "events": events}  # fmt: skip
         put_json(_without(msgspec.to_builtins(found)))
         return 0
     lines = [redact_secrets(shorten_node_names(line, names)) for line in page(story, told, status, since, until)]
@@ -79,7 +79,9 @@ def _without(value: Any) -> Any:
 # -- the page ----------------------------------------------------------------------------------------------------------
 
 
-def page(story: Story, told: Told, status: ClusterStatus, since: float, until: float) -> Iterator[str]:
+def page(
+    story: FaultTimeline, told: ClusterHistory, status: ClusterStatus, since: float, until: float
+) -> Iterator[str]:
     called = {group.name: group.called for group in status.groups}
     yield format_message(
         "report-head",
@@ -103,7 +105,7 @@ def page(story: Story, told: Told, status: ClusterStatus, since: float, until: f
     yield from _part("report-lost", _lost(story, status, called, until))
     yield from _part("report-now", _now(status))
     yield from _part("report-do", [f"{n}. {line}" for n, line in enumerate(_to_do(story, status, called), 1)])
-    yield from _part("report-ordered", [_outage(one, called) for one in story.ordered])
+    yield from _part("report-ordered", [_outage(one, called) for one in story.planned_outages])
     yield from _part("report-evidence", _evidence(told, since, until))
 
 
@@ -114,7 +116,7 @@ def _part(code: str, lines: Sequence[str]) -> Iterator[str]:
         yield from (f"  {line}" for line in lines)
 
 
-def _verdict(story: Story, status: ClusterStatus) -> str:
+def _verdict(story: FaultTimeline, status: ClusterStatus) -> str:
     """Whether one has to get up."""
     missing = [group for group in status.groups if group.wanted == "started" and group.state != "started"]
     kinds = {"unknown": "unsure", "starting": "moving", "stopping": "moving"}
@@ -146,7 +148,7 @@ def _now(status: ClusterStatus) -> list[str]:
     return lines
 
 
-def _to_do(story: Story, status: ClusterStatus, called: Mapping[str, str]) -> Iterator[str]:
+def _to_do(story: FaultTimeline, status: ClusterStatus, called: Mapping[str, str]) -> Iterator[str]:
     """What is worst comes first."""
     for group in status.groups:
         if group.state != "started" and group.wanted == "started":
@@ -168,21 +170,21 @@ def _to_do(story: Story, status: ClusterStatus, called: Mapping[str, str]) -> It
             yield _look_back(fault, called)
 
 
-def _advice(fault: Fault, called: Mapping[str, str]) -> str:
+def _advice(fault: TimelineFault, called: Mapping[str, str]) -> str:
     if fault.kind == "alarm":
         return _sentence(fault.said[0])
     code = f"report-do-{fault.kind}" + (f"-{fault.fate}" if fault.fate in ("cut", "stuck") else "")
     return format_message(code, about=called.get(fault.about, fault.about), node=fault.node)
 
 
-def _look_back(fault: Fault, called: Mapping[str, str]) -> str:
+def _look_back(fault: TimelineFault, called: Mapping[str, str]) -> str:
     code = f"report-why-{fault.fate if fault.kind == 'node' else fault.kind}"
     return format_message(
         code, about=called.get(fault.about, fault.about), node=fault.node, at=format_time(fault.since)
     )
 
 
-def _lost(story: Story, status: ClusterStatus, called: Mapping[str, str], until: float) -> list[str]:
+def _lost(story: FaultTimeline, status: ClusterStatus, called: Mapping[str, str], until: float) -> list[str]:
     """How long services were gone by faults, and whether data may be damaged."""
     outages = [one for fault in story.faults for one in fault.outages]
     lines = []
@@ -194,7 +196,7 @@ def _lost(story: Story, status: ClusterStatus, called: Mapping[str, str], until:
             format_message(code, group=called.get(group, group), span=format_duration(seconds), count=len(own))
         )
     lines = lines or ([format_message("report-gone-none")] if story.faults else [])
-    twice = {event.about: event for event in story.twice}  # each node says it
+    twice = {event.about: event for event in story.split_brain_events}  # each node says it
     for group, event in twice.items():
         light = any(one.name == group and one.weight == "light" for one in status.groups)
         code = "report-twice-light" if light else "report-twice"
@@ -202,14 +204,14 @@ def _lost(story: Story, status: ClusterStatus, called: Mapping[str, str], until:
     return lines if twice or not story.faults else [*lines, format_message("report-never-twice")]
 
 
-def _title(fault: Fault, called: Mapping[str, str]) -> str:
+def _title(fault: TimelineFault, called: Mapping[str, str]) -> str:
     if fault.kind == "alarm":
         return _sentence(first_sentence(fault.said[0]))
     code = f"report-{fault.kind}" + (f"-{fault.fate}" if fault.fate else "")
     return format_message(code, about=called.get(fault.about, fault.about), node=fault.node)
 
 
-def _about(fault: Fault, status: ClusterStatus, called: Mapping[str, str], until: float) -> Iterator[str]:
+def _about(fault: TimelineFault, status: ClusterStatus, called: Mapping[str, str], until: float) -> Iterator[str]:
     there = "-service" if fault.kind == "service" else ""
     if fault.until is None:
         yield format_message(f"report-lasts{there}", span=format_duration(until - fault.since))
@@ -228,7 +230,7 @@ def _about(fault: Fault, status: ClusterStatus, called: Mapping[str, str], until
         yield format_message("report-harmless")
 
 
-def _outage(one: Outage, called: Mapping[str, str], code: str = "report-outage") -> str:
+def _outage(one: ServiceOutage, called: Mapping[str, str], code: str = "report-outage") -> str:
     group = called.get(one.group, one.group)
     if one.until is None:
         return format_message("report-outage-still", group=group, at=format_time(one.since))
@@ -241,9 +243,9 @@ def _sentence(text: str) -> str:
     return text if text.endswith((".", "?", "。", "？")) else text + ("。" if is_translating() else ".")
 
 
-def _evidence(told: Told, since: float, until: float) -> list[str]:
-    lines = [format_message("report-missing", node=node, why=why) for node, why in told.missing.items()]
-    for node, by in told.ahead.items():
+def _evidence(told: ClusterHistory, since: float, until: float) -> list[str]:
+    lines = [format_message("report-missing", node=node, why=why) for node, why in told.errors.items()]
+    for node, by in told.clock_offsets_s.items():
         lines.append(
             format_message("report-ahead" if by > 0 else "report-behind", node=node, span=format_duration(abs(by)))
         )

@@ -15,7 +15,7 @@ from collections.abc import Callable, Sequence
 from ipaddress import ip_address
 from pathlib import Path
 
-from hbcore.admin.load_config import readable
+from hbcore.admin.load_config import load_valid_config
 from hbcore.cli.operate.status import put_json, put_lines
 from hbcore.host.firewall.inspect_nftables import SimulatedPacket
 from hbcore.host.net.procfs_net import list_local_addresses
@@ -30,7 +30,7 @@ MLD_QUERY = "130"  # RFC 3810; iptables has no name for it
 
 def firewall(args: argparse.Namespace) -> int:
     """Raises ControlError where the files are wrong."""
-    config, _, _ = readable(Path(args.config), "firewall")
+    config, _, _ = load_valid_config(Path(args.config), "firewall")
     wanted = openings(config, list_local_addresses())
     if args.json:
         put_json({name: commands(wanted) for name, commands in KINDS.items()})

@@ -31,14 +31,14 @@ def build(args: argparse.Namespace, status: ClusterStatus) -> Action:
     verb = args.act if args.command == "cluster" else args.command
     if args.command == "group":
         verb = f"group-{args.act}"
-        group = name_matching.group_of(args.group, status)
+        group = name_matching.resolve_cluster_group(args.group, status)
     if args.command == "maintenance":
         verb = f"maintenance-{args.act}"
     if args.command == "cleanup":
-        group, resource = name_matching.resource(args.resource, args.group, status)
+        group, resource = name_matching.resolve_resource(args.resource, args.group, status)
     if node is not None:
         # for a deed of level 4 a beginning of a name is not enough
-        node = name_matching.resolve("node", node, nodes, prefix=args.command != "fence")
+        node = name_matching.resolve_name("node", node, nodes, allow_prefix=args.command != "fence")
     elif args.command not in ("group", "cleanup", "maintenance"):
         node = status.node
     return Action(
@@ -57,7 +57,9 @@ async def whatif(args: argparse.Namespace, target: ConnectionTarget, ask: HostKe
     """What would follow if machines died, or could not be reached."""
     async with connect(target, tool=args.tool, host_key_prompt=ask) as client:
         known = [one.name for one in (await client.get_status()).nodes]
-        node, *also = dict.fromkeys(name_matching.resolve("node", one, known, prefix=True) for one in args.nodes)
+        node, *also = dict.fromkeys(
+            name_matching.resolve_name("node", one, known, allow_prefix=True) for one in args.nodes
+        )
         plan = await client.plan_action(Action(verb="if-off", node=node, also=also, tool=args.tool))
     if args.json:
         put_json(plan)

@@ -26,7 +26,7 @@ async def output(args: argparse.Namespace, target: ConnectionTarget, ask: HostKe
     """Exit 1 where nothing is kept."""
     async with connect(target, tool=args.tool, host_key_prompt=ask) as client:
         status = await client.get_status()
-        group, resource = name_matching.resource(args.resource, args.group, status)
+        group, resource = name_matching.resolve_resource(args.resource, args.group, status)
         found = await client.get_output(group, resource, args.operation)
     if args.json:
         put_json(found)
@@ -60,8 +60,8 @@ async def agents(args: argparse.Namespace, target: ConnectionTarget, ask: HostKe
 
     sys.stderr.write(f"{args.tool}: {format_message('agents-here')}\n")
     if args.act is None:
-        return _listed(args, await offline_agents.names(args.kind))
-    return _described(args, await offline_agents.show(args.agent))
+        return _listed(args, await offline_agents.list_agents(args.kind))
+    return _described(args, await offline_agents.describe_agent(args.agent))
 
 
 def _listed(args: argparse.Namespace, found: list[str]) -> int:

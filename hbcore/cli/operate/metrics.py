@@ -37,13 +37,13 @@ def metrics(args: argparse.Namespace) -> int:
         return http_server.serve(host, port, lambda: asked(args))
     found = asyncio.run(asked(args))
     if args.output:
-        put(Path(args.output), prometheus.text(found))
+        put(Path(args.output), prometheus.format_metrics(found))
     elif args.json:
         from hbcore.cli.operate.status import put_json
 
         put_json(found)
     else:
-        sys.stdout.write(prometheus.text(found))
+        sys.stdout.write(prometheus.format_metrics(found))
     return DONE
 
 
@@ -53,7 +53,7 @@ async def asked(args: argparse.Namespace) -> list[Metric]:
     except ControlError as error:
         if EXITS.get(error.code, NO_DAEMON) != NO_DAEMON:
             raise
-        return prometheus.silence(time.time())
+        return prometheus.build_down_metrics(time.time())
 
 
 async def _told(client: ApiClient) -> list[Metric]:
@@ -64,7 +64,7 @@ async def _told(client: ApiClient) -> list[Metric]:
         with contextlib.suppress(ControlError, TimeoutError):  # the other nodes are asked, too, and may be down
             async with asyncio.timeout(DIRECTORS_S):
                 found = await client.get_directors()
-    return prometheus.metrics(status, [one for one in found if one.node == status.node])
+    return prometheus.build_metrics(status, [one for one in found if one.node == status.node])
 
 
 async def question(args: argparse.Namespace, ask: Callable[[ApiClient], Awaitable[T]]) -> T:

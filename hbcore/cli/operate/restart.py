@@ -14,7 +14,7 @@ import time
 from pathlib import Path
 
 from hbcore.admin import local_daemon
-from hbcore.admin.check.preflight import examine, failed, own_name, render
+from hbcore.admin.check.preflight import format_problems, get_local_node_name, has_errors, run_preflight
 from hbcore.api.client.public import ControlError
 from hbcore.api.schema import ClusterEvent
 from hbcore.cli.operate.status import put_json, put_lines
@@ -47,7 +47,7 @@ def restart(args: argparse.Namespace) -> int:
 def _told(since_s: float) -> list[ClusterEvent]:
     """What hbcored says of the restart; nothing where it does not answer."""
     try:
-        events = local_daemon.ask(lambda client: client.get_events(since_s))
+        events = local_daemon.call(lambda client: client.get_events(since_s))
     except ControlError:
         return []
     return [event for event in events if event.code.startswith(EVENT_PREFIX)]
@@ -73,7 +73,7 @@ def _await_answer(runtime: Path, until: float) -> None:
     """Wait until the new daemon answers. Raise ControlError if hbcored exits, or the monotonic time `until` passes."""
     while True:
         try:
-            local_daemon.status()
+            local_daemon.get_status()
             return
         except ControlError:
             if time.monotonic() > until or not instance_lock.find_holder(runtime):
@@ -87,8 +87,8 @@ def _why(since_s: float) -> str:
     if told and not told[-1].code.endswith("-failed"):
         return told[-1].text
     folder = Path(os.environ.get("HBCORE_CONFIG", "/etc/ha.d"))
-    wrong = [one for one in examine(folder, own_name()).problems if failed([one])]
-    return "\n".join(render(wrong, f"{folder}/")) or format_message("restart-log")
+    wrong = [one for one in run_preflight(folder, get_local_node_name()).problems if has_errors([one])]
+    return "\n".join(format_problems(wrong, f"{folder}/")) or format_message("restart-log")
 
 
 def _successor(runtime: Path, old: int, until: float) -> int:

@@ -68,9 +68,9 @@ async def events(args: argparse.Namespace, target: ConnectionTarget, ask: HostKe
         known = await client.get_status()
         able = client.hello.abilities
         if since is not None and able is not None and "past" in able.answers:
-            from hbcore.admin.report.collect import gather  # also of before the daemons began
+            from hbcore.admin.report.collect import collect_history  # also of before the daemons began
 
-            told = await gather(client, known, since, time.time())
+            told = await collect_history(client, known, since, time.time())
             each = {(event.node, event.id, event.text): event for event in (*told.events, *found) if event.at >= since}
             found = sorted(each.values(), key=lambda event: event.at)[-args.limit :]
     width = max((len(event.node) for event in found), default=0)
@@ -159,9 +159,16 @@ def _states(status: ClusterStatus) -> dict[tuple[str, str], str]:
 
 def check(args: argparse.Namespace) -> int:
     """Exit 1 where there is an error; warnings and notes are only shown. PATH may be one file of the directory."""
-    from hbcore.admin.check.ocf_validate import opinions
-    from hbcore.admin.check.preflight import as_json, examine, failed, own_name, place, render
-    from hbcore.admin.check.removed_groups import left_out
+    from hbcore.admin.check.ocf_validate import validate_ocf_resources
+    from hbcore.admin.check.preflight import (
+        format_problems,
+        get_local_node_name,
+        has_errors,
+        location_sort_key,
+        problems_to_json,
+        run_preflight,
+    )
+    from hbcore.admin.check.removed_groups import check_removed_groups
     from hbcore.alerts.delivery import check_alert_targets as unreached
     from hbcore.config.load import CONFIG_FILES
 
@@ -173,24 +180,24 @@ def check(args: argparse.Namespace) -> int:
     folder = path.parent if path.is_file() else path
     in_use = folder.resolve() == Path(os.environ.get("HBCORE_CONFIG", "/etc/ha.d")).resolve()
     here = args.node in (None, os.uname().nodename.lower())  # another node's devices are not to be looked for here
-    name = args.node or (own_name() if in_use else None)  # by these files hbcored starts here
-    examined = examine(folder, name, here=here)
+    name = args.node or (get_local_node_name() if in_use else None)  # by these files hbcored starts here
+    examined = run_preflight(folder, name, check_host=here)
     found = examined.problems
     if here and examined.draft is not None:
-        read = not failed(
+        read = not has_errors(
             one for one in found if one.location.file == "haresources"
         )  # else a group may only be misspelt
         more = (
-            *opinions(examined.draft, folder),
+            *validate_ocf_resources(examined.draft, folder),
             *unreached(examined.draft.alerts),
-            *(left_out(examined.draft) if in_use and read else ()),
+            *(check_removed_groups(examined.draft) if in_use and read else ()),
         )
-        found = tuple(sorted((*found, *more), key=place))
+        found = tuple(sorted((*found, *more), key=location_sort_key))
     if path.is_file():
         found = tuple(problem for problem in found if problem.location.file == path.name)
     if args.json:
-        for item in as_json(found):
+        for item in problems_to_json(found):
             put_json(item)
     else:
-        put_lines(render(found) or [format_message("check-good", path=path)])
-    return 1 if failed(found) else 0
+        put_lines(format_problems(found) or [format_message("check-good", path=path)])
+    return 1 if has_errors(found) else 0

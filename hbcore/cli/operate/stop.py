@@ -42,7 +42,7 @@ def stop(args: argparse.Namespace) -> int:
     """
     runtime = Path(os.environ.get("HBCORE_RUNTIME", "/run/hbcore"))
     if args.dry_run:
-        return actions.show_plan(args, local_daemon.ask(lambda client: client.plan_action(SHUTDOWN)))
+        return actions.show_plan(args, local_daemon.call(lambda client: client.plan_action(SHUTDOWN)))
     try:
         pid = instance_lock.find_holder(runtime)
     except PermissionError:
@@ -91,8 +91,8 @@ def _preview(args: argparse.Namespace) -> tuple[ClusterStatus | None, ActionPlan
     """
     status = None
     try:
-        status = local_daemon.status()
-        plan = local_daemon.ask(lambda client: client.plan_action(SHUTDOWN))
+        status = local_daemon.get_status()
+        plan = local_daemon.call(lambda client: client.plan_action(SHUTDOWN))
         if plan.refused is None:
             return status, plan
         reason = plan.refused.text

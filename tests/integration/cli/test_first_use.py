@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from hbcore.admin.doctor import rules
-from hbcore.admin.doctor.facts import Checked, Facts
+from hbcore.admin.doctor.facts import ConfigProblemFact, NodeFacts
 from hbcore.messages import format_message
 from tests.support.config.invalid_configs import BASE, write
 from tests.support.paths import ROOT
@@ -151,19 +151,19 @@ def test_agents_are_listed_and_described_without_a_daemon(tmp_path: Path) -> Non
 # -- doctor's fixes ----------------------------------------------------------------------------------------------------
 
 
-def fix(facts: Facts, code: str) -> str:
-    (found,) = [one for one in rules.alone(facts) if one.code == code]
+def fix(facts: NodeFacts, code: str) -> str:
+    (found,) = [one for one in rules.diagnose_node(facts) if one.code == code]
     return format_message(found.fix, **found.args)
 
 
-def facts(**changed: object) -> Facts:
+def facts(**changed: object) -> NodeFacts:
     known = {"node": "node1", "uname": "node1", "config": "/srv/ha.d", "resolved": ["10.0.0.1"], **changed}
-    return Facts(**known)  # type: ignore[arg-type]
+    return NodeFacts(**known)  # type: ignore[arg-type]
 
 
 def test_how_to_mend_files_names_what_to_type() -> None:
-    def problem(code: str) -> Facts:
-        return facts(problems=[Checked("/srv/ha.d/ha.cf", "error", code, "")])
+    def problem(code: str) -> NodeFacts:
+        return facts(problems=[ConfigProblemFact("/srv/ha.d/ha.cf", "error", code, "")])
 
     assert "hbctl init /srv/ha.d --peer NAME" in fix(problem("file-missing"), "file-missing")
     assert "as root" in fix(problem("file-unreadable"), "file-unreadable")

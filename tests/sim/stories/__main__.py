@@ -27,7 +27,7 @@ def told(text: str) -> str:
     head = scenario(text)
     plan, seconds = scenario_file.parse_scenario(head)
     world, judge = scenario_file.run_scenario(plan, seconds)
-    lines = [line.rstrip() + "\n" for line in drill_transcript.lines(scenario_file.notable_events(world))]
+    lines = [line.rstrip() + "\n" for line in drill_transcript.format_entries(scenario_file.notable_events(world))]
     both = [
         f"two owners of {o.group} for {((o.until_ns or world.now) - o.from_ns) // MS} ms: {o.gap or 'NO HOLE'}\n"
         for o in judge.overlaps

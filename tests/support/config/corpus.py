@@ -11,7 +11,7 @@ import shutil
 import tempfile
 from pathlib import Path
 
-from hbcore.admin.check.preflight import examine
+from hbcore.admin.check.preflight import run_preflight
 from hbcore.model.config import Problem
 from tests.support.paths import ROOT
 
@@ -39,7 +39,7 @@ def findings(problems: tuple[Problem, ...]) -> list[str]:
 
 def found(name: str, to: Path) -> list[str]:
     """What `check` finds where the scripts and devices of this machine do not count."""
-    return findings(examine(plant(name, to), here=False).problems)
+    return findings(run_preflight(plant(name, to), check_host=False).problems)
 
 
 if __name__ == "__main__":

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hbcore.admin.check.preflight import render
+from hbcore.admin.check.preflight import format_problems
 from hbcore.config.cluster import ParsedFiles, assemble
 from hbcore.config.parsers import ha_cf, haresources, hbcore_yaml
 from hbcore.model.config import ClusterConfig, Problem, Severity
@@ -29,4 +29,4 @@ def accepted(times: str, yaml: str, groups: str = LIGHT) -> ClusterConfig:
 
 def told(times: str, yaml: str, groups: str = LIGHT) -> list[str]:
     _, problems = read(times, yaml, groups)
-    return render(p for p in problems if p.severity is Severity.ERROR)
+    return format_problems(p for p in problems if p.severity is Severity.ERROR)

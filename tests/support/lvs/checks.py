@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from hbcore.admin.check.preflight import failed, render
+from hbcore.admin.check.preflight import format_problems, has_errors
 from hbcore.config.lvs.ldirectord import parse
 from hbcore.lvs.checks.base import CheckResult, HealthCheck
 from hbcore.lvs.checks.runner import CheckRunner
@@ -15,7 +15,7 @@ from hbcore.messages import CATALOG, format_message
 def check(text: str, port: int = 0, timeout: int = 60) -> HealthCheck:
     """That of the first server, which has to be told without a problem."""
     director, problems = parse(f"virtual=10.0.0.100:{port or 80}\n real=127.0.0.1:{port or 80} masq\n {text}\n")
-    assert not failed(problems), render(problems)
+    assert not has_errors(problems), format_problems(problems)
     (virtual,) = director.services
     return replace(build_check(virtual, virtual.real_servers[0]), timeout=timeout)
 

@@ -12,7 +12,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hbcore.admin.change.receive import File, Offer
+from hbcore.admin.change.receive import FileOffer, OfferedFile
 from hbcore.api.sanitize import MAX_TEXT_BYTES, MalformedMessageError, decode, sanitize_text
 from hbcore.api.schema import ClusterEvent, ClusterStatus, Message
 from tests.support.api.memory_backend import status
@@ -52,8 +52,8 @@ def test_no_string_is_longer_than_the_bound(text: str) -> None:
 
 def test_a_file_that_is_sent_is_no_text_and_stays_whole() -> None:
     """ha_propagate cut a configuration after 3 KiB."""
-    offer = Offer([File("haresources", bytes(range(256)) * 256)])
-    assert decode(msgspec.json.encode(offer), Offer) == offer
+    offer = FileOffer([OfferedFile("haresources", bytes(range(256)) * 256)])
+    assert decode(msgspec.json.encode(offer), FileOffer) == offer
 
 
 def test_both_ways_of_decoding_agree() -> None:

@@ -10,7 +10,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from hbcore.admin.name_matching import resolve
+from hbcore.admin.name_matching import resolve_name
 from hbcore.api.client.public import ControlError
 from hbcore.api.schema import (
     ActionPlan,
@@ -67,12 +67,12 @@ def test_names() -> None:
         "db2": "db2",
         "node1.xiaofei.com": known[0],
     }.items():
-        assert resolve("node", given, known) == want
+        assert resolve_name("node", given, known) == want
     for given in ("node", "", "nod1", "d"):
         with pytest.raises(ControlError):
-            resolve("node", given, known)
+            resolve_name("node", given, known)
     with pytest.raises(ControlError, match=r"nearest: node1\.xiaofei\.com"):
-        resolve("node", "nod1", known)
+        resolve_name("node", "nod1", known)
 
 
 def test_everything_a_status_knows_is_shown() -> None:

@@ -15,7 +15,7 @@ import pytest
 from msgspec import Struct
 from msgspec.structs import astuple
 
-from hbcore.admin.check.preflight import as_json, examine, render
+from hbcore.admin.check.preflight import format_problems, problems_to_json, run_preflight
 from hbcore.config.parsers import authkeys, ha_cf, haresources
 from hbcore.config.parsers.haresources import format_resource
 from hbcore.model.config import MS, SECOND, Media, Severity
@@ -132,14 +132,14 @@ def test_no_word_of_a_damaged_configuration_goes_unseen(seed: int, tmp_path: Pat
     before = (directory / part).read_text(encoding="utf-8")
     after = damage(dice, before)
     (directory / part).write_text(after, encoding="utf-8", newline="")
-    examined = examine(directory, here=False)
+    examined = run_preflight(directory, check_host=False)
     lines = {p: (directory / p).read_bytes().count(b"\n") + 1 for p in PARTS if (directory / p).exists()}
     for problem in examined.problems:
         assert problem.location.file in PARTS
         assert 0 <= problem.location.line <= lines.get(problem.location.file, 0), problem
-    for line in render(examined.problems):
+    for line in format_problems(examined.problems):
         assert line.isprintable() and "{" not in line.replace("{{", "")
-    assert len(as_json(examined.problems)) == len(examined.problems)
+    assert len(problems_to_json(examined.problems)) == len(examined.problems)
     told = {(p.location.file, p.location.line) for p in examined.problems}
     # a word that was said twice is told at its second place, with the first
     told |= {(p.location.file, int(value)) for p in examined.problems for key, value in p.args if key == "other"}
@@ -155,18 +155,18 @@ def test_no_word_of_a_damaged_configuration_goes_unseen(seed: int, tmp_path: Pat
 @pytest.mark.parametrize("mode", MODES, ids=oct)
 def test_a_wrong_mode_is_told(mode: int, tmp_path: Path) -> None:
     directory = plant("slpcat-freebsd", tmp_path / "ha.d")
-    assert examine(directory, here=False).keys is not None
+    assert run_preflight(directory, check_host=False).keys is not None
     (directory / "authkeys").chmod(mode)
-    examined = examine(directory, here=False)
+    examined = run_preflight(directory, check_host=False)
     assert examined.keys is None and examined.config is None
     assert "authkeys error authkeys-mode" in findings(examined.problems)
-    assert f"chmod 600 {directory}/authkeys" in "\n".join(render(examined.problems))
+    assert f"chmod 600 {directory}/authkeys" in "\n".join(format_problems(examined.problems))
 
 
 def test_a_strange_word_among_resources_is_a_script_that_is_missed(tmp_path: Path) -> None:
     directory = plant("slpcat-freebsd", tmp_path / "ha.d")
     (directory / "haresources").write_text(f"ha1.example.com IPaddr::10.0.2.17/32/bge0 {STRANGE}\n")
-    examined = examine(directory)
+    examined = run_preflight(directory)
     assert examined.config is None
     assert any(p.code == "script-missing" and STRANGE in dict(p.args)["kind"] for p in examined.problems)
 

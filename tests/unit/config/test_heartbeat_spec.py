@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.admin.check.preflight import examine, render
+from hbcore.admin.check.preflight import format_problems, run_preflight
 from hbcore.config.parsers import ha_cf, haresources
 from hbcore.config.parsers.ha_cf_directives import IGNORED, KNOWN, REJECTED, SUPPORTED
 from hbcore.model.config import MS, Severity
@@ -35,8 +35,8 @@ stonith_host
 def said(tmp_path: Path, **changed: str) -> list[str]:
     """What check says of the base with another ha.cf, authkeys or haresources; notes are left out."""
     files = {**BASE, **{name.replace("_", "."): text for name, text in changed.items()}}
-    problems = examine(write(tmp_path / "ha.d", files), here=False).problems
-    return [line for line in render(problems) if ": note: " not in line]
+    problems = run_preflight(write(tmp_path / "ha.d", files), check_host=False).problems
+    return [line for line in format_problems(problems) if ": note: " not in line]
 
 
 # -- every directive ---------------------------------------------------------------------------------------------------
@@ -49,7 +49,7 @@ def test_every_directive_of_heartbeat_has_an_answer(word: str) -> None:
     assert not any(p.code.startswith("unknown") for p in problems)
     if word in IGNORED or word in REJECTED:
         assert [p.location.line for p in problems if p.location.line] == [1]
-        sentence = next(line for line in render(problems) if line.startswith("ha.cf:1: "))
+        sentence = next(line for line in format_problems(problems) if line.startswith("ha.cf:1: "))
         assert any(advice in sentence for advice in ("write ", "remove ", "has no effect: ")), sentence
 
 
@@ -65,8 +65,8 @@ def test_what_is_known_beyond_heartbeat_was_believed_to_be_its() -> None:
 def test_helpers_are_known_by_name_whether_they_are_there_or_not(helper: str, tmp_path: Path) -> None:
     assert not Path(f"/nowhere/{helper}").exists()
     ha = BASE["ha.cf"] + f"respawn hacluster /nowhere/{helper} -x\n"
-    examined = examine(write(tmp_path / "ha.d", {**BASE, "ha.cf": ha}), here=False)
-    (line,) = [line for line in render(examined.problems) if line.startswith("ha.cf:10: ")]
+    examined = run_preflight(write(tmp_path / "ha.d", {**BASE, "ha.cf": ha}), check_host=False)
+    (line,) = [line for line in format_problems(examined.problems) if line.startswith("ha.cf:10: ")]
     severity = "warning" if helper == "dopd" else "note"  # without dopd, stale DRBD data can be promoted
     assert line.startswith(f"ha.cf:10: {severity}: {helper} ") and examined.config is not None
 
@@ -74,7 +74,7 @@ def test_helpers_are_known_by_name_whether_they_are_there_or_not(helper: str, tm
 def test_a_nodeinfo_is_not_passed_over(tmp_path: Path) -> None:
     directory = write(tmp_path / "ha.d", BASE)
     (directory / "nodeinfo").write_text("node2\n")
-    told = render(examine(directory, here=False).problems)
+    told = format_problems(run_preflight(directory, check_host=False).problems)
     assert any(line.startswith("nodeinfo: warning: ") and "uname -n" in line for line in told)
 
 
@@ -115,7 +115,7 @@ TIMES: dict[str, tuple[int | None, int | str]] = {
 def test_e1_the_grammar_of_times(word: str) -> None:
     ours = TIMES[word][1]
     read, problems = ha_cf.parse(f"deadping {word}\nnode a b\nmcast eth0 225.0.0.1 694 1 0\n")
-    errors = [line for line in render(problems) if "warning" not in line]
+    errors = [line for line in format_problems(problems) if "warning" not in line]
     if isinstance(ours, int):
         assert errors == [] and read.times == {"deadping": (ours, 1)}
     else:
@@ -150,7 +150,7 @@ def test_e2_order_and_words(text: str, line: int, word: str, tmp_path: Path) -> 
 
 def test_e2_a_number_sign_within_a_key_is_part_of_it_and_0_is_a_number(tmp_path: Path) -> None:
     text = f"# the keys\nauth 0\n0 sha256 {KEY}#{KEY}\n"
-    examined = examine(write(tmp_path / "ha.d", {**BASE, "authkeys": text}), here=False)
+    examined = run_preflight(write(tmp_path / "ha.d", {**BASE, "authkeys": text}), check_host=False)
     assert examined.keys is not None and examined.keys.signing_key.secret == f"{KEY}#{KEY}".encode()
 
 
@@ -159,8 +159,8 @@ def test_e2_a_number_sign_within_a_key_is_part_of_it_and_0_is_a_number(tmp_path:
 def test_e2_nobody_else_may_touch_the_keys(mode: int, tmp_path: Path) -> None:
     directory = write(tmp_path / "ha.d", BASE)
     (directory / "authkeys").chmod(mode)
-    examined = examine(directory, here=False)
-    (line,) = [line for line in render(examined.problems) if line.startswith("authkeys")]
+    examined = run_preflight(directory, check_host=False)
+    (line,) = [line for line in format_problems(examined.problems) if line.startswith("authkeys")]
     assert (
         line
         == f"authkeys: error: its mode is {mode:04o}, so others could read the keys: chmod 600 {directory}/authkeys"
@@ -172,7 +172,7 @@ def test_e2_nobody_else_may_touch_the_keys(mode: int, tmp_path: Path) -> None:
 def test_e2_the_owner_alone_may(mode: int, tmp_path: Path) -> None:
     directory = write(tmp_path / "ha.d", BASE)
     (directory / "authkeys").chmod(mode)
-    assert examine(directory, here=False).keys is not None
+    assert run_preflight(directory, check_host=False).keys is not None
 
 
 # -- E3: haresources ---------------------------------------------------------------------------------------------------
@@ -180,7 +180,7 @@ def test_e2_the_owner_alone_may(mode: int, tmp_path: Path) -> None:
 
 def groups(text: str) -> tuple[list[tuple[str, list[str]]], list[str]]:
     read, problems = haresources.parse(text)
-    return [(g.node, [r.name for r in g.resources]) for g in read], render(problems)
+    return [(g.node, [r.name for r in g.resources]) for g in read], format_problems(problems)
 
 
 def test_e3_a_comment_on_a_continued_line_makes_no_resources() -> None:
@@ -195,8 +195,9 @@ def test_e3_a_comment_on_a_continued_line_makes_no_resources() -> None:
 def test_e3_dotted_names_are_names_and_no_expressions(tmp_path: Path) -> None:
     """heartbeat's `node.c` is a regular expression, and selects nodeXc, too."""
     ha = BASE["ha.cf"].replace("node node1\nnode node2", "node node.c nodeXc")
-    config = examine(
-        write(tmp_path / "a", {**BASE, "ha.cf": ha, "haresources": "node.c 10.0.0.1\nnodexc 10.0.0.2\n"}), here=False
+    config = run_preflight(
+        write(tmp_path / "a", {**BASE, "ha.cf": ha, "haresources": "node.c 10.0.0.1\nnodexc 10.0.0.2\n"}),
+        check_host=False,
     ).config
     assert config is not None
     assert [(g.name, g.prefer[0]) for g in config.groups] == [("10.0.0.1", "node.c"), ("10.0.0.2", "nodexc")]
@@ -236,8 +237,8 @@ def test_the_files_of_heartbeats_own_sanity_check(tmp_path: Path) -> None:
         "authkeys": f"auth 1\n1 sha1 {KEY}\n2 md5 {KEY}\n3 crc\n",
         "haresources": "dummy IPaddr::10.253.252.251/30\n",
     }
-    examined = examine(write(tmp_path / "ha.d", files), here=False)
+    examined = run_preflight(write(tmp_path / "ha.d", files), check_host=False)
     errors = [(p.location.file, p.location.line) for p in examined.problems if p.severity is Severity.ERROR]
     assert [(file, line) for file, line in errors if line != 6] == [("ha.cf", 5), ("ha.cf", 7), ("haresources", 1)]
     assert examined.keys is not None and [k.id for k in examined.keys.keys] == [1, 2, 3]
-    assert any(line.startswith("authkeys:4: warning: key 3 is crc") for line in render(examined.problems))
+    assert any(line.startswith("authkeys:4: warning: key 3 is crc") for line in format_problems(examined.problems))

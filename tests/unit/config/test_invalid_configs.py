@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.admin.check.preflight import examine, render
+from hbcore.admin.check.preflight import format_problems, run_preflight
 from hbcore.model.config import Severity
 from tests.support.config.invalid_configs import BASE, MISTAKES, Mistake, write
 
@@ -24,8 +24,8 @@ def test_there_are_enough_and_each_has_its_own_name() -> None:
 
 
 def test_the_base_is_accepted(tmp_path: Path) -> None:
-    examined = examine(write(tmp_path / "ha.d", BASE))
-    assert [line for line in render(examined.problems) if ": note: " not in line] == []
+    examined = run_preflight(write(tmp_path / "ha.d", BASE))
+    assert [line for line in format_problems(examined.problems) if ": note: " not in line] == []
     assert examined.config is not None
     assert examined.keys is not None
     assert sorted(examined.scripts) == ["httpd", "named"]
@@ -33,9 +33,9 @@ def test_the_base_is_accepted(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("mistake", MISTAKES, ids=lambda m: m.name)
 def test_mistake(mistake: Mistake, tmp_path: Path) -> None:
-    examined = examine(write(tmp_path / "ha.d", mistake.files))
+    examined = run_preflight(write(tmp_path / "ha.d", mistake.files))
     errors = [p for p in examined.problems if p.severity is Severity.ERROR]
-    told = render(errors)
+    told = format_problems(errors)
     assert len(told) == 1, told
     place = mistake.file + (f":{mistake.line}: " if mistake.line else ": ")
     assert told[0].startswith(place)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.admin.check.preflight import render
+from hbcore.admin.check.preflight import format_problems
 from hbcore.config.load import MAX_FILE_BYTES, LoadResult, load_config
 from hbcore.config.parsers import authkeys
 from hbcore.config.syntax.lines import MAX_PROBLEMS
@@ -61,8 +61,8 @@ def test_keys_that_others_may_touch_are_refused(directory: Path, mode: int) -> N
     (directory / "authkeys").chmod(mode)
     loaded = load_config(directory)
     assert errors(loaded) == [("authkeys", 0, "authkeys-mode")]
-    assert f"{mode:04o}" in render(loaded.problems)[0]
-    assert "chmod 600" in render(loaded.problems)[0]
+    assert f"{mode:04o}" in format_problems(loaded.problems)[0]
+    assert "chmod 600" in format_problems(loaded.problems)[0]
     assert (loaded.keys, loaded.config) == (None, None)
 
 
@@ -209,7 +209,7 @@ def test_weak_keys_are_warned_of_in_their_lines() -> None:
 def test_keys_never_show(line: str, key: str, directory: Path) -> None:
     (directory / "authkeys").write_text("auth 1\n" + line.format(key=key) + "\n")
     loaded = load_config(directory)
-    told = " ".join(render(loaded.problems)) + repr(loaded)
+    told = " ".join(format_problems(loaded.problems)) + repr(loaded)
     assert errors(loaded) != []
     assert key not in told
     assert key[2:] not in told

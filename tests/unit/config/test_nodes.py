@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from hbcore.admin.check import unicast
-from hbcore.admin.check.preflight import examine, render
+from hbcore.admin.check.preflight import format_problems, run_preflight
 from hbcore.config import members
 from hbcore.config.load import LoadResult, load_config
 from hbcore.model.config import ClusterConfig, Severity
@@ -43,7 +43,7 @@ def cluster(count: int, yaml: str = "", haresources: str = WEB, media: str = MCA
 
 
 def told(loaded: LoadResult) -> list[str]:
-    return [line for line in render(loaded.problems) if not line.startswith("authkeys")]
+    return [line for line in format_problems(loaded.problems) if not line.startswith("authkeys")]
 
 
 def read(directory: Path, given: dict[str, str], me: str | None = None) -> ClusterConfig:
@@ -61,9 +61,9 @@ def test_more_nodes_than_the_engine_runs_are_refused_by_one_sentence(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, media: str, yaml: str
 ) -> None:
     monkeypatch.setattr(members, "MAX_CLUSTER_NODES", 2)
-    examined = examine(write(tmp_path / "ha.d", cluster(4, yaml, media=media)), here=False)
+    examined = run_preflight(write(tmp_path / "ha.d", cluster(4, yaml, media=media)), check_host=False)
     assert examined.config is None
-    assert render(p for p in examined.problems if p.severity is Severity.ERROR) == [
+    assert format_problems(p for p in examined.problems if p.severity is Severity.ERROR) == [
         "ha.cf:3: error: node3 makes 4 nodes, but this version runs at most 2: remove the others"
     ]
 
@@ -123,7 +123,7 @@ def test_the_documents_examples_are_right(tmp_path: Path) -> None:
     assert sorted(three) == sorted(witness) == sorted(BASE)
     for name, given in (("three", three), ("witness", witness)):
         assert told(load_config(write(tmp_path / name, given), "node3")) == []
-        problems = examine(tmp_path / name, "node2", here=False).problems
+        problems = run_preflight(tmp_path / name, "node2", check_host=False).problems
         assert [p.code for p in problems if p.severity is not Severity.NOTE] == ["key-weak"], (
             "the key is to be replaced"
         )
@@ -251,15 +251,18 @@ def test_each_node_needs_a_ucast_line(tmp_path: Path, targets: str, own: str, er
     (tmp_path / "hosts").write_text(HOSTS)
     media = re.sub(r"(eth\d) (\d),? ?", r"ucast \1 10.0.0.\2\n", targets)
     config = read(tmp_path / "ha.d", cluster(3, media=media))
-    assert render(unicast.problems(config, "node1", {own}, tmp_path / "hosts")) == [error] * bool(error)
+    assert format_problems(unicast.find_problems(config, "node1", {own}, tmp_path / "hosts")) == [error] * bool(error)
 
 
 @pytest.mark.usefixtures("many")
 def test_check_refuses_files_whose_ucast_lines_leave_out_a_node(tmp_path: Path) -> None:
     directory = write(tmp_path / "ha.d", cluster(3, media="ucast eth0 10.0.0.2\n"))
-    examined = examine(directory, here=False)
+    examined = run_preflight(directory, check_host=False)
     assert examined.config is None and "ucast-few" in [p.code for p in examined.problems]
-    assert examine(write(tmp_path / "two", cluster(2, media="ucast eth0 10.0.0.2\n")), here=False).config is not None
+    assert (
+        run_preflight(write(tmp_path / "two", cluster(2, media="ucast eth0 10.0.0.2\n")), check_host=False).config
+        is not None
+    )
 
 
 # -- on the machine itself -------------------------------------------------------------------------------------------
@@ -271,6 +274,6 @@ def test_a_witness_needs_no_scripts_and_no_network_for_groups(tmp_path: Path) ->
     directory = write(
         tmp_path / "ha.d", cluster(3, "witness: [node3]\nguard: auto\n", web, MCAST.replace("eth0", "lo"))
     )
-    here = {node: {p.code for p in examine(directory, node).problems} for node in ("node2", "node3")}
+    here = {node: {p.code for p in run_preflight(directory, node).problems} for node in ("node2", "node3")}
     assert here["node2"] - here["node3"] == {"script-missing", "vip-no-subnet"}
-    assert examine(directory, "node3").config is not None and examine(directory, "node2").config is None
+    assert run_preflight(directory, "node3").config is not None and run_preflight(directory, "node2").config is None

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
-from hbcore.admin.check.preflight import as_json, render
+from hbcore.admin.check.preflight import format_problems, problems_to_json
 from hbcore.config.cluster import ParsedFiles, assemble
 from hbcore.config.load import load_config
 from hbcore.config.parsers import authkeys, ha_cf, haresources, hbcore_yaml
@@ -58,12 +58,12 @@ def sane(problems: tuple[Problem, ...], text: str) -> None:
     assert len(problems) <= MAX_PROBLEMS + 1
     lines = text.count("\n") + 1
     assert all(0 <= p.location.line <= lines for p in problems)
-    for line in render(problems):
+    for line in format_problems(problems):
         assert "\n" not in line
         assert line.isprintable()
         assert "{" not in line.replace("{weight", "") or "{" in text
         assert len(line) < 1000
-    assert len(as_json(problems)) == len(problems)
+    assert len(problems_to_json(problems)) == len(problems)
 
 
 @settings(max_examples=300)
@@ -103,7 +103,7 @@ def test_no_bytes_crash_load(tmp_path: Path, data: bytes) -> None:
         (tmp_path / name).chmod(0o600)
     loaded = load_config(tmp_path, "node1")
     assert loaded.config is None
-    assert render(loaded.problems) != []
+    assert format_problems(loaded.problems) != []
 
 
 # -- what is valid reads back ---------------------------------------------------------------------------------------

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from hbcore.admin.check.preflight import render
+from hbcore.admin.check.preflight import format_problems
 from hbcore.config.syntax import values
 from hbcore.model.config import MS, SECOND, AppliedDefault, GuardMode, Severity, Timing
 from hbcore.model.timing import PROFILES
@@ -148,7 +148,9 @@ def test_what_check_offers_is_accepted_and_nothing_else_is_wrong_then(
             ways += [(option, args[name]) for option, name in (("deadtime", "longer"), ("keepalive", "shorter"))
                      if name in args]  # fmt: skip
         assert all(
-            args[name] in render([problem])[0] for name in ("longer", "shorter", "least", "most") if name in args
+            args[name] in format_problems([problem])[0]
+            for name in ("longer", "shorter", "least", "most")
+            if name in args
         )
     for offered in [{**asked, option: time(word)} for option, word in ways] or [asked]:
         config, problems = read(*written(offered["keepalive"], offered["deadtime"], place))

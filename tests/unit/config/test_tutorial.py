@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.admin.check.preflight import as_json, examine, render
+from hbcore.admin.check.preflight import format_problems, problems_to_json, run_preflight
 from hbcore.config.load import load_config
 from hbcore.model.config import MS, SECOND, Address, AppliedDefault, Media, Timing, Weight
 from hbcore.model.keys import AuthMethod
@@ -59,7 +59,7 @@ def test_nothing_else_is_among_the_copies() -> None:
 
 def test_httpd_means_what_it_says(tmp_path: Path) -> None:
     directory = tutorial("1-httpd/ha.d", tmp_path / "ha.d", "httpd")
-    examined = examine(directory, "node2.xiaofei.com", here=False)
+    examined = run_preflight(directory, "node2.xiaofei.com", check_host=False)
     config, keys = examined.config, examined.keys
     assert config is not None
     assert keys is not None
@@ -86,7 +86,7 @@ def test_httpd_means_what_it_says(tmp_path: Path) -> None:
 
 
 def test_httpd_says_which_values_are_ours(tmp_path: Path) -> None:
-    examined = examine(tutorial("1-httpd/ha.d", tmp_path / "ha.d", "httpd"), here=False)
+    examined = run_preflight(tutorial("1-httpd/ha.d", tmp_path / "ha.d", "httpd"), check_host=False)
     assert examined.config is not None
     assert examined.config.applied_defaults == (
         AppliedDefault("keepalive", "100 ms", "1 s"),
@@ -96,7 +96,7 @@ def test_httpd_says_which_values_are_ours(tmp_path: Path) -> None:
         AppliedDefault("deadping", "500 ms", "30 s"),
         AppliedDefault("auto_failback", "on", "legacy"),
     )
-    told = render(examined.problems)
+    told = format_problems(examined.problems)
     assert any(
         line.startswith("ha.cf: note: these are") and "deadtime 500 ms (30 s)" in line and "(legacy)" in line
         for line in told
@@ -113,7 +113,7 @@ def test_a_share_is_made_for_several_and_a_database_on_it_is_not(
     name: str, script: str, weight: tuple[Weight, str], tmp_path: Path
 ) -> None:
     directory = tutorial(f"{name}/ha.d", tmp_path / "ha.d", script, "Filesystem")
-    config = examine(directory, here=False).config
+    config = run_preflight(directory, check_host=False).config
     assert config is not None
     (group,) = config.groups
     assert (group.weight, group.weight_of) == weight
@@ -122,9 +122,12 @@ def test_a_share_is_made_for_several_and_a_database_on_it_is_not(
 
 
 def test_crm_is_refused_by_name(tmp_path: Path) -> None:
-    examined = examine(tutorial("4-crm/ha.d", tmp_path / "ha.d"), here=False)
+    examined = run_preflight(tutorial("4-crm/ha.d", tmp_path / "ha.d"), check_host=False)
     assert examined.config is None
-    assert any(line.startswith("ha.cf:13: error: crm on") and "Pacemaker" in line for line in render(examined.problems))
+    assert any(
+        line.startswith("ha.cf:13: error: crm on") and "Pacemaker" in line
+        for line in format_problems(examined.problems)
+    )
     assert examined.keys is not None
     assert examined.keys.signing_key.secret == b"9fe252b0cf5ba0d3"  # what follows the key begins with #
 
@@ -146,7 +149,7 @@ def test_pasted_text_gets_one_useful_line_a_fault(tmp_path: Path) -> None:
     text = (TUTORIAL / "0-annotated" / "ha.cf").read_bytes()
     (directory / "ha.cf").write_bytes(text)
     (directory / "haresources").write_text("node1.magedu.com 192.168.100.100/24/eth0/192.168.100.255 httpd\n")
-    told = [line for line in render(load_config(directory).problems) if line.startswith("ha.cf:")]
+    told = [line for line in format_problems(load_config(directory).problems) if line.startswith("ha.cf:")]
     expected = [f"ha.cf:{line}: {PASTED[line][0]}" for line in sorted(PASTED)]
     assert len(told) == len(expected)
     for line, start, number in zip(told, expected, sorted(PASTED), strict=True):
@@ -155,10 +158,10 @@ def test_pasted_text_gets_one_useful_line_a_fault(tmp_path: Path) -> None:
 
 
 def test_json_says_the_same(tmp_path: Path) -> None:
-    problems = examine(tutorial("4-crm/ha.d", tmp_path / "ha.d"), here=False).problems
-    listed = as_json(problems)
+    problems = run_preflight(tutorial("4-crm/ha.d", tmp_path / "ha.d"), check_host=False).problems
+    listed = problems_to_json(problems)
     assert len(listed) == len(problems)
     crm = next(entry for entry in listed if entry["code"] == "refused-crm")
     assert (crm["file"], crm["line"], crm["severity"]) == ("ha.cf", 13, "error")
     assert "Pacemaker" in str(crm["text"])
-    assert render(problems, "/etc/ha.d/")[0].startswith("/etc/ha.d/")
+    assert format_problems(problems, "/etc/ha.d/")[0].startswith("/etc/ha.d/")

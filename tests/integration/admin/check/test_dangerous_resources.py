@@ -109,7 +109,7 @@ def test_a_disk_that_two_machines_would_write_to(tmp_path: Path) -> None:
     fstab = tmp_path / "fstab"
     for options, codes in (("defaults", ["disk-at-boot"]), ("defaults,noauto", [])):
         fstab.write_text(f"# shared\n{disk} /srv/x ext4 {options} 0 2\nUUID=1 / ext4\n")
-        assert [one.code for one in mounts.problems(config, fstab)] == [*codes, "mount-twice", "disk-missing"]
+        assert [one.code for one in mounts.find_problems(config, fstab)] == [*codes, "mount-twice", "disk-missing"]
 
 
 @pytest.mark.parametrize(
@@ -124,12 +124,12 @@ def test_a_file_system_that_is_none(tmp_path: Path, kind: str, told: tuple[str, 
     (proc / "filesystems").write_text("nodev\tsysfs\n\text4\n")
     (modules / "modules.alias").write_text("alias fs-erofs erofs\nalias pci:v1 x\n")
     (helpers / "mount.beegfs").touch()
-    kinds = mounts.mountable(proc, modules, helpers)
+    kinds = mounts.list_supported_fstypes(proc, modules, helpers)
     assert kinds == {"sysfs", "ext4", "erofs", "beegfs"}
     group = f"node1 10.0.0.1 Filesystem::/dev/null::/srv/x::{kind}\n"
     config = load_config(write(tmp_path / "ha.d", {**BASE, "haresources": group})).config
     assert config is not None
-    found = [(one.code, dict(one.args)["near"]) for one in mounts.problems(config, tmp_path / "fstab", kinds)]
+    found = [(one.code, dict(one.args)["near"]) for one in mounts.find_problems(config, tmp_path / "fstab", kinds)]
     assert found == ([told] if told else [])
 
 

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.admin.check.preflight import examine, guard_trouble, render
+from hbcore.admin.check.preflight import format_problems, probe_guard_error, run_preflight
 from hbcore.host.process import realtime
 from tests.support.config.invalid_configs import BASE, write
 from tests.support.paths import ROOT
@@ -68,7 +68,7 @@ def test_profile_fast_is_refused_without_real_time(tmp_path: Path) -> None:
 
 
 def test_profile_fast_is_accepted_where_real_time_is_granted(tmp_path: Path) -> None:
-    examined = examine(write(tmp_path / "ha.d", FAST), "node1")
+    examined = run_preflight(write(tmp_path / "ha.d", FAST), "node1")
     assert [p.code for p in examined.problems].count("fast-needs-realtime") == bool(realtime.probe_scheduling())
     assert (examined.config is None) is bool(realtime.probe_scheduling())
 
@@ -111,8 +111,8 @@ def test_the_kernel_is_not_asked_where_no_guard_is_required(tmp_path: Path, guar
 
 
 def test_this_kernel_answers_with_a_name_or_nothing(tmp_path: Path) -> None:
-    trouble = guard_trouble()
-    examined = examine(write(tmp_path / "ha.d", GUARDED), "node1")
-    told = [line for line in render(examined.problems) if "must be guarded" in line]
+    trouble = probe_guard_error()
+    examined = run_preflight(write(tmp_path / "ha.d", GUARDED), "node1")
+    told = [line for line in format_problems(examined.problems) if "must be guarded" in line]
     assert len(told) == (examined.config is None) == bool(trouble)
     assert all(trouble in line for line in told)

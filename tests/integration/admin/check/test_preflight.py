@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.admin.check.preflight import examine, render
+from hbcore.admin.check.preflight import format_problems, run_preflight
 from hbcore.agents.lookup import SERVICE_ALIASES, MissingAgent, find_script
 from hbcore.config.load import load_config
 from hbcore.host.net.procfs_net import (
@@ -114,8 +114,8 @@ def test_aliases_name_a_service_once() -> None:
 
 
 def told(directory: Path, node: str | None = None, *, here: bool = True) -> list[str]:
-    problems = examine(directory, node, here=here).problems
-    return [line for line in render(problems) if ": note: " not in line]
+    problems = run_preflight(directory, node, check_host=here).problems
+    return [line for line in format_problems(problems) if ": note: " not in line]
 
 
 def files(ha_cf: str = "", haresources: str = "") -> dict[str, str]:
@@ -126,7 +126,7 @@ def test_devices_are_looked_at_only_where_this_is_a_node(tmp_path: Path) -> None
     text = BASE["ha.cf"].replace("mcast eth0", "mcast nodev0")
     directory = write(tmp_path / "ha.d", files(text, "node1 192.168.100.100/24/nodev1 httpd\n"))
     assert told(directory) == []  # no node is named and uname -n is none
-    assert "node-elsewhere" in [p.code for p in examine(directory).problems]
+    assert "node-elsewhere" in [p.code for p in run_preflight(directory).problems]
     assert told(directory, "node1", here=False) == []
     present = format_names(sorted(name for _, name in socket.if_nameindex()))
     assert told(directory, "node1") == [
@@ -135,7 +135,7 @@ def test_devices_are_looked_at_only_where_this_is_a_node(tmp_path: Path) -> None
         f"haresources:1: warning: this machine has no device nodev1 for 192.168.100.100 now (it has {present}): "
         "hbcored waits for it, and starts 192.168.100.100 here only once it appears",
     ]
-    assert examine(directory, "node1").config is not None
+    assert run_preflight(directory, "node1").config is not None
 
 
 def test_a_device_that_many_addresses_wait_for_is_told_once(tmp_path: Path) -> None:
@@ -176,7 +176,7 @@ def test_no_control_is_a_hole(tmp_path: Path) -> None:
     (line,) = told(directory, here=False)
     assert line.startswith("ha.cf: warning: no ping node is named")
     assert "H3" in line
-    assert examine(directory, here=False).config is not None
+    assert run_preflight(directory, check_host=False).config is not None
 
 
 def test_a_missing_script_is_an_error_here_and_no_matter_elsewhere(tmp_path: Path) -> None:
@@ -207,15 +207,15 @@ def test_an_unusable_script_beside_the_files_is_told_everywhere(tmp_path: Path) 
 
 def test_one_path_is_noted_two_are_not(tmp_path: Path) -> None:
     directory = write(tmp_path / "ha.d", BASE)
-    assert "one-link" in [p.code for p in examine(directory).problems]
+    assert "one-link" in [p.code for p in run_preflight(directory).problems]
     (directory / "ha.cf").write_text(BASE["ha.cf"] + "bcast eth0\n")
-    assert "one-link" in [p.code for p in examine(directory).problems], "the same wire"
+    assert "one-link" in [p.code for p in run_preflight(directory).problems], "the same wire"
     (directory / "ha.cf").write_text(BASE["ha.cf"] + "mcast eth1 225.0.0.1 694 1 0\n")
-    assert "one-link" not in [p.code for p in examine(directory).problems]
+    assert "one-link" not in [p.code for p in run_preflight(directory).problems]
 
 
 def test_notes_alone_do_not_refuse(tmp_path: Path) -> None:
-    examined = examine(write(tmp_path / "ha.d", BASE))
+    examined = run_preflight(write(tmp_path / "ha.d", BASE))
     assert {p.severity for p in examined.problems} == {Severity.NOTE}
     assert examined.config is not None
 
@@ -276,13 +276,13 @@ def test_this_machine_reads_as_the_kernel_has_it(tmp_path: Path) -> None:
     assert [read_arp_ignore(name, tmp_path) for name in ("eth0", "lo", "eth7")] == [8, 1, 1]
     text = BASE["ha.cf"].replace("mcast eth0", "mcast lo")
     directory = write(tmp_path / "ha.d", files(text, "node1 192.168.100.100/24/lo httpd\n"))
-    lines = render(examine(directory, "node1", proc=tmp_path).problems)
+    lines = format_problems(run_preflight(directory, "node1", proc=tmp_path).problems)
     assert [line for line in lines if "arp_ignore" in line] == [
         "haresources:1: warning: lo has arp_ignore 1, so it does not answer for 192.168.100.100, and the other "
         "node would think that the address is free: sysctl -w net.ipv4.conf.lo.arp_ignore=0 (and the value for all)"
     ]
     (tmp_path / "sys/net/ipv4/conf/all/arp_ignore").write_text("4\n")
-    assert "arp-ignore" not in [p.code for p in examine(directory, "node1", proc=tmp_path).problems]
+    assert "arp-ignore" not in [p.code for p in run_preflight(directory, "node1", proc=tmp_path).problems]
 
 
 def test_an_ipv6_address_on_this_machine(tmp_path: Path) -> None:
@@ -294,7 +294,9 @@ def test_an_ipv6_address_on_this_machine(tmp_path: Path) -> None:
     directory = write(tmp_path / "ha.d", files(haresources="node1 2001:db8::5 httpd\nnode1 2001:db9::5 named\n"))
     for value, due in (("0", []), ("1", ["ipv6-off"])):
         (conf / "disable_ipv6").write_text(value + "\n")
-        problems = [p for p in examine(directory, "node1", proc=tmp_path).problems if p.severity is Severity.WARNING]
+        problems = [
+            p for p in run_preflight(directory, "node1", proc=tmp_path).problems if p.severity is Severity.WARNING
+        ]
         assert [(p.location.line, p.code) for p in problems] == [*((1, code) for code in due), (2, "vip-no-subnet")]
 
 
@@ -332,7 +334,9 @@ def test_who_wrote_no_times_gets_those_that_the_serial_line_carries(tmp_path: Pa
 def test_serial_lines_are_looked_at(tmp_path: Path, device: str, code: str | None, severity: Severity | None) -> None:
     text = BASE["ha.cf"].replace("eth0", "lo") + f"baud 115200\nserial {device}\n"
     directory = write(tmp_path / "ha.d", BASE | {"ha.cf": text, "haresources": "node1 192.168.100.100/24/lo httpd\n"})
-    found = [(p.code, p.severity, p.location.line) for p in examine(directory, "node1").problems if "serial" in p.code]
+    found = [
+        (p.code, p.severity, p.location.line) for p in run_preflight(directory, "node1").problems if "serial" in p.code
+    ]
     assert found == ([] if code is None else [(code, severity, 11)])
 
 
@@ -357,7 +361,9 @@ def test_a_peer_that_is_not_on_the_wire(tmp_path: Path, line: str, astray: bool)
     (proc / "net" / "if_inet6").write_text("20010db8000000000000000000000001 02 40 00 80     eth0\n")
     text = BASE["ha.cf"] + line + "\n"
     directory = write(tmp_path / "ha.d", BASE | {"ha.cf": text})
-    found = [p.location.line for p in examine(directory, "node1", proc=proc).problems if p.code == "ucast-no-subnet"]
+    found = [
+        p.location.line for p in run_preflight(directory, "node1", proc=proc).problems if p.code == "ucast-no-subnet"
+    ]
     assert found == ([10] if astray else [])
 
 
@@ -387,7 +393,7 @@ def test_a_peer_that_is_not_on_the_wire(tmp_path: Path, line: str, astray: bool)
 def test_who_and_what_a_respawn_line_names(tmp_path: Path, line: str, told: str) -> None:
     files = {**BASE, "ha.cf": BASE["ha.cf"] + line + "\n"}
     number = len(files["ha.cf"].splitlines())
-    found = [p for p in examine(write(tmp_path / "a", files)).problems if p.code.startswith("respawn-")]
-    assert render(found) == ([f"ha.cf:{number}: {told}"] if told else [])
-    elsewhere = examine(write(tmp_path / "b", files), here=False).problems
+    found = [p for p in run_preflight(write(tmp_path / "a", files)).problems if p.code.startswith("respawn-")]
+    assert format_problems(found) == ([f"ha.cf:{number}: {told}"] if told else [])
+    elsewhere = run_preflight(write(tmp_path / "b", files), check_host=False).problems
     assert not [p for p in elsewhere if p.code.startswith("respawn-")]

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.admin.check.preflight import examine, failed
+from hbcore.admin.check.preflight import has_errors, run_preflight
 from hbcore.config.load import load_config
 from hbcore.host.storage.config_versions import VERSIONED_FILES, VersionStore
 from tests.support.config.invalid_configs import BASE, SCRIPT, write
@@ -59,7 +59,7 @@ def test_a_group_comes_changes_and_goes(place: Path) -> None:
         "groups:\n  192.168.100.110:\n    name: shop\n    resources:\n      Filesystem: {status: 40}\n"
         "      mysql: {start: 120, stop: 120, status: 30}\n    failback: manual\n"
     )
-    assert not failed(examine(place).problems)
+    assert not has_errors(run_preflight(place).problems)
     more = ("--add", "192.168.100.111", "--set", "Filesystem", SHOP[1] + "::noatime", "--care", "mysql:stop=300")
     done(place, "group", "edit", "shop", *more, "--home", "node1", "--weight", "heavy")
     assert "node1 192.168.100.110/24/eth0 \\\n      192.168.100.111 \\\n" in texts(place)["haresources"]

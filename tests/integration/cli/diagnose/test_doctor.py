@@ -18,21 +18,21 @@ import pytest
 
 from hbcore.admin.doctor import collect
 from hbcore.admin.doctor.facts import (
-    AlarmSeen,
-    Checked,
-    Down,
-    Facts,
-    FileSeen,
-    Folder,
-    LinkSeen,
-    Manager,
-    Occupied,
-    Owner,
-    Service,
-    Shut,
-    User,
+    AlarmFact,
+    BlockedPort,
+    ClusterManagerFact,
+    ConfigFileDigest,
+    ConfigProblemFact,
+    DownGroup,
+    LinkFact,
+    MissingMountPoint,
+    NodeFacts,
+    OccupiedPort,
+    ServiceFact,
+    UnknownFileOwner,
+    UserFact,
 )
-from hbcore.admin.doctor.rules import Finding, alone, sorted_findings, together, wrong
+from hbcore.admin.doctor.rules import DoctorFinding, diagnose_node, diagnose_pair, has_problems, sort_findings
 from hbcore.api.sanitize import MalformedMessageError, decode
 from hbcore.cli.diagnose.doctor import _text
 from hbcore.config.load import load_config
@@ -68,7 +68,7 @@ def found(root: Path, tmp_path: Path) -> set[tuple[str, bool, bool]]:
     config = load_config(folder if folder.exists() else write(folder, {**BASE, "haresources": RESOURCES})).config
     assert config is not None
     running = {name for _, name in procfs.list_processes(root)}
-    return {(s.unit, s.enabled, s.runs) for s in collect.services(config, root, running)}
+    return {(s.unit, s.enabled, s.runs) for s in collect.find_managed_services(config, root, running)}
 
 
 def enable(root: Path, unit: str) -> None:
@@ -111,7 +111,10 @@ def test_other_managers(root: Path) -> None:
     enable(root, "keepalived.service")
     begin(root, 10, "corosync")
     running = {name for _, name in procfs.list_processes(root)}
-    assert set(collect.managers(root, running)) == {Manager("keepalived", False), Manager("corosync", True)}
+    assert set(collect.find_other_managers(root, running)) == {
+        ClusterManagerFact("keepalived", False),
+        ClusterManagerFact("corosync", True),
+    }
 
 
 @pytest.mark.parametrize(
@@ -124,9 +127,9 @@ def test_other_managers(root: Path) -> None:
 def test_a_mount_point_that_is_not_there(root: Path, tmp_path: Path, line: str) -> None:
     config = load_config(write(tmp_path / "ha.d", {**BASE, "haresources": f"node1 {line}\n"})).config
     assert config is not None
-    assert [f.path for f in collect.folders(config, root)] == ["/srv/www"]
+    assert [f.path for f in collect.find_missing_mount_points(config, root)] == ["/srv/www"]
     (root / "srv/www").mkdir(parents=True)
-    assert list(collect.folders(config, root)) == []
+    assert list(collect.find_missing_mount_points(config, root)) == []
 
 
 @pytest.mark.parametrize(("family", "address"), [(socket.AF_INET, "127.0.0.1"), (socket.AF_INET6, "::")])
@@ -140,13 +143,13 @@ def test_a_port_that_another_program_has(family: int, address: str) -> None:
 
 
 def test_names_and_users(tmp_path: Path) -> None:
-    assert set(collect.resolved("localhost")) <= {"127.0.0.1", "::1"} and collect.resolved("localhost")
-    assert collect.resolved("no-such-name.invalid") == []
+    assert set(collect.resolve_hostname("localhost")) <= {"127.0.0.1", "::1"} and collect.resolve_hostname("localhost")
+    assert collect.resolve_hostname("no-such-name.invalid") == []
     ha_cf = BASE["ha.cf"] + "respawn daemon /bin/true\n"
     config = load_config(write(tmp_path / "ha.d", {**BASE, "ha.cf": ha_cf})).config
     assert config is not None
-    assert "daemon" in {user.name for user in collect.users(config)}
-    assert "root" not in {user.name for user in collect.users(config)}
+    assert "daemon" in {user.name for user in collect.find_service_users(config)}
+    assert "root" not in {user.name for user in collect.find_service_users(config)}
 
 
 # -- the firewall ------------------------------------------------------------------------------------------------------
@@ -166,12 +169,15 @@ def test_beats_that_the_firewall_surely_drops() -> None:
         SimulatedPacket("in", "eth1", 694, True, destination="ff05::694"),
     ]
     drops = "inet filter input"
-    assert list(collect.shut(rules, beats)) == [Shut("eth0", 694, drops), Shut("eth1", 694, drops)]
+    assert list(collect.find_blocked_ports(rules, beats)) == [
+        BlockedPort("eth0", 694, drops),
+        BlockedPort("eth1", 694, drops),
+    ]
 
 
 # -- what it means -----------------------------------------------------------------------------------------------------
 
-WELL = Facts(
+WELL = NodeFacts(
     node="node1", uname="node1", config="/etc/ha.d", nodes=["node1", "node2"], resolved=["10.0.0.1"],
     addresses=["10.0.0.1", "127.0.0.1"], macs=["02:00:00:00:00:01"], daemon=True, held=["web"],
 )  # fmt: skip
@@ -186,24 +192,24 @@ PEER = msgspec.structs.replace(
 )
 
 
-def service(*, enabled: bool = False, runs: bool = False) -> Service:
-    return Service("web", "apache2", "apache2.service", enabled, runs)
+def service(*, enabled: bool = False, runs: bool = False) -> ServiceFact:
+    return ServiceFact("web", "apache2", "apache2.service", enabled, runs)
 
 
-def alarm(name: str, severity: Literal["warning", "critical"] = "critical") -> AlarmSeen:
-    return AlarmSeen(f"alarm-{name}", severity, "a sentence")
+def alarm(name: str, severity: Literal["warning", "critical"] = "critical") -> AlarmFact:
+    return AlarmFact(f"alarm-{name}", severity, "a sentence")
 
 
-def but(facts: Facts, **changed: Any) -> Facts:
+def but(facts: NodeFacts, **changed: Any) -> NodeFacts:
     return msgspec.structs.replace(facts, **changed)
 
 
-def codes(findings: Iterable[Finding]) -> list[str]:
+def codes(findings: Iterable[DoctorFinding]) -> list[str]:
     return sorted(one.code.removeprefix("dr-") for one in findings)
 
 
 def test_of_two_that_are_well_nothing_is_said() -> None:
-    assert not [*alone(WELL, PEER), *alone(PEER, WELL), *together(WELL, PEER, SECOND // 2, 0)]
+    assert not [*diagnose_node(WELL, PEER), *diagnose_node(PEER, WELL), *diagnose_pair(WELL, PEER, SECOND // 2, 0)]
 
 
 @pytest.mark.parametrize(
@@ -214,88 +220,92 @@ def test_of_two_that_are_well_nothing_is_said() -> None:
         ({"alarms": [alarm("refused")]}, "alarm-refused", "hostnamectl set-hostname NAME on one of them"),
         ({"daemon": False}, "off", "systemctl enable --now hbcored"),
         ({"at_boot": False}, "not-at-boot", "systemctl enable hbcored"),
-        ({"down": [Down("web", "httpd did not start")]}, "down", "hbctl status"),
-        ({"owners": [Owner("web", "/srv/www", 4242)]}, "owner", "chown -R USER /srv/www"),
+        ({"down": [DownGroup("web", "httpd did not start")]}, "down", "hbctl status"),
+        ({"owners": [UnknownFileOwner("web", "/srv/www", 4242)]}, "owner", "chown -R USER /srv/www"),
         ({"uname": "other"}, "name", "hostnamectl set-hostname node2"),
         ({"resolved": ["127.0.1.1"]}, "loopback", "10.0.0.2 node2"),
         ({"resolved": []}, "unresolved", "10.0.0.2 node2"),
         ({"services": [service(enabled=True)]}, "enabled", "systemctl disable apache2.service"),
         ({"services": [service(enabled=True, runs=True)]}, "enabled-runs", "systemctl disable --now apache2.service"),
         ({"services": [service(runs=True)]}, "runs", "systemctl stop apache2.service"),
-        ({"managers": [Manager("keepalived", True)]}, "manager-runs", "systemctl disable --now keepalived"),
-        ({"managers": [Manager("heartbeat", False)]}, "manager-enabled", "systemctl disable heartbeat"),
-        ({"taken": [Occupied(694, "ha_old")]}, "port-taken", "stop ha_old"),
-        ({"shut": [Shut("eth0", 694, "inet filter input")]}, "port-shut", "hbctl firewall"),
-        ({"shut": [Shut("eth0", 694, "inet filter input", "tcp")]}, "channel-shut", "hbctl firewall"),
-        ({"folders": [Folder("web", "/srv/www")]}, "folder", "mkdir -p /srv/www (it is there on node1)"),
+        ({"managers": [ClusterManagerFact("keepalived", True)]}, "manager-runs", "systemctl disable --now keepalived"),
+        ({"managers": [ClusterManagerFact("heartbeat", False)]}, "manager-enabled", "systemctl disable heartbeat"),
+        ({"taken": [OccupiedPort(694, "ha_old")]}, "port-taken", "stop ha_old"),
+        ({"shut": [BlockedPort("eth0", 694, "inet filter input")]}, "port-shut", "hbctl firewall"),
+        ({"shut": [BlockedPort("eth0", 694, "inet filter input", "tcp")]}, "channel-shut", "hbctl firewall"),
+        ({"folders": [MissingMountPoint("web", "/srv/www")]}, "folder", "mkdir -p /srv/www (it is there on node1)"),
     ],
 )
 def test_one_thing_wrong_on_a_node(changed: dict[str, Any], code: str, fix: str) -> None:
-    (one,) = alone(but(PEER, **changed), WELL)
-    assert (one.node, one.code.removeprefix("dr-")) == ("node2", code) and wrong([one])
+    (one,) = diagnose_node(but(PEER, **changed), WELL)
+    assert (one.node, one.code.removeprefix("dr-")) == ("node2", code) and has_problems([one])
     assert fix in format_message(one.fix, **one.args)
 
 
 def test_what_hbcored_reports_is_repeated() -> None:
     told = but(WELL, alarms=[alarm("lost"), alarm("link", "warning")])
-    assert [(one.code, one.severity, one.text) for one in alone(told)] == [
+    assert [(one.code, one.severity, one.text) for one in diagnose_node(told)] == [
         ("alarm-lost", Severity.ERROR, "a sentence"), ("alarm-link", Severity.WARNING, "a sentence"),
     ]  # fmt: skip
 
 
 def test_before_the_first_start_a_daemon_that_does_not_run_is_a_note() -> None:
-    (one,) = alone(but(WELL, daemon=False), but(PEER, daemon=False))
-    assert one.code == "dr-off" and not wrong([one])
-    found = alone(but(PEER, services=[service(runs=True)], daemon=False), WELL)
+    (one,) = diagnose_node(but(WELL, daemon=False), but(PEER, daemon=False))
+    assert one.code == "dr-off" and not has_problems([one])
+    found = diagnose_node(but(PEER, services=[service(runs=True)], daemon=False), WELL)
     assert codes(found) == ["off", "runs-before"]
 
 
 def test_files_that_differ() -> None:
-    here = but(WELL, files=[FileSeen("authkeys", "12ab"), FileSeen("ha.cf", "1" * 16)])
-    there = but(PEER, files=[FileSeen("authkeys", "12ac"), FileSeen("ha.cf", "2" * 16)])
-    assert codes(together(here, there, 0, 0)) == ["files", "keys"]
-    assert codes(together(here, but(there, files=here.files), 0, 0)) == []
-    assert codes(together(but(here, alarms=[alarm("config")]), there, 0, 0)) == [], "hbcored tells it better"
+    here = but(WELL, files=[ConfigFileDigest("authkeys", "12ab"), ConfigFileDigest("ha.cf", "1" * 16)])
+    there = but(PEER, files=[ConfigFileDigest("authkeys", "12ac"), ConfigFileDigest("ha.cf", "2" * 16)])
+    assert codes(diagnose_pair(here, there, 0, 0)) == ["files", "keys"]
+    assert codes(diagnose_pair(here, but(there, files=here.files), 0, 0)) == []
+    assert codes(diagnose_pair(but(here, alarms=[alarm("config")]), there, 0, 0)) == [], "hbcored tells it better"
 
 
 def test_what_hbcored_runs_here_may_run() -> None:
-    assert not list(alone(but(WELL, services=[service(runs=True)])))
+    assert not list(diagnose_node(but(WELL, services=[service(runs=True)])))
 
 
 @pytest.mark.parametrize("offset_ns", [3 * SECOND, -3 * SECOND])
 def test_a_clock_that_is_off_by_more_than_the_way_can_explain(offset_ns: int) -> None:
-    assert codes(together(WELL, PEER, offset_ns, SECOND)) == ["clock"]
-    assert codes(together(WELL, PEER, offset_ns, 2 * SECOND)) == []
+    assert codes(diagnose_pair(WELL, PEER, offset_ns, SECOND)) == ["clock"]
+    assert codes(diagnose_pair(WELL, PEER, offset_ns, 2 * SECOND)) == []
 
 
 def test_two_machines_with_one_name_are_told_apart_by_their_cards() -> None:
-    (one,) = together(WELL, but(PEER, node="node1"), 0, 0)
+    (one,) = diagnose_pair(WELL, but(PEER, node="node1"), 0, 0)
     text = _text(one)
     assert one.severity is Severity.ERROR and "02:00:00:00:00:01" in text and "02:00:00:00:00:02" in text
-    assert codes(together(WELL, but(WELL), 0, 0)) == ["peer-is-self"]
-    assert codes(together(WELL, but(PEER, node="node7"), 0, 0)) == ["stranger"]
+    assert codes(diagnose_pair(WELL, but(WELL), 0, 0)) == ["peer-is-self"]
+    assert codes(diagnose_pair(WELL, but(PEER, node="node7"), 0, 0)) == ["stranger"]
 
 
 def test_what_only_both_show() -> None:
-    here = but(WELL, users=[User("mysql", 100, 101), User("www-data", 33, 33)], pings=["10.0.0.2"])
-    there = but(PEER, users=[User("mysql", 102, 101), User("www-data", 33, 33), User("bind", 5, 5)])
-    there = but(there, links=[LinkSeen("eth0", "one-way", ""), LinkSeen("eth1", "up", "")])
-    assert codes(together(here, there, 0, 0)) == ["link", "ping-member", "user"]
-    assert codes(together(but(here, daemon=False), there, 0, 0)) == ["ping-member", "user"]
+    here = but(WELL, users=[UserFact("mysql", 100, 101), UserFact("www-data", 33, 33)], pings=["10.0.0.2"])
+    there = but(PEER, users=[UserFact("mysql", 102, 101), UserFact("www-data", 33, 33), UserFact("bind", 5, 5)])
+    there = but(there, links=[LinkFact("eth0", "one-way", ""), LinkFact("eth1", "up", "")])
+    assert codes(diagnose_pair(here, there, 0, 0)) == ["link", "ping-member", "user"]
+    assert codes(diagnose_pair(but(here, daemon=False), there, 0, 0)) == ["ping-member", "user"]
 
 
 def test_a_script_that_is_missing_on_one_node_only() -> None:
-    lost = [Checked("/etc/ha.d/haresources:1", "error", "script-missing-near", "there is no script httpd", "httpd")]
-    (one,) = alone(but(PEER, problems=lost), WELL)
+    lost = [
+        ConfigProblemFact(
+            "/etc/ha.d/haresources:1", "error", "script-missing-near", "there is no script httpd", "httpd"
+        )
+    ]
+    (one,) = diagnose_node(but(PEER, problems=lost), WELL)
     assert one.code == "script-missing-near" and "node1 has it" in format_message(one.fix, **one.args)
-    (one,) = alone(but(PEER, problems=lost), but(WELL, problems=lost))
+    (one,) = diagnose_node(but(PEER, problems=lost), but(WELL, problems=lost))
     assert "edit /etc/ha.d/haresources:1" in format_message(one.fix, **one.args)
 
 
 def test_the_worst_comes_first_and_what_is_only_a_note_is_nothing_wrong() -> None:
-    every = [*alone(but(WELL, unseen=["firewall"], uname="x", managers=[Manager("corosync", True)]))]
-    assert [one.severity for one in sorted_findings([*every, *every])] == list(Severity)
-    assert not wrong(alone(but(WELL, unseen=["firewall"])))
+    every = [*diagnose_node(but(WELL, unseen=["firewall"], uname="x", managers=[ClusterManagerFact("corosync", True)]))]
+    assert [one.severity for one in sort_findings([*every, *every])] == list(Severity)
+    assert not has_problems(diagnose_node(but(WELL, unseen=["firewall"])))
 
 
 def test_every_finding_has_both_sentences_and_fills_them() -> None:
@@ -305,15 +315,15 @@ def test_every_finding_has_both_sentences_and_fills_them() -> None:
     for code in known:
         assert f'"{code.partition("-")[2]}"' in source or f'"{code}"' in source or "-unseen-" in code, code
     here = but(
-        WELL, uname="x", resolved=[], services=[service(enabled=True)], managers=[Manager("cman", True)],
-        taken=[Occupied(1, "")],
-        down=[Down("a", "b")], owners=[Owner("a", "b", 1)], at_boot=False, shut=[Shut("a", 1, "b")],
-        folders=[Folder("a", "b")], users=[User("u", 1, 1)],
-        pings=["10.0.0.2"], links=[LinkSeen("eth0", "down", "")], unseen=["firewall"],
-        files=[FileSeen("authkeys", "1"), FileSeen("ha.cf", "1")],
+        WELL, uname="x", resolved=[], services=[service(enabled=True)], managers=[ClusterManagerFact("cman", True)],
+        taken=[OccupiedPort(1, "")],
+        down=[DownGroup("a", "b")], owners=[UnknownFileOwner("a", "b", 1)], at_boot=False, shut=[BlockedPort("a", 1, "b")],
+        folders=[MissingMountPoint("a", "b")], users=[UserFact("u", 1, 1)],
+        pings=["10.0.0.2"], links=[LinkFact("eth0", "down", "")], unseen=["firewall"],
+        files=[ConfigFileDigest("authkeys", "1"), ConfigFileDigest("ha.cf", "1")],
     )  # fmt: skip
-    there = but(PEER, users=[User("u", 2, 2)], node="node3", files=[FileSeen("ha.cf", "2")])
-    for one in [*alone(here), *alone(here, there), *together(here, there, 9 * SECOND, 0)]:
+    there = but(PEER, users=[UserFact("u", 2, 2)], node="node3", files=[ConfigFileDigest("ha.cf", "2")])
+    for one in [*diagnose_node(here), *diagnose_node(here, there), *diagnose_pair(here, there, 9 * SECOND, 0)]:
         assert one.code in CATALOG and one.fix in CATALOG
         for text in (_text(one), format_message(one.fix, **one.args)):
             assert not [name for _, name, _, _ in string.Formatter().parse(text) if name], text
@@ -330,7 +340,7 @@ def test_facts_are_answered_as_asked_and_nothing_else(tmp_path: Path) -> None:
         HBCORE_RUNTIME=str(tmp_path),
     )  # fmt: skip
     first, second = done.stdout.splitlines()
-    facts = decode(first.encode(), Facts)
+    facts = decode(first.encode(), NodeFacts)
     assert (facts.node, facts.nodes, facts.daemon) == ("node1", ["node1", "node2"], False)
     assert before < json.loads(second)["unix_ns"] < time.time_ns()
     done = hbctl("facts", stdin='{"what":"keys"}\n', HBCORE_CONFIG=config)
@@ -341,7 +351,7 @@ def test_facts_are_answered_as_asked_and_nothing_else(tmp_path: Path) -> None:
 def test_facts_out_of_bounds_are_refused(changed: dict[str, Any]) -> None:
     raw = msgspec.json.encode({**msgspec.to_builtins(WELL), **changed})
     with pytest.raises(MalformedMessageError):
-        decode(raw, Facts)
+        decode(raw, NodeFacts)
 
 
 def test_what_check_says_is_said_with_a_fix_and_the_keys_are_not(tmp_path: Path) -> None:

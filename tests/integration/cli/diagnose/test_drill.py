@@ -13,9 +13,9 @@ from pathlib import Path
 
 import pytest
 
-from hbcore.admin.check.preflight import guard_trouble
+from hbcore.admin.check.preflight import probe_guard_error
 from hbcore.admin.explain import drill_transcript
-from hbcore.admin.explain.drill_scenario import scene
+from hbcore.admin.explain.drill_scenario import load_drill_setup
 from hbcore.cli.diagnose.drill import Sum, _text
 from hbcore.config.load import load_config
 from hbcore.model.config import MS, SECOND, ClusterConfig
@@ -120,7 +120,7 @@ def test_faults_are_told_of_the_machine_they_strike(tmp_path: Path) -> None:
     one = draw_plan(0, config)
     machines = build_world(one, InvariantChecker()).machines
     assert one.faults
-    for fault, told in zip(one.faults, drill_transcript.faults(one), strict=True):
+    for fault, told in zip(one.faults, drill_transcript.format_faults(one), strict=True):
         assert machines[fault.node].name in told.split()
 
 
@@ -128,7 +128,7 @@ def test_faults_are_told_of_the_machine_they_strike(tmp_path: Path) -> None:
 
 
 def assumed(directory: Path) -> set[str]:
-    return {code for code, _ in scene(directory).assumed}
+    return {code for code, _ in load_drill_setup(directory).assumptions}
 
 
 def test_on_a_node_its_own_kernel_is_asked_for_the_guard(tmp_path: Path) -> None:
@@ -137,8 +137,8 @@ def test_on_a_node_its_own_kernel_is_asked_for_the_guard(tmp_path: Path) -> None
     if os.geteuid() != 0:  # who may set up no guard may not ask for one either
         assert assumed(directory) == {"drill-guard-unasked"}
         return
-    trouble = guard_trouble()
-    assert scene(directory).capable == (not trouble,) * 2
+    trouble = probe_guard_error()
+    assert load_drill_setup(directory).guard_capable == (not trouble,) * 2
     assert assumed(directory) == {"drill-guard-none" if trouble else "drill-guard-here"}
     without = ["setpriv", "--bounding-set=-net_admin"]  # a root that may set up no guard
     line = [*without, *HBCTL, "drill", "--config", str(directory), "--seeds", "1"]
@@ -148,7 +148,7 @@ def test_on_a_node_its_own_kernel_is_asked_for_the_guard(tmp_path: Path) -> None
 
 def test_elsewhere_the_guard_is_taken_to_work_and_that_is_said(tmp_path: Path) -> None:
     directory = write(tmp_path / "ha.d", BASE)
-    assert scene(directory).capable == (True, True)
+    assert load_drill_setup(directory).guard_capable == (True, True)
     assert assumed(directory) == {"drill-guard-unasked"}
 
 
@@ -160,13 +160,13 @@ def test_nothing_is_said_of_a_guard_that_nothing_needs(tmp_path: Path) -> None:
 def test_a_ping_node_counts_unless_it_is_outside_the_known_subnets(tmp_path: Path, address: str, pings: int) -> None:
     """As hbcored has it (hbcore.daemon.monitors.host_facts)."""
     directory = write(tmp_path / "ha.d", {**BASE, "haresources": f"node1 {address}/eth0 httpd\n"})
-    assert len(scene(directory).config.pings) == pings
+    assert len(load_drill_setup(directory).config.pings) == pings
     assert ("drill-no-control" in assumed(directory)) is (pings == 0)
 
 
 def test_a_second_service_network_is_said_not_to_be_one(tmp_path: Path) -> None:
     two = {**BASE, "haresources": "node1 192.168.100.100/24/eth0 httpd\nnode2 192.168.100.101/24/eth1 named\n"}
-    assert scene(write(tmp_path / "ha.d", two)).assumed[-1] == (
+    assert load_drill_setup(write(tmp_path / "ha.d", two)).assumptions[-1] == (
         "drill-one-network", (("service", "eth0"), ("others", "eth1")),
     )  # fmt: skip
 
@@ -205,7 +205,7 @@ def test_a_slow_cluster_is_given_as_much_more_time(tmp_path: Path) -> None:
 
 
 def test_where_nobody_took_over_that_is_said(tmp_path: Path) -> None:
-    assert "NOTHING SHOWN" in "\n".join(_text(scene(write(tmp_path / "ha.d", BASE)), Sum(runs=1), (), 1.0))
+    assert "NOTHING SHOWN" in "\n".join(_text(load_drill_setup(write(tmp_path / "ha.d", BASE)), Sum(runs=1), (), 1.0))
 
 
 def test_a_killed_worker_is_told(tmp_path: Path) -> None:

@@ -19,7 +19,7 @@ import pytest
 from msgspec.structs import replace
 
 from hbcore.admin.metrics import prometheus
-from hbcore.admin.metrics.http_server import Door
+from hbcore.admin.metrics.http_server import MetricsServer
 from hbcore.admin.metrics.prometheus import Metric, Sample
 from hbcore.api.schema import (
     Alarm,
@@ -99,7 +99,7 @@ def balancer() -> LvsDirector:
 
 
 def test_all_that_a_status_has_is_there() -> None:
-    found = read(prometheus.text(prometheus.metrics(full(), [balancer()])))
+    found = read(prometheus.format_metrics(prometheus.build_metrics(full(), [balancer()])))
     of = f'cluster="{NODE1}"'  # nobody gave the cluster a name
     want = {
         "hbcore_up": 1,
@@ -133,19 +133,21 @@ def test_all_that_a_status_has_is_there() -> None:
 
 
 def test_each_metric_is_explained_and_each_explanation_used() -> None:
-    told = {metric.name for metric in prometheus.metrics(full(), [balancer()])}
+    told = {metric.name for metric in prometheus.build_metrics(full(), [balancer()])}
     assert {f"metric-{name}" for name in told} == {code for code in CATALOG if code.startswith("metric-")}
 
 
 def test_names_from_outside_break_no_line_and_no_series_comes_twice() -> None:
     bad = 'a"} 1\nhbcore_up 0 # \\'
     twice = Metric("hbcore_alarm", [Sample({"text": bad}, 1), Sample({"text": bad}, 0), Sample({"text": "é" * 999}, 1)])
-    assert list(read(prometheus.text([twice])).values()) == [1, 1]
+    assert list(read(prometheus.format_metrics([twice])).values()) == [1, 1]
 
 
 def test_a_named_cluster_keeps_its_name() -> None:
-    assert prometheus.called(replace(full(), cluster="shop")) == "shop"
-    assert prometheus.called(replace(full(), nodes=full().nodes[::-1])) == NODE1, "both nodes have to say the same"
+    assert prometheus.get_cluster_label(replace(full(), cluster="shop")) == "shop"
+    assert prometheus.get_cluster_label(replace(full(), nodes=full().nodes[::-1])) == NODE1, (
+        "both nodes have to say the same"
+    )
 
 
 def test_hbctl_prints_them_and_puts_them_into_a_file(served: Served) -> None:
@@ -208,10 +210,10 @@ async def test_however_many_ask_the_daemon_is_asked_once() -> None:
     async def ask() -> list[Metric]:
         asked.append(1)
         await answered.wait()
-        return prometheus.silence(1.0)
+        return prometheus.build_down_metrics(1.0)
 
-    door = Door(ask)
-    visits = [asyncio.create_task(door.latest()) for _ in range(50)]
+    door = MetricsServer(ask)
+    visits = [asyncio.create_task(door.get_metrics_text()) for _ in range(50)]
     await asyncio.sleep(0)  # each of them waits now
     answered.set()
     assert len(set(await asyncio.gather(*visits))) == len(asked) == 1

@@ -35,6 +35,6 @@ def test_auditd_without_a_rule_that_leaves_the_packet_filter_out(tmp_path: Path)
     rules = tmp_path / "etc/audit/rules.d"
     rules.mkdir(parents=True)
     (rules / "audit.rules").write_text("-D\n-b 8192\n")
-    assert collect.audited(tmp_path, {"auditd"}) and not collect.audited(tmp_path, {"sshd"})
+    assert collect.is_netfilter_audited(tmp_path, {"auditd"}) and not collect.is_netfilter_audited(tmp_path, {"sshd"})
     (rules / "hbtui.rules").write_text("-a never,exclude -F msgtype=NETFILTER_CFG\n")
-    assert not collect.audited(tmp_path, {"auditd"})
+    assert not collect.is_netfilter_audited(tmp_path, {"auditd"})

@@ -10,14 +10,14 @@ from pathlib import Path
 import pytest
 
 from hbcore.admin import name_matching
-from hbcore.admin.change.changeset import Draft
+from hbcore.admin.change.changeset import Changeset
 from hbcore.api.errors import ControlError
 from hbcore.host.storage.config_versions import VersionStore
 
 
-def draft(place: Path, before: str, after: str) -> Draft:
+def draft(place: Path, before: str, after: str) -> Changeset:
     texts = [{"ha.cf": b"", "haresources": text.encode(), "hbcore.yaml": None} for text in (before, after)]
-    return Draft(VersionStore(place), texts[0], texts[1], None, {})
+    return Changeset(VersionStore(place), texts[0], texts[1], None, {})
 
 
 @pytest.mark.parametrize(
@@ -34,20 +34,20 @@ def test_what_stops_and_what_goes_on_by_another_name(
     before: str, after: str, gone: list[str], renamed: dict[str, str], tmp_path: Path
 ) -> None:
     made = draft(tmp_path, before, after)
-    assert (made.gone, made.renamed) == (gone, renamed)
+    assert (made.removed_groups, made.renamed_groups) == (gone, renamed)
 
 
 def test_only_a_whole_name_is_enough_to_delete() -> None:
     titles = {"10.0.0.10": "web", "10.0.0.100": "", "web": "", "fd00::1": "six", "apache2.service": ""}
     assert (
-        name_matching.group("10.0.0.100", titles)
-        == name_matching.group("10.0.0.100", titles, prefix=False)
+        name_matching.resolve_group("10.0.0.100", titles)
+        == name_matching.resolve_group("10.0.0.100", titles, allow_prefix=False)
         == "10.0.0.100"
     )
-    assert name_matching.group("web", titles) == "web", "a group's own name comes first"
-    assert name_matching.group("FD00:0:0::1", titles, prefix=False) == "fd00::1"
-    assert name_matching.group("apache2", titles, prefix=False) == "apache2.service"
-    assert name_matching.group("si", titles) == "fd00::1"
+    assert name_matching.resolve_group("web", titles) == "web", "a group's own name comes first"
+    assert name_matching.resolve_group("FD00:0:0::1", titles, allow_prefix=False) == "fd00::1"
+    assert name_matching.resolve_group("apache2", titles, allow_prefix=False) == "apache2.service"
+    assert name_matching.resolve_group("si", titles) == "fd00::1"
     for given in ("si", "10.0.0.1", "10"):
         with pytest.raises(ControlError):
-            name_matching.group(given, titles, prefix=False)
+            name_matching.resolve_group(given, titles, allow_prefix=False)

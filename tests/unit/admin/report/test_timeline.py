@@ -7,8 +7,8 @@ from collections.abc import Sequence
 import pytest
 from msgspec.structs import replace
 
-from hbcore.admin.report.collect import Told, together
-from hbcore.admin.report.timeline import Story, View, tell
+from hbcore.admin.report.collect import ClusterHistory, merge_histories
+from hbcore.admin.report.timeline import FaultTimeline, NodeHistory, build_timeline
 from hbcore.api.schema import Alarm, ClusterEvent, ClusterStatus, HistoryRecord
 from hbcore.cli.diagnose.report import page
 from hbcore.messages.coded_text import coded
@@ -36,9 +36,9 @@ def lost(at: float) -> Alarm:
     return Alarm(code="alarm-lost", text="it is lost", since=at, about=ONE, severity="critical")
 
 
-def told(views: Sequence[View], *events: ClusterEvent) -> tuple[Story, str]:
-    story = tell(views, events, START, END)
-    return story, "\n".join(page(story, Told(list(views), list(events), {}), seen(TWO), START, END))
+def told(views: Sequence[NodeHistory], *events: ClusterEvent) -> tuple[FaultTimeline, str]:
+    story = build_timeline(views, events, START, END)
+    return story, "\n".join(page(story, ClusterHistory(list(views), list(events), {}), seen(TWO), START, END))
 
 
 SILENT = (
@@ -46,32 +46,32 @@ SILENT = (
     event(1200, TWO, "peer-two-way", ONE), event(1201, TWO, "group-stopped", why=coded("cause-failback")),
     event(1202, ONE, "group-started"),
 )  # fmt: skip
-THEIRS = View(TWO, [(1000, seen(TWO)), (1101, seen(TWO, "lost", lost(1100))), (1200.5, seen(TWO))])
+THEIRS = NodeHistory(TWO, [(1000, seen(TWO)), (1101, seen(TWO, "lost", lost(1100))), (1200.5, seen(TWO))])
 
 
 @pytest.mark.parametrize(
     ("own", "fate", "sentence"),
     [
         (None, "off", "has lost its power or its whole network, or it hangs"),
-        (View(ONE, [], boots=[1199], lives=[1199]), "booted", f"The machine {ONE} stopped"),
-        (View(ONE, [], lives=[900, 1199]), "restarted", f"hbcored ended on {ONE}"),
-        (View(ONE, [], boots=[900], lives=[900]), "cut", "though both ran"),
+        (NodeHistory(ONE, [], boot_times=[1199], daemon_start_times=[1199]), "booted", f"The machine {ONE} stopped"),
+        (NodeHistory(ONE, [], daemon_start_times=[900, 1199]), "restarted", f"hbcored ended on {ONE}"),
+        (NodeHistory(ONE, [], boot_times=[900], daemon_start_times=[900]), "cut", "though both ran"),
     ],
 )
-def test_a_node_that_was_silent_says_itself_what_it_was(own: View | None, fate: str, sentence: str) -> None:
+def test_a_node_that_was_silent_says_itself_what_it_was(own: NodeHistory | None, fate: str, sentence: str) -> None:
     story, text = told([THEIRS, *([own] if own else [])], *SILENT)
     (fault,) = story.faults
     assert (fault.fate, fault.since, fault.until) == (fate, 1100, 1200) and sentence in text
     (outage,) = fault.outages
     assert (outage.since, outage.until) == (1100, 1101), "since its last heartbeat"
-    assert [(one.since, one.until) for one in story.ordered] == [(1201, 1202)], "on the way home"
+    assert [(one.since, one.until) for one in story.planned_outages] == [(1201, 1202)], "on the way home"
 
 
 def test_what_had_begun_before_is_told_and_what_was_over_is_not() -> None:
     events = SILENT[:3]
-    late = tell([View(TWO, THEIRS.steps[:2])], events, 1150, END)
+    late = build_timeline([NodeHistory(TWO, THEIRS.snapshots[:2])], events, 1150, END)
     assert [fault.about for fault in late.faults] == [ONE]
-    assert tell([THEIRS], SILENT, 1500, END) == Story([], [], [])
+    assert build_timeline([THEIRS], SILENT, 1500, END) == FaultTimeline([], [], [])
 
 
 def test_a_node_that_is_cut_off_from_two_others_is_one_fault() -> None:
@@ -79,7 +79,7 @@ def test_a_node_that_is_cut_off_from_two_others_is_one_fault() -> None:
     pairs = [(third, ONE), (third, TWO), (ONE, third), (TWO, third)]  # the one that is cut off complains first
     events = [event(1100 + number / 10, by, "peer-lost", about) for number, (by, about) in enumerate(pairs)]
     back = event(1200, ONE, "peer-two-way", third)
-    (fault,) = tell([], [*events, back], START, END).faults
+    (fault,) = build_timeline([], [*events, back], START, END).faults
     assert (fault.about, fault.until) == (third, 1200)
 
 
@@ -93,9 +93,9 @@ def test_clocks_that_differ_change_no_order() -> None:
         HistoryRecord(at=1101, event=started),
         HistoryRecord(at=1130, event=failed),
     ]
-    found = together({ONE: own, TWO: theirs}, {}, {ONE: 30.0})
+    found = merge_histories({ONE: own, TWO: theirs}, {}, {ONE: 30.0})
     assert [(one.node, one.at) for one in found.events] == [(ONE, 1100), (TWO, 1101)]
-    ((at, status),) = found.views[0].steps
+    ((at, status),) = found.node_histories[0].snapshots
     assert (at, status.alarms[0].since) == (1000, 1100)
 
 
@@ -111,27 +111,29 @@ def test_a_service_that_fails_again_where_it_could_not_run_is_one_fault() -> Non
     failed = [event(at, ONE, "start-failed", resource="httpd", detail=why) for at, why in ((1100, "a"), (1300, "b"))]
     started = [event(at, TWO, "group-started") for at in (1101, 1301)]
     events = sorted([*failed, *started], key=lambda one: one.at)
-    (fault,) = told([View(ONE, [(1000, seen(ONE)), (1101, seen(ONE, "two-way", alarm))])], *events)[0].faults
+    (fault,) = told([NodeHistory(ONE, [(1000, seen(ONE)), (1101, seen(ONE, "two-way", alarm))])], *events)[0].faults
     assert (fault.until, len(fault.said), len(fault.outages)) == (None, 2, 2)
     again = [event(1200, ONE, "group-started"), event(1250, ONE, "resource-failed")]
-    views = [View(ONE, [(1000, seen(ONE)), (1101, seen(ONE, "two-way", alarm)), (1199, seen(ONE))])]
+    views = [NodeHistory(ONE, [(1000, seen(ONE)), (1101, seen(ONE, "two-way", alarm)), (1199, seen(ONE))])]
     faults = told(views, *events[:2], *again)[0].faults
     assert [fault.until for fault in faults] == [1199, 1250]
 
 
 def test_what_ran_twice_is_said_before_all_that_happened() -> None:
     story, text = told([THEIRS], event(1100, TWO, "both-hold", peer=ONE))
-    assert story.twice and "DATA MAY BE DAMAGED" in text and "No service ran on two nodes" not in text
+    assert story.split_brain_events and "DATA MAY BE DAMAGED" in text and "No service ran on two nodes" not in text
 
 
 def test_an_alarm_is_a_fault_where_it_lasts() -> None:
     control = Alarm(code="alarm-control", text="the ping node is silent. Check it", since=1100, about="ping")
     for end, count in ((1110, 0), (1300, 1)):
-        story, text = told([View(TWO, [(1000, seen(TWO)), (1100, seen(TWO, "two-way", control)), (end, seen(TWO))])])
+        story, text = told(
+            [NodeHistory(TWO, [(1000, seen(TWO)), (1100, seen(TWO, "two-way", control)), (end, seen(TWO))])]
+        )
         assert len(story.faults) == count and ("the ping node is silent." in text) == bool(count)
 
 
 def test_a_quiet_night_is_said_to_be_one() -> None:
-    _, text = told([View(TWO, [(1000, seen(TWO))])])
+    _, text = told([NodeHistory(TWO, [(1000, seen(TWO))])])
     assert "All services run, and nothing is broken any more." in text and "NOTHING WENT WRONG" in text
     assert "WHAT TO DO" not in text and "WHAT WAS LOST" not in text

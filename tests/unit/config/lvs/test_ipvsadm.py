@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.admin.check.preflight import render
+from hbcore.admin.check.preflight import format_problems
 from hbcore.config.lvs.load import parse
 from hbcore.config.lvs.model import ForwardingMethod, LvsEndpoint
 
@@ -47,5 +47,5 @@ def test_a_saved_table_is_read_as_ipvsadm_would() -> None:
     ],
 )
 def test_a_broken_line_is_named(line: str, word: str) -> None:
-    (told,) = render(parse(f"{SAVED}{line}\n", "rules")[1])
+    (told,) = format_problems(parse(f"{SAVED}{line}\n", "rules")[1])
     assert told.startswith("rules:6: error: ") and word in told

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from hbcore.admin.check.preflight import render
+from hbcore.admin.check.preflight import format_problems
 from hbcore.config.lvs.ldirectord import KNOWN, parse
 from hbcore.config.lvs.model import DirectorConfig, ForwardingMethod, LvsEndpoint, VirtualServiceConfig
 from tests.support.paths import ROOT
@@ -22,7 +22,7 @@ WEB = "virtual=10.0.0.100:80\n\treal=10.0.0.1:80 gate\n\treal=10.0.0.2:80 gate 3
 
 def good(text: str) -> DirectorConfig:
     director, problems = parse(text)
-    assert not [line for line in render(problems) if ": error: " in line]
+    assert not [line for line in format_problems(problems) if ": error: " in line]
     return director
 
 
@@ -32,7 +32,7 @@ def one(text: str) -> VirtualServiceConfig:
 
 
 def errors(text: str) -> list[str]:
-    return [line for line in render(parse(text)[1]) if ": error: " in line]
+    return [line for line in format_problems(parse(text)[1]) if ": error: " in line]
 
 
 def test_the_tutorials_first_text_loads_whatever_its_indent() -> None:
@@ -164,7 +164,7 @@ def test_only_what_is_needed_is_asked_for() -> None:
 
 def test_what_people_have_that_is_odd_loads_with_a_word_on_it() -> None:
     text = f"{WEB}\treal=10.0.0.1:80 gate\n\treal=10.0.0.4:8080 gate\n\treceive=“Test Page”\n"
-    told = [line.split(": ", 2)[1:] for line in render(parse(text)[1])]
+    told = [line.split(": ", 2)[1:] for line in format_problems(parse(text)[1])]
     assert [kind for kind, _ in told] == ["warning", "warning", "error"]
     assert "by line 2" in told[0][1] and "not to 8080" in told[1][1] and 'write `receive="Test Page"`' in told[2][1]
 
@@ -196,4 +196,6 @@ def test_of_a_hundred_files_the_broken_half_is_named_by_its_line() -> None:
     st.lists(st.tuples(st.sampled_from([*sorted(KNOWN), "", "x"]), st.text(max_size=20), st.booleans()), max_size=12)
 )
 def test_no_text_makes_it_raise(rows: list[tuple[str, str, bool]]) -> None:
-    render(parse("virtual=1\n" + "\n".join("\t" * inside + f"{word}={value}" for word, value, inside in rows))[1])
+    format_problems(
+        parse("virtual=1\n" + "\n".join("\t" * inside + f"{word}={value}" for word, value, inside in rows))[1]
+    )

@@ -12,7 +12,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from hbcore.admin.check.preflight import render
+from hbcore.admin.check.preflight import format_problems
 from hbcore.config.load import load_config
 from hbcore.config.parsers import authkeys, ha_cf, haresources
 from hbcore.config.syntax.paste_artifacts import FOREIGN_COMMENT_MARKS, find_artifact
@@ -35,8 +35,8 @@ FOREIGN = {
 def test_a_foreign_character_is_named_with_its_column(char: str, parse: object) -> None:
     assert callable(parse)
     _, problems = parse(f"\tnode1 10.0.0.{char}1\n")
-    told = [line for line in render(problems) if "column 15" in line]
-    assert len(told) == 1 and ":1: " in told[0], render(problems)
+    told = [line for line in format_problems(problems) if "column 15" in line]
+    assert len(told) == 1 and ":1: " in told[0], format_problems(problems)
     assert f"U+{ord(char):04X}" in told[0] and FOREIGN[char] in told[0]
     assert char not in told[0] or char.isprintable()
     assert re.search(r"write `node1 10\.0\.0\.[^`]*`", told[0])
@@ -45,7 +45,7 @@ def test_a_foreign_character_is_named_with_its_column(char: str, parse: object) 
 @pytest.mark.parametrize("char", FOREIGN, ids=FOREIGN.get)
 def test_of_a_line_of_authkeys_only_the_column_is_told(char: str) -> None:
     keys, problems = authkeys.parse(f"auth 1\n1 sha256 geheim{char}nis\n")
-    (told,) = render(problems)
+    (told,) = format_problems(problems)
     assert keys is None
     assert told.startswith("authkeys:2: error: column 16 ") and "geheim" not in told and char not in told
 
@@ -78,7 +78,7 @@ def test_the_offered_line_mends_a_whole_file(tmp_path: Path) -> None:
     for _ in range(4):
         found = load_config(directory)
         for problem in found.problems:
-            offered = re.search(r"write `(.*)`$", render([problem])[0])
+            offered = re.search(r"write `(.*)`$", format_problems([problem])[0])
             path = directory / problem.location.file
             lines = path.read_text(encoding="utf-8").split("\n")
             if offered:
@@ -93,7 +93,7 @@ def test_the_offered_line_mends_a_whole_file(tmp_path: Path) -> None:
 def test_the_manual_shows_what_is_printed() -> None:
     shown = (ROOT / "docs/reference/ha.cf.md").read_text(encoding="utf-8")
     for line in ("node\u00a0node1", "\\#mcast eth0 225.0.0.1 694 1 0", "compression_threshold 2(K)"):
-        (sentence,) = [s for s in render(ha_cf.parse(line)[1]) if s.startswith("ha.cf:1: ")]
+        (sentence,) = [s for s in format_problems(ha_cf.parse(line)[1]) if s.startswith("ha.cf:1: ")]
         assert sentence.removeprefix("ha.cf:1: ").removeprefix("error: ") in shown
 
 
