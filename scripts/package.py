@@ -53,7 +53,7 @@ def main(kind: str, version: str = "") -> None:
     own = packages / "hbcore/__init__.py"  # `hbctl status` shows which package each node runs
     own.write_text(own.read_text().replace(f'__version__ = "{__version__}"', f'__version__ = "{version}"'))
     programs(root)
-    for path, text in service.packaged(f"/{HERE}/bin").items():
+    for path, text in service.render_package_files(f"/{HERE}/bin").items():
         write(root / path.lstrip("/"), text)
     for folder, mode in (("etc/ha.d/resource.d", 0o755), ("var/lib/hbcore", 0o750)):
         (root / folder).mkdir(parents=True)

@@ -226,7 +226,7 @@ def merge_messages(messages: Sequence[AlertMessage], dropped: int, now: float) -
 
 def run_alert_test(args: argparse.Namespace) -> int:
     """`hbctl alert test`. Exit 1 where an address was not reached."""
-    from hbcore.cli.operate.status import put_json, put_lines
+    from hbcore.cli.operate.status import print_json, print_lines
 
     directory = Path(args.config)
     draft = load_config(directory).draft
@@ -237,9 +237,9 @@ def run_alert_test(args: argparse.Namespace) -> int:
         DeliveryRequest(draft.alerts, (AlertMessage("", format_message("alert-test"), (body,), time.time()),))
     )
     if args.json:
-        put_json(results)
+        print_json(results)
     else:
-        put_lines(
+        print_lines(
             [
                 format_message(
                     f"alert-test-{'failed' if result.error else 'sent'}", target=result.shown, why=result.error

@@ -18,32 +18,32 @@ import time
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from hbcore.cli.parser import SCOPES, build
+from hbcore.cli.parser import SCOPES, build_parser
 
-ASKED = "HBCTL_COMPLETE"  # the line as it was typed, up to the cursor
-WAIT_S = 0.3
-WORDS, FILE = 0, 1  # exit codes; where the name of a file is due, the shell knows best
-HARMLESS = re.compile(r"[\w.:/@%+,-]+")
-NEW = {"resources", "add", "new"}  # words for what is not there yet
-Parsers = argparse._SubParsersAction
+LINE_ENV_VAR = "HBCTL_COMPLETE"  # the line as it was typed, up to the cursor
+TIMEOUT_S = 0.3
+EXIT_CANDIDATES, EXIT_COMPLETE_PATH = 0, 1  # exit codes; where the name of a file is due, the shell knows best
+SHELL_SAFE = re.compile(r"[\w.:/@%+,-]+")
+NEW_NAME_DESTS = {"resources", "add", "new"}  # words for what is not there yet
+SubparsersAction = argparse._SubParsersAction
 
 
 def main() -> int:
-    *before, word = split(os.environ[ASKED])
+    *preceding, word = split_line(os.environ[LINE_ENV_VAR])
     option, equals, value = word.partition("=")
     if equals and option.startswith("--"):
-        before, word = [*before, option], value
-    parser, due = place(build(), before[1:])
-    if due is not None and due.metavar in ("DIR", "PATH") and not word.startswith("-"):
-        return FILE
-    start = f"{option}=" if equals else ""
-    for one, about in offered(parser, due, word.startswith("-"), before):
-        if one.startswith(word) and HARMLESS.fullmatch(one):
-            print(f"{start}{one}\t{about}")
-    return WORDS
+        preceding, word = [*preceding, option], value
+    parser, expected = find_expected_argument(build_parser(), preceding[1:])
+    if expected is not None and expected.metavar in ("DIR", "PATH") and not word.startswith("-"):
+        return EXIT_COMPLETE_PATH
+    prefix = f"{option}=" if equals else ""
+    for candidate, description in iter_candidates(parser, expected, word.startswith("-"), preceding):
+        if candidate.startswith(word) and SHELL_SAFE.fullmatch(candidate):
+            print(f"{prefix}{candidate}\t{description}")
+    return EXIT_CANDIDATES
 
 
-def split(line: str) -> list[str]:
+def split_line(line: str) -> list[str]:
     """As a shell does; the last word is being typed, and may be empty."""
     try:
         words = shlex.split(line)
@@ -52,70 +52,70 @@ def split(line: str) -> list[str]:
     return words if line[-1:].strip() else [*words, ""]
 
 
-def place(
+def find_expected_argument(
     parser: argparse.ArgumentParser, words: Sequence[str]
 ) -> tuple[argparse.ArgumentParser, argparse.Action | None]:
     """The command whose words come now, and what is due; None: only options."""
-    due = [action for action in parser._actions if not action.option_strings]
-    option, values = None, 0
-    for number, word in enumerate(words):
-        if values:
-            values -= 1
+    positionals = [action for action in parser._actions if not action.option_strings]
+    option, pending_values = None, 0
+    for index, word in enumerate(words):
+        if pending_values:
+            pending_values -= 1
         elif word.startswith("-"):
             option = parser._option_string_actions.get(word)
-            values = {None: 1, "?": 0}.get(option.nargs, option.nargs) if option else 0  # type: ignore[assignment,arg-type]
-        elif due and isinstance(due[0], Parsers):
-            found = due[0].choices.get(word)
-            return place(found, words[number + 1 :]) if found else (parser, None)
-        elif due and due[0].nargs not in ("*", "+"):
-            del due[0]
-    return parser, option if values else next(iter(due), None)
+            pending_values = {None: 1, "?": 0}.get(option.nargs, option.nargs) if option else 0  # type: ignore[assignment,arg-type]
+        elif positionals and isinstance(positionals[0], SubparsersAction):
+            subparser = positionals[0].choices.get(word)
+            return find_expected_argument(subparser, words[index + 1 :]) if subparser else (parser, None)
+        elif positionals and positionals[0].nargs not in ("*", "+"):
+            del positionals[0]
+    return parser, option if pending_values else next(iter(positionals), None)
 
 
-def offered(
-    parser: argparse.ArgumentParser, due: argparse.Action | None, options: bool, before: Sequence[str]
+def iter_candidates(
+    parser: argparse.ArgumentParser, expected: argparse.Action | None, want_options: bool, preceding: Sequence[str]
 ) -> Iterator[tuple[str, str]]:
     """Words, and what each is."""
-    if options or due is None:
+    if want_options or expected is None:
         for action in parser._actions:
-            if action.option_strings and not {*action.option_strings} & {*before}:
+            if action.option_strings and not {*action.option_strings} & {*preceding}:
                 yield action.option_strings[0], action.help or ""
-    elif isinstance(due, Parsers):
-        yield from ((one.dest, one.help or "") for one in due._choices_actions)
-    elif due.choices:
-        yield from ((str(one), "") for one in due.choices)
-    elif due.dest not in NEW:
-        yield from names(str(due.metavar), before)
+    elif isinstance(expected, SubparsersAction):
+        yield from ((choice.dest, choice.help or "") for choice in expected._choices_actions)
+    elif expected.choices:
+        yield from ((str(choice), "") for choice in expected.choices)
+    elif expected.dest not in NEW_NAME_DESTS:
+        yield from iter_cluster_names(str(expected.metavar), preceding)
 
 
-def names(kind: str, before: Sequence[str]) -> Iterator[tuple[str, str]]:
-    if not {"--host", "--socket"}.isdisjoint(before):
+def iter_cluster_names(metavar: str, preceding: Sequence[str]) -> Iterator[tuple[str, str]]:
+    if not {"--host", "--socket"}.isdisjoint(preceding):
         return  # another cluster's
-    if kind in ("NODE", "[NODE] [SCOPE]"):
-        yield from ((node["name"], node["state"]) for node in status().get("nodes", ()))
-    if kind == "[NODE] [SCOPE]":
+    if metavar in ("NODE", "[NODE] [SCOPE]"):
+        yield from ((node["name"], node["state"]) for node in query_status().get("nodes", ()))
+    if metavar == "[NODE] [SCOPE]":
         yield from ((scope, "") for scope in SCOPES)
-    if kind in ("GROUP", "RESOURCE"):
-        for group in status().get("groups", ()):
-            if kind == "GROUP":
+    if metavar in ("GROUP", "RESOURCE"):
+        for group in query_status().get("groups", ()):
+            if metavar == "GROUP":
                 yield group["name"], group.get("title", "")
             else:
-                yield from ((one["name"], group["name"]) for one in group["resources"])
+                yield from ((resource["name"], group["name"]) for resource in group["resources"])
 
 
-def status() -> dict[str, Any]:
+def query_status() -> dict[str, Any]:
     """As hbcored has it now; nothing where it does not answer. Without the client, whose import takes longer."""
     path = os.path.join(os.environ.get("HBCORE_RUNTIME", "/run/hbcore"), "hbcore.sock")
-    end = time.monotonic() + WAIT_S
+    deadline = time.monotonic() + TIMEOUT_S
     with contextlib.suppress(OSError, ValueError), socket.socket(socket.AF_UNIX) as sock:
-        sock.settimeout(WAIT_S)
+        sock.settimeout(TIMEOUT_S)
         sock.connect(path)
         sock.sendall(b'{"jsonrpc":"2.0","id":1,"method":"status","params":{}}\n')
-        heard = b""
-        while time.monotonic() < end and (part := sock.recv(1 << 20)):
-            heard += part
-            *lines, heard = heard.split(b"\n")
+        buffer = b""
+        while time.monotonic() < deadline and (chunk := sock.recv(1 << 20)):
+            buffer += chunk
+            *lines, buffer = buffer.split(b"\n")
             for line in lines:
-                if (answer := json.loads(line)).get("id") == 1:
-                    return dict(answer.get("result") or {})
+                if (response := json.loads(line)).get("id") == 1:
+                    return dict(response.get("result") or {})
     return {}

@@ -15,73 +15,79 @@ from pathlib import Path
 from hbcore.admin.change import changeset
 from hbcore.admin.change.changeset import Changeset
 from hbcore.api.schema import ValidateConfigResult
-from hbcore.cli.operate.status import put_json, put_lines
+from hbcore.cli.operate.status import print_json, print_lines
 from hbcore.host.storage.config_versions import FileContents, VersionStore
 from hbcore.messages import format_message
 
 
-def change(args: argparse.Namespace, versions: VersionStore, before: FileContents, after: FileContents) -> int:
+def review_and_apply(
+    args: argparse.Namespace, versions: VersionStore, before: FileContents, after: FileContents
+) -> int:
     """Show a configuration change, ask for confirmation, apply it and return the exit code.
 
     Raises ControlError if a file has changed meanwhile, a node refuses the change, or it does not take effect.
     """
-    folder = Path(args.config).absolute()
-    made = changeset.prepare(folder, versions, before, after, local_only=args.only_here)
+    config_dir = Path(args.config).absolute()
+    draft = changeset.prepare(config_dir, versions, before, after, local_only=args.only_here)
     if not args.json:
-        show(made, folder)
-    number = 0
-    if made.changed_files and not made.has_errors and not args.dry_run and agreed(args):
-        number = made.write(args.line, args.reason)
-        made.reload()
-        made.verify()
+        print_preview(draft, config_dir)
+    version = 0
+    if draft.changed_files and not draft.has_errors and not args.dry_run and confirm_write(args):
+        version = draft.write(args.line, args.reason)
+        draft.reload()
+        draft.verify()
     if args.json:
-        found = {node: there.found for node, there in made.validations.items()}
-        put_json({"files": made.diff_files(), "found": found, "version": number or None})
-    elif made.has_errors:
+        problems = {node: result.found for node, result in draft.validations.items()}
+        print_json({"files": draft.diff_files(), "found": problems, "version": version or None})
+    elif draft.has_errors:
         sys.stderr.write(format_message("review-refused") + "\n")
-    elif not made.changed_files:
-        put_lines([format_message("show-nothing")])
-    elif number:
-        put_lines([format_message("review-written", version=number, names=", ".join(made.changed_files))])
-        if made.rollout is None:
-            put_lines([format_message("review-next")])
+    elif not draft.changed_files:
+        print_lines([format_message("show-nothing")])
+    elif version:
+        print_lines([format_message("review-written", version=version, names=", ".join(draft.changed_files))])
+        if draft.rollout is None:
+            print_lines([format_message("review-next")])
         else:
-            put_lines(
-                [format_message("review-loaded", nodes=", ".join((*made.rollout.peers, made.rollout.local_node)))]
+            print_lines(
+                [format_message("review-loaded", nodes=", ".join((*draft.rollout.peers, draft.rollout.local_node)))]
             )
-            put_lines(
-                [format_message("review-down", node=node) for node in made.down_nodes if node in made.validations]
+            print_lines(
+                [format_message("review-down", node=node) for node in draft.down_nodes if node in draft.validations]
             )  # since then
     elif not args.dry_run:
         sys.stderr.write(format_message("act-nothing-done") + "\n")
-    return 0 if (args.dry_run or number or not made.changed_files) and not made.has_errors else 1
+    return 0 if (args.dry_run or version or not draft.changed_files) and not draft.has_errors else 1
 
 
-def show(made: Changeset, folder: Path) -> None:
+def print_preview(draft: Changeset, config_dir: Path) -> None:
     """What would change, and what follows from it."""
-    for name, lines in made.diff_files().items():
-        put_lines([f"{folder / name}", *lines])
-    put_lines(_problems(made.validations))
-    if made.rollout is not None:
-        put_lines([format_message("review-down", node=node) for node in made.down_nodes])
-        put_lines([format_message("review-stops", group=group) for group in made.removed_groups])
-        put_lines([format_message("review-later", group=group) for group in made.deferred_groups])
+    for name, lines in draft.diff_files().items():
+        print_lines([f"{config_dir / name}", *lines])
+    print_lines(_format_problems(draft.validations))
+    if draft.rollout is not None:
+        print_lines([format_message("review-down", node=node) for node in draft.down_nodes])
+        print_lines([format_message("review-stops", group=group) for group in draft.removed_groups])
+        print_lines([format_message("review-later", group=group) for group in draft.deferred_groups])
 
 
-def _problems(found: Mapping[str, ValidateConfigResult]) -> list[str]:
+def _format_problems(results: Mapping[str, ValidateConfigResult]) -> list[str]:
     """The problems; what all nodes report stands there once, without the name of a node."""
-    lines: dict[str, list[str]] = {}
-    for node, there in found.items():
-        for one in there.found:
-            lines.setdefault(f"{one.place}: {format_message(f'severity-{one.severity}')}: {one.text}", []).append(node)
-    return [line if len(nodes) == len(found) else f"{', '.join(nodes)}: {line}" for line, nodes in lines.items()]
+    nodes_by_line: dict[str, list[str]] = {}
+    for node, result in results.items():
+        for problem in result.found:
+            nodes_by_line.setdefault(
+                f"{problem.place}: {format_message(f'severity-{problem.severity}')}: {problem.text}", []
+            ).append(node)
+    return [
+        line if len(nodes) == len(results) else f"{', '.join(nodes)}: {line}" for line, nodes in nodes_by_line.items()
+    ]
 
 
-def agreed(args: argparse.Namespace) -> bool:
-    return consents(args, format_message("review-ask", path=Path(args.config).absolute()))
+def confirm_write(args: argparse.Namespace) -> bool:
+    return prompt_yes_no(args, format_message("review-ask", path=Path(args.config).absolute()))
 
 
-def consents(args: argparse.Namespace, question: str) -> bool:
+def prompt_yes_no(args: argparse.Namespace, question: str) -> bool:
     """A yes on a terminal; elsewhere, and with --yes, the words of the line."""
     if args.yes or args.json or not (sys.stdin.isatty() and sys.stderr.isatty()):
         return True

@@ -20,10 +20,10 @@ def main() -> None:
     """Format standard input in the language of the environment."""
     i18n.choose(os.environ)
     status, events = msgspec.json.decode(sys.stdin.buffer.read(), type=tuple[ClusterStatus, list[ClusterEvent]])
-    lines = render.status_lines(status, render.Paint(sys.stdout), None)
+    lines = render.format_status(status, render.Colorizer(sys.stdout), None)
     if events:
         node_width = max(len(event.node) for event in events)
-        lines += ["", *(render.event_line(event, node_width) for event in events)]
+        lines += ["", *(render.format_event(event, node_width) for event in events)]
     sys.stdout.buffer.write("\n".join(lines).encode())
 
 

@@ -24,39 +24,39 @@ from hbcore.messages import format_message, i18n
 if TYPE_CHECKING:
     from hbcore.api.errors import ControlError
 
-DONE, FAILED, USAGE, NO_DAEMON, NOT_PERMITTED = range(5)
-ONLY_HERE = (
+EXIT_OK, EXIT_FAILURE, EXIT_USAGE, EXIT_NO_DAEMON, EXIT_NOT_PERMITTED = range(5)
+LOCAL_ONLY_COMMANDS = (
     "restart", "stop", "check", "init", "explain", "doctor", "facts", "drill", "receive", "install-compat",
     "install-service", "firewall", "config", "key", "node", "alert", "replay", "install-monitoring",
 )  # fmt: skip
-FOR_PROGRAMS = ("stdio", "receive", "facts")  # the other end is one of ours, and knows English sentences
-_INTERRUPTED = 130  # as shells say of SIGINT
+UNTRANSLATED_COMMANDS = ("stdio", "receive", "facts")  # the other end is one of ours, and knows English sentences
+_EXIT_INTERRUPTED = 130  # as shells say of SIGINT
 
-EXITS = {
-    "bad-target": USAGE,
-    "bad-time": USAGE,
-    "not-a-part": USAGE,
-    "only-here": USAGE,
-    "init-no-peer": USAGE,
-    "init-peer-self": USAGE,
-    "init-option": USAGE,
-    "init-no-device": USAGE,
-    "init-device": USAGE,
-    "init-peer-far": USAGE,
-    "init-far": USAGE,
-    "no-such-path": USAGE,
-    "control-path-long": USAGE,
-    "no-daemon": NO_DAEMON,
-    "no-daemon-there": NO_DAEMON,
-    "pcmk-stopped": NO_DAEMON,
-    "pcmk-not-permitted": NOT_PERMITTED,
-    "no-answer": NO_DAEMON,
-    "not-permitted": NOT_PERMITTED,
-    "path-denied": NOT_PERMITTED,
-    "not-permitted-there": NOT_PERMITTED,
-    "role-too-low": NOT_PERMITTED,
-    "socket-not-permitted": NOT_PERMITTED,
-    "ssh-auth": NOT_PERMITTED,
+EXIT_CODES = {
+    "bad-target": EXIT_USAGE,
+    "bad-time": EXIT_USAGE,
+    "not-a-part": EXIT_USAGE,
+    "only-here": EXIT_USAGE,
+    "init-no-peer": EXIT_USAGE,
+    "init-peer-self": EXIT_USAGE,
+    "init-option": EXIT_USAGE,
+    "init-no-device": EXIT_USAGE,
+    "init-device": EXIT_USAGE,
+    "init-peer-far": EXIT_USAGE,
+    "init-far": EXIT_USAGE,
+    "no-such-path": EXIT_USAGE,
+    "control-path-long": EXIT_USAGE,
+    "no-daemon": EXIT_NO_DAEMON,
+    "no-daemon-there": EXIT_NO_DAEMON,
+    "pcmk-stopped": EXIT_NO_DAEMON,
+    "pcmk-not-permitted": EXIT_NOT_PERMITTED,
+    "no-answer": EXIT_NO_DAEMON,
+    "not-permitted": EXIT_NOT_PERMITTED,
+    "path-denied": EXIT_NOT_PERMITTED,
+    "not-permitted-there": EXIT_NOT_PERMITTED,
+    "role-too-low": EXIT_NOT_PERMITTED,
+    "socket-not-permitted": EXIT_NOT_PERMITTED,
+    "ssh-auth": EXIT_NOT_PERMITTED,
 }
 
 
@@ -67,71 +67,71 @@ def main(argv: Sequence[str] | None = None, tool: str = "hbctl") -> int:
         from hbcore.cli import completion
 
         return completion.main()
-    typed = list(sys.argv[1:] if argv is None else argv)
+    arguments = list(sys.argv[1:] if argv is None else argv)
     i18n.set_language(os.environ)
-    if any("=-" in word for word in typed):
+    if any("=-" in arg for arg in arguments):
         from hbcore.cli import passwords
 
-        typed = passwords.filled_in(typed)
-    args = parser.parse(typed)
-    if args.json or args.command in FOR_PROGRAMS:
+        arguments = passwords.fill_passwords(arguments)
+    args = parser.parse_args(arguments)
+    if args.json or args.command in UNTRANSLATED_COMMANDS:
         i18n.set_language({})
     args.tool = tool
-    args.line = shlex.join([tool, *typed])
-    args.words = typed[typed.index("group") + 1 :] if args.command == "group" else []
+    args.line = shlex.join([tool, *arguments])
+    args.words = arguments[arguments.index("group") + 1 :] if args.command == "group" else []
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(errors="replace")  # bars and foreign names in a locale that has no such letters
     try:
-        return _run(args)
+        return _dispatch(args)
     except KeyboardInterrupt:
-        return _INTERRUPTED
+        return _EXIT_INTERRUPTED
     except BrokenPipeError:
-        _hush()  # `hbctl watch | head`: nobody reads on
-        return DONE
+        _discard_stdout()  # `hbctl watch | head`: nobody reads on
+        return EXIT_OK
     except OSError as error:
         if error.errno not in (errno.ENOSPC, errno.EIO, errno.EDQUOT, errno.EBADF):
             raise
-        _hush()
+        _discard_stdout()
         sys.stderr.write(f"{tool}: {format_message('output-failed', error=error.strerror)}\n")
-        return FAILED
+        return EXIT_FAILURE
 
 
-def _hush() -> None:
+def _discard_stdout() -> None:
     os.dup2(os.open(os.devnull, os.O_WRONLY), 1)
 
 
-def _run(args: argparse.Namespace) -> int:
+def _dispatch(args: argparse.Namespace) -> int:
     from hbcore.api.errors import ControlError
 
     try:
-        here = args.command in ONLY_HERE or (args.command == "lvs" and args.act != "status")
-        if here and (args.host or args.socket):
+        local_only = args.command in LOCAL_ONLY_COMMANDS or (args.command == "lvs" and args.act != "status")
+        if local_only and (args.host or args.socket):
             raise ControlError("only-here", command=args.command)
         match args.command:
-            case "group" if args.act in parser.EDITS and not _configured_there(args):
+            case "group" if args.act in parser.GROUP_EDITS and not _edits_via_api(args):
                 from hbcore.cli.configure import group
 
-                return group.group(args)
+                return group.run_group_edit(args)
             case "lvs" if args.act in parser.LVS_EDITS:
                 from hbcore.cli.configure import lvs
 
-                return lvs.change(args)
+                return lvs.run_lvs_edit(args)
             case "config":
                 from hbcore.cli.configure import config
 
-                return config.history(args)
+                return config.run_config(args)
             case "node":
                 from hbcore.cli.configure import node
 
-                return node.change(args)
+                return node.run_node_edit(args)
             case "lvs" if args.act == "real-server":
                 from hbcore.cli.install import real_server
 
-                return real_server.real_server(args)
+                return real_server.run_real_server(args)
             case "key":
                 from hbcore.cli.configure import key
 
-                return key.renew(args)
+                return key.run_key_renew(args)
             case "alert":
                 from hbcore.alerts import delivery
 
@@ -139,98 +139,98 @@ def _run(args: argparse.Namespace) -> int:
             case "metrics":
                 from hbcore.cli.operate import metrics
 
-                return metrics.metrics(args)
+                return metrics.run_metrics(args)
             case "health":
                 from hbcore.cli.operate import health
 
-                return health.health(args)
+                return health.run_health(args)
             case "check":
                 from hbcore.cli.operate import status
 
-                return status.check(args)
+                return status.run_check(args)
             case "init":
                 from hbcore.cli.configure import init
 
-                return init.init(args)
+                return init.run_init(args)
             case "explain":
                 from hbcore.cli.diagnose import explain
 
-                return explain.explain(args)
+                return explain.run_explain(args)
             case "doctor":
                 from hbcore.cli.diagnose import doctor
 
-                return doctor.doctor(args)
+                return doctor.run_doctor(args)
             case "facts":
                 from hbcore.cli.diagnose import doctor
 
-                return doctor.serve()
+                return doctor.serve_facts()
             case "drill":
                 from hbcore.cli.diagnose import drill
 
-                return drill.drill(args)
+                return drill.run_drill(args)
             case "replay":
                 from hbcore.cli.diagnose import replay
 
-                return replay.replay(args)
+                return replay.run_replay(args)
             case "stdio":
-                return _bridge(args)
+                return _run_stdio(args)
             case "install-compat":
                 from hbcore.cli.install import files
 
-                return files.compat(args)
+                return files.run_install_compat(args)
             case "install-service":
                 from hbcore.cli.install import service
 
-                return service.service(args)
+                return service.run_install_service(args)
             case "install-monitoring":
                 from hbcore.cli.install import monitoring
 
-                return monitoring.monitoring(args)
+                return monitoring.run_install_monitoring(args)
             case "firewall":
                 from hbcore.cli.install import firewall
 
-                return firewall.firewall(args)
+                return firewall.run_firewall(args)
             case "stop":
                 from hbcore.cli.operate import stop
 
-                return stop.stop(args)
+                return stop.run_stop(args)
             case "restart":
                 from hbcore.cli.operate import restart
 
-                return restart.restart(args)
+                return restart.run_restart(args)
             case "receive":
                 from hbcore.admin.change import receive
 
                 return receive.run()
             case _:
-                return _ask_daemon(args)
+                return _run_api_command(args)
     except ControlError as error:
-        return _refused(args, error)
+        return _report_error(args, error)
     except OSError as error:
         if error.filename is None:
             raise
         code = "path-denied" if error.errno in (errno.EACCES, errno.EPERM) else "path-failed"
-        return _refused(args, ControlError(code, path=error.filename, error=error.strerror))
+        return _report_error(args, ControlError(code, path=error.filename, error=error.strerror))
 
 
-def _configured_there(args: argparse.Namespace) -> bool:
+def _edits_via_api(args: argparse.Namespace) -> bool:
     """Groups are in the cluster's own configuration, or another machine's, and not in files here."""
     from hbcore.api.client.pacemaker_launcher import is_pacemaker_host
 
-    return bool(args.host or args.socket) or (args.config == parser.default_config() and is_pacemaker_host())
+    return bool(args.host or args.socket) or (args.config == parser.get_default_config_dir() and is_pacemaker_host())
 
 
-def _refused(args: argparse.Namespace, error: ControlError) -> int:
+def _report_error(args: argparse.Namespace, error: ControlError) -> int:
     if args.json:
-        from hbcore.cli.operate.status import put_json
+        from hbcore.cli.operate.status import print_json
 
-        put_json({"error": error.message})
+        print_json({"error": error.message})
     else:
         sys.stderr.write(f"{args.tool}: {error}\n")
-    return EXITS.get(error.code, FAILED)
+    return EXIT_CODES.get(error.code, EXIT_FAILURE)
 
 
-def _bridge(args: argparse.Namespace) -> int:
+def _run_stdio(args: argparse.Namespace) -> int:
     from hbcore.api.client.target import parse_target
     from hbcore.api.errors import ControlError
     from hbcore.cli.operate import stdio
@@ -240,32 +240,32 @@ def _bridge(args: argparse.Namespace) -> int:
         raise ControlError("bad-target", target=args.socket or args.host)
     args.json = False  # the bridge itself put the error on standard output
     stdio.run(path, args.role)
-    return DONE
+    return EXIT_OK
 
 
-def _ask_daemon(args: argparse.Namespace) -> int:
+def _run_api_command(args: argparse.Namespace) -> int:
     import asyncio
 
     from hbcore.api.client.target import ConnectionTarget, parse_host, parse_target
     from hbcore.cli.configure import group_pacemaker
     from hbcore.cli.diagnose import report
     from hbcore.cli.operate import ack, actions, agents, lvs, status
-    from hbcore.cli.prompts import asker
+    from hbcore.cli.prompts import get_host_key_prompt
 
     target: ConnectionTarget = parse_host(args.host) if args.host else parse_target(args.socket)
-    looking = {
-        "status": status.status, "events": status.events, "watch": status.watch, "output": agents.output,
-        "agents": agents.agents, "whatif": actions.whatif, "lvs": lvs.status, "report": report.report, "ack": ack.ack,
+    handlers = {
+        "status": status.run_status, "events": status.run_events, "watch": status.run_watch, "output": agents.run_output,
+        "agents": agents.run_agents, "whatif": actions.run_whatif, "lvs": lvs.run_lvs_status, "report": report.run_report, "ack": ack.run_ack,
     }  # fmt: skip
-    edits = args.command == "group" and args.act in parser.EDITS
-    job = group_pacemaker.change if edits else looking.get(args.command, actions.act)
+    is_group_edit = args.command == "group" and args.act in parser.GROUP_EDITS
+    handler = group_pacemaker.run_group_edit if is_group_edit else handlers.get(args.command, actions.run_action)
     try:
-        return asyncio.run(_until_interrupted(job(args, target, asker())))
+        return asyncio.run(_run_interruptible(handler(args, target, get_host_key_prompt())))
     except asyncio.CancelledError:
         raise KeyboardInterrupt from None
 
 
-async def _until_interrupted(job: Coroutine[None, None, int]) -> int:
+async def _run_interruptible(job: Coroutine[None, None, int]) -> int:
     """SIGINT cancels the job at once. The handler of asyncio.run can miss a signal that arrives just before the loop
     waits: it runs after the loop's next event then, and `hbctl watch` may wait long for one.
     """

@@ -15,135 +15,140 @@ from hbcore.messages import format_message, i18n
 from hbcore.messages.i18n import _
 
 
-def pages(locale: str = "C") -> dict[str, str]:
+def render_pages(locale: str = "C") -> dict[str, str]:
     """Name of the file -> its text, whatever the locale is here."""
     from hbcore.cli import hbcored, parser
 
     with i18n.use_language({"LANG": locale}):
         return {
-            "hbctl.8": "".join(_hbctl(parser.build())),
-            "hbcored.8": "".join(_hbcored(hbcored.build())),
-            "hbcore-ha.cf.5": "".join(_ha_cf()),
+            "hbctl.8": "".join(_render_hbctl(parser.build_parser())),
+            "hbcored.8": "".join(_render_hbcored(hbcored.build_parser())),
+            "hbcore-ha.cf.5": "".join(_render_ha_cf()),
         }
 
 
-def _hbctl(parser: argparse.ArgumentParser) -> Iterator[str]:
-    yield _title("hbctl", 8, format_message("hbctl-about"))
-    yield _section("SYNOPSIS", [f".B hbctl\n{_usage(parser)}\n.I COMMAND\n[\\&...]\n"])
-    yield _section("DESCRIPTION", _prose("man-hbctl"))
-    yield _section("OPTIONS", _options(parser))
-    yield _section("COMMANDS", [])
-    yield from _commands(parser, "", {option for action in parser._actions for option in action.option_strings})
-    yield _section("EXIT STATUS", _prose("man-exits"))
-    yield _section("ENVIRONMENT", _prose("man-environment"))
-    yield _section(
-        "EXAMPLES", [".nf\n", _text(format_message("hbctl-epilog").partition("\n\n")[0].partition("\n")[2]), "\n.fi\n"]
+def _render_hbctl(parser: argparse.ArgumentParser) -> Iterator[str]:
+    yield _render_title("hbctl", 8, format_message("hbctl-about"))
+    yield _render_section("SYNOPSIS", [f".B hbctl\n{_render_usage(parser)}\n.I COMMAND\n[\\&...]\n"])
+    yield _render_section("DESCRIPTION", _render_paragraphs("man-hbctl"))
+    yield _render_section("OPTIONS", _render_options(parser))
+    yield _render_section("COMMANDS", [])
+    yield from _render_commands(parser, "", {option for action in parser._actions for option in action.option_strings})
+    yield _render_section("EXIT STATUS", _render_paragraphs("man-exits"))
+    yield _render_section("ENVIRONMENT", _render_paragraphs("man-environment"))
+    yield _render_section(
+        "EXAMPLES",
+        [".nf\n", _escape_roff(format_message("hbctl-epilog").partition("\n\n")[0].partition("\n")[2]), "\n.fi\n"],
     )
-    yield _see("hbcored(8)", "hbcore-ha.cf(5)")
+    yield _render_see_also("hbcored(8)", "hbcore-ha.cf(5)")
 
 
-def _commands(parser: argparse.ArgumentParser, above: str, everywhere: set[str]) -> Iterator[str]:
+def _render_commands(parser: argparse.ArgumentParser, prefix: str, global_options: set[str]) -> Iterator[str]:
     """Each command, and each act of one that has several."""
-    for name, command in _acts(parser).items():
-        if _acts(command):
-            yield from _commands(command, f"{above}{name} ", everywhere)
+    for name, command in _get_subparsers(parser).items():
+        if _get_subparsers(command):
+            yield from _render_commands(command, f"{prefix}{name} ", global_options)
             continue
-        words = " ".join(_word(action) for action in command._actions if not action.option_strings)
-        yield f".SS {_text(f'{above}{name} {words}'.strip())}\n{_text(command.description or '')}\n"
-        yield from _options(command, everywhere)
+        positionals = " ".join(_format_metavar(action) for action in command._actions if not action.option_strings)
+        yield f".SS {_escape_roff(f'{prefix}{name} {positionals}'.strip())}\n{_escape_roff(command.description or '')}\n"
+        yield from _render_options(command, global_options)
 
 
-def _acts(parser: argparse.ArgumentParser) -> Mapping[str, argparse.ArgumentParser]:
-    found = (action.choices for action in parser._actions if isinstance(action, argparse._SubParsersAction))
-    return next(found, {})
+def _get_subparsers(parser: argparse.ArgumentParser) -> Mapping[str, argparse.ArgumentParser]:
+    choices = (action.choices for action in parser._actions if isinstance(action, argparse._SubParsersAction))
+    return next(choices, {})
 
 
-def _hbcored(parser: argparse.ArgumentParser) -> Iterator[str]:
-    yield _title("hbcored", 8, format_message("hbcored-about"))
-    yield _section("SYNOPSIS", [f".B hbcored\n{_usage(parser)}\n"])
-    yield _section("DESCRIPTION", _prose("man-hbcored"))
-    yield _section("OPTIONS", _options(parser))
-    yield _section("SIGNALS", _prose("man-signals"))
-    yield _section("SERVICE", _prose("man-service"))
-    yield _section("FILES", _prose("man-files"))
-    yield _section("EXIT STATUS", _prose("man-hbcored-exits"))
-    yield _see("hbctl(8)", "hbcore-ha.cf(5)", "systemctl(1)")
+def _render_hbcored(parser: argparse.ArgumentParser) -> Iterator[str]:
+    yield _render_title("hbcored", 8, format_message("hbcored-about"))
+    yield _render_section("SYNOPSIS", [f".B hbcored\n{_render_usage(parser)}\n"])
+    yield _render_section("DESCRIPTION", _render_paragraphs("man-hbcored"))
+    yield _render_section("OPTIONS", _render_options(parser))
+    yield _render_section("SIGNALS", _render_paragraphs("man-signals"))
+    yield _render_section("SERVICE", _render_paragraphs("man-service"))
+    yield _render_section("FILES", _render_paragraphs("man-files"))
+    yield _render_section("EXIT STATUS", _render_paragraphs("man-hbcored-exits"))
+    yield _render_see_also("hbctl(8)", "hbcore-ha.cf(5)", "systemctl(1)")
 
 
-def _ha_cf() -> Iterator[str]:
-    yield _title("hbcore-ha.cf", 5, format_message("man-ha-cf-about"))
-    yield _section("DESCRIPTION", _prose("man-ha-cf"))
-    honoured = sorted(ha_cf_directives.SUPPORTED)
-    yield _section("DIRECTIVES", (_item(name, format_message(f"man-cf-{name}")) for name in honoured))
-    examples = [ha_cf.EXAMPLES[name] for name in honoured if name in ha_cf.EXAMPLES]
-    yield _section("EXAMPLES", [".nf\n", _text("\n".join(examples)), "\n.fi\n"])
-    idle = (
-        _item(name, format_message(idle.code, option=name)) for name, idle in sorted(ha_cf_directives.IGNORED.items())
+def _render_ha_cf() -> Iterator[str]:
+    yield _render_title("hbcore-ha.cf", 5, format_message("man-ha-cf-about"))
+    yield _render_section("DESCRIPTION", _render_paragraphs("man-ha-cf"))
+    supported = sorted(ha_cf_directives.SUPPORTED)
+    yield _render_section("DIRECTIVES", (_render_item(name, format_message(f"man-cf-{name}")) for name in supported))
+    examples = [ha_cf.EXAMPLES[name] for name in supported if name in ha_cf.EXAMPLES]
+    yield _render_section("EXAMPLES", [".nf\n", _escape_roff("\n".join(examples)), "\n.fi\n"])
+    ignored = (
+        _render_item(name, format_message(ignored.code, option=name))
+        for name, ignored in sorted(ha_cf_directives.IGNORED.items())
     )
-    yield _section("WITHOUT EFFECT", idle)
-    yield _section(
+    yield _render_section("WITHOUT EFFECT", ignored)
+    yield _render_section(
         "REFUSED",
-        (_item(name, format_message(code, option=name)) for name, code in sorted(ha_cf_directives.REJECTED.items())),
+        (
+            _render_item(name, format_message(code, option=name))
+            for name, code in sorted(ha_cf_directives.REJECTED.items())
+        ),
     )
-    yield _see("hbcored(8)", "hbctl(8)")
+    yield _render_see_also("hbcored(8)", "hbctl(8)")
 
 
 # -- the parts of a page -----------------------------------------------------------------------------------------------
 
 
-def _title(name: str, section: int, about: str) -> str:
-    head = f'.TH "{name.upper()}" {section} "" "hbtui {__version__}" "hbtui: heartbeat clusters"\n'
-    return f'.\\" made by hbctl install-service\n{head}.SH NAME\n{_text(name)} \\- {_text(about.rstrip(".。"))}\n'
+def _render_title(name: str, section: int, summary: str) -> str:
+    header = f'.TH "{name.upper()}" {section} "" "hbtui {__version__}" "hbtui: heartbeat clusters"\n'
+    return f'.\\" made by hbctl install-service\n{header}.SH NAME\n{_escape_roff(name)} \\- {_escape_roff(summary.rstrip(".。"))}\n'
 
 
-def _section(name: str, body: Iterable[str]) -> str:
+def _render_section(name: str, body: Iterable[str]) -> str:
     return f".SH {_(name)}\n{''.join(body)}"
 
 
-def _prose(code: str) -> Iterator[str]:
+def _render_paragraphs(code: str) -> Iterator[str]:
     for paragraph in format_message(code).split("\n\n"):
-        yield f".PP\n{_text(paragraph)}\n"
+        yield f".PP\n{_escape_roff(paragraph)}\n"
 
 
-def _item(tag: str, text: str) -> str:
-    return f".TP\n.B {_text(tag)}\n{_text(text)}\n"
+def _render_item(tag: str, text: str) -> str:
+    return f".TP\n.B {_escape_roff(tag)}\n{_escape_roff(text)}\n"
 
 
-def _usage(parser: argparse.ArgumentParser) -> str:
-    given = (_spelled(action) for action in parser._actions if action.option_strings)
-    return " ".join(f"[{_text(text)}]" for text in given)
+def _render_usage(parser: argparse.ArgumentParser) -> str:
+    options = (_format_invocation(action) for action in parser._actions if action.option_strings)
+    return " ".join(f"[{_escape_roff(text)}]" for text in options)
 
 
-def _options(parser: argparse.ArgumentParser, but: Iterable[str] = ()) -> Iterator[str]:
+def _render_options(parser: argparse.ArgumentParser, exclude: Iterable[str] = ()) -> Iterator[str]:
     """Options, and the words of a command that have a text of their own."""
     for action in parser._actions:
         if isinstance(action, argparse._SubParsersAction) or action.help == argparse.SUPPRESS:
             continue
-        if action.option_strings and set(action.option_strings) <= set(but):
+        if action.option_strings and set(action.option_strings) <= set(exclude):
             continue
         if action.option_strings or action.help:
-            yield _item(_spelled(action), (action.help or "").replace("%%", "%"))
+            yield _render_item(_format_invocation(action), (action.help or "").replace("%%", "%"))
 
 
-def _spelled(action: argparse.Action) -> str:
-    value = "" if action.nargs == 0 else f" {_word(action)}"
-    return ", ".join(option + value for option in action.option_strings) or _word(action)
+def _format_invocation(action: argparse.Action) -> str:
+    value = "" if action.nargs == 0 else f" {_format_metavar(action)}"
+    return ", ".join(option + value for option in action.option_strings) or _format_metavar(action)
 
 
-def _word(action: argparse.Action) -> str:
+def _format_metavar(action: argparse.Action) -> str:
     if action.metavar is not None:
-        word = str(action.metavar)
+        metavar = str(action.metavar)
     else:
-        word = "|".join(action.choices) if action.choices else action.dest.upper()
-    return f"[{word}]" if action.nargs == "?" and not action.option_strings else word
+        metavar = "|".join(action.choices) if action.choices else action.dest.upper()
+    return f"[{metavar}]" if action.nargs == "?" and not action.option_strings else metavar
 
 
-def _see(*others: str) -> str:
-    named = (other.partition("(") for other in others)
-    return _section("SEE ALSO", [" ,\n".join(f".BR {name} ({number}" for name, __, number in named), "\n"])
+def _render_see_also(*references: str) -> str:
+    parts = (reference.partition("(") for reference in references)
+    return _render_section("SEE ALSO", [" ,\n".join(f".BR {name} ({section}" for name, __, section in parts), "\n"])
 
 
-def _text(text: str) -> str:
+def _escape_roff(text: str) -> str:
     """As roff takes it: no line is a request, no character an escape."""
-    shown = text.replace("\\", "\\e").replace("-", "\\-")
-    return "\n".join("\\&" + line if line[:1] in (".", "'") else line for line in shown.split("\n"))
+    escaped = text.replace("\\", "\\e").replace("-", "\\-")
+    return "\n".join("\\&" + line if line[:1] in (".", "'") else line for line in escaped.split("\n"))

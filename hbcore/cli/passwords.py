@@ -14,19 +14,19 @@ from collections.abc import Sequence
 from hbcore.config.parsers.haresources import is_secret
 from hbcore.messages import format_message
 
-_WANTED = re.compile(r"(?<![\w-])([\w-]+)=-(?=::|$)")
+_PLACEHOLDER = re.compile(r"(?<![\w-])([\w-]+)=-(?=::|$)")
 
 
-def filled_in(typed: Sequence[str]) -> list[str]:
+def fill_passwords(argv: Sequence[str]) -> list[str]:
     """The words with their passwords."""
-    return [_WANTED.sub(_filled_in, word) for word in typed]
+    return [_PLACEHOLDER.sub(_replace_placeholder, arg) for arg in argv]
 
 
-def _filled_in(found: re.Match[str]) -> str:
-    return f"{found[1]}={_asked(found[1])}" if is_secret(found[0]) else found[0]
+def _replace_placeholder(match: re.Match[str]) -> str:
+    return f"{match[1]}={_read_password(match[1])}" if is_secret(match[0]) else match[0]
 
 
-def _asked(name: str) -> str:
+def _read_password(name: str) -> str:
     if sys.stdin.isatty():
         return getpass.getpass(format_message("ask-password", name=name) + " ")
     return sys.stdin.readline().rstrip("\n")

@@ -13,16 +13,16 @@ from hbcore.messages import format_message
 ANSWERS = {"o": "once", "s": "save"}
 
 
-def asker() -> HostKeyPrompt | None:
+def get_host_key_prompt() -> HostKeyPrompt | None:
     """None where nobody sits at a terminal: then an unknown key is refused."""
-    return trust if sys.stdin.isatty() and sys.stderr.isatty() else None
+    return prompt_host_key if sys.stdin.isatty() and sys.stderr.isatty() else None
 
 
-async def trust(question: UnknownHostKey) -> str:
+async def prompt_host_key(question: UnknownHostKey) -> str:
     """ "once", "save" or "abort"."""
-    told = format_message(
+    prompt = format_message(
         "ask-host-key", host=question.host, port=question.port, kind=question.key_type, fingerprint=question.fingerprint
     )
-    sys.stderr.write(told + " ")
+    sys.stderr.write(prompt + " ")
     sys.stderr.flush()
     return ANSWERS.get(sys.stdin.readline().strip().lower()[:1], "abort")

@@ -14,11 +14,11 @@ from hbcore.api.errors import ControlError
 from hbcore.cli import parser
 
 
-def parsed(words: Sequence[str]) -> argparse.Namespace:
+def parse_args(argv: Sequence[str]) -> argparse.Namespace:
     """`words`: those behind `hbctl`. Raises ControlError where the command line would end with a complaint."""
-    complaint = io.StringIO()
+    output = io.StringIO()
     try:
-        with contextlib.redirect_stderr(complaint), contextlib.redirect_stdout(complaint):
-            return parser.parse(words)
+        with contextlib.redirect_stderr(output), contextlib.redirect_stdout(output):
+            return parser.parse_args(argv)
     except SystemExit:
-        raise ControlError("draft-words", why=complaint.getvalue().strip().rpartition("\n")[2]) from None
+        raise ControlError("draft-words", why=output.getvalue().strip().rpartition("\n")[2]) from None

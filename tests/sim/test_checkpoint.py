@@ -9,7 +9,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from hbcore.cli.diagnose.replay import play
+from hbcore.cli.diagnose.replay import replay_recording
 from hbcore.engine import checkpoint
 from hbcore.engine.engine import Engine
 from hbcore.history.recorder import split_by_file
@@ -50,8 +50,8 @@ def assert_the_same(happens: Callable[[], object], path: Path) -> None:
     for tape in recorded(happens):
         for part in split_by_file(tape):
             path.write_bytes(RecordingEncoder().encode(part))
-            played = play(path)
-            assert played.same, played.first or played.broke
+            played = replay_recording(path)
+            assert played.is_identical, played.first or played.broke
             kinds.update(type(one).__name__ for step in part if isinstance(step, RecordedStep) for one in step.effects)
     assert kinds["PublishReport"] and kinds["RunOperation"] and kinds["PersistState"]
 

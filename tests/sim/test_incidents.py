@@ -21,7 +21,7 @@ def test_there_are_ten_at_least() -> None:
 def test_the_same_decisions_every_time(name: str) -> None:
     first = played(FOLDER / name)
     for path, one in first.items():
-        assert one.same, f"{name}/{path}: {one.first or one.broke}"
+        assert one.is_identical, f"{name}/{path}: {one.first or one.broke}"
     assert played(FOLDER / name) == first
     if incident := INCIDENTS.get(name):
         decided = [one.code for path, told in first.items() if path.startswith(incident.node) for one in told.decisions]

@@ -18,7 +18,7 @@ from typing import Any
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.cli.diagnose.replay import Played, play, playable
+from hbcore.cli.diagnose.replay import ReplayResult, list_recordings, replay_recording
 from hbcore.engine import checkpoint
 from hbcore.engine.engine import Engine
 from hbcore.history.quota import RECORDINGS_DIR
@@ -137,16 +137,16 @@ def record(name: str, folder: Path) -> None:
 
 
 def _recorded(c: Cluster, node: str) -> list[Path]:
-    return playable(c.folder(node, "state") / RECORDINGS_DIR, 0)
+    return list_recordings(c.folder(node, "state") / RECORDINGS_DIR, 0)
 
 
-def played(folder: Path) -> dict[str, Played]:
+def played(folder: Path) -> dict[str, ReplayResult]:
     """Each of its recordings, by name."""
-    return {path.name: play(path) for path in sorted(folder.glob("*.gz"))}
+    return {path.name: replay_recording(path) for path in sorted(folder.glob("*.gz"))}
 
 
 def codes(paths: list[Path]) -> set[str]:
-    return {decision.code for path in paths for decision in play(path).decisions}
+    return {decision.code for path in paths for decision in replay_recording(path).decisions}
 
 
 def accept(path: Path) -> None:

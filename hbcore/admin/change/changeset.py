@@ -20,7 +20,7 @@ from hbcore.admin.change.rollout import NodeWentDownError, Rollout, node_change_
 from hbcore.admin.change.staging import validate_files
 from hbcore.api.errors import ControlError
 from hbcore.api.schema import ConfigVersionInfo, ValidateConfigResult
-from hbcore.cli.render import difference
+from hbcore.cli.render import format_diff
 from hbcore.config.edit.node_edit import NodeEdit
 from hbcore.config.parsers import haresources
 from hbcore.host.storage.config_versions import (
@@ -95,7 +95,7 @@ class Changeset(Struct, frozen=True):
 
     def diff_files(self) -> dict[str, list[str]]:
         """By file, as diff -u has them."""
-        return {n: difference(self.before[n] or b"", self.after[n] or b"", n, n)[2:] for n in self.changed_files}
+        return {n: format_diff(self.before[n] or b"", self.after[n] or b"", n, n)[2:] for n in self.changed_files}
 
     def write(self, command: str, reason: str = "", author: str = "") -> int:
         """The number of the new version here. The nodes replace their files in the order of their names, so of two

@@ -32,8 +32,8 @@ from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent, find_agent
 from hbcore.api.errors import ControlError
 from hbcore.api.schema import ApplyParams, ApplyResult, ConfigFinding, DraftResult, GroupConfigInfo, PlannedEffect
-from hbcore.cli.configure.group import line, parsed
-from hbcore.cli.render import difference
+from hbcore.cli.configure.group import format_command, parse_command
+from hbcore.cli.render import format_diff
 from hbcore.config.parsers.haresources import UNIT_SUFFIXES, mask_secrets
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.messages import format_message
@@ -85,7 +85,7 @@ async def read_group_definition(name: str) -> GroupConfigInfo:
 
 async def preview_change(argv: Sequence[str]) -> DraftResult:
     """What a change would do, for a person to read before it is made."""
-    command = line(argv)
+    command = format_command(argv)
     try:
         change = await _build_change(argv)
     except ControlError as error:
@@ -132,7 +132,7 @@ async def _commit_change(params: ApplyParams) -> str:
 
 async def _build_change(argv: Sequence[str]) -> CibChange:
     """Raises ControlError."""
-    args = parsed(argv)
+    args = parse_command(argv)
     state = await snapshot.capture()
     operations = history.parse_operations(state.cib)
     status = build_status(state, operations, time.time())
@@ -264,7 +264,7 @@ def _diff_groups(before: Element, after: Element) -> Iterator[tuple[str, list[st
                 name,
                 [
                     diff_line
-                    for diff_line in difference(old_text, new_text, name, name)[2:]
+                    for diff_line in format_diff(old_text, new_text, name, name)[2:]
                     if not diff_line.startswith("@@")
                 ],
             )

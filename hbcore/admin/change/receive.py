@@ -25,7 +25,7 @@ from hbcore.admin.change.reload_keys import reload_authkeys
 from hbcore.admin.change.staging import RejectedFilesError, read_config_file, stage_files
 from hbcore.admin.check.preflight import format_problems, has_errors, run_preflight
 from hbcore.api.sanitize import MalformedMessageError, decode
-from hbcore.cli.operate.restart import service_started
+from hbcore.cli.operate.restart import start_service
 from hbcore.config.load import CONFIG_FILES, get_size_limit
 from hbcore.host.storage import atomic_file
 from hbcore.messages import format_message
@@ -101,7 +101,7 @@ def run() -> int:
     if request.reread and not result.error:
         result = msgspec.structs.replace(result, error=asyncio.run(reload_authkeys()))
     if request.start and not result.error:
-        result = msgspec.structs.replace(result, started=service_started())
+        result = msgspec.structs.replace(result, started=start_service())
     _write_message(result)
     return 1 if result.error else 0
 

@@ -276,7 +276,7 @@ class Rollout:
                 continue
             with contextlib.suppress(NodeWentDownError):
                 if node == self.local_node:
-                    restart.again(self._runtime_dir)
+                    restart.hot_restart(self._runtime_dir)
                 else:
                     self._call_peer(node, lambda client: client.reload_config())
                 self._await_reloaded(node, digests[node])
@@ -284,7 +284,7 @@ class Rollout:
     def _reload_simultaneously(self, digests: Mapping[str, str]) -> None:
         for node in self.peers:
             self._call_peer(node, lambda client: client.reload_config())
-        restart.again(self._runtime_dir)
+        restart.hot_restart(self._runtime_dir)
         for node in self.peers:
             self._await_reloaded(node, digests[node])
 

@@ -93,7 +93,7 @@ def _handle_request(store: VersionStore, config_dir: Path, params: Any) -> Any:
     store.complete_pending()
     match params:
         case GroupConfigParams(group=name):
-            return group.written(config_dir, store, name)
+            return group.read_group_definition(config_dir, store, name)
         case InventoryParams(own=local_only):
             return survey_nodes(config_dir, local_only=local_only)
         case DraftParams(words=argv):

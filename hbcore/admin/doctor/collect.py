@@ -37,7 +37,7 @@ from hbcore.admin.doctor.facts import (
 from hbcore.agents.lookup import list_service_names
 from hbcore.api.client.public import ControlError
 from hbcore.api.schema import ClusterStatus
-from hbcore.cli.install.firewall import openings
+from hbcore.cli.install.firewall import list_required_packets
 from hbcore.config.load import CONFIG_FILES, load_config
 from hbcore.config.mounts import iter_mounts
 from hbcore.host.firewall import inspect_nftables
@@ -105,7 +105,7 @@ def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
     if config is None:
         return base_facts
     ports = {link.port for link in config.links if link.is_network}
-    required_packets = openings(config, set(local_ips))
+    required_packets = list_required_packets(config, set(local_ips))
     ruleset = asyncio.run(inspect_nftables.read_ruleset())
     if ruleset is None:
         unchecked.append("firewall")

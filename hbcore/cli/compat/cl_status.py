@@ -20,227 +20,238 @@ from hbcore.api.errors import ControlError
 from hbcore.api.schema import ClusterStatus, GroupStatus
 from hbcore.messages import format_message
 
-DONE, FAILED, BAD_PARAMETER, TIMEOUT, UNKNOWN = 0, 1, 11, 12, 13
-ANSWER_S = 5.0  # heartbeat's own patience
+EXIT_OK, EXIT_FAILURE, EXIT_BAD_PARAMETER, EXIT_TIMEOUT, EXIT_UNKNOWN = 0, 1, 11, 12, 13
+TIMEOUT_S = 5.0  # heartbeat's own patience
 DEFAULT_WEIGHT = "100"  # heartbeat's, where nobody set one
-REFUSALS = ("socket-not-permitted", "not-permitted", "too-many-clients")
-NOT_THERE = ("no-daemon", "lost")
+REFUSED_CODES = ("socket-not-permitted", "not-permitted", "too-many-clients")
+NO_DAEMON_CODES = ("no-daemon", "lost")
 
 
-class Asked(Struct, frozen=True):
+class ClStatusQuery(Struct, frozen=True):
     """A parsed line. `words`: what follows the sub-command; `name`: of hbparameter."""
 
     command: str
-    words: tuple[str, ...] = ()
+    args: tuple[str, ...] = ()
     human: bool = False
     verbose: bool = False
     normal: bool = False
     ping: bool = False
-    name: str = ""
+    parameter: str = ""
 
 
-class Answer(Struct, frozen=True):
+class ClStatusResult(Struct, frozen=True):
     """`lines` go to standard output, `note` to standard error."""
 
-    code: int
+    exit_code: int
     lines: tuple[str, ...] = ()
-    note: str = ""
+    stderr: str = ""
 
 
-class Wrong(Exception):
+class BadParameterError(Exception):
     """The line means nothing in this cluster; the sentence says why."""
 
 
 def main(argv: Sequence[str] | None = None) -> int:
     try:
-        asked = _parse(sys.argv[1:] if argv is None else argv)
-        found = _ask(asked)
-    except Wrong as wrong:
-        found = Answer(BAD_PARAMETER, note=str(wrong))
-    sys.stdout.write("".join(f"{line}\n" for line in found.lines))
+        query = _parse_args(sys.argv[1:] if argv is None else argv)
+        result = _query_daemon(query)
+    except BadParameterError as error:
+        result = ClStatusResult(EXIT_BAD_PARAMETER, stderr=str(error))
+    sys.stdout.write("".join(f"{line}\n" for line in result.lines))
     sys.stdout.flush()
-    if found.note:
-        sys.stderr.write(f"cl_status: {found.note}\n")
-    return found.code
+    if result.stderr:
+        sys.stderr.write(f"cl_status: {result.stderr}\n")
+    return result.exit_code
 
 
-def _ask(asked: Asked) -> Answer:
+def _query_daemon(query: ClStatusQuery) -> ClStatusResult:
     from hbcore.admin import local_daemon
 
     try:
-        return answer(asked, local_daemon.get_status(tool="cl_status", timeout_s=ANSWER_S))
+        return evaluate_query(query, local_daemon.get_status(tool="cl_status", timeout_s=TIMEOUT_S))
     except ControlError as error:
-        return without(asked, error)
+        return handle_daemon_error(query, error)
 
 
-def without(asked: Asked, error: ControlError) -> Answer:
+def handle_daemon_error(query: ClStatusQuery, error: ControlError) -> ClStatusResult:
     """The answer where no daemon answers, or refuses us."""
     if error.code in ("no-answer", "timeout"):
-        return Answer(TIMEOUT, note=error.text)
-    if error.code not in (*NOT_THERE, *REFUSALS):
-        return Answer(UNKNOWN, note=error.text)
-    if asked.command != "hbstatus":
-        return Answer(FAILED, note=error.text)
-    if error.code in REFUSALS:
-        return Answer(DONE, (format_message("cl-refuses"),))
-    return Answer(FAILED, (format_message("cl-stopped"),))
+        return ClStatusResult(EXIT_TIMEOUT, stderr=error.text)
+    if error.code not in (*NO_DAEMON_CODES, *REFUSED_CODES):
+        return ClStatusResult(EXIT_UNKNOWN, stderr=error.text)
+    if query.command != "hbstatus":
+        return ClStatusResult(EXIT_FAILURE, stderr=error.text)
+    if error.code in REFUSED_CODES:
+        return ClStatusResult(EXIT_OK, (format_message("cl-refuses"),))
+    return ClStatusResult(EXIT_FAILURE, (format_message("cl-stopped"),))
 
 
-def answer(asked: Asked, status: ClusterStatus) -> Answer:
+def evaluate_query(query: ClStatusQuery, status: ClusterStatus) -> ClStatusResult:
     """Pure: what the line is answered by this status. Raises Wrong."""
-    return COMMANDS[asked.command].answer(asked, status)
+    return COMMANDS[query.command].handler(query, status)
 
 
 # -- the sub-commands --------------------------------------------------------------------------------------------------
 
 
-def _hbstatus(asked: Asked, status: ClusterStatus) -> Answer:
+def _run_hbstatus(query: ClStatusQuery, status: ClusterStatus) -> ClStatusResult:
     lines = [format_message("cl-running")]
-    if asked.verbose:
+    if query.verbose:
         lines += ["", format_message("cl-version", version=status.version), format_message("cl-managed"), ""]
-        lines += _described(_nodes(status) + _pings(status), status)
-    return Answer(DONE, tuple(lines))
+        lines += _describe_nodes(_list_nodes(status) + _list_ping_nodes(status), status)
+    return ClStatusResult(EXIT_OK, tuple(lines))
 
 
-def _listnodes(asked: Asked, status: ClusterStatus) -> Answer:
-    names = ([] if asked.ping else _nodes(status)) + ([] if asked.normal else _pings(status))
-    if asked.verbose:
-        return Answer(DONE, tuple(_described(names, status)))
-    return Answer(DONE, (format_message("cl-nodes"), *(f"\t{name}" for name in names)) if asked.human else tuple(names))
+def _run_listnodes(query: ClStatusQuery, status: ClusterStatus) -> ClStatusResult:
+    names = ([] if query.ping else _list_nodes(status)) + ([] if query.normal else _list_ping_nodes(status))
+    if query.verbose:
+        return ClStatusResult(EXIT_OK, tuple(_describe_nodes(names, status)))
+    return ClStatusResult(
+        EXIT_OK, (format_message("cl-nodes"), *(f"\t{name}" for name in names)) if query.human else tuple(names)
+    )
 
 
-def _described(names: Sequence[str], status: ClusterStatus) -> list[str]:
+def _describe_nodes(names: Sequence[str], status: ClusterStatus) -> list[str]:
     lines = []
     for name in names:
-        lines.append(f"{name}\t{_state(name, status)}\t(nodetype: {_kind(name, status)})")
-        lines += [f"\t{link}\t{_link(name, link, status)}" for link in _links(name, status)]
+        lines.append(f"{name}\t{_get_node_state(name, status)}\t(nodetype: {_get_node_type(name, status)})")
+        lines += [f"\t{link}\t{_get_link_state(name, link, status)}" for link in _list_links(name, status)]
         lines.append("")
     return lines
 
 
-def _nodestatus(asked: Asked, status: ClusterStatus) -> Answer:
-    name = _known(asked.words[0], status)
-    state = _state(name, status)
-    code = DONE if state in ("active", "up", "ping") else FAILED
-    return _said(asked, code, state, "cl-is-node", name=name, kind=_kind(name, status), state=state)
-
-
-def _nodetype(asked: Asked, status: ClusterStatus) -> Answer:
-    name = _known(asked.words[0], status)
-    kind = _kind(name, status)
-    return _said(asked, DONE, kind, "cl-is-type", name=name, kind=kind)
-
-
-def _nodeweight(asked: Asked, status: ClusterStatus) -> Answer:
-    name = _known(asked.words[0], status)
-    return _said(asked, DONE, DEFAULT_WEIGHT, "cl-is-weight", name=name, value=DEFAULT_WEIGHT)
-
-
-def _nodesite(asked: Asked, status: ClusterStatus) -> Answer:
-    return _said(asked, DONE, "", "cl-is-site", name=_known(asked.words[0], status))
-
-
-def _listhblinks(asked: Asked, status: ClusterStatus) -> Answer:
-    name = _known(asked.words[0], status)
-    lines = [f"\t{link}" + (f"\t{_link(name, link, status)}" if asked.verbose else "") for link in _links(name, status)]
-    return Answer(DONE, (format_message("cl-listed", name=name), *lines) if asked.human else tuple(lines))
-
-
-def _hblinkstatus(asked: Asked, status: ClusterStatus) -> Answer:
-    name, link = _known(asked.words[0], status), asked.words[1]
-    links = _links(name, status)
-    if link not in links:
-        raise Wrong(format_message("cl-no-link", link=link, name=name, known=", ".join(links) or "-"))
-    state = _link(name, link, status)
-    note = ""
-    if name == status.node:
-        other = next((n for n in _nodes(status) if n != name), "-")
-        note = format_message("cl-own-link", name=name, other=other)
-    elif any(known.name == link and known.state == "one-way" for known in status.links):
-        note = format_message("cl-one-way", link=link, name=name)
-    code = DONE if state == "up" else FAILED
-    return Answer(
-        code, (format_message("cl-is-link", link=link, name=name, state=state) if asked.human else state,), note
+def _run_nodestatus(query: ClStatusQuery, status: ClusterStatus) -> ClStatusResult:
+    name = _resolve_node(query.args[0], status)
+    state = _get_node_state(name, status)
+    exit_code = EXIT_OK if state in ("active", "up", "ping") else EXIT_FAILURE
+    return _build_result(
+        query, exit_code, state, "cl-is-node", name=name, kind=_get_node_type(name, status), state=state
     )
 
 
-def _clientstatus(asked: Asked, status: ClusterStatus) -> Answer:
-    name, client = _known(asked.words[0], status), asked.words[1]
-    line = format_message("cl-is-client", client=client, name=name, state="offline") if asked.human else "offline"
-    return Answer(FAILED, (line,), format_message("cl-no-clients", client=client))
+def _run_nodetype(query: ClStatusQuery, status: ClusterStatus) -> ClStatusResult:
+    name = _resolve_node(query.args[0], status)
+    node_type = _get_node_type(name, status)
+    return _build_result(query, EXIT_OK, node_type, "cl-is-type", name=name, kind=node_type)
 
 
-def _rscstatus(asked: Asked, status: ClusterStatus) -> Answer:
-    held, partly = holding(status)
+def _run_nodeweight(query: ClStatusQuery, status: ClusterStatus) -> ClStatusResult:
+    name = _resolve_node(query.args[0], status)
+    return _build_result(query, EXIT_OK, DEFAULT_WEIGHT, "cl-is-weight", name=name, value=DEFAULT_WEIGHT)
+
+
+def _run_nodesite(query: ClStatusQuery, status: ClusterStatus) -> ClStatusResult:
+    return _build_result(query, EXIT_OK, "", "cl-is-site", name=_resolve_node(query.args[0], status))
+
+
+def _run_listhblinks(query: ClStatusQuery, status: ClusterStatus) -> ClStatusResult:
+    name = _resolve_node(query.args[0], status)
+    lines = [
+        f"\t{link}" + (f"\t{_get_link_state(name, link, status)}" if query.verbose else "")
+        for link in _list_links(name, status)
+    ]
+    return ClStatusResult(EXIT_OK, (format_message("cl-listed", name=name), *lines) if query.human else tuple(lines))
+
+
+def _run_hblinkstatus(query: ClStatusQuery, status: ClusterStatus) -> ClStatusResult:
+    name, link = _resolve_node(query.args[0], status), query.args[1]
+    links = _list_links(name, status)
+    if link not in links:
+        raise BadParameterError(format_message("cl-no-link", link=link, name=name, known=", ".join(links) or "-"))
+    state = _get_link_state(name, link, status)
     note = ""
-    if partly:
-        here = [group for group in status.groups if _here(group, status)]
-        note = format_message("cl-partly", held=len(here), all=len(status.groups))
-    return Answer(DONE, (format_message("cl-is-holding", state=held) if asked.human else held,), note)
+    if name == status.node:
+        peer = next((n for n in _list_nodes(status) if n != name), "-")
+        note = format_message("cl-own-link", name=name, other=peer)
+    elif any(entry.name == link and entry.state == "one-way" for entry in status.links):
+        note = format_message("cl-one-way", link=link, name=name)
+    exit_code = EXIT_OK if state == "up" else EXIT_FAILURE
+    return ClStatusResult(
+        exit_code, (format_message("cl-is-link", link=link, name=name, state=state) if query.human else state,), note
+    )
 
 
-def holding(status: ClusterStatus) -> tuple[str, bool]:
+def _run_clientstatus(query: ClStatusQuery, status: ClusterStatus) -> ClStatusResult:
+    name, client = _resolve_node(query.args[0], status), query.args[1]
+    line = format_message("cl-is-client", client=client, name=name, state="offline") if query.human else "offline"
+    return ClStatusResult(EXIT_FAILURE, (line,), format_message("cl-no-clients", client=client))
+
+
+def _run_rscstatus(query: ClStatusQuery, status: ClusterStatus) -> ClStatusResult:
+    scope, approximate = classify_held_resources(status)
+    note = ""
+    if approximate:
+        hosted = [group for group in status.groups if _runs_locally(group, status)]
+        note = format_message("cl-partly", held=len(hosted), all=len(status.groups))
+    return ClStatusResult(EXIT_OK, (format_message("cl-is-holding", state=scope) if query.human else scope,), note)
+
+
+def classify_held_resources(status: ClusterStatus) -> tuple[str, bool]:
     """heartbeat's word for what this node holds, and whether it says more or less than is so: heartbeat moved only the
     local and the foreign groups as a whole, hbcored moves single ones.
     """
-    me = next((node for node in status.nodes if node.name == status.node), None)
+    local_node = next((node for node in status.nodes if node.name == status.node), None)
     moving = any(g.state in ("starting", "stopping") and g.node == status.node for g in status.groups)
-    if moving or (me is not None and me.state == "joining"):
+    if moving or (local_node is not None and local_node.state == "joining"):
         return "transition", False
     local = [group for group in status.groups if group.prefer[:1] == [status.node]]
     foreign = [group for group in status.groups if group not in local]
-    mine = [group for group in status.groups if _here(group, status)]
-    if not mine:
+    hosted = [group for group in status.groups if _runs_locally(group, status)]
+    if not hosted:
         return "none", False
-    lone = all(node.heard not in ("two-way", "one-way") for node in status.nodes if node.name != status.node)
-    if len(mine) == len(status.groups) and (lone or (local and foreign)):
+    isolated = all(node.heard not in ("two-way", "one-way") for node in status.nodes if node.name != status.node)
+    if len(hosted) == len(status.groups) and (isolated or (local and foreign)):
         return "all", False
-    has_local, has_foreign = any(g in mine for g in local), any(g in mine for g in foreign)
-    whole = "foreign" if has_foreign and not (has_local and all(g in mine for g in local)) else "local"
-    meant = local if whole == "local" else foreign
-    return whole, sorted(g.name for g in mine) != sorted(g.name for g in meant)
+    has_local, has_foreign = any(g in hosted for g in local), any(g in hosted for g in foreign)
+    scope = "foreign" if has_foreign and not (has_local and all(g in hosted for g in local)) else "local"
+    expected = local if scope == "local" else foreign
+    return scope, sorted(g.name for g in hosted) != sorted(g.name for g in expected)
 
 
-def _hbparameter(asked: Asked, status: ClusterStatus) -> Answer:
-    told = _parameters(status)
-    if not asked.name:
-        raise Wrong(format_message("cl-no-name", known=", ".join(told)))
-    value = told.get(asked.name)
+def _run_hbparameter(query: ClStatusQuery, status: ClusterStatus) -> ClStatusResult:
+    parameters = _collect_parameters(status)
+    if not query.parameter:
+        raise BadParameterError(format_message("cl-no-name", known=", ".join(parameters)))
+    value = parameters.get(query.parameter)
     if value is None:
-        return Answer(FAILED, note=format_message("cl-no-parameter", name=asked.name, known=", ".join(told)))
-    return _said(asked, DONE, value, "cl-is-parameter", name=asked.name, value=value)
+        return ClStatusResult(
+            EXIT_FAILURE, stderr=format_message("cl-no-parameter", name=query.parameter, known=", ".join(parameters))
+        )
+    return _build_result(query, EXIT_OK, value, "cl-is-parameter", name=query.parameter, value=value)
 
 
-def _parameters(status: ClusterStatus) -> dict[str, str]:
+def _collect_parameters(status: ClusterStatus) -> dict[str, str]:
     """As they would be written in ha.cf: seconds bare, or ms."""
-    told = {value.option: value.value.removesuffix(" s").replace(" ms", "ms") for value in status.values}
-    return {**told, "cluster": status.cluster, "hbversion": status.version, "node": " ".join(_nodes(status))}
+    parameters = {value.option: value.value.removesuffix(" s").replace(" ms", "ms") for value in status.values}
+    return {**parameters, "cluster": status.cluster, "hbversion": status.version, "node": " ".join(_list_nodes(status))}
 
 
 # -- what is what ------------------------------------------------------------------------------------------------------
 
 
-def _nodes(status: ClusterStatus) -> list[str]:
+def _list_nodes(status: ClusterStatus) -> list[str]:
     return [node.name for node in status.nodes]
 
 
-def _pings(status: ClusterStatus) -> list[str]:
+def _list_ping_nodes(status: ClusterStatus) -> list[str]:
     return [ping.name for ping in status.pings]
 
 
-def _known(given: str, status: ClusterStatus) -> str:
-    names = _nodes(status) + _pings(status)
-    if given.lower() in names:
-        return given.lower()
-    near = difflib.get_close_matches(given[:64].lower(), names, 1, 0.0)
-    raise Wrong(format_message("cl-no-node", name=given[:64], near=near[0] if near else "-"))
+def _resolve_node(name: str, status: ClusterStatus) -> str:
+    names = _list_nodes(status) + _list_ping_nodes(status)
+    if name.lower() in names:
+        return name.lower()
+    close_matches = difflib.get_close_matches(name[:64].lower(), names, 1, 0.0)
+    raise BadParameterError(
+        format_message("cl-no-node", name=name[:64], near=close_matches[0] if close_matches else "-")
+    )
 
 
-def _kind(name: str, status: ClusterStatus) -> str:
-    return "ping" if name in _pings(status) else "normal"
+def _get_node_type(name: str, status: ClusterStatus) -> str:
+    return "ping" if name in _list_ping_nodes(status) else "normal"
 
 
-def _state(name: str, status: ClusterStatus) -> str:
+def _get_node_state(name: str, status: ClusterStatus) -> str:
     """heartbeat's words. A node that was never heard is `init` until initdead has passed."""
     for ping in status.pings:
         if ping.name == name:
@@ -253,91 +264,95 @@ def _state(name: str, status: ClusterStatus) -> str:
     return "up" if node.state == "joining" else "active"
 
 
-def _links(name: str, status: ClusterStatus) -> list[str]:
+def _list_links(name: str, status: ClusterStatus) -> list[str]:
     """A ping node is its own link, as it was; the links of this node are those that lead to the other."""
-    if name in _pings(status):
+    if name in _list_ping_nodes(status):
         return [name]
     return list(dict.fromkeys(link.name for link in status.links if name in (link.peer, status.node)))
 
 
-def _link(name: str, link: str, status: ClusterStatus) -> str:
-    if name in _pings(status):
-        return "up" if _state(name, status) == "ping" else "dead"
-    found = next((known for known in status.links if known.name == link and known.peer == name), None)
-    return "up" if found is not None and found.state in ("up", "late") else "dead"
+def _get_link_state(name: str, link: str, status: ClusterStatus) -> str:
+    if name in _list_ping_nodes(status):
+        return "up" if _get_node_state(name, status) == "ping" else "dead"
+    match = next((entry for entry in status.links if entry.name == link and entry.peer == name), None)
+    return "up" if match is not None and match.state in ("up", "late") else "dead"
 
 
-def _here(group: GroupStatus, status: ClusterStatus) -> bool:
+def _runs_locally(group: GroupStatus, status: ClusterStatus) -> bool:
     return group.node == status.node
 
 
-def _said(asked: Asked, code: int, value: str, sentence: str, /, **args: str) -> Answer:
-    return Answer(code, (format_message(sentence, **args) if asked.human else value,))
+def _build_result(
+    query: ClStatusQuery, exit_code: int, value: str, message_code: str, /, **args: str
+) -> ClStatusResult:
+    return ClStatusResult(exit_code, (format_message(message_code, **args) if query.human else value,))
 
 
-class Command(Struct, frozen=True):
+class ClStatusCommand(Struct, frozen=True):
     """`least`, `most`: how many words it takes."""
 
-    answer: Callable[[Asked, ClusterStatus], Answer]
-    least: int = 0
-    most: int = 0
+    handler: Callable[[ClStatusQuery, ClusterStatus], ClStatusResult]
+    min_args: int = 0
+    max_args: int = 0
 
 
-COMMANDS: dict[str, Command] = {
-    "hbstatus": Command(_hbstatus),
-    "listnodes": Command(_listnodes),
-    "nodestatus": Command(_nodestatus, 1, 1),
-    "nodetype": Command(_nodetype, 1, 1),
-    "nodeweight": Command(_nodeweight, 1, 1),
-    "nodesite": Command(_nodesite, 1, 1),
-    "listhblinks": Command(_listhblinks, 1, 1),
-    "hblinkstatus": Command(_hblinkstatus, 2, 2),
-    "clientstatus": Command(_clientstatus, 2, 3),
-    "rscstatus": Command(_rscstatus),
-    "hbparameter": Command(_hbparameter),
+COMMANDS: dict[str, ClStatusCommand] = {
+    "hbstatus": ClStatusCommand(_run_hbstatus),
+    "listnodes": ClStatusCommand(_run_listnodes),
+    "nodestatus": ClStatusCommand(_run_nodestatus, 1, 1),
+    "nodetype": ClStatusCommand(_run_nodetype, 1, 1),
+    "nodeweight": ClStatusCommand(_run_nodeweight, 1, 1),
+    "nodesite": ClStatusCommand(_run_nodesite, 1, 1),
+    "listhblinks": ClStatusCommand(_run_listhblinks, 1, 1),
+    "hblinkstatus": ClStatusCommand(_run_hblinkstatus, 2, 2),
+    "clientstatus": ClStatusCommand(_run_clientstatus, 2, 3),
+    "rscstatus": ClStatusCommand(_run_rscstatus),
+    "hbparameter": ClStatusCommand(_run_hbparameter),
 }
 ALIASES = {"parameter": "hbparameter"}  # as the old manual called it
 
 
-class _Parser(argparse.ArgumentParser):
+class _ClStatusParser(argparse.ArgumentParser):
     def error(self, message: str) -> NoReturn:
         """As argparse, with heartbeat's exit code."""
         self.print_usage(sys.stderr)
-        self.exit(BAD_PARAMETER, f"{Path(self.prog).name}: {message}\n")
+        self.exit(EXIT_BAD_PARAMETER, f"{Path(self.prog).name}: {message}\n")
 
 
-def _parse(argv: Sequence[str]) -> Asked:
+def _parse_args(argv: Sequence[str]) -> ClStatusQuery:
     """Options stand before, between and after the words, as getopt had them. Exits with 11 on a wrong line."""
-    parser = _Parser(
+    parser = _ClStatusParser(
         prog="cl_status",
         description=format_message("cl-about"),
         epilog=format_message("cl-epilog"),
         formatter_class=argparse.RawDescriptionHelpFormatter,
         allow_abbrev=False,
     )
-    known = [*COMMANDS, *ALIASES]
+    command_names = [*COMMANDS, *ALIASES]
     parser.add_argument("command", metavar="SUB-COMMAND")
     parser.add_argument("words", nargs="*", metavar="PARAMETER", default=[])
     parser.add_argument("-m", dest="human", action="store_true", help=format_message("cl-help-m"))
     parser.add_argument("-n", dest="normal", action="store_true", help=format_message("cl-help-n"))
     parser.add_argument("-p", dest="ping", action="store_true", help=format_message("cl-help-p"))
     parser.add_argument("-v", dest="verbose", action="store_true", help=format_message("cl-help-v"))
-    found = parser.parse_intermixed_args(list(argv))
-    name = ALIASES.get(found.command, found.command)
+    args = parser.parse_intermixed_args(list(argv))
+    name = ALIASES.get(args.command, args.command)
     if name not in COMMANDS:
-        near = difflib.get_close_matches(found.command, known, 1, 0.0)
-        parser.error(format_message("usage-nearest", given=found.command[:64], nearest=near[0]))
-    words = tuple(found.words)
+        close_matches = difflib.get_close_matches(args.command, command_names, 1, 0.0)
+        parser.error(format_message("usage-nearest", given=args.command[:64], nearest=close_matches[0]))
+    positionals = tuple(args.words)
     parameter = ""
-    if name == "hbparameter" and found.ping:
-        parameter, words = (words[0], words[1:]) if words else ("", ())
-    elif name == "hbparameter" and words:
-        raise Wrong(
-            format_message("usage-nearest", given=f"hbparameter {words[0]}"[:64], nearest=f"hbparameter -p {words[0]}")
+    if name == "hbparameter" and args.ping:
+        parameter, positionals = (positionals[0], positionals[1:]) if positionals else ("", ())
+    elif name == "hbparameter" and positionals:
+        raise BadParameterError(
+            format_message(
+                "usage-nearest", given=f"hbparameter {positionals[0]}"[:64], nearest=f"hbparameter -p {positionals[0]}"
+            )
         )
-    if not COMMANDS[name].least <= len(words) <= COMMANDS[name].most:
-        parser.error(format_message("cl-words", command=name, least=COMMANDS[name].least, given=len(words)))
-    return Asked(name, words, found.human, found.verbose, found.normal, found.ping, parameter)
+    if not COMMANDS[name].min_args <= len(positionals) <= COMMANDS[name].max_args:
+        parser.error(format_message("cl-words", command=name, least=COMMANDS[name].min_args, given=len(positionals)))
+    return ClStatusQuery(name, positionals, args.human, args.verbose, args.normal, args.ping, parameter)
 
 
 if __name__ == "__main__":

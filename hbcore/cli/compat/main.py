@@ -20,100 +20,100 @@ from hbcore.messages import format_message, i18n
 if TYPE_CHECKING:
     from hbcore.api.schema import ClusterStatus
 
-DONE, FAILED = 0, 1
+EXIT_OK, EXIT_FAILURE = 0, 1
 SCOPES = ("all", "local", "foreign", "failback")
-FOR_SCRIPTS = ("cl_status", "send_arp")  # which know their English sentences
+UNTRANSLATED_COMMANDS = ("cl_status", "send_arp")  # which know their English sentences
 
 
 def main(argv: Sequence[str] | None = None) -> int:
     """`argv` with the name first, as in sys.argv; None takes that."""
     reopen_closed_streams()
-    words = list(sys.argv if argv is None else argv)
-    name = Path(words.pop(0)).name
-    if name not in NAMES and words:
-        name = words.pop(0)
-    if name not in NAMES:
-        sys.stderr.write(format_message("old-which", names=", ".join(NAMES)) + "\n")
-        return FAILED
-    if name not in FOR_SCRIPTS:
+    args = list(sys.argv if argv is None else argv)
+    name = Path(args.pop(0)).name
+    if name not in COMMANDS and args:
+        name = args.pop(0)
+    if name not in COMMANDS:
+        sys.stderr.write(format_message("old-which", names=", ".join(COMMANDS)) + "\n")
+        return EXIT_FAILURE
+    if name not in UNTRANSLATED_COMMANDS:
         i18n.set_language(os.environ)
-    return NAMES[name](words)
+    return COMMANDS[name](args)
 
 
-def _standby(words: Sequence[str]) -> int:
-    return _moved("hb_standby", "standby", words)
+def _run_hb_standby(argv: Sequence[str]) -> int:
+    return _move_groups("hb_standby", "standby", argv)
 
 
-def _takeover(words: Sequence[str]) -> int:
+def _run_hb_takeover(argv: Sequence[str]) -> int:
     """Also on a node in standby: heartbeat remembered none, and who calls this here wants it to serve."""
-    return _moved("hb_takeover", "takeover", words, serve=True)
+    return _move_groups("hb_takeover", "takeover", argv, leave_standby=True)
 
 
-def _moved(name: str, command: str, words: Sequence[str], *, serve: bool = False) -> int:
+def _move_groups(tool: str, command: str, argv: Sequence[str], *, leave_standby: bool = False) -> int:
     """Return 0 once the groups have moved, otherwise 1. Unlike heartbeat's commands, this waits for the result."""
     usage = format_message(f"{command}-usage")
-    if list(words) in (["--help"], ["-h"]):
+    if list(argv) in (["--help"], ["-h"]):
         sys.stdout.write(usage + "\n")
-        return DONE
-    if len(words) > 1 or (words and words[0] not in SCOPES):
-        code = "old-many" if len(words) > 1 else "old-scope"
-        sys.stderr.write(f"{name}: {format_message(code, given=' '.join(words)[:64])}\n{usage}\n")
-        return FAILED
+        return EXIT_OK
+    if len(argv) > 1 or (argv and argv[0] not in SCOPES):
+        code = "old-many" if len(argv) > 1 else "old-scope"
+        sys.stderr.write(f"{tool}: {format_message(code, given=' '.join(argv)[:64])}\n{usage}\n")
+        return EXIT_FAILURE
     from hbcore.cli import hbctl
 
-    status = _asked(name) if serve else None
+    status = _query_status(tool) if leave_standby else None
     if status is not None and any(n.name == status.node and n.state == "standby" for n in status.nodes):
         if all(group.node == status.node for group in status.groups):  # the groups only have to start here
-            return DONE if hbctl.main(["online", "--yes"], name) == DONE else FAILED
+            return EXIT_OK if hbctl.main(["online", "--yes"], tool) == EXIT_OK else EXIT_FAILURE
         # Do not wait for a failback: it would leave nothing to take over. The takeover verifies both commands.
-        if hbctl.main(["online", "--yes", "--no-wait"], name) != DONE:
-            return FAILED
-    return DONE if hbctl.main([command, *words, "--yes"], name) == DONE else FAILED
+        if hbctl.main(["online", "--yes", "--no-wait"], tool) != EXIT_OK:
+            return EXIT_FAILURE
+    return EXIT_OK if hbctl.main([command, *argv, "--yes"], tool) == EXIT_OK else EXIT_FAILURE
 
 
-def _asked(name: str) -> ClusterStatus | None:
+def _query_status(tool: str) -> ClusterStatus | None:
     """None where no daemon answers, which is told with the order itself."""
     from hbcore.admin import local_daemon
     from hbcore.api.client.public import ControlError
 
     try:
-        return local_daemon.get_status(tool=name)
+        return local_daemon.get_status(tool=tool)
     except ControlError:
         return None
 
 
-def _status(words: Sequence[str]) -> int:
+def _run_cl_status(argv: Sequence[str]) -> int:
     from hbcore.cli.compat import cl_status
 
-    return cl_status.main(words)
+    return cl_status.main(argv)
 
 
-def _propagate(words: Sequence[str]) -> int:
+def _run_ha_propagate(argv: Sequence[str]) -> int:
     from hbcore.cli.configure import config_copy
 
-    return config_copy.main(words)
+    return config_copy.main(argv)
 
 
-def _send_arp(words: Sequence[str]) -> int:
+def _run_send_arp(argv: Sequence[str]) -> int:
     from hbcore.cli.compat import send_arp
 
-    return send_arp.main(words)
+    return send_arp.main(argv)
 
 
-def _window(words: Sequence[str]) -> int:
+def _exec_tui(argv: Sequence[str]) -> int:
     """hbtui, which lies beside this Python."""
     sys.stderr.write(format_message("old-window") + "\n")
     program = str(Path(sys.executable).with_name("hbtui"))
-    os.execv(program, [program, *words])
+    os.execv(program, [program, *argv])
 
 
-NAMES: dict[str, Callable[[Sequence[str]], int]] = {
-    "hb_standby": _standby,
-    "hb_takeover": _takeover,
-    "ha_propagate": _propagate,
-    "cl_status": _status,
-    "send_arp": _send_arp,
-    "hb_gui": _window,
+COMMANDS: dict[str, Callable[[Sequence[str]], int]] = {
+    "hb_standby": _run_hb_standby,
+    "hb_takeover": _run_hb_takeover,
+    "ha_propagate": _run_ha_propagate,
+    "cl_status": _run_cl_status,
+    "send_arp": _run_send_arp,
+    "hb_gui": _exec_tui,
 }
 
 

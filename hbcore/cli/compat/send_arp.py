@@ -23,54 +23,57 @@ from typing import NoReturn
 from hbcore.host.neighbor import arp_frames
 from hbcore.messages import format_message
 
-MOST_TIMES, MOST_MS = 10_000, 3_600_000
+MAX_REPEATS, MAX_INTERVAL_MS = 10_000, 3_600_000
 
 
-class Wrong(Exception):
+class SendArpError(Exception):
     """A sentence for standard error; nothing (more) is sent."""
 
 
 def main(argv: Sequence[str] | None = None) -> int:
     """0: all was sent. 1: not, and standard error says why."""
-    words = list(sys.argv[1:] if argv is None else argv)
-    if words in (["--help"], ["-h"]):
+    arguments = list(sys.argv[1:] if argv is None else argv)
+    if arguments in (["--help"], ["-h"]):
         sys.stdout.write(format_message("send-arp-usage") + "\n")
         return 0
-    signal.signal(signal.SIGTERM, _ended)
+    signal.signal(signal.SIGTERM, _exit_on_signal)
     try:
-        args = _parse(words)
-        with _named(args.pidfile):
-            _send(args)
-    except Wrong as wrong:
-        sys.stderr.write(f"send_arp: {wrong}\n")
+        args = _parse_args(arguments)
+        with _hold_pidfile(args.pidfile):
+            _send_frames(args)
+    except SendArpError as error:
+        sys.stderr.write(f"send_arp: {error}\n")
         return 1
     return 0
 
 
-def _ended(number: int, frame: object) -> NoReturn:
+def _exit_on_signal(signum: int, frame: object) -> NoReturn:
     """The signal to end is no failure."""
     raise SystemExit(0)
 
 
-def _send(args: argparse.Namespace) -> None:
+def _send_frames(args: argparse.Namespace) -> None:
     device = args.device.partition(":")[0]  # eth0:0 was the name of an address on eth0
     try:
         with socket.socket(socket.AF_PACKET, socket.SOCK_RAW | socket.SOCK_CLOEXEC, 0) as sock:
             sock.bind((device, arp_frames.ETHERTYPE))
-            own = bytes(sock.getsockname()[4])
+            local_mac = bytes(sock.getsockname()[4])
             # the frame itself comes from this card, whatever it says: switches learn from that where the card is
-            both = [frame[:6] + own + frame[12:] for frame in arp_frames.build_announcements(args.mac or own, args.ip)]
-            for left in range(args.times * len(both) - 1, -1, -1):
-                sock.send(both[-1 - left % len(both)])
-                if left:
+            frames = [
+                frame[:6] + local_mac + frame[12:]
+                for frame in arp_frames.build_announcements(args.mac or local_mac, args.ip)
+            ]
+            for remaining in range(args.times * len(frames) - 1, -1, -1):
+                sock.send(frames[-1 - remaining % len(frames)])
+                if remaining:
                     time.sleep(args.interval / 2000)
     except (OSError, OverflowError) as error:
-        why = os.strerror(error.errno) if isinstance(error, OSError) and error.errno else str(error)
-        raise Wrong(format_message("send-arp-device", device=args.device[:64], error=why)) from None
+        reason = os.strerror(error.errno) if isinstance(error, OSError) and error.errno else str(error)
+        raise SendArpError(format_message("send-arp-device", device=args.device[:64], error=reason)) from None
 
 
 @contextmanager
-def _named(path: Path | None) -> Iterator[None]:
+def _hold_pidfile(path: Path | None) -> Iterator[None]:
     """`path` holds our number inside, and whoever of our name it named before is ended."""
     if path is None:
         yield
@@ -79,12 +82,12 @@ def _named(path: Path | None) -> Iterator[None]:
         if not path.is_absolute():
             raise OSError(0, "a whole path is needed")
         path.parent.mkdir(mode=0o750, parents=True, exist_ok=True)
-        _end_former(path)
+        _terminate_previous(path)
         fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
         with os.fdopen(fd, "w") as file:
             file.write(f"{os.getpid()}\n")
     except OSError as error:
-        raise Wrong(format_message("send-arp-pidfile", path=path, error=error.strerror)) from None
+        raise SendArpError(format_message("send-arp-pidfile", path=path, error=error.strerror)) from None
     try:
         yield
     finally:
@@ -93,50 +96,50 @@ def _named(path: Path | None) -> Iterator[None]:
                 path.unlink()
 
 
-def _end_former(path: Path) -> None:
+def _terminate_previous(path: Path) -> None:
     """A pidfile outlives its process, whose number then is another's: only one that is called send_arp is ended."""
     with contextlib.suppress(OSError, ValueError):
         pid = int(path.read_text()[:20])
-        if pid > 1 and any(Path(word).name == "send_arp" for word in _words(pid)):
+        if pid > 1 and any(Path(arg).name == "send_arp" for arg in _read_cmdline(pid)):
             os.kill(pid, signal.SIGTERM)
     path.unlink(missing_ok=True)
 
 
-def _words(pid: int) -> list[str]:
+def _read_cmdline(pid: int) -> list[str]:
     raw = Path(f"/proc/{pid}/cmdline").read_bytes()
-    return [word.decode("utf-8", "replace") for word in raw.split(b"\0")]
+    return [arg.decode("utf-8", "replace") for arg in raw.split(b"\0")]
 
 
-class _Parser(argparse.ArgumentParser):
+class _SendArpParser(argparse.ArgumentParser):
     def error(self, message: str) -> NoReturn:
-        raise Wrong(f"{message}\n{format_message('send-arp-usage')}")
+        raise SendArpError(f"{message}\n{format_message('send-arp-usage')}")
 
 
-def _parse(argv: Sequence[str]) -> argparse.Namespace:
-    parser = _Parser(prog="send_arp", add_help=False, allow_abbrev=False)
+def _parse_args(argv: Sequence[str]) -> argparse.Namespace:
+    parser = _SendArpParser(prog="send_arp", add_help=False, allow_abbrev=False)
     parser.add_argument("-i", dest="interval", type=int, default=1000)
     parser.add_argument("-r", dest="times", type=int, default=1)
     parser.add_argument("-p", dest="pidfile", type=Path)
-    for word in ("device", "ip", "mac", "broadcast", "netmask"):
-        parser.add_argument(word)
-    found = parser.parse_args(list(argv))
-    for given, least, most in ((found.interval, 0, MOST_MS), (found.times, 1, MOST_TIMES)):
-        if not least <= given <= most:
-            raise Wrong(format_message("send-arp-number", given=given, least=least, most=most))
+    for name in ("device", "ip", "mac", "broadcast", "netmask"):
+        parser.add_argument(name)
+    args = parser.parse_args(list(argv))
+    for value, minimum, maximum in ((args.interval, 0, MAX_INTERVAL_MS), (args.times, 1, MAX_REPEATS)):
+        if not minimum <= value <= maximum:
+            raise SendArpError(format_message("send-arp-number", given=value, least=minimum, most=maximum))
     try:
-        socket.inet_pton(socket.AF_INET, found.ip)
+        socket.inet_pton(socket.AF_INET, args.ip)
     except OSError:
-        raise Wrong(format_message("send-arp-address", given=found.ip[:64])) from None
-    found.mac = _mac(found.mac)
-    return found
+        raise SendArpError(format_message("send-arp-address", given=args.ip[:64])) from None
+    args.mac = _parse_mac(args.mac)
+    return args
 
 
-def _mac(text: str) -> bytes:
+def _parse_mac(text: str) -> bytes:
     """b"" for auto."""
     if text.lower() == "auto":
         return b""
     if not re.fullmatch(r"([0-9A-Fa-f]{2}:?){5}[0-9A-Fa-f]{2}", text):
-        raise Wrong(format_message("send-arp-mac", given=text[:64]))
+        raise SendArpError(format_message("send-arp-mac", given=text[:64]))
     return bytes.fromhex(text.replace(":", ""))
 
 

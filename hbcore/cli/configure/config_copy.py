@@ -28,33 +28,33 @@ from hbcore.admin.check.preflight import format_problems, get_local_node_name, h
 from hbcore.admin.remote_hbctl import RemoteHbctl
 from hbcore.api.client.public import ConnectionTarget, ControlError, parse_host
 from hbcore.api.sanitize import sanitize_text
-from hbcore.cli.render import difference
+from hbcore.cli.render import format_diff
 from hbcore.config.load import CONFIG_FILES, REQUIRED_FILES
 from hbcore.messages import format_message
 
-ALWAYS = ("ha.cf", AUTHKEYS_FILE)  # as heartbeat's did; haresources stayed out
-DONE, FAILED = 0, 1
+DEFAULT_FILES = ("ha.cf", AUTHKEYS_FILE)  # as heartbeat's did; haresources stayed out
+EXIT_OK, EXIT_FAILURE = 0, 1
 
 
 def main(argv: Sequence[str] | None = None) -> int:
-    args = _parse(sys.argv[1:] if argv is None else argv)
-    return bring(args, args.config, CONFIG_FILES if args.all else ALWAYS)
+    args = _parse_args(sys.argv[1:] if argv is None else argv)
+    return copy_config(args, args.config, CONFIG_FILES if args.all else DEFAULT_FILES)
 
 
-def bring(args: argparse.Namespace, config: Path, names: Sequence[str]) -> int:
+def copy_config(args: argparse.Namespace, config_dir: Path, names: Sequence[str]) -> int:
     """`names`: of the files. Exit code."""
     node = get_local_node_name()
-    found = run_preflight(config, node if os.environ.get("HBCORE_NODE") else None)
-    if has_errors(found.problems) or found.config is None:
-        _tell(format_problems(found.problems, f"{config}/"))
-        return _complain(format_message("propagate-wrong-here"))
+    checked = run_preflight(config_dir, node if os.environ.get("HBCORE_NODE") else None)
+    if has_errors(checked.problems) or checked.config is None:
+        _print_lines(format_problems(checked.problems, f"{config_dir}/"))
+        return _report_error(format_message("propagate-wrong-here"))
     try:
-        targets = [parse_host(name) for name in args.nodes or [n for n in found.config.nodes if n != node]]
+        targets = [parse_host(name) for name in args.nodes or [n for n in checked.config.nodes if n != node]]
     except ControlError as error:
-        return _complain(error.text)
+        return _report_error(error.text)
     if not targets:
-        return _complain(format_message("propagate-nobody", node=node))
-    paths = [config / name for name in names]
+        return _report_error(format_message("propagate-nobody", node=node))
+    paths = [config_dir / name for name in names]
     files = [
         OfferedFile(path.name, path.read_bytes()) for path in paths if path.name in REQUIRED_FILES or path.exists()
     ]
@@ -62,21 +62,21 @@ def bring(args: argparse.Namespace, config: Path, names: Sequence[str]) -> int:
     import asyncio
 
     replaced: set[str] = set()
-    good = True
+    ok = True
     for target in targets:
         try:
-            taken = asyncio.run(propagate(target, files, args))
+            result = asyncio.run(propagate(target, files, args))
         except ControlError as error:
-            taken = InstallFilesReply(error=error.text)
-        replaced |= set(taken.replaced)
-        if taken.error:
-            good = False
-            _complain(taken.error)
+            result = InstallFilesReply(error=error.text)
+        replaced |= set(result.replaced)
+        if result.error:
+            ok = False
+            _report_error(result.error)
     if AUTHKEYS_FILE in replaced:
         print(format_message("propagate-keys-next"))
     if replaced - {AUTHKEYS_FILE}:
         print(format_message("propagate-files-next"))
-    return DONE if good else FAILED
+    return EXIT_OK if ok else EXIT_FAILURE
 
 
 async def propagate(
@@ -86,79 +86,79 @@ async def propagate(
     where it has not got them all.
     """
     from hbcore.api.client.ssh import build_remote_command, create_ssh_transport
-    from hbcore.cli.prompts import asker
+    from hbcore.cli.prompts import get_host_key_prompt
 
-    ask = asker()
-    wire = create_ssh_transport(target, build_remote_command("receive"), ask)
+    host_key_prompt = get_host_key_prompt()
+    transport = create_ssh_transport(target, build_remote_command("receive"), host_key_prompt)
     try:
-        link = RemoteHbctl(wire, str(target), "propagate-unlike")
-        await link.open()
-        seen = await link.call(FileOffer(list(files)), OfferReply)
-        if seen.error:
-            return InstallFilesReply(error=f"{target}: {sanitize_text(seen.error, 500)}")
-        changed = show(str(target), files, seen)
-        if seen.refused:
+        session = RemoteHbctl(transport, str(target), "propagate-unlike")
+        await session.open()
+        comparison = await session.call(FileOffer(list(files)), OfferReply)
+        if comparison.error:
+            return InstallFilesReply(error=f"{target}: {sanitize_text(comparison.error, 500)}")
+        changed = print_differences(str(target), files, comparison)
+        if comparison.refused:
             print(format_message("propagate-wrong", node=target))
-            _tell(sanitize_text(line, 500) for line in seen.wrong)
+            _print_lines(sanitize_text(line, 500) for line in comparison.wrong)
             return InstallFilesReply(error=format_message("propagate-kept", node=target))
         if not changed:
             print(format_message("propagate-nothing", node=target))
             # authkeys may still be open to others there: the node closes it
-        elif not args.yes and ask is None:
+        elif not args.yes and host_key_prompt is None:
             return InstallFilesReply(error=format_message("propagate-no-terminal", node=target))
-        elif not args.yes and not _agreed(target, changed, seen):
+        elif not args.yes and not _confirm_replace(target, changed, comparison):
             return InstallFilesReply(error=format_message("propagate-kept", node=target))
-        taken = await link.call(InstallFilesRequest(True, start=start), InstallFilesReply)
-        names, where = ", ".join(taken.replaced), sanitize_text(seen.dir, 300)
-        if taken.replaced:
-            print(format_message("propagate-done", node=target, names=names, dir=where))
-        if taken.kept:
-            print(format_message("propagate-copies", node=target, names=", ".join(taken.kept)))
-        return replace(taken, error=f"{target}: {sanitize_text(taken.error, 500)}" if taken.error else "")
+        result = await session.call(InstallFilesRequest(True, start=start), InstallFilesReply)
+        names, remote_dir = ", ".join(result.replaced), sanitize_text(comparison.dir, 300)
+        if result.replaced:
+            print(format_message("propagate-done", node=target, names=names, dir=remote_dir))
+        if result.kept:
+            print(format_message("propagate-copies", node=target, names=", ".join(result.kept)))
+        return replace(result, error=f"{target}: {sanitize_text(result.error, 500)}" if result.error else "")
     finally:
-        wire.close()
-        await wire.wait_closed()
+        transport.close()
+        await transport.wait_closed()
 
 
-def show(node: str, files: Sequence[OfferedFile], seen: OfferReply) -> list[str]:
+def print_differences(node: str, files: Sequence[OfferedFile], comparison: OfferReply) -> list[str]:
     """Print how what is there differs; the names that do."""
-    looked = {one.name: one for one in seen.files}
+    remote_files = {entry.name: entry for entry in comparison.files}
     changed = []
     for file in files:
-        there = looked.get(file.name, FileComparison(file.name, "absent"))
-        if there.state == "same":
+        remote_file = remote_files.get(file.name, FileComparison(file.name, "absent"))
+        if remote_file.state == "same":
             print(format_message("propagate-same", node=node, name=file.name))
             continue
         changed.append(file.name)
-        if there.state == "absent":
+        if remote_file.state == "absent":
             print(format_message("propagate-absent", node=node, name=file.name))
         elif file.name == AUTHKEYS_FILE:
             print(format_message("propagate-differs", node=node, name=file.name))
         else:
-            _tell(difference(there.now or b"", file.data, f"{node}:{file.name}", file.name))
+            _print_lines(format_diff(remote_file.now or b"", file.data, f"{node}:{file.name}", file.name))
     return changed
 
 
-def _agreed(target: ConnectionTarget, names: Sequence[str], seen: OfferReply) -> bool:
-    where = sanitize_text(seen.dir, 300)
+def _confirm_replace(target: ConnectionTarget, names: Sequence[str], comparison: OfferReply) -> bool:
+    remote_dir = sanitize_text(comparison.dir, 300)
     sys.stdout.flush()
-    sys.stderr.write(format_message("propagate-ask", node=target, names=", ".join(names), dir=where) + " ")
+    sys.stderr.write(format_message("propagate-ask", node=target, names=", ".join(names), dir=remote_dir) + " ")
     sys.stderr.flush()
     return sys.stdin.readline().strip().lower() in ("y", "yes")
 
 
-def _tell(lines: Iterable[str]) -> None:
+def _print_lines(lines: Iterable[str]) -> None:
     for line in lines:
         print(line)
 
 
-def _complain(sentence: str) -> int:
+def _report_error(message: str) -> int:
     sys.stdout.flush()
-    sys.stderr.write(f"{Path(sys.argv[0]).name}: {sentence}\n")
-    return FAILED
+    sys.stderr.write(f"{Path(sys.argv[0]).name}: {message}\n")
+    return EXIT_FAILURE
 
 
-def _parse(argv: Sequence[str]) -> argparse.Namespace:
+def _parse_args(argv: Sequence[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="ha_propagate",
         description=format_message("propagate-about"),

@@ -34,234 +34,254 @@ from hbcore.messages import format_message
 from hbcore.model.config import DEFAULT_RESOURCE_POLICY, SECOND, Problem, Resource, Severity
 from hbcore.redact import MASK
 
-_CARE = re.compile(r"(.+):([a-z_]+)=(.+)")
+_POLICY_OPTION = re.compile(r"(.+):([a-z_]+)=(.+)")
 # hbcore.yaml's word, the agent's action, and what we give it without a word
-_TIMES = (
+_TIMEOUT_DEFAULTS = (
     ("start", "start", DEFAULT_RESOURCE_POLICY.start_ns),
     ("stop", "stop", DEFAULT_RESOURCE_POLICY.stop_ns),
     ("status", "monitor", DEFAULT_RESOURCE_POLICY.status_ns),
 )
 
 
-def group(args: argparse.Namespace) -> int:
+def run_group_edit(args: argparse.Namespace) -> int:
     """Exit code. Raises ControlError for names that mean nothing here, and for files that cannot be edited."""
-    folder = Path(args.config).absolute()
-    versions = VersionStore(folder)
+    config_dir = Path(args.config).absolute()
+    versions = VersionStore(config_dir)
     versions.complete_pending()
-    _refuse_masks(args.words)
-    args.line = line(args.words)
-    before, after = changed(args, folder, versions)
-    return confirm.change(args, versions, before, after)
+    _reject_masked_secrets(args.words)
+    args.line = format_command(args.words)
+    before, after = prepare_change(args, config_dir, versions)
+    return confirm.review_and_apply(args, versions, before, after)
 
 
-def line(words: Sequence[str]) -> str:
+def format_command(argv: Sequence[str]) -> str:
     """The command line with these words behind `hbctl group`, for people and histories."""
-    return shlex.join(["hbctl", "group", *map(haresources.mask_secrets, words)])
+    return shlex.join(["hbctl", "group", *map(haresources.mask_secrets, argv)])
 
 
-def parsed(words: Sequence[str]) -> argparse.Namespace:
+def parse_command(argv: Sequence[str]) -> argparse.Namespace:
     """`words`: those behind `hbctl group`. Raises ControlError where they mean no change."""
-    args = remote_argv.parsed(["group", *words])
-    if args.act not in parser.EDITS:
+    args = remote_argv.parse_args(["group", *argv])
+    if args.act not in parser.GROUP_EDITS:
         raise ControlError("draft-words", why=args.act)
-    _refuse_masks(words)
+    _reject_masked_secrets(argv)
     return args
 
 
-def _refuse_masks(words: Sequence[str]) -> None:
+def _reject_masked_secrets(argv: Sequence[str]) -> None:
     """A line that was copied from where passwords are hidden."""
-    if any(f"={MASK}" in word for word in words):
+    if any(f"={MASK}" in arg for arg in argv):
         raise ControlError("group-masked", mask=MASK)
 
 
-def changed(args: argparse.Namespace, folder: Path, versions: VersionStore) -> tuple[FileContents, FileContents]:
+def prepare_change(
+    args: argparse.Namespace, config_dir: Path, versions: VersionStore
+) -> tuple[FileContents, FileContents]:
     """The files before and after. Raises ControlError as `group`."""
     if args.act == "undo":
-        return config.before_last(folder, versions)
-    for option in parser.RELATIONS:
+        return config.prepare_undo(config_dir, versions)
+    for option in parser.CONSTRAINT_OPTIONS:
         if getattr(args, option.replace("-", "_"), None) is not None:
             raise ControlError("only-pacemaker", option=f"--{option}")
     before = versions.read_files()
-    old = _files(before)
-    _readable(folder, old)
-    nodes = [one.word for one in ha_cf.parse((before["ha.cf"] or b"").decode("utf-8", "replace"))[0].nodes]
+    old = _decode_files(before)
+    _require_valid_files(config_dir, old)
+    nodes = [node.word for node in ha_cf.parse((before["ha.cf"] or b"").decode("utf-8", "replace"))[0].nodes]
     try:
-        new = {"add": _added, "edit": _edited, "delete": _deleted}[args.act](args, old, nodes, folder)
+        new = {"add": _add_group, "edit": _edit_group, "delete": _delete_group}[args.act](args, old, nodes, config_dir)
     except group_edit.UnsafeEditError:
         raise ControlError("group-unsafe", act=args.act) from None
     after = {**before, "haresources": new.haresources.encode("utf-8", "surrogateescape")}
     if servers := getattr(args, "servers", ""):
-        after[LDIRECTORD_CF] = _balanced(args, before[LDIRECTORD_CF], re.split(r"[\s,]+", servers.strip()))
+        after[LDIRECTORD_CF] = _add_virtual_service(args, before[LDIRECTORD_CF], re.split(r"[\s,]+", servers.strip()))
     if new.yaml != old.yaml:
         after["hbcore.yaml"] = new.yaml.encode("utf-8", "surrogateescape")
     return before, after
 
 
-def _balanced(args: argparse.Namespace, before: bytes | None, servers: Sequence[str]) -> bytes:
+def _add_virtual_service(args: argparse.Namespace, before: bytes | None, servers: Sequence[str]) -> bytes:
     """ldirectord.cf with a service on the group's first address. Raises ControlError."""
-    addresses = [one.partition("/")[0] for one in args.resources if address.looks_like_ipv4(one)]
-    addresses += [one.partition("/")[0] for one in args.resources if address.looks_like_ipv6(one)]
-    if not addresses or not any(one.partition("::")[0] == LDIRECTORD for one in args.resources):
+    addresses = [spec.partition("/")[0] for spec in args.resources if address.looks_like_ipv4(spec)]
+    addresses += [spec.partition("/")[0] for spec in args.resources if address.looks_like_ipv6(spec)]
+    if not addresses or not any(spec.partition("::")[0] == LDIRECTORD for spec in args.resources):
         raise ControlError("group-servers")
     text = (before or b"").decode("utf-8", "surrogateescape")
     try:
         return ldirectord_edit.add_service(text, addresses[0], servers).encode("utf-8", "surrogateescape")
-    except ldirectord_edit.LvsEditError as why:
-        raise ControlError(why.code, path=LDIRECTORD_CF, **why.message_args) from None
+    except ldirectord_edit.LvsEditError as error:
+        raise ControlError(error.code, path=LDIRECTORD_CF, **error.message_args) from None
 
 
-def written(folder: Path, versions: VersionStore, name: str) -> GroupConfigInfo:
+def read_group_definition(config_dir: Path, versions: VersionStore, name: str) -> GroupConfigInfo:
     """A group as the files have it. Raises ControlError."""
-    files = _files(versions.read_files())
-    place, found = _find(name, files)
-    nodes = {one.node for one in haresources.parse(files.haresources)[0]}
-    said = next((tag for tag in _tags(files) if tag.group == found.name), None)
-    weight = "auto" if said is None or said.weight is None else str(said.weight)
+    files = _decode_files(versions.read_files())
+    index, group = _find_group(name, files)
+    nodes = {line.node for line in haresources.parse(files.haresources)[0]}
+    options = next((entry for entry in _parse_group_options(files) if entry.group == group.name), None)
+    weight = "auto" if options is None or options.weight is None else str(options.weight)
     return msgspec.convert(
         {
-            "home": found.node, "resources": haresources_edit.list_words(files.haresources)[place][1:],
-            "note": _readable_note(haresources_edit.get_comment(files.haresources, place, nodes)), "weight": weight,
-            "title": said.title if said else "",
+            "home": group.node, "resources": haresources_edit.list_words(files.haresources)[index][1:],
+            "note": _replace_invalid_utf8(haresources_edit.get_comment(files.haresources, index, nodes)), "weight": weight,
+            "title": options.title if options else "",
         },
         GroupConfigInfo,
     )  # fmt: skip
 
 
-def _files(texts: FileContents) -> GroupFiles:
+def _decode_files(texts: FileContents) -> GroupFiles:
     return GroupFiles(
         *((texts[name] or b"").decode("utf-8", "surrogateescape") for name in ("haresources", "hbcore.yaml"))
     )
 
 
-def _readable(folder: Path, files: GroupFiles) -> None:
+def _require_valid_files(config_dir: Path, files: GroupFiles) -> None:
     problems: list[Problem] = [*haresources.parse(files.haresources)[1]]
     if files.yaml:
         problems += hbcore_yaml.parse(files.yaml)[1]
-    for one in problems:
-        if one.severity is Severity.ERROR:
-            where = f"{folder / one.location.file}:{one.location.line}"
-            raise ControlError("group-wrong", where=where, what=format_message(one.code, **dict(one.args)))
+    for problem in problems:
+        if problem.severity is Severity.ERROR:
+            location = f"{config_dir / problem.location.file}:{problem.location.line}"
+            raise ControlError("group-wrong", where=location, what=format_message(problem.code, **dict(problem.args)))
 
 
-def _added(args: argparse.Namespace, old: GroupFiles, nodes: Sequence[str], folder: Path) -> GroupFiles:
+def _add_group(args: argparse.Namespace, old: GroupFiles, nodes: Sequence[str], config_dir: Path) -> GroupFiles:
     groups = haresources.parse(old.haresources)[0]
     if args.home:
-        home = name_matching.resolve_name("node", args.home, nodes) if nodes else args.home
+        preferred_node = name_matching.resolve_name("node", args.home, nodes) if nodes else args.home
     elif nodes:
-        home = min(nodes, key=lambda node: sum(group.node == node for group in groups))
+        preferred_node = min(nodes, key=lambda node: sum(group.node == node for group in groups))
     else:
-        raise ControlError("group-home", path=folder / "ha.cf")
-    new = group_edit.add(old, [home, *map(_word, args.resources)], _line(args.note))
-    new = _cared(args, new, len(groups), range(len(args.resources)), folder)
+        raise ControlError("group-home", path=config_dir / "ha.cf")
+    new = group_edit.add(old, [preferred_node, *map(_validate_spec, args.resources)], _collapse_whitespace(args.note))
+    new = _apply_options(args, new, len(groups), range(len(args.resources)), config_dir)
     return group_edit.apply_default_failback(new, len(groups), args.weight)
 
 
-def _edited(args: argparse.Namespace, old: GroupFiles, nodes: Sequence[str], folder: Path) -> GroupFiles:
-    place, group = _find(args.group, old)
-    words = haresources_edit.list_words(old.haresources)[place][1:]
-    dropped = [_resource(name, group, words) for name in args.drop]
-    if len(set(dropped)) == len(words) and not args.add:
+def _edit_group(args: argparse.Namespace, old: GroupFiles, nodes: Sequence[str], config_dir: Path) -> GroupFiles:
+    index, group = _find_group(args.group, old)
+    specs = haresources_edit.list_words(old.haresources)[index][1:]
+    dropped = [_find_resource_index(name, group, specs) for name in args.drop]
+    if len(set(dropped)) == len(specs) and not args.add:
         raise ControlError("group-last-resource", group=group.name)
     added = [
-        (_behind(word, group) if after is None else _resource(after, group, words), _word(word))
-        for word, after in args.add
+        (
+            _find_insert_index(spec, group) if after is None else _find_resource_index(after, group, specs),
+            _validate_spec(spec),
+        )
+        for spec, after in args.add
     ]
-    wanted = GroupEdit(
+    edit = GroupEdit(
         preferred_node=name_matching.resolve_name("node", args.home, nodes) if args.home else "",
-        comment=None if args.note is None else _line(args.note),
-        replaced={_resource(name, group, words): _word(word) for name, word in args.changed},
+        comment=None if args.note is None else _collapse_whitespace(args.note),
+        replaced={_find_resource_index(name, group, specs): _validate_spec(spec) for name, spec in args.changed},
         removed=dropped,
         added=added,
     )
-    new = group_edit.edit(old, place, wanted)
-    moved = {words[place] for place in dropped}
-    fresh = {word for _, word in added if word not in moved} | {word for _, word in args.changed}
-    now = haresources.parse(new.haresources)[0][place : place + 1]  # none where a new word is wrong
-    places = [n for group in now for n, one in enumerate(group.resources) if haresources.format_resource(one) in fresh]
-    return _cared(args, new, place, places, folder)
+    new = group_edit.edit(old, index, edit)
+    moved = {specs[index] for index in dropped}
+    new_specs = {spec for _, spec in added if spec not in moved} | {spec for _, spec in args.changed}
+    edited = haresources.parse(new.haresources)[0][index : index + 1]  # none where a new word is wrong
+    new_indexes = [
+        n
+        for group in edited
+        for n, resource in enumerate(group.resources)
+        if haresources.format_resource(resource) in new_specs
+    ]
+    return _apply_options(args, new, index, new_indexes, config_dir)
 
 
-def _deleted(args: argparse.Namespace, old: GroupFiles, nodes: Sequence[str], folder: Path) -> GroupFiles:
-    return group_edit.delete(old, _find(args.group, old)[0], keep_comments=args.keep_comments)
+def _delete_group(args: argparse.Namespace, old: GroupFiles, nodes: Sequence[str], config_dir: Path) -> GroupFiles:
+    return group_edit.delete(old, _find_group(args.group, old)[0], keep_comments=args.keep_comments)
 
 
-def _title(given: str | None) -> str | None:
+def _validate_title(title: str | None) -> str | None:
     """Raises ControlError for what is no name of a group."""
-    if given and hbcore_yaml.TITLE_PATTERN.fullmatch(given) is None:
-        raise ControlError("yaml-title", title=given)
-    return given
+    if title and hbcore_yaml.TITLE_PATTERN.fullmatch(title) is None:
+        raise ControlError("yaml-title", title=title)
+    return title
 
 
-def _cared(args: argparse.Namespace, files: GroupFiles, place: int, fresh: Sequence[int], folder: Path) -> GroupFiles:
+def _apply_options(
+    args: argparse.Namespace, files: GroupFiles, index: int, new_indexes: Sequence[int], config_dir: Path
+) -> GroupFiles:
     """With --care and --weight, and the times that the agents of new resources advise, where those are longer."""
     groups, problems = haresources.parse(files.haresources)
-    if any(one.severity is Severity.ERROR for one in problems):
+    if any(problem.severity is Severity.ERROR for problem in problems):
         return files  # the review says what is wrong
-    group = groups[place]
-    cares: dict[int, dict[str, str]] = {n: _advised(group.resources[n], folder) for n in fresh}
-    words = haresources_edit.list_words(files.haresources)[place][1:]
+    group = groups[index]
+    policies: dict[int, dict[str, str]] = {
+        n: _get_advised_timeouts(group.resources[n], config_dir) for n in new_indexes
+    }
+    specs = haresources_edit.list_words(files.haresources)[index][1:]
     for text in args.care:
-        said = _CARE.fullmatch(text)
-        if said is None:
+        match = _POLICY_OPTION.fullmatch(text)
+        if match is None:
             raise ControlError("group-care", given=text)
-        cares.setdefault(_resource(said[1], group, words), {})[said[2]] = said[3]
-    said_of = {n: care for n, care in cares.items() if care}
-    return group_edit.edit(files, place, GroupEdit(weight=args.weight, title=_title(args.name), policies=said_of))
+        policies.setdefault(_find_resource_index(match[1], group, specs), {})[match[2]] = match[3]
+    nonempty = {n: policy for n, policy in policies.items() if policy}
+    return group_edit.edit(
+        files, index, GroupEdit(weight=args.weight, title=_validate_title(args.name), policies=nonempty)
+    )
 
 
-def _advised(resource: Resource, folder: Path) -> dict[str, str]:
-    agent = find_agent(resource, AgentPaths(folder)) if resource.address is None else None
+def _get_advised_timeouts(resource: Resource, config_dir: Path) -> dict[str, str]:
+    agent = find_agent(resource, AgentPaths(config_dir)) if resource.address is None else None
     if not isinstance(agent, ResolvedAgent) or agent.kind not in (AgentClass.OCF, AgentClass.SYSTEMD):
         return {}
-    advice: Mapping[str, int] = (
+    timeouts_s: Mapping[str, int] = (
         metadata.read_advised_timeouts(agent.path)
         if agent.kind is AgentClass.OCF
         else metadata.read_unit_timeouts(agent.path, UNIT_DIRS)
     )
-    return {word: str(advice[action]) for word, action, ours in _TIMES if advice.get(action, 0) * SECOND > ours}
+    return {
+        key: str(timeouts_s[action])
+        for key, action, default_ns in _TIMEOUT_DEFAULTS
+        if timeouts_s.get(action, 0) * SECOND > default_ns
+    }
 
 
-def _find(given: str, files: GroupFiles) -> tuple[int, GroupLine]:
+def _find_group(query: str, files: GroupFiles) -> tuple[int, GroupLine]:
     groups = haresources.parse(files.haresources)[0]
-    titles = {tag.group: tag.title for tag in _tags(files)}
-    known = [group.name for group in groups]
-    place = known.index(
-        name_matching.resolve_group(given, {name: titles.get(name, "") for name in known}, allow_prefix=False)
+    titles = {options.group: options.title for options in _parse_group_options(files)}
+    names = [group.name for group in groups]
+    index = names.index(
+        name_matching.resolve_group(query, {name: titles.get(name, "") for name in names}, allow_prefix=False)
     )
-    return place, groups[place]
+    return index, groups[index]
 
 
-def _readable_note(note: str) -> str:
+def _replace_invalid_utf8(note: str) -> str:
     """Where the file is not in UTF-8."""
     return note.encode("utf-8", "surrogateescape").decode("utf-8", "replace")
 
 
-def _tags(files: GroupFiles) -> tuple[GroupOptions, ...]:
+def _parse_group_options(files: GroupFiles) -> tuple[GroupOptions, ...]:
     return hbcore_yaml.parse(files.yaml)[0].groups if files.yaml else ()
 
 
-def _resource(given: str, group: GroupLine, words: Sequence[str]) -> int:
+def _find_resource_index(query: str, group: GroupLine, specs: Sequence[str]) -> int:
     """Its place in the group, by its name in `hbctl status` or as it is written. `words`: those of the file."""
-    if given in words:
-        return words.index(given)
-    known = [resource.name for resource in group.resources]
-    return known.index(name_matching.resolve_name("resource", given, known))
+    if query in specs:
+        return specs.index(query)
+    names = [resource.name for resource in group.resources]
+    return names.index(name_matching.resolve_name("resource", query, names))
 
 
-def _word(given: str) -> str:
+def _validate_spec(spec: str) -> str:
     """Raises ControlError where haresources would read something else there: it has no quotes."""
-    if haresources_edit.list_words(f"node {given}\n") != [["node", given]]:
-        raise ControlError("group-word", given=given)
-    return given
+    if haresources_edit.list_words(f"node {spec}\n") != [["node", spec]]:
+        raise ControlError("group-word", given=spec)
+    return spec
 
 
-def _behind(word: str, group: GroupLine) -> int:
+def _find_insert_index(spec: str, group: GroupLine) -> int:
     """An address goes behind the last one, anything else to the end."""
-    if address.looks_like_ipv4(word) or address.looks_like_ipv6(word):
-        places = [place for place, resource in enumerate(group.resources) if resource.address is not None]
-        return max(places, default=-1)  # before all that needs one
+    if address.looks_like_ipv4(spec) or address.looks_like_ipv6(spec):
+        indexes = [index for index, resource in enumerate(group.resources) if resource.address is not None]
+        return max(indexes, default=-1)  # before all that needs one
     return len(group.resources) - 1
 
 
-def _line(note: str | None) -> str:
+def _collapse_whitespace(note: str | None) -> str:
     return " ".join((note or "").split())

@@ -21,7 +21,7 @@ from msgspec import Struct
 from hbcore.admin.check import preflight
 from hbcore.admin.doctor.collect import resolve_hostname
 from hbcore.api.errors import ControlError
-from hbcore.cli.operate.status import put_json, put_lines
+from hbcore.cli.operate.status import print_json, print_lines
 from hbcore.config.edit import group_edit
 from hbcore.config.load import HBCORE_YAML, REQUIRED_FILES
 from hbcore.config.parsers.ha_cf_links import MCAST_EXAMPLE
@@ -34,40 +34,40 @@ from hbcore.model.config import Address, Problem, Severity
 from hbcore.model.timing import STANDARD
 
 KEY_BYTES = 32  # 256 bits, as many as sha256 has
-WIDTH = 100
-MODES = {"ha.cf": 0o644, "authkeys": 0o600, "haresources": 0o644, HBCORE_YAML: 0o644}
+COMMENT_WIDTH = 100
+FILE_MODES = {"ha.cf": 0o644, "authkeys": 0o600, "haresources": 0o644, HBCORE_YAML: 0o644}
 
 
-class Wish(Struct, frozen=True):
+class InitOptions(Struct, frozen=True):
     """What goes into the files. `wires`: device and the addresses on it, own first (none: multicast). `witness`: those
     of the peers that only vote.
     """
 
     node: str
     peers: tuple[str, ...]
-    witness: tuple[str, ...]
-    wires: tuple[tuple[str, tuple[str, ...]], ...]
+    witnesses: tuple[str, ...]
+    links: tuple[tuple[str, tuple[str, ...]], ...]
     ping: str | None
     address: str | None
     services: tuple[str, ...]
 
 
-def init(args: argparse.Namespace) -> int:
+def run_init(args: argparse.Namespace) -> int:
     """Exit 1 where something stands against it; then nothing was written."""
     directory = Path(args.dir).absolute()
-    there = [name for name in (*REQUIRED_FILES, HBCORE_YAML) if os.path.lexists(directory / name)]
-    if there:
-        raise ControlError("init-exists", files=", ".join(there), dir=directory)
-    wish = wished(args)
-    texts = compose(wish, secrets.token_hex(KEY_BYTES))
-    problems = _keep(directory, texts, wish.node)
+    existing = [name for name in (*REQUIRED_FILES, HBCORE_YAML) if os.path.lexists(directory / name)]
+    if existing:
+        raise ControlError("init-exists", files=", ".join(existing), dir=directory)
+    options = resolve_options(args)
+    texts = render_files(options, secrets.token_hex(KEY_BYTES))
+    problems = _write_and_validate(directory, texts, options.node)
     paths = [directory / name for name in texts]
-    hosts = " ".join(f"root@{peer}" for peer in wish.peers)
-    units = [word.removeprefix("systemd:") for word in wish.services if word.startswith("systemd:")]
+    hosts = " ".join(f"root@{peer}" for peer in options.peers)
+    units = [spec.removeprefix("systemd:") for spec in options.services if spec.startswith("systemd:")]
     steps = [
         format_message("init-next-read"),
         format_message(
-            "init-next-copy" if len(wish.peers) == 1 else "init-next-copy-all",
+            "init-next-copy" if len(options.peers) == 1 else "init-next-copy-all",
             paths=shlex.join(map(str, paths)),
             hosts=hosts,
             dir=shlex.quote(str(directory)),
@@ -78,20 +78,27 @@ def init(args: argparse.Namespace) -> int:
         format_message("init-next-explain", dir=directory),
     ]
     if args.json:
-        found = {
-            "node": wish.node, "peer": wish.peers[0], "peers": list(wish.peers), "witness": list(wish.witness),
-            "devices": [device for device, _ in wish.wires], "ping": wish.ping, "address": wish.address,
-            "services": list(wish.services),
+        summary = {
+            "node": options.node, "peer": options.peers[0], "peers": list(options.peers), "witness": list(options.witnesses),
+            "devices": [device for device, _ in options.links], "ping": options.ping, "address": options.address,
+            "services": list(options.services),
         }  # fmt: skip
-        put_json(
-            {"files": [str(p) for p in paths], **found, "problems": preflight.problems_to_json(problems), "next": steps}
+        print_json(
+            {
+                "files": [str(p) for p in paths],
+                **summary,
+                "problems": preflight.problems_to_json(problems),
+                "next": steps,
+            }
         )
     else:
-        unknown = [format_message("init-peer-unknown", peer=peer) for peer in wish.peers if not resolve_hostname(peer)]
-        put_lines(
+        unresolved = [
+            format_message("init-peer-unknown", peer=peer) for peer in options.peers if not resolve_hostname(peer)
+        ]
+        print_lines(
             [format_message("init-wrote", path=path) for path in paths]
             + preflight.format_problems(problems)
-            + unknown
+            + unresolved
             + steps
         )
     return 0
@@ -100,31 +107,33 @@ def init(args: argparse.Namespace) -> int:
 # -- what is asked and found out ---------------------------------------------------------------------------------------
 
 
-def wished(args: argparse.Namespace, proc: Path = procfs_net.PROC) -> Wish:
+def resolve_options(args: argparse.Namespace, proc: Path = procfs_net.PROC) -> InitOptions:
     """From the options, and from this machine what they leave out. Raises ControlError naming the option."""
     if not args.peer:
         raise ControlError("init-no-peer")
-    node = _read("--node", args.node or os.uname().nodename, values.parse_node_name)
-    witness = tuple(_read("--witness", name, values.parse_node_name) for name in args.witness or ())
-    peers = tuple(dict.fromkeys((*(_read("--peer", name, values.parse_node_name) for name in args.peer), *witness)))
+    node = _parse_option("--node", args.node or os.uname().nodename, values.parse_node_name)
+    witnesses = tuple(_parse_option("--witness", name, values.parse_node_name) for name in args.witness or ())
+    peers = tuple(
+        dict.fromkeys((*(_parse_option("--peer", name, values.parse_node_name) for name in args.peer), *witnesses))
+    )
     if node in peers:
         raise ControlError("init-peer-self", peer=node)
-    vip = _vip(args.address, procfs_net.list_connected_subnets(proc)) if args.address else None
+    vip = _resolve_vip(args.address, procfs_net.list_connected_subnets(proc)) if args.address else None
     route = procfs_net.find_default_route(proc)
-    ping = _read("--ping", args.ping, values.parse_host_ipv4) if args.ping else route[0] if route else None
-    wires = tuple(_wires(args, vip, route, proc))
+    ping = _parse_option("--ping", args.ping, values.parse_host_ipv4) if args.ping else route[0] if route else None
+    links = tuple(_select_links(args, vip, route, proc))
     spec = "/".join(str(part) for part in (vip.ip, vip.prefix, vip.device, vip.broadcast) if part) if vip else None
     for service in args.service or ():
         if set(service) & set(" \t\r\n#\\"):
             raise ControlError("init-option", option="--service", what=format_message("kind-bad", word=service))
-    return Wish(node, peers, witness, wires, ping, spec, tuple(args.service or ()))
+    return InitOptions(node, peers, witnesses, links, ping, spec, tuple(args.service or ()))
 
 
-def _read(option: str, word: str, read: Callable[[str], str | ParseFailure]) -> str:
-    if (found := paste_artifacts.find_artifact(word)) is not None:
-        what = format_message(found.code, column=found.column, write=found.corrected_line, **found.args)
-        raise ControlError("init-option", option=option, what=what)
-    value = read(word)
+def _parse_option(option: str, text: str, parse: Callable[[str], str | ParseFailure]) -> str:
+    if (artifact := paste_artifacts.find_artifact(text)) is not None:
+        message = format_message(artifact.code, column=artifact.column, write=artifact.corrected_line, **artifact.args)
+        raise ControlError("init-option", option=option, what=message)
+    value = parse(text)
     if isinstance(value, ParseFailure):
         raise ControlError(
             "init-option", option=option, what=format_message(value.code, option=option, **dict(value.args))
@@ -132,22 +141,22 @@ def _read(option: str, word: str, read: Callable[[str], str | ParseFailure]) -> 
     return value
 
 
-def _vip(spec: str, subnets: procfs_net.Subnets) -> Address:
+def _resolve_vip(spec: str, subnets: procfs_net.Subnets) -> Address:
     """The address with its mask and device, which the subnet tells where they are left out."""
-    read = address.parse(spec)
-    if isinstance(read, ParseFailure):
+    parsed = address.parse(spec)
+    if isinstance(parsed, ParseFailure):
         raise ControlError(
-            "init-option", option="--address", what=format_message(read.code, option="--address", **dict(read.args))
+            "init-option", option="--address", what=format_message(parsed.code, option="--address", **dict(parsed.args))
         )
-    if read.prefix is not None and read.device is not None:
-        return read
+    if parsed.prefix is not None and parsed.device is not None:
+        return parsed
     for net, device in subnets:
-        if ip_address(read.ip) in net:
-            return Address(read.ip, read.prefix or net.prefixlen, read.device or device, read.broadcast)
-    raise ControlError("init-far", ip=read.ip)
+        if ip_address(parsed.ip) in net:
+            return Address(parsed.ip, parsed.prefix or net.prefixlen, parsed.device or device, parsed.broadcast)
+    raise ControlError("init-far", ip=parsed.ip)
 
 
-def _wires(
+def _select_links(
     args: argparse.Namespace, vip: Address | None, route: tuple[str, str] | None, proc: Path
 ) -> Iterator[tuple[str, tuple[str, ...]]]:
     devices = [d for d in procfs_net.list_interfaces(proc) if d != "lo"]
@@ -155,107 +164,114 @@ def _wires(
         if device not in devices:
             raise ControlError("init-device", device=device, devices=", ".join(devices) or "-")
     for ip in args.peer_address or ():
-        yield _ucast(_read("--peer-address", ip, values.parse_host_ipv4), vip, proc)
+        yield _resolve_ucast_link(_parse_option("--peer-address", ip, values.parse_host_ipv4), vip, proc)
     if args.peer_address:
         return
-    near = next((d for d in (vip and vip.device, route and route[1]) if d in devices), None)
-    named = args.device or ([near] if near else devices if len(devices) == 1 else [])
-    if not named:
+    default_device = next((d for d in (vip and vip.device, route and route[1]) if d in devices), None)
+    selected = args.device or ([default_device] if default_device else devices if len(devices) == 1 else [])
+    if not selected:
         raise ControlError("init-no-device", devices=", ".join(devices) or "-")
-    for device in dict.fromkeys(named):
+    for device in dict.fromkeys(selected):
         yield device, ()
 
 
-def _ucast(ip: str, vip: Address | None, proc: Path) -> tuple[str, tuple[str, ...]]:
+def _resolve_ucast_link(ip: str, vip: Address | None, proc: Path) -> tuple[str, tuple[str, ...]]:
     """Device, own address and the peer's."""
     for net, device in procfs_net.list_connected_subnets(proc):
-        own = sorted(
+        local_ips = sorted(
             a for a in procfs_net.list_local_addresses(proc) if ip_address(a) in net and (vip is None or a != vip.ip)
         )
-        if ip_address(ip) in net and own:
-            return device, (own[0], ip)
+        if ip_address(ip) in net and local_ips:
+            return device, (local_ips[0], ip)
     raise ControlError("init-peer-far", ip=ip)
 
 
 # -- the texts ---------------------------------------------------------------------------------------------------------
 
 
-def compose(wish: Wish, key: str) -> dict[str, str]:
+def render_files(options: InitOptions, key: str) -> dict[str, str]:
     """The files by name. `key`: hexadecimal."""
-    nodes = (wish.node, *wish.peers)
-    times = {
+    nodes = (options.node, *options.peers)
+    timers = {
         "keepalive": values.format_time(STANDARD.keepalive_ns),
         "deadtime": values.format_time(STANDARD.deadtime_ns),
     }
     links = dict.fromkeys(
         line
-        for device, ends in wish.wires
-        for line in ([f"ucast {device} {ip}" for ip in ends] or [" ".join(("mcast", device, *MCAST_EXAMPLE[1:]))])
+        for device, ips in options.links
+        for line in ([f"ucast {device} {ip}" for ip in ips] or [" ".join(("mcast", device, *MCAST_EXAMPLE[1:]))])
     )
     ha_cf = [
-        *_comment("file-ha-head", nodes=", ".join(nodes), node=wish.node), "",
-        *_comment("file-ha-log"), "logfile /var/log/ha-log", "",
-        *_comment("file-ha-times", **times), "",
-        *_comment("file-ha-ucast" if wish.wires[0][1] else "file-ha-mcast"), *links, "",
-        *_comment("file-ha-ping" if wish.ping else "file-ha-no-ping"),
-        *([f"ping {wish.ping}"] if wish.ping else []), "",
-        *_comment("file-ha-failback"), "auto_failback on", "",
-        *_comment("file-ha-node"), *(f"node {name}" for name in nodes),
+        *_format_comment("file-ha-head", nodes=", ".join(nodes), node=options.node), "",
+        *_format_comment("file-ha-log"), "logfile /var/log/ha-log", "",
+        *_format_comment("file-ha-times", **timers), "",
+        *_format_comment("file-ha-ucast" if options.links[0][1] else "file-ha-mcast"), *links, "",
+        *_format_comment("file-ha-ping" if options.ping else "file-ha-no-ping"),
+        *([f"ping {options.ping}"] if options.ping else []), "",
+        *_format_comment("file-ha-failback"), "auto_failback on", "",
+        *_format_comment("file-ha-node"), *(f"node {name}" for name in nodes),
     ]  # fmt: skip
-    group = [wish.node, *([wish.address] if wish.address else []), *wish.services]
-    resources = [*_comment("file-res-head"), *_comment("file-res-script")]
+    group = [options.node, *([options.address] if options.address else []), *options.services]
+    resources = [*_format_comment("file-res-head"), *_format_comment("file-res-script")]
     if len(group) == 1:
-        resources += [*_comment("file-res-none"), f"#   {wish.node} 192.168.1.100/24/{wish.wires[0][0]} httpd"]
+        resources += [
+            *_format_comment("file-res-none"),
+            f"#   {options.node} 192.168.1.100/24/{options.links[0][0]} httpd",
+        ]
     else:
         resources += ["", " ".join(group)]
-    keys = [*_comment("file-keys"), "auth 1", f"1 sha256 {key}"]
+    keys = [*_format_comment("file-keys"), "auth 1", f"1 sha256 {key}"]
     files = dict(zip(REQUIRED_FILES, (ha_cf, keys, resources), strict=True))
-    if wish.witness:
-        files[HBCORE_YAML] = ["schema: 1", *_comment("file-yaml-witness"), f"witness: [{', '.join(wish.witness)}]"]
+    if options.witnesses:
+        files[HBCORE_YAML] = [
+            "schema: 1",
+            *_format_comment("file-yaml-witness"),
+            f"witness: [{', '.join(options.witnesses)}]",
+        ]
     texts = {name: "\n".join(lines) + "\n" for name, lines in files.items()}
     if len(group) > 1:
-        written = group_edit.GroupFiles(texts["haresources"], texts.get(HBCORE_YAML, ""))
-        if yaml := group_edit.apply_default_failback(written, 0).yaml:
+        group_files = group_edit.GroupFiles(texts["haresources"], texts.get(HBCORE_YAML, ""))
+        if yaml := group_edit.apply_default_failback(group_files, 0).yaml:
             texts[HBCORE_YAML] = yaml
     return texts
 
 
-def _comment(code: str, **args: object) -> list[str]:
-    return [f"# {line}" for line in wrap_text(format_message(code, **args), WIDTH - 2)]
+def _format_comment(code: str, **args: object) -> list[str]:
+    return [f"# {line}" for line in wrap_text(format_message(code, **args), COMMENT_WIDTH - 2)]
 
 
 # -- writing -----------------------------------------------------------------------------------------------------------
 
 
-def _keep(directory: Path, texts: dict[str, str], node: str) -> Sequence[Problem]:
+def _write_and_validate(directory: Path, texts: dict[str, str], node: str) -> Sequence[Problem]:
     """Writes all, and leaves them only where no error is found in them, which is then raised."""
-    made = [d for d in (directory, *directory.parents) if not os.path.lexists(d)]
+    new_dirs = [d for d in (directory, *directory.parents) if not os.path.lexists(d)]
     written: list[Path] = []
-    kept = False
+    valid = False
     try:
         directory.mkdir(parents=True, exist_ok=True)
         for name, text in texts.items():
-            _create(directory / name, text, MODES[name])
+            _create_file(directory / name, text, FILE_MODES[name])
             written.append(directory / name)
-        here = node == os.uname().nodename.lower()
-        problems = preflight.run_preflight(directory, node, check_host=here).problems
-        kept = not preflight.has_errors(problems)
+        is_local = node == os.uname().nodename.lower()
+        problems = preflight.run_preflight(directory, node, check_host=is_local).problems
+        valid = not preflight.has_errors(problems)
     except OSError as error:
         raise ControlError("init-cannot-write", path=error.filename or directory, error=error.strerror) from None
     finally:
-        if not kept:
+        if not valid:
             for path in written:
                 path.unlink(missing_ok=True)
-            for path in made:
+            for path in new_dirs:
                 with contextlib.suppress(OSError):
                     path.rmdir()
-    if not kept:
-        first = next(p for p in problems if p.severity is Severity.ERROR)
-        raise ControlError("init-refused", what=format_message(first.code, **dict(first.args)))
+    if not valid:
+        first_error = next(p for p in problems if p.severity is Severity.ERROR)
+        raise ControlError("init-refused", what=format_message(first_error.code, **dict(first_error.args)))
     return problems
 
 
-def _create(path: Path, text: str, mode: int) -> None:
+def _create_file(path: Path, text: str, mode: int) -> None:
     """A new file with this mode from its first moment. Raises OSError where there is any of that name."""
     fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC, mode)
     with os.fdopen(fd, "w", encoding="utf-8") as stream:

@@ -17,33 +17,35 @@ from hbcore.config.edit import ldirectord_edit
 from hbcore.host.storage.config_versions import LDIRECTORD_CF, FileContents, VersionStore
 
 
-def change(args: argparse.Namespace) -> int:
+def run_lvs_edit(args: argparse.Namespace) -> int:
     """Exit code. Raises ControlError for servers that are not there, and for a file that cannot be edited."""
-    folder = Path(args.config).absolute()
-    versions = VersionStore(folder)
+    config_dir = Path(args.config).absolute()
+    versions = VersionStore(config_dir)
     versions.complete_pending()
-    return confirm.change(args, versions, *changed(args, folder, versions))
+    return confirm.review_and_apply(args, versions, *prepare_change(args, config_dir, versions))
 
 
-def line(words: Sequence[str]) -> str:
+def format_command(argv: Sequence[str]) -> str:
     """The command line with these words behind `hbctl`, for people and histories."""
-    return shlex.join(["hbctl", *words])
+    return shlex.join(["hbctl", *argv])
 
 
-def parsed(words: Sequence[str]) -> argparse.Namespace:
+def parse_command(argv: Sequence[str]) -> argparse.Namespace:
     """`words`: those behind `hbctl`. Raises ControlError where they mean no change."""
-    args = remote_argv.parsed(words)
+    args = remote_argv.parse_args(argv)
     if args.command != "lvs" or args.act not in parser.LVS_EDITS:
-        raise ControlError("draft-words", why=" ".join(words[:2]))
+        raise ControlError("draft-words", why=" ".join(argv[:2]))
     return args
 
 
-def changed(args: argparse.Namespace, folder: Path, versions: VersionStore) -> tuple[FileContents, FileContents]:
+def prepare_change(
+    args: argparse.Namespace, config_dir: Path, versions: VersionStore
+) -> tuple[FileContents, FileContents]:
     """The files before and after. Raises ControlError."""
     before = versions.read_files()
     data = before[LDIRECTORD_CF]
     if data is None:
-        raise ControlError("lvs-no-file", path=folder / LDIRECTORD_CF)
+        raise ControlError("lvs-no-file", path=config_dir / LDIRECTORD_CF)
     old = data.decode("utf-8", "surrogateescape")
     try:
         match args.act:
@@ -55,6 +57,6 @@ def changed(args: argparse.Namespace, folder: Path, versions: VersionStore) -> t
                 new = ldirectord_edit.remove_server(old, args.server, args.service)
             case _:
                 new = ldirectord_edit.add_server(old, args.server, args.service, args.forward, args.weight)
-    except ldirectord_edit.LvsEditError as why:
-        raise ControlError(why.code, path=folder / LDIRECTORD_CF, **why.message_args) from None
+    except ldirectord_edit.LvsEditError as error:
+        raise ControlError(error.code, path=config_dir / LDIRECTORD_CF, **error.message_args) from None
     return before, {**before, LDIRECTORD_CF: new.encode("utf-8", "surrogateescape")}

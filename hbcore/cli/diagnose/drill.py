@@ -25,7 +25,7 @@ from msgspec import Struct, field
 from hbcore.admin.explain import drill_transcript
 from hbcore.admin.explain.drill_scenario import DrillSetup, load_drill_setup
 from hbcore.api.errors import ControlError
-from hbcore.cli.operate.status import put_json, put_lines
+from hbcore.cli.operate.status import print_json, print_lines
 from hbcore.lab.machines.syscalls import die_with_parent
 from hbcore.messages import format_message
 from hbcore.messages.text_width import display_width
@@ -37,12 +37,12 @@ from hbcore.sim.scenario import draw_plan
 from hbcore.sim.shrink import MAX_SHRINK_RUNS, shrink_plan
 
 NICE = 19
-BROKEN_SHOWN = 3
-TALE_LINES = 40
-_INTERRUPTED = 130  # as shells say of SIGINT
+MAX_FAILURES_SHOWN = 3
+MAX_TRANSCRIPT_LINES = 40
+_EXIT_INTERRUPTED = 130  # as shells say of SIGINT
 
 
-class Sum(Struct):
+class DrillTotals(Struct):
     """The results of all runs. `outages_ms`: unplanned, by group; `open`: how many of these only the healing ended.
     `holes`: code -> lengths (ms) of two owners. `bound_ns`: the longest that a run was given to come to rest.
     `simulated_ns`: in all; `heal_ns`: when in a run all is mended.
@@ -53,69 +53,69 @@ class Sum(Struct):
     heal_ns: int = 0
     counts: Counter[str] = field(default_factory=Counter)
     outages_ms: dict[str, list[float]] = field(default_factory=dict)
-    open: Counter[str] = field(default_factory=Counter)
-    holes: dict[str, list[float]] = field(default_factory=dict)
-    broken: list[TwoNodeRunResult | MajorityRunResult] = field(default_factory=list)
-    bound_ns: int = 0
+    open_outages: Counter[str] = field(default_factory=Counter)
+    overlaps_ms: dict[str, list[float]] = field(default_factory=dict)
+    failed_runs: list[TwoNodeRunResult | MajorityRunResult] = field(default_factory=list)
+    settle_limit_ns: int = 0
 
     def add(self, result: TwoNodeRunResult | MajorityRunResult) -> None:
         self.runs += 1
         self.simulated_ns += result.duration_ns
         self.heal_ns = result.repair_ns
         self.counts += result.counts
-        self.bound_ns = max(self.bound_ns, result.settle_ns)
+        self.settle_limit_ns = max(self.settle_limit_ns, result.settle_ns)
         for outage in result.outages:
             if outage.unplanned:
                 self.outages_ms.setdefault(outage.group, []).append(outage.duration_ns / MS)
-                self.open[outage.group] += outage.unresolved
+                self.open_outages[outage.group] += outage.unresolved
         for overlap in result.overlaps:
             if overlap.gap:
                 until_ns = overlap.until_ns or START_TIME_NS + result.duration_ns
-                self.holes.setdefault(overlap.gap, []).append((until_ns - overlap.from_ns) / MS)
+                self.overlaps_ms.setdefault(overlap.gap, []).append((until_ns - overlap.from_ns) / MS)
         if result.violations:
-            self.broken.append(result)
-            self.broken.sort(key=lambda one: one.seed)
+            self.failed_runs.append(result)
+            self.failed_runs.sort(key=lambda failed: failed.seed)
 
 
-def drill(args: argparse.Namespace) -> int:
+def run_drill(args: argparse.Namespace) -> int:
     """Exit 0 where nothing broke, 1 where a promise was broken or the configuration is no good.
 
     Ctrl-C ends the runs (130, where nothing broke so far), or the search for shorter ones, and what was found is told.
     """
-    played = load_drill_setup(Path(args.config))
+    setup = load_drill_setup(Path(args.config))
     os.nice(NICE)  # this may be a node that serves; workers inherit it
-    begun = time.monotonic()
-    passed = 0.0
-    total = Sum()
-    shown: list[TwoNodeRunResult | MajorityRunResult] = []
-    ended = 0
+    started = time.monotonic()
+    elapsed_s = 0.0
+    totals = DrillTotals()
+    examples: list[TwoNodeRunResult | MajorityRunResult] = []
+    exit_code = 0
     try:
-        _show(_progress(total, args.seeds, passed))
-        for result in _results(played, args.seeds):
-            total.add(result)
-            passed = time.monotonic() - begun
-            _show(_progress(total, args.seeds, passed))
-        for result in total.broken[:BROKEN_SHOWN]:
-            shown.append(_shorter(result))
+        _print_status_line(_format_progress(totals, args.seeds, elapsed_s))
+        for result in _run_seeds(setup, args.seeds):
+            totals.add(result)
+            elapsed_s = time.monotonic() - started
+            _print_status_line(_format_progress(totals, args.seeds, elapsed_s))
+        for result in totals.failed_runs[:MAX_FAILURES_SHOWN]:
+            examples.append(_shrink_run(result))
     except KeyboardInterrupt:
-        ended = _INTERRUPTED
-    _show("")
-    shown += total.broken[len(shown) : BROKEN_SHOWN]
-    speed = _speed(total, passed)
+        exit_code = _EXIT_INTERRUPTED
+    _print_status_line("")
+    examples += totals.failed_runs[len(examples) : MAX_FAILURES_SHOWN]
+    speed = _compute_speed(totals, elapsed_s)
     if args.json:
-        put_json({"asked": args.seeds, **_as_json(played, total, shown, speed)})
-    elif total.runs:
-        put_lines(list(_text(played, total, shown, speed)))
-    return 1 if total.broken else ended
+        print_json({"asked": args.seeds, **_to_json(setup, totals, examples, speed)})
+    elif totals.runs:
+        print_lines(list(_format_report(setup, totals, examples, speed)))
+    return 1 if totals.failed_runs else exit_code
 
 
-def _results(played: DrillSetup, seeds: int) -> Iterator[TwoNodeRunResult | MajorityRunResult]:
+def _run_seeds(setup: DrillSetup, seeds: int) -> Iterator[TwoNodeRunResult | MajorityRunResult]:
     """Of all seeds, as they come. Raises ControlError where a process that plays them is gone."""
-    fork = multiprocessing.get_context("fork")
-    with ProcessPoolExecutor(len(os.sched_getaffinity(0)), fork, _worker) as pool:
+    context = multiprocessing.get_context("fork")
+    with ProcessPoolExecutor(len(os.sched_getaffinity(0)), context, _init_worker) as pool:
         try:
-            for done in as_completed([pool.submit(_one, seed, played) for seed in range(seeds)]):
-                yield done.result()
+            for future in as_completed([pool.submit(_run_seed, seed, setup) for seed in range(seeds)]):
+                yield future.result()
         except BrokenProcessPool:
             raise ControlError("drill-worker") from None
         finally:  # of what is not awaited any more; the pool then ends by itself, and is waited for
@@ -123,43 +123,49 @@ def _results(played: DrillSetup, seeds: int) -> Iterator[TwoNodeRunResult | Majo
                 child.terminate()
 
 
-def _worker() -> None:
+def _init_worker() -> None:
     """Ctrl-C is the parent's to hear; without it nobody wants the runs."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     die_with_parent()
 
 
-def _one(seed: int, played: DrillSetup) -> TwoNodeRunResult | MajorityRunResult:
-    if played.config.uses_majority:
-        return run_cluster(played.config, seed)
-    return run_plan(draw_plan(seed, played.config, played.guard_capable), measure_outages=True)
+def _run_seed(seed: int, setup: DrillSetup) -> TwoNodeRunResult | MajorityRunResult:
+    if setup.config.uses_majority:
+        return run_cluster(setup.config, seed)
+    return run_plan(draw_plan(seed, setup.config, setup.guard_capable), measure_outages=True)
 
 
-def _shorter(result: TwoNodeRunResult | MajorityRunResult) -> TwoNodeRunResult | MajorityRunResult:
+def _shrink_run(result: TwoNodeRunResult | MajorityRunResult) -> TwoNodeRunResult | MajorityRunResult:
     """The run with as few faults as still break the promise; the run itself where no shorter one is found."""
     if isinstance(result, MajorityRunResult):
         return result
     seed = result.seed
-    short = shrink_plan(
+    shrunk = shrink_plan(
         result.plan,
-        on_progress=lambda tried: _show(format_message("drill-shrinks", seed=seed, tried=tried, most=MAX_SHRINK_RUNS)),
+        on_progress=lambda tried: _print_status_line(
+            format_message("drill-shrinks", seed=seed, tried=tried, most=MAX_SHRINK_RUNS)
+        ),
     )
-    return result if short == result.plan else run_plan(short)
+    return result if shrunk == result.plan else run_plan(shrunk)
 
 
-def _progress(total: Sum, seeds: int, passed: float) -> str:
-    left = f"{passed / total.runs * (seeds - total.runs):.0f}" if total.runs else "?"
+def _format_progress(totals: DrillTotals, seeds: int, elapsed_s: float) -> str:
+    remaining = f"{elapsed_s / totals.runs * (seeds - totals.runs):.0f}" if totals.runs else "?"
     return format_message(
-        "drill-progress", done=total.runs, total=seeds, speed=f"{_speed(total, passed):.0f}", left=left
+        "drill-progress",
+        done=totals.runs,
+        total=seeds,
+        speed=f"{_compute_speed(totals, elapsed_s):.0f}",
+        left=remaining,
     )
 
 
-def _speed(total: Sum, passed: float) -> float:
+def _compute_speed(totals: DrillTotals, elapsed_s: float) -> float:
     """Simulated seconds a second."""
-    return total.simulated_ns / SECOND / max(0.001, passed)
+    return totals.simulated_ns / SECOND / max(0.001, elapsed_s)
 
 
-def _show(text: str) -> None:
+def _print_status_line(text: str) -> None:
     """One line on a terminal that takes the place of the last one; "" takes it away."""
     if sys.stderr.isatty():
         print(f"\r{text}\x1b[K", end="", file=sys.stderr, flush=True)
@@ -168,130 +174,135 @@ def _show(text: str) -> None:
 # -- telling -----------------------------------------------------------------------------------------------------------
 
 
-def _text(
-    played: DrillSetup, total: Sum, shown: Sequence[TwoNodeRunResult | MajorityRunResult], speed: float
+def _format_report(
+    setup: DrillSetup, totals: DrillTotals, examples: Sequence[TwoNodeRunResult | MajorityRunResult], speed: float
 ) -> Iterator[str]:
-    config = played.config
+    config = setup.config
     timing = config.timing
     groups = ", ".join(f"{g.name} ({g.weight.value})" for g in config.groups)
     yield format_message(
         "drill-cluster", cluster=config.cluster, nodes=", ".join(config.nodes), groups=groups,
-        keepalive=_span(timing.keepalive_ns / MS), deadtime=_span(timing.deadtime_ns / MS),
+        keepalive=_format_ms(timing.keepalive_ns / MS), deadtime=_format_ms(timing.deadtime_ns / MS),
     )  # fmt: skip
-    for code, args in played.assumptions:
+    for code, args in setup.assumptions:
         yield format_message(code, **dict(args))
-    faults = {name.removeprefix("fault "): n for name, n in total.counts.items() if name.startswith("fault ")}
+    faults = {name.removeprefix("fault "): n for name, n in totals.counts.items() if name.startswith("fault ")}
     yield format_message(
-        "drill-tried", runs=total.runs, simulated=_long(total.simulated_ns // SECOND), speed=f"{speed:.0f}",
+        "drill-tried", runs=totals.runs, simulated=_format_long_duration(totals.simulated_ns // SECOND), speed=f"{speed:.0f}",
         faults=sum(faults.values()),
     )  # fmt: skip
     for name, n in sorted(faults.items(), key=lambda item: (-item[1], item[0])):
         yield f"  {n:6} x  {format_message(f'kind-{name}')}"
     yield ""
-    if not total.counts["takeovers"]:
+    if not totals.counts["takeovers"]:
         yield format_message("drill-none-taken")
-    if not total.broken:
-        yield format_message("drill-held", bound=_span(total.bound_ns / MS))
+    if not totals.failed_runs:
+        yield format_message("drill-held", bound=_format_ms(totals.settle_limit_ns / MS))
     else:
-        yield format_message("drill-broke", count=len(total.broken), runs=total.runs)
-    yield from _recoveries(played, total)
-    for hole, lengths in sorted(total.holes.items()):
+        yield format_message("drill-broke", count=len(totals.failed_runs), runs=totals.runs)
+    yield from _format_recoveries(setup, totals)
+    for gap, durations_ms in sorted(totals.overlaps_ms.items()):
         yield format_message(
             "drill-hole",
-            hole=hole,
-            count=len(lengths),
-            longest=_span(max(lengths)),
-            text=format_message(f"drill-{hole}"),
+            hole=gap,
+            count=len(durations_ms),
+            longest=_format_ms(max(durations_ms)),
+            text=format_message(f"drill-{gap}"),
         )
-    if not total.holes:
+    if not totals.overlaps_ms:
         yield format_message("drill-no-holes")
-    for one in shown:
-        yield from _broken(one)
+    for result in examples:
+        yield from _format_failed_run(result)
 
 
-def _recoveries(played: DrillSetup, total: Sum) -> Iterator[str]:
-    for group in played.config.groups:
-        lengths = sorted(total.outages_ms.get(group.name, ()))
-        if not lengths:
+def _format_recoveries(setup: DrillSetup, totals: DrillTotals) -> Iterator[str]:
+    for group in setup.config.groups:
+        durations_ms = sorted(totals.outages_ms.get(group.name, ()))
+        if not durations_ms:
             yield format_message("drill-no-recovery", group=group.name)
             continue
         yield format_message(
-            "drill-recovery", group=group.name, count=len(lengths), median=_span(_rank(lengths, 0.5)),
-            p99=_span(_rank(lengths, 0.99)), longest=_span(lengths[-1]),
+            "drill-recovery", group=group.name, count=len(durations_ms), median=_format_ms(_percentile(durations_ms, 0.5)),
+            p99=_format_ms(_percentile(durations_ms, 0.99)), longest=_format_ms(durations_ms[-1]),
         )  # fmt: skip
-        if total.open[group.name]:
+        if totals.open_outages[group.name]:
             yield format_message(
-                "drill-open", group=group.name, count=total.open[group.name], after=_span(total.heal_ns / MS)
+                "drill-open",
+                group=group.name,
+                count=totals.open_outages[group.name],
+                after=_format_ms(totals.heal_ns / MS),
             )
-        yield from _bars(lengths)
+        yield from _format_histogram(durations_ms)
 
 
-EDGES_MS = (250, 500, 750, 1000, 2000, 5000, 15_000, 60_000)
+BUCKET_EDGES_MS = (250, 500, 750, 1000, 2000, 5000, 15_000, 60_000)
 
 
-def _bars(lengths: Sequence[float]) -> Iterator[str]:
+def _format_histogram(durations_ms: Sequence[float]) -> Iterator[str]:
     """A distribution as a line of bars."""
     low = 0
-    for high in (*EDGES_MS, math.inf):
-        n = sum(1 for ms in lengths if low <= ms < high)
+    for high in (*BUCKET_EDGES_MS, math.inf):
+        n = sum(1 for ms in durations_ms if low <= ms < high)
         if n:
             code = "drill-from-to" if high != math.inf else "drill-over"
-            label = format_message(code, low=_span(low), high=_span(high) if high != math.inf else "")
-            yield f"  {' ' * (20 - display_width(label))}{label}  {n:5} x  {'█' * max(1, round(40 * n / len(lengths)))}"
+            label = format_message(code, low=_format_ms(low), high=_format_ms(high) if high != math.inf else "")
+            yield f"  {' ' * (20 - display_width(label))}{label}  {n:5} x  {'█' * max(1, round(40 * n / len(durations_ms)))}"
         low = int(high) if high != math.inf else low
 
 
-def _broken(one: TwoNodeRunResult | MajorityRunResult) -> Iterator[str]:
+def _format_failed_run(result: TwoNodeRunResult | MajorityRunResult) -> Iterator[str]:
     """The faults of a run, and the last events before a promise was broken."""
     yield ""
     yield format_message(
-        "drill-seed", seed=one.seed, count=sum(n for name, n in one.counts.items() if name.startswith("fault "))
+        "drill-seed", seed=result.seed, count=sum(n for name, n in result.counts.items() if name.startswith("fault "))
     )
-    happened = [h for h in one.log if h.at_ns <= one.violations[0].at_ns and h.code != "rules-changed"]
-    late = happened[-TALE_LINES:]
+    events = [
+        event for event in result.log if event.at_ns <= result.violations[0].at_ns and event.code != "rules-changed"
+    ]
+    recent = events[-MAX_TRANSCRIPT_LINES:]
     yield from drill_transcript.format_entries(
-        [h for h in happened[:-TALE_LINES] if h.code.startswith("fault-")] + late
+        [event for event in events[:-MAX_TRANSCRIPT_LINES] if event.code.startswith("fault-")] + recent
     )
 
 
-def _rank(values: Sequence[float], share: float) -> float:
-    return values[max(0, math.ceil(share * len(values)) - 1)]
+def _percentile(values: Sequence[float], fraction: float) -> float:
+    return values[max(0, math.ceil(fraction * len(values)) - 1)]
 
 
-def _span(ms: float) -> str:
+def _format_ms(ms: float) -> str:
     return f"{ms:.0f} ms" if ms < 1000 else f"{ms / 1000:.1f} s".replace(".0 s", " s")
 
 
-def _long(seconds: int) -> str:
+def _format_long_duration(seconds: int) -> str:
     return f"{seconds / 60:.0f} min" if seconds < 3600 else f"{seconds / 3600:.1f} h"
 
 
-def _as_json(
-    played: DrillSetup, total: Sum, shown: Sequence[TwoNodeRunResult | MajorityRunResult], speed: float
+def _to_json(
+    setup: DrillSetup, totals: DrillTotals, examples: Sequence[TwoNodeRunResult | MajorityRunResult], speed: float
 ) -> dict[str, Any]:
     return {
-        "cluster": played.config.cluster,
-        "assumed": [{"code": code, "text": format_message(code, **dict(args))} for code, args in played.assumptions],
-        "runs": total.runs,
-        "simulated_s": total.simulated_ns // SECOND,
+        "cluster": setup.config.cluster,
+        "assumed": [{"code": code, "text": format_message(code, **dict(args))} for code, args in setup.assumptions],
+        "runs": totals.runs,
+        "simulated_s": totals.simulated_ns // SECOND,
         "speed": round(speed),
-        "counts": dict(sorted(total.counts.items())),
-        "bound_ms": total.bound_ns / MS,
+        "counts": dict(sorted(totals.counts.items())),
+        "bound_ms": totals.settle_limit_ns / MS,
         "recoveries_ms": {
             name: {
-                "count": len(ms), "median": _rank(ms, 0.5), "p99": _rank(ms, 0.99), "max": ms[-1],
-                "open": total.open[name],
+                "count": len(ms), "median": _percentile(ms, 0.5), "p99": _percentile(ms, 0.99), "max": ms[-1],
+                "open": totals.open_outages[name],
             }
-            for name, ms in ((name, sorted(found)) for name, found in sorted(total.outages_ms.items()))
+            for name, ms in ((name, sorted(outages)) for name, outages in sorted(totals.outages_ms.items()))
         },
-        "holes": {hole: {"count": len(ms), "longest_ms": max(ms)} for hole, ms in sorted(total.holes.items())},
+        "holes": {gap: {"count": len(ms), "longest_ms": max(ms)} for gap, ms in sorted(totals.overlaps_ms.items())},
         "broken": [
-            {"seed": result.seed, "invariant": b.invariant, "group": b.group, "text": b.text}
-            for result in total.broken
-            for b in result.violations[:1]
+            {"seed": result.seed, "invariant": violation.invariant, "group": violation.group, "text": violation.text}
+            for result in totals.failed_runs
+            for violation in result.violations[:1]
         ],
         "shortest": [
-            {"seed": one.seed, "faults": list(drill_transcript.format_faults(one.plan)) if isinstance(one, TwoNodeRunResult) else []}
-            for one in shown
+            {"seed": example.seed, "faults": list(drill_transcript.format_faults(example.plan)) if isinstance(example, TwoNodeRunResult) else []}
+            for example in examples
         ],
     }  # fmt: skip

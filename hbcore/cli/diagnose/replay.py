@@ -17,7 +17,7 @@ from msgspec import Struct, field
 from hbcore import __version__
 from hbcore.api.errors import ControlError
 from hbcore.api.sanitize import sanitize_text
-from hbcore.cli.operate.status import moment, put_json, put_lines
+from hbcore.cli.operate.status import parse_time_option, print_json, print_lines
 from hbcore.engine import checkpoint
 from hbcore.engine.engine import Engine
 from hbcore.history import recording_retention
@@ -34,11 +34,11 @@ from hbcore.messages.time_format import format_datetime
 from hbcore.model.config import SECOND
 from hbcore.model.effects import Effect, FenceNode, LogEvent, RunOperation, Shutdown
 
-HOUR_S = 3600.0
-SHOWN = 2000  # letters of what nobody has a sentence for
+DEFAULT_SINCE_S = 3600.0
+MAX_TEXT_CHARS = 2000  # letters of what nobody has a sentence for
 
 
-class Decision(Struct, frozen=True):
+class ReplayDecision(Struct, frozen=True):
     """`at`: unix seconds."""
 
     at: float
@@ -46,7 +46,7 @@ class Decision(Struct, frozen=True):
     text: str
 
 
-class Difference(Struct, frozen=True):
+class ReplayDifference(Struct, frozen=True):
     """One step that is decided otherwise now: what only was decided then, and what only is now."""
 
     at: float
@@ -54,74 +54,78 @@ class Difference(Struct, frozen=True):
     now: list[str]
 
 
-class Played(Struct):
+class ReplayResult(Struct):
     """One recording. `broke`: why it could not be played to its end, "" where it could."""
 
     path: str
     node: str
     release: str
     steps: int = 0
-    decisions: list[Decision] = field(default_factory=list)
+    decisions: list[ReplayDecision] = field(default_factory=list)
     differing: int = 0
-    first: Difference | None = None
+    first: ReplayDifference | None = None
     broke: str = ""
 
     @property
-    def same(self) -> bool:
+    def is_identical(self) -> bool:
         return not self.differing and not self.broke
 
 
-def replay(args: argparse.Namespace) -> int:
+def run_replay(args: argparse.Namespace) -> int:
     """Exit 0 where all was decided the same, 1 where not."""
-    since = moment(args.since, time.time()) if args.since else time.time() - HOUR_S
-    files = [Path(args.file)] if args.file else _own(since)
-    same = True
+    since = parse_time_option(args.since, time.time()) if args.since else time.time() - DEFAULT_SINCE_S
+    files = [Path(args.file)] if args.file else _require_local_recordings(since)
+    identical = True
     for path in files:
-        played = play(path, since if not args.file or args.since else 0.0)
-        same = same and played.same
+        result = replay_recording(path, since if not args.file or args.since else 0.0)
+        identical = identical and result.is_identical
         if args.json:
-            put_json({"same": played.same, **{name: getattr(played, name) for name in played.__struct_fields__}})
+            print_json(
+                {"same": result.is_identical, **{name: getattr(result, name) for name in result.__struct_fields__}}
+            )
         else:
-            put_lines([sanitize_text(line, SHOWN) for line in _lines(played)])
-    return 0 if same else 1
+            print_lines([sanitize_text(line, MAX_TEXT_CHARS) for line in _format_result(result)])
+    return 0 if identical else 1
 
 
-def _own(since: float) -> list[Path]:
+def _require_local_recordings(since: float) -> list[Path]:
     """Raises ControlError where there is none."""
-    folder = Path(os.environ.get("HBCORE_STATE", "/var/lib/hbcore")) / RECORDINGS_DIR
-    found = playable(folder, since)
-    if not found:
-        raise ControlError("replay-none", path=folder)
-    return found
+    directory = Path(os.environ.get("HBCORE_STATE", "/var/lib/hbcore")) / RECORDINGS_DIR
+    paths = list_recordings(directory, since)
+    if not paths:
+        raise ControlError("replay-none", path=directory)
+    return paths
 
 
-def playable(folder: Path, since: float) -> list[Path]:
+def list_recordings(directory: Path, since: float) -> list[Path]:
     """Those of this node's recordings that ended since then, and have something in them. Raises OSError."""
     return [
-        one.path
-        for one in recording_retention.list_recordings(folder)
-        if one.ended_at >= since and has_header(one.path)
+        recording.path
+        for recording in recording_retention.list_recordings(directory)
+        if recording.ended_at >= since and has_header(recording.path)
     ]
 
 
-def play(path: Path, since: float = 0.0) -> Played:
+def replay_recording(path: Path, since: float = 0.0) -> ReplayResult:
     """All of it; decisions are told from `since` on. Raises ControlError where it cannot even begin, OSError."""
     try:
-        beginning, steps = read_recording(path)
+        header, steps = read_recording(path)
     except InvalidRecordingError as error:
         raise ControlError("replay-no-recording", path=path, release=__version__, why=error) from None
-    played = Played(str(path), beginning.node, beginning.release)
+    result = ReplayResult(str(path), header.node, header.release)
     try:
-        engine = Engine.resume(checkpoint.decode(bytes(beginning.checkpoint)))
+        engine = Engine.resume(checkpoint.decode(bytes(header.checkpoint)))
         for step in steps:
-            _play(engine, beginning, step, played, since)
+            _replay_step(engine, header, step, result, since)
     except Exception as error:  # a stranger's may make any part of the engine fail
-        played.broke = f"{type(error).__name__}: {error}"[:SHOWN]
-    return played
+        result.broke = f"{type(error).__name__}: {error}"[:MAX_TEXT_CHARS]
+    return result
 
 
-def _play(engine: Engine, beginning: RecordingHeader, step: RecordedStep, played: Played, since: float) -> None:
-    at = (step.at_ns + beginning.wall_ns) / SECOND
+def _replay_step(
+    engine: Engine, header: RecordingHeader, step: RecordedStep, result: ReplayResult, since: float
+) -> None:
+    at = (step.at_ns + header.wall_ns) / SECOND
     effects: Sequence[Effect] = ()
     failure = ""
     try:
@@ -130,32 +134,39 @@ def _play(engine: Engine, beginning: RecordingHeader, step: RecordedStep, played
         failure = type(error).__name__
         if not step.failure:
             raise
-    played.steps += 1
+    result.steps += 1
     if at >= since:
-        played.decisions += [Decision(at, code, text) for code, text in _decisions(beginning.node, effects)]
+        result.decisions += [ReplayDecision(at, code, text) for code, text in _iter_decisions(header.node, effects)]
         if failure:
-            played.decisions.append(Decision(at, "replay-failure", format_message("replay-failure", error=failure)))
+            result.decisions.append(
+                ReplayDecision(at, "replay-failure", format_message("replay-failure", error=failure))
+            )
     if list(effects) == list(step.effects) and failure == step.failure:
         return
-    played.differing += 1
-    if played.first is None:
-        then, now = [one for one in step.effects if one not in effects], [e for e in effects if e not in step.effects]
-        failures = [[format_message("replay-failure", error=one)] if one else [] for one in (step.failure, failure)]
-        node = beginning.node
-        played.first = Difference(at, failures[0] + _all(node, then), failures[1] + _all(node, now))
+    result.differing += 1
+    if result.first is None:
+        only_recorded, only_replayed = (
+            [item for item in step.effects if item not in effects],
+            [e for e in effects if e not in step.effects],
+        )
+        failures = [[format_message("replay-failure", error=item)] if item else [] for item in (step.failure, failure)]
+        node = header.node
+        result.first = ReplayDifference(
+            at, failures[0] + _format_effects(node, only_recorded), failures[1] + _format_effects(node, only_replayed)
+        )
 
 
 # -- telling -----------------------------------------------------------------------------------------------------------
 
 
-def _decisions(node: str, effects: Sequence[Effect]) -> Iterator[tuple[str, str]]:
+def _iter_decisions(node: str, effects: Sequence[Effect]) -> Iterator[tuple[str, str]]:
     """What a person calls a decision, as code and sentence: not what is only said, asked or written down. Of one
     moment the events come first: they say why.
     """
-    for effect in sorted(effects, key=lambda one: not isinstance(one, LogEvent)):
+    for effect in sorted(effects, key=lambda item: not isinstance(item, LogEvent)):
         match effect:
             case LogEvent(code, args):
-                yield code, _sentence(node, code, dict(args))
+                yield code, _format_event(node, code, dict(args))
             case RunOperation(group=group, resource=resource, operation="start" | "stop" as operation):
                 yield f"replay-{operation}", format_message(f"replay-{operation}", group=group, resource=resource.name)
             case FenceNode(name, status_only=False):
@@ -166,35 +177,39 @@ def _decisions(node: str, effects: Sequence[Effect]) -> Iterator[tuple[str, str]
                 pass
 
 
-def _sentence(node: str, code: str, args: dict[str, str]) -> str:
+def _format_event(node: str, code: str, args: dict[str, str]) -> str:
     if "why" in args:
         args["why"] = format_message(f"cause-{args['why']}")
     return format_message(code, **{"node": node, **args})
 
 
-def _all(node: str, effects: Sequence[Effect]) -> list[str]:
+def _format_effects(node: str, effects: Sequence[Effect]) -> list[str]:
     """Each in a sentence; where there is none for it, as the engine has it."""
-    return [next((text for _, text in _decisions(node, [one])), repr(one)[:SHOWN]) for one in effects]
+    return [
+        next((text for _, text in _iter_decisions(node, [effect])), repr(effect)[:MAX_TEXT_CHARS]) for effect in effects
+    ]
 
 
-def _lines(played: Played) -> Iterator[str]:
-    yield format_message("replay-file", path=played.path, node=played.node, release=played.release)
-    if played.release != __version__:
-        yield format_message("replay-other-release", then=played.release, now=__version__)
-    for one in played.decisions:
-        yield f"  {_clock(one.at)}  {one.text}"
-    if played.first is not None:
-        yield format_message("replay-differs", steps=played.steps, count=played.differing, at=_clock(played.first.at))
-        for code, texts in (("replay-then", played.first.then), ("replay-now", played.first.now)):
+def _format_result(result: ReplayResult) -> Iterator[str]:
+    yield format_message("replay-file", path=result.path, node=result.node, release=result.release)
+    if result.release != __version__:
+        yield format_message("replay-other-release", then=result.release, now=__version__)
+    for decision in result.decisions:
+        yield f"  {_format_time(decision.at)}  {decision.text}"
+    if result.first is not None:
+        yield format_message(
+            "replay-differs", steps=result.steps, count=result.differing, at=_format_time(result.first.at)
+        )
+        for code, texts in (("replay-then", result.first.then), ("replay-now", result.first.now)):
             for text in texts or [format_message("replay-nothing")]:
                 yield format_message(code, what=text)
-    if played.broke:
-        yield format_message("replay-broke", why=played.broke)
-    elif played.same:
-        code = "replay-same" if played.decisions else "replay-quiet"
-        yield format_message(code, steps=played.steps, decisions=len(played.decisions))
+    if result.broke:
+        yield format_message("replay-broke", why=result.broke)
+    elif result.is_identical:
+        code = "replay-same" if result.decisions else "replay-quiet"
+        yield format_message(code, steps=result.steps, decisions=len(result.decisions))
 
 
-def _clock(at: float) -> str:
+def _format_time(at: float) -> str:
     """To the millisecond: decisions follow each other fast."""
     return f"{format_datetime(at)}.{int(at * 1000) % 1000:03}"

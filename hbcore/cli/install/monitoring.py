@@ -10,23 +10,23 @@ from importlib import resources
 
 from hbcore import python_argv
 from hbcore.cli.install import files
-from hbcore.cli.install.files import MARK, SHARE, Piece
-from hbcore.cli.operate.status import put_lines
+from hbcore.cli.install.files import MARKER, SHARE_DIR, InstallFile
+from hbcore.cli.operate.status import print_lines
 from hbcore.messages import format_message
 
 UNITS = ("hbtui-metrics.service", "hbtui-metrics.timer", "hbtui-exporter.service")
-READY = ("prometheus-rules.yml", "grafana-dashboard.json", "zabbix-template.yaml")
+TEMPLATES = ("prometheus-rules.yml", "grafana-dashboard.json", "zabbix-template.yaml")
 
 
-def monitoring(args: argparse.Namespace) -> int:
-    pieces = [Piece(f"/etc/systemd/system/{name}", _file(name)) for name in UNITS]
-    pieces += [Piece(f"{SHARE}/{name}", _file(name)) for name in READY]
-    done = files.carry_out(args, pieces)
+def run_install_monitoring(args: argparse.Namespace) -> int:
+    entries = [InstallFile(f"/etc/systemd/system/{name}", _render_file(name)) for name in UNITS]
+    entries += [InstallFile(f"{SHARE_DIR}/{name}", _render_file(name)) for name in TEMPLATES]
+    exit_code = files.install_or_remove(args, entries)
     if not args.remove and not args.json:
-        put_lines(format_message("monitoring-next").splitlines())
-    return done
+        print_lines(format_message("monitoring-next").splitlines())
+    return exit_code
 
 
-def _file(name: str) -> str:
+def _render_file(name: str) -> str:
     text = resources.files("hbcore.cli").joinpath("files", name).read_text("utf-8")
-    return text.replace("@MARK@", f"{MARK}-monitoring").replace("@HBCTL@", " ".join(python_argv("hbcore.cli.hbctl")))
+    return text.replace("@MARK@", f"{MARKER}-monitoring").replace("@HBCTL@", " ".join(python_argv("hbcore.cli.hbctl")))

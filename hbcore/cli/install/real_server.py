@@ -15,81 +15,81 @@ from pathlib import Path
 
 from hbcore.api.errors import ControlError
 from hbcore.cli import confirm
-from hbcore.cli.operate.status import put_json, put_lines
-from hbcore.host.net import real_server as real
+from hbcore.cli.operate.status import print_json, print_lines
+from hbcore.host.net import real_server as host_setup
 from hbcore.host.net.interface_table import InterfaceTable
 from hbcore.host.net.real_server import RealServerPlan
 from hbcore.host.netlink.dump import NetlinkDumper
 from hbcore.messages import format_message
 
 
-def real_server(args: argparse.Namespace) -> int:
+def run_real_server(args: argparse.Namespace) -> int:
     """Exit code. Raises ControlError."""
-    ip, host, old = args.address, asyncio.run(_host()), real.load_setup()
+    ip, host, old = args.address, asyncio.run(_read_interfaces()), host_setup.load_setup()
     if args.undo:
-        new = real.without_address(old, ip)
-        todo = real.plan_changes(old, new, host) if ip in old.addresses else RealServerPlan()
-        remarks = []
+        new = host_setup.without_address(old, ip)
+        plan = host_setup.plan_changes(old, new, host) if ip in old.addresses else RealServerPlan()
+        warnings = []
     else:
-        new = real.with_address(old, ip, host)
-        todo = real.plan_changes(old, new, host)
-        remarks = list(_remarks(host, ip, first=not old.addresses))
+        new = host_setup.with_address(old, ip, host)
+        plan = host_setup.plan_changes(old, new, host)
+        warnings = list(_check_host(host, ip, first=not old.addresses))
     if not args.json:
-        nothing = "lvs-not-here" if args.undo else "lvs-here"
-        put_lines([*(_lines(todo) if todo else [format_message(nothing, ip=ip)]), *remarks])
-    wanted = bool(todo) and not args.dry_run
-    if wanted and os.geteuid() != 0:
+        no_change_code = "lvs-not-here" if args.undo else "lvs-here"
+        print_lines([*(_format_plan(plan) if plan else [format_message(no_change_code, ip=ip)]), *warnings])
+    has_changes = bool(plan) and not args.dry_run
+    if has_changes and os.geteuid() != 0:
         raise ControlError("not-permitted", format_message("lvs-root-only"))
-    agreed = wanted and confirm.consents(args, format_message("act-ask"))
-    if agreed:
-        said = real.apply_plan(todo)
-        if left := real.plan_changes(old, new, asyncio.run(_host())):
-            raise ControlError("lvs-unfinished", ip=ip, why=said or "; ".join(_lines(left)))
+    confirmed = has_changes and confirm.prompt_yes_no(args, format_message("act-ask"))
+    if confirmed:
+        error_text = host_setup.apply_plan(plan)
+        if remaining := host_setup.plan_changes(old, new, asyncio.run(_read_interfaces())):
+            raise ControlError("lvs-unfinished", ip=ip, why=error_text or "; ".join(_format_plan(remaining)))
     if args.json:
-        put_json({**_plain(todo), "done": agreed})
-    elif agreed:
-        put_lines([format_message("lvs-undone" if args.undo else "lvs-done", ip=ip)])
-    elif wanted:
+        print_json({**_plan_to_json(plan), "done": confirmed})
+    elif confirmed:
+        print_lines([format_message("lvs-undone" if args.undo else "lvs-done", ip=ip)])
+    elif has_changes:
         sys.stderr.write(format_message("act-nothing-done") + "\n")
-    return 1 if wanted and not agreed else 0
+    return 1 if has_changes and not confirmed else 0
 
 
-def _remarks(host: InterfaceTable, ip: str, *, first: bool) -> Iterator[str]:
+def _check_host(host: InterfaceTable, ip: str, *, first: bool) -> Iterator[str]:
     """Raises ControlError where the address is not a load balancer's."""
-    if (there := real.find_non_loopback(host, ip)) is not None:
-        device = host.get_device_name(there.ifindex)
-        if real.is_base_address(host, there):
+    if (existing := host_setup.find_non_loopback(host, ip)) is not None:
+        device = host.get_device_name(existing.ifindex)
+        if host_setup.is_base_address(host, existing):
             raise ControlError("lvs-own-address", ip=ip, device=device)
-        yield format_message("lvs-elsewhere", ip=ip, device=device, address=f"{ip}/{there.prefix}")
-    if first and not Path(real.SYSTEMD_RUNTIME_DIR).is_dir():
-        yield format_message("lvs-no-systemd", path=real.SCRIPT_PATH)
+        yield format_message("lvs-elsewhere", ip=ip, device=device, address=f"{ip}/{existing.prefix}")
+    if first and not Path(host_setup.SYSTEMD_RUNTIME_DIR).is_dir():
+        yield format_message("lvs-no-systemd", path=host_setup.SCRIPT_PATH)
 
 
-async def _host() -> InterfaceTable:
-    dumps = NetlinkDumper()
+async def _read_interfaces() -> InterfaceTable:
+    dumper = NetlinkDumper()
     try:
-        return InterfaceTable(await dumps.list_interfaces(), await dumps.list_addresses(), ())
+        return InterfaceTable(await dumper.list_interfaces(), await dumper.list_addresses(), ())
     finally:
-        dumps.close()
+        dumper.close()
 
 
-def _lines(todo: RealServerPlan) -> Iterator[str]:
+def _format_plan(plan: RealServerPlan) -> Iterator[str]:
     """Every value and file, in the order in which they change."""
-    yield from (format_message("lvs-off", address=real.format_cidr(ip)) for ip in todo.remove_ips)
-    yield from (format_message("lvs-set", key=key, value=value) for key, value in todo.restore_sysctls.items())
-    for path, text in todo.files.items():
+    yield from (format_message("lvs-off", address=host_setup.format_cidr(ip)) for ip in plan.remove_ips)
+    yield from (format_message("lvs-set", key=key, value=value) for key, value in plan.restore_sysctls.items())
+    for path, text in plan.files.items():
         yield format_message("lvs-write" if text else "lvs-delete", path=path)
         yield from (f"    {line}" for line in text.splitlines())
-    yield from (format_message("lvs-set", key=key, value=value) for key, value in todo.set_sysctls.items())
-    yield from (format_message("lvs-on", address=real.format_cidr(ip)) for ip in todo.add_ips)
+    yield from (format_message("lvs-set", key=key, value=value) for key, value in plan.set_sysctls.items())
+    yield from (format_message("lvs-on", address=host_setup.format_cidr(ip)) for ip in plan.add_ips)
 
 
-def _plain(todo: RealServerPlan) -> dict[str, object]:
+def _plan_to_json(plan: RealServerPlan) -> dict[str, object]:
     return {
-        "removed": [real.format_cidr(ip) for ip in todo.remove_ips],
-        "added": [real.format_cidr(ip) for ip in todo.add_ips],
+        "removed": [host_setup.format_cidr(ip) for ip in plan.remove_ips],
+        "added": [host_setup.format_cidr(ip) for ip in plan.add_ips],
         "settings": {
-            f"net.ipv4.conf.all.{key}": value for key, value in {**todo.restore_sysctls, **todo.set_sysctls}.items()
+            f"net.ipv4.conf.all.{key}": value for key, value in {**plan.restore_sysctls, **plan.set_sysctls}.items()
         },
-        "files": {path: text or None for path, text in todo.files.items()},
+        "files": {path: text or None for path, text in plan.files.items()},
     }

@@ -16,97 +16,100 @@ from pathlib import Path
 from hbcore import python_argv
 from hbcore.cli import manpages
 from hbcore.cli.install import files
-from hbcore.cli.install.files import MARK, UNIT, Piece
-from hbcore.cli.operate.status import put_json, put_lines
-from hbcore.cli.parser import default_config
+from hbcore.cli.install.files import MARKER, UNIT_PATH, InstallFile
+from hbcore.cli.operate.status import print_json, print_lines
+from hbcore.cli.parser import get_default_config_dir
 from hbcore.messages import format_message
 
-PACEMAKER = "/etc/systemd/system/hbtui-pacemaker.service"
-MANUAL = "/usr/local/share/man"
-_UNITS = "/usr/lib/systemd/system"
+PACEMAKER_UNIT_PATH = "/etc/systemd/system/hbtui-pacemaker.service"
+MAN_DIR = "/usr/local/share/man"
+_PACKAGED_UNIT_DIR = "/usr/lib/systemd/system"
 _COMPLETIONS = {
     "hbctl.bash": "share/bash-completion/completions/hbctl",
     "hbctl.zsh": "share/zsh/site-functions/_hbctl",
     "hbctl.fish": "share/fish/vendor_completions.d/hbctl.fish",
 }
-ROTATION = "/etc/logrotate.d/hbcored"
+LOGROTATE_PATH = "/etc/logrotate.d/hbcored"
 
 
-def service(args: argparse.Namespace) -> int:
-    if files.packaged() and not (args.remove or args.print):  # what an earlier installation made can still go
-        return _there(args)
+def run_install_service(args: argparse.Namespace) -> int:
+    if files.is_packaged() and not (args.remove or args.print):  # what an earlier installation made can still go
+        return _report_packaged(args)
     if args.pacemaker:
-        pieces = [Piece(PACEMAKER, _file("hbtui-pacemaker.service"))]
+        entries = [InstallFile(PACEMAKER_UNIT_PATH, _render_file("hbtui-pacemaker.service"))]
     else:
-        pieces = [Piece(UNIT, _file("hbcored.service")), Piece(ROTATION, _file("hbcored.logrotate"))]
+        entries = [
+            InstallFile(UNIT_PATH, _render_file("hbcored.service")),
+            InstallFile(LOGROTATE_PATH, _render_file("hbcored.logrotate")),
+        ]
     if args.print:
         if args.json:
-            put_json({piece.path: piece.text for piece in pieces})
+            print_json({entry.path: entry.text for entry in entries})
         else:
-            put_lines([line for piece in pieces for line in (f"# {piece.path}", *piece.text.splitlines(), "")])
+            print_lines([line for entry in entries for line in (f"# {entry.path}", *entry.text.splitlines(), "")])
         return 0
-    chinese = manpages.pages("zh_CN")  # man looks there where the locale is zh_CN
-    pieces += [Piece(f"{MANUAL}/zh_CN/man{name[-1]}/{name}", text) for name, text in chinese.items()]
-    pieces += [Piece(f"{MANUAL}/man{name[-1]}/{name}", text) for name, text in manpages.pages().items()]
-    pieces += [Piece(f"/usr/local/{place}", _file(name)) for name, place in _COMPLETIONS.items()]
-    done = files.carry_out(args, pieces)
+    chinese = manpages.render_pages("zh_CN")  # man looks there where the locale is zh_CN
+    entries += [InstallFile(f"{MAN_DIR}/zh_CN/man{name[-1]}/{name}", text) for name, text in chinese.items()]
+    entries += [InstallFile(f"{MAN_DIR}/man{name[-1]}/{name}", text) for name, text in manpages.render_pages().items()]
+    entries += [InstallFile(f"/usr/local/{path}", _render_file(name)) for name, path in _COMPLETIONS.items()]
+    exit_code = files.install_or_remove(args, entries)
     if not args.remove and not args.json:
-        put_lines(_next(args))
-    return done
+        print_lines(_format_next_steps(args))
+    return exit_code
 
 
-def _next(args: argparse.Namespace) -> list[str]:
+def _format_next_steps(args: argparse.Namespace) -> list[str]:
     if args.pacemaker:
         return [format_message("service-pacemaker-next")]
-    there = Path(default_config(), "ha.cf").exists()
-    return [*([] if there else [format_message("service-files-first")]), format_message("service-next")]
+    has_config = Path(get_default_config_dir(), "ha.cf").exists()
+    return [*([] if has_config else [format_message("service-files-first")]), format_message("service-next")]
 
 
-def _there(args: argparse.Namespace) -> int:
+def _report_packaged(args: argparse.Namespace) -> int:
     if args.json:
-        put_json({"installed": []})
+        print_json({"installed": []})
     else:
-        put_lines([format_message("service-packaged"), *_next(args)])
+        print_lines([format_message("service-packaged"), *_format_next_steps(args)])
     return 0
 
 
-def packaged(programs: str) -> dict[str, str]:
+def render_package_files(bin_dir: str) -> dict[str, str]:
     """All of it by its place in a package, whose programs are in the folder `programs`."""
-    python = f"{programs}/python"
-    known = {
+    python = f"{bin_dir}/python"
+    substitutions = {
         "@MARK@": "from the package hbtui",
         "@HBCORED@": "/usr/sbin/hbcored",
         "@HBCTL@": "/usr/bin/hbctl",
         "@PACEMAKER@": " ".join([python, *python_argv("hbcore.pacemaker", "--listen")[1:]]),
     }
-    places = {
-        "hbcored.service": files.PACKAGED_UNIT,
-        "hbtui-pacemaker.service": f"{_UNITS}/hbtui-pacemaker.service",
+    paths = {
+        "hbcored.service": files.PACKAGED_UNIT_PATH,
+        "hbtui-pacemaker.service": f"{_PACKAGED_UNIT_DIR}/hbtui-pacemaker.service",
         "hbcored.logrotate": "/etc/logrotate.d/hbtui",  # beside one that install-service made before
-        **{name: f"/usr/{place}" for name, place in _COMPLETIONS.items()},
+        **{name: f"/usr/{path}" for name, path in _COMPLETIONS.items()},
     }
-    pages = {f"/usr/share/man/man{name[-1]}/{name}": text for name, text in manpages.pages().items()}
-    return {place: _filled(name, known) for name, place in places.items()} | pages
+    pages = {f"/usr/share/man/man{name[-1]}/{name}": text for name, text in manpages.render_pages().items()}
+    return {path: _fill_template(name, substitutions) for name, path in paths.items()} | pages
 
 
-def _file(name: str) -> str:
-    known = {
-        "@MARK@": f"{MARK}-service",
-        "@HBCORED@": _program("hbcored", python_argv("hbcore.cli.hbcored")),
-        "@HBCTL@": _program("hbctl", python_argv("hbcore.cli.hbctl")),
+def _render_file(name: str) -> str:
+    substitutions = {
+        "@MARK@": f"{MARKER}-service",
+        "@HBCORED@": _find_program("hbcored", python_argv("hbcore.cli.hbcored")),
+        "@HBCTL@": _find_program("hbctl", python_argv("hbcore.cli.hbctl")),
         "@PACEMAKER@": " ".join(python_argv("hbcore.pacemaker", "--listen")),
     }
-    return _filled(name, known)
+    return _fill_template(name, substitutions)
 
 
-def _filled(name: str, known: Mapping[str, str]) -> str:
+def _fill_template(name: str, substitutions: Mapping[str, str]) -> str:
     text = resources.files("hbcore.cli").joinpath("files", name).read_text("utf-8")
-    for word, value in known.items():
-        text = text.replace(word, value)
+    for placeholder, value in substitutions.items():
+        text = text.replace(placeholder, value)
     return text
 
 
-def _program(name: str, fallback: list[str]) -> str:
+def _find_program(name: str, fallback: list[str]) -> str:
     """Return the path of the program installed next to this interpreter, or else the `fallback` command line."""
-    beside = Path(sys.executable).with_name(name)
-    return str(beside) if beside.exists() else " ".join(fallback)
+    path = Path(sys.executable).with_name(name)
+    return str(path) if path.exists() else " ".join(fallback)

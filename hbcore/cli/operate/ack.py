@@ -10,22 +10,24 @@ import argparse
 from hbcore.api.client.public import ConnectionTarget, add_split_brain_alarms, connect, find_acknowledgment
 from hbcore.api.client.transport import HostKeyPrompt
 from hbcore.api.schema import Action
-from hbcore.cli.operate.status import put_json, put_lines
+from hbcore.cli.operate.status import print_json, print_lines
 from hbcore.messages import format_message
 
 
-async def ack(args: argparse.Namespace, target: ConnectionTarget, ask: HostKeyPrompt | None) -> int:
+async def run_ack(args: argparse.Namespace, target: ConnectionTarget, host_key_prompt: HostKeyPrompt | None) -> int:
     """Exit code 0 also where there is nothing to say it of. Raises ControlError, also for a refusal."""
-    async with connect(target, tool=args.tool, host_key_prompt=ask) as client:
+    async with connect(target, tool=args.tool, host_key_prompt=host_key_prompt) as client:
         status = await add_split_brain_alarms(client, await client.get_status(), str(target), args.tool)
-        new = [alarm for alarm in status.all_alarms if find_acknowledgment(alarm, [status]) is None]
-        meant = [alarm for alarm in new if args.about in ("", alarm.code, alarm.about)]
-        for alarm in meant:
+        unacknowledged = [alarm for alarm in status.all_alarms if find_acknowledgment(alarm, [status]) is None]
+        selected = [alarm for alarm in unacknowledged if args.about in ("", alarm.code, alarm.about)]
+        for alarm in selected:
             await client.execute_action(
                 Action(verb="acknowledge", alarm=f"{alarm.code} {alarm.about}", reason=args.reason, tool=args.tool)
             )
     if args.json:
-        put_json(meant)
+        print_json(selected)
     else:
-        put_lines([format_message("alarm-seen", alarm=alarm.text) for alarm in meant] or [format_message("ack-none")])
+        print_lines(
+            [format_message("alarm-seen", alarm=alarm.text) for alarm in selected] or [format_message("ack-none")]
+        )
     return 0

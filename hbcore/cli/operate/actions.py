@@ -18,11 +18,11 @@ from hbcore.api.client.public import ApiClient, ConnectionTarget, ControlError, 
 from hbcore.api.client.transport import HostKeyPrompt
 from hbcore.api.schema import Action, ActionPlan, ActionResponse, ClusterStatus, SettleResult
 from hbcore.cli import render
-from hbcore.cli.operate.status import put_json, put_lines
+from hbcore.cli.operate.status import print_json, print_lines
 from hbcore.messages import format_message
 
 
-def build(args: argparse.Namespace, status: ClusterStatus) -> Action:
+def build_action(args: argparse.Namespace, status: ClusterStatus) -> Action:
     """The request that the line means, with full names. Raises ControlError for names that mean nothing here."""
     nodes = [node.name for node in status.nodes]
     node = getattr(args, "node", None)
@@ -53,71 +53,76 @@ def build(args: argparse.Namespace, status: ClusterStatus) -> Action:
     )
 
 
-async def whatif(args: argparse.Namespace, target: ConnectionTarget, ask: HostKeyPrompt | None) -> int:
+async def run_whatif(args: argparse.Namespace, target: ConnectionTarget, host_key_prompt: HostKeyPrompt | None) -> int:
     """What would follow if machines died, or could not be reached."""
-    async with connect(target, tool=args.tool, host_key_prompt=ask) as client:
-        known = [one.name for one in (await client.get_status()).nodes]
-        node, *also = dict.fromkeys(
-            name_matching.resolve_name("node", one, known, allow_prefix=True) for one in args.nodes
+    async with connect(target, tool=args.tool, host_key_prompt=host_key_prompt) as client:
+        node_names = [item.name for item in (await client.get_status()).nodes]
+        node, *more_nodes = dict.fromkeys(
+            name_matching.resolve_name("node", item, node_names, allow_prefix=True) for item in args.nodes
         )
-        plan = await client.plan_action(Action(verb="if-off", node=node, also=also, tool=args.tool))
+        plan = await client.plan_action(Action(verb="if-off", node=node, also=more_nodes, tool=args.tool))
     if args.json:
-        put_json(plan)
+        print_json(plan)
     else:
-        put_lines(render.plan_lines(plan, render.Paint(sys.stdout)))
+        print_lines(render.format_plan(plan, render.Colorizer(sys.stdout)))
     return 0 if plan.refused is None else 1
 
 
-async def act(args: argparse.Namespace, target: ConnectionTarget, ask: HostKeyPrompt | None) -> int:
-    async with connect(target, tool=args.tool, host_key_prompt=ask) as client:
-        action = build(args, await client.get_status())
+async def run_action(args: argparse.Namespace, target: ConnectionTarget, host_key_prompt: HostKeyPrompt | None) -> int:
+    async with connect(target, tool=args.tool, host_key_prompt=host_key_prompt) as client:
+        action = build_action(args, await client.get_status())
         if args.dry_run:
-            return show_plan(args, await client.plan_action(action))
-        if interactive(args):
+            return print_dry_run(args, await client.plan_action(action))
+        if is_interactive(args):
             plan = await client.plan_action(action)
             if plan.refused is None and plan.level >= 2:
-                if not confirm(plan, action):
+                if not confirm_plan(plan, action):
                     return 1
                 action = msgspec.structs.replace(action, generation=plan.generation)
         elif action.verb == "force-quorum" and not args.yes:
             raise ControlError("force-unconfirmed")
         outcome = await client.execute_action(action)
-        settled = await _settle(args, client, outcome)
-    return _report(args, outcome, settled)
+        settled = await _wait_until_settled(args, client, outcome)
+    return _report_outcome(args, outcome, settled)
 
 
-async def _settle(args: argparse.Namespace, client: ApiClient, outcome: ActionResponse) -> SettleResult | None:
+async def _wait_until_settled(
+    args: argparse.Namespace, client: ApiClient, outcome: ActionResponse
+) -> SettleResult | None:
     if not args.wait or not outcome.accepted:
         return None
     return await client.wait_settled(outcome.ticket, args.timeout)
 
 
-def interactive(args: argparse.Namespace) -> bool:
+def is_interactive(args: argparse.Namespace) -> bool:
     """Return whether the user should be asked for confirmation."""
     return not args.yes and not args.json and sys.stdin.isatty() and sys.stderr.isatty()
 
 
-def confirm(plan: ActionPlan, action: Action) -> bool:
+def confirm_plan(plan: ActionPlan, action: Action) -> bool:
     """Show the plan and return whether the user confirms it."""
-    put_lines(render.plan_lines(plan, render.Paint(sys.stdout)))
-    if _agreed(plan, action):
+    print_lines(render.format_plan(plan, render.Colorizer(sys.stdout)))
+    if _prompt_confirmation(plan, action):
         return True
     sys.stderr.write(format_message("act-nothing-done") + "\n")
     return False
 
 
-def show_plan(args: argparse.Namespace, plan: ActionPlan) -> int:
+def print_dry_run(args: argparse.Namespace, plan: ActionPlan) -> int:
     """Print the result of --dry-run and return its exit code."""
     if args.json:
-        put_json(plan)
+        print_json(plan)
     else:
-        put_lines(
-            [*render.plan_lines(plan, render.Paint(sys.stdout)), *([] if plan.refused else [format_message("act-dry")])]
+        print_lines(
+            [
+                *render.format_plan(plan, render.Colorizer(sys.stdout)),
+                *([] if plan.refused else [format_message("act-dry")]),
+            ]
         )
     return 0 if plan.refused is None else 1
 
 
-def _agreed(plan: ActionPlan, action: Action) -> bool:
+def _prompt_confirmation(plan: ActionPlan, action: Action) -> bool:
     """Level 2: y. Level 3 and 4: the name of what is meant, typed."""
     name = action.group or action.node or ""
     question = (
@@ -129,25 +134,28 @@ def _agreed(plan: ActionPlan, action: Action) -> bool:
     return answer.lower() in ("y", "yes") if plan.level == 2 else answer != "" and answer == name
 
 
-def _report(args: argparse.Namespace, outcome: ActionResponse, settled: SettleResult | None) -> int:
-    good = outcome.accepted and (settled is None or (settled.done and settled.ok))
+def _report_outcome(args: argparse.Namespace, outcome: ActionResponse, settled: SettleResult | None) -> int:
+    ok = outcome.accepted and (settled is None or (settled.done and settled.ok))
     if args.json:
-        put_json({**msgspec.to_builtins(outcome), "settled": settled})
-        return 0 if good else 1
+        print_json({**msgspec.to_builtins(outcome), "settled": settled})
+        return 0 if ok else 1
     if not outcome.accepted:
-        refused = outcome.plan.refused
-        sys.stderr.write(format_message("show-refused", text=refused.text if refused else "-") + "\n")
+        refusal = outcome.plan.refused
+        sys.stderr.write(format_message("show-refused", text=refusal.text if refusal else "-") + "\n")
         return 1
-    lines = render.plan_lines(outcome.plan, render.Paint(sys.stdout))
+    lines = render.format_plan(outcome.plan, render.Colorizer(sys.stdout))
     if settled is None:
         lines.append(format_message("act-begun"))
     else:
-        lines += told(settled)
-    put_lines(lines)
-    return 0 if good else 1
+        lines += format_settled(settled)
+    print_lines(lines)
+    return 0 if ok else 1
 
 
-def told(settled: SettleResult) -> list[str]:
+def format_settled(settled: SettleResult) -> list[str]:
     """What came of an order, and after how long."""
     code = "act-settled" if settled.done and settled.ok else "act-failed" if settled.done else "act-waiting"
-    return [format_message(code, time=render.millis(settled.elapsed_ms)), *(f"  {said.text}" for said in settled.said)]
+    return [
+        format_message(code, time=render.format_ms(settled.elapsed_ms)),
+        *(f"  {message.text}" for message in settled.said),
+    ]

@@ -16,19 +16,19 @@ from typing import Literal
 from msgspec import Struct, structs
 
 from hbcore.api.analysis.health import MAX_STATUS_AGE_S
-from hbcore.api.analysis.health import evaluate_health as health_of
+from hbcore.api.analysis.health import evaluate_health as evaluate_cluster_health
 from hbcore.api.client.public import ApiClient, ControlError, add_split_brain_alarms
 from hbcore.api.schema import ClusterStatus
-from hbcore.cli.hbctl import EXITS, NO_DAEMON
-from hbcore.cli.operate.metrics import question
-from hbcore.cli.operate.status import put_json
+from hbcore.cli.hbctl import EXIT_CODES, EXIT_NO_DAEMON
+from hbcore.cli.operate.metrics import query_as_viewer
+from hbcore.cli.operate.status import print_json
 from hbcore.messages import format_message
 
 OK, WARNING, CRITICAL, UNKNOWN = range(4)
-NAMES = ("OK", "WARNING", "CRITICAL", "UNKNOWN")
+STATE_NAMES = ("OK", "WARNING", "CRITICAL", "UNKNOWN")
 
 
-class Figure(Struct, frozen=True):
+class PerfDatum(Struct, frozen=True):
     """`critical`: from there on; `most`: what it can be."""
 
     name: str
@@ -38,62 +38,66 @@ class Figure(Struct, frozen=True):
     most: int | None = None
 
 
-class Health(Struct, frozen=True):
+class NagiosResult(Struct, frozen=True):
     """`problems`: the worst first."""
 
     state: int
     text: str
     problems: Sequence[str] = ()
-    figures: Sequence[Figure] = ()
+    figures: Sequence[PerfDatum] = ()
     manual_failover: Sequence[str] = ()
 
 
-def health(args: argparse.Namespace) -> int:
-    async def look(client: ApiClient) -> Health:
+def run_health(args: argparse.Namespace) -> int:
+    async def check_health(client: ApiClient) -> NagiosResult:
         status = await client.get_status()
         age_s = None if args.host else time.time() - status.at  # another machine has another clock
-        return judged(await add_split_brain_alarms(client, status, args.host or args.socket or "", "hbctl"), age_s)
+        return build_result(
+            await add_split_brain_alarms(client, status, args.host or args.socket or "", "hbctl"), age_s
+        )
 
     try:
-        found = asyncio.run(question(args, look))
+        result = asyncio.run(query_as_viewer(args, check_health))
     except ControlError as error:
-        found = Health(CRITICAL if EXITS.get(error.code, NO_DAEMON) == NO_DAEMON else UNKNOWN, str(error))
+        result = NagiosResult(
+            CRITICAL if EXIT_CODES.get(error.code, EXIT_NO_DAEMON) == EXIT_NO_DAEMON else UNKNOWN, str(error)
+        )
     if args.json:
-        put_json({**structs.asdict(found), "state": NAMES[found.state]})
+        print_json({**structs.asdict(result), "state": STATE_NAMES[result.state]})
     else:
-        print(line(found), flush=True)
-    return found.state
+        print(format_plugin_output(result), flush=True)
+    return result.state
 
 
-def judged(status: ClusterStatus, age_s: float | None) -> Health:
+def build_result(status: ClusterStatus, age_s: float | None) -> NagiosResult:
     """`age_s`: None where it is not known."""
-    result = health_of(status, stale=age_s is not None and age_s > MAX_STATUS_AGE_S)
+    health = evaluate_cluster_health(status, stale=age_s is not None and age_s > MAX_STATUS_AGE_S)
     online = sum(1 for node in status.nodes if node.state == "online")
     started = sum(1 for group in status.groups if group.state == "started")
-    figures = [
-        *([Figure("age", max(0.0, age_s), "s", critical=MAX_STATUS_AGE_S)] if age_s is not None else []),
-        Figure("nodes_online", online, most=len(status.nodes)),
-        Figure("groups_started", started, most=len(status.groups)),
-        Figure("alarms", len(status.all_alarms)),
+    perfdata = [
+        *([PerfDatum("age", max(0.0, age_s), "s", critical=MAX_STATUS_AGE_S)] if age_s is not None else []),
+        PerfDatum("nodes_online", online, most=len(status.nodes)),
+        PerfDatum("groups_started", started, most=len(status.groups)),
+        PerfDatum("alarms", len(status.all_alarms)),
     ]
-    texts = [problem.text for problem in result.problems]
+    texts = [problem.text for problem in health.problems]
     if not texts:
         text = format_message(
             "health-ok", online=online, nodes=len(status.nodes), started=started, groups=len(status.groups)
         )
-        if result.manual_failover:
-            text += "; " + format_message("health-manual", groups=", ".join(result.manual_failover))
+        if health.manual_failover:
+            text += "; " + format_message("health-manual", groups=", ".join(health.manual_failover))
     else:
         text = format_message("health-more", first=texts[0], count=len(texts) - 1) if texts[1:] else texts[0]
-    return Health(NAMES.index(result.state.upper()), text, texts, figures, result.manual_failover)
+    return NagiosResult(STATE_NAMES.index(health.state.upper()), text, texts, perfdata, health.manual_failover)
 
 
-def line(found: Health) -> str:
-    text = f"HBTUI {NAMES[found.state]} - {found.text}".replace("|", "/")
-    return f"{text} | {' '.join(map(_shown, found.figures))}" if found.figures else text
+def format_plugin_output(result: NagiosResult) -> str:
+    text = f"HBTUI {STATE_NAMES[result.state]} - {result.text}".replace("|", "/")
+    return f"{text} | {' '.join(map(_format_perfdata, result.figures))}" if result.figures else text
 
 
-def _shown(figure: Figure) -> str:
+def _format_perfdata(datum: PerfDatum) -> str:
     """'label'=value[UOM];[warn];[crit];[min];[max]"""
-    critical, most = ("" if limit is None else f"{limit:g}" for limit in (figure.critical, figure.most))
-    return f"{figure.name}={figure.value:.3f}".rstrip("0").rstrip(".") + f"{figure.unit};;{critical};0;{most}"
+    critical, maximum = ("" if limit is None else f"{limit:g}" for limit in (datum.critical, datum.most))
+    return f"{datum.name}={datum.value:.3f}".rstrip("0").rstrip(".") + f"{datum.unit};;{critical};0;{maximum}"

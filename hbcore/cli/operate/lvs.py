@@ -10,47 +10,49 @@ from collections.abc import Iterator, Sequence
 from hbcore.api.client.public import ConnectionTarget, connect
 from hbcore.api.client.transport import HostKeyPrompt
 from hbcore.api.schema import LvsDirector, LvsServer, LvsService
-from hbcore.cli.operate.status import put_json, put_lines
-from hbcore.cli.render import Paint, format_duration, table
+from hbcore.cli.operate.status import print_json, print_lines
+from hbcore.cli.render import Colorizer, format_duration, format_table
 from hbcore.messages import format_message
 
 
-async def status(args: argparse.Namespace, target: ConnectionTarget, ask: HostKeyPrompt | None) -> int:
+async def run_lvs_status(
+    args: argparse.Namespace, target: ConnectionTarget, host_key_prompt: HostKeyPrompt | None
+) -> int:
     """Exit 1 where there is no load balancer."""
-    async with connect(target, tool="hbctl", host_key_prompt=ask) as client:
-        found = await client.get_directors()
+    async with connect(target, tool="hbctl", host_key_prompt=host_key_prompt) as client:
+        directors = await client.get_directors()
     if args.json:
-        put_json(found)
+        print_json(directors)
     else:
-        put_lines(
-            [line for one in found for line in lines(one, Paint(sys.stdout), time.time())]
+        print_lines(
+            [line for director in directors for line in format_director(director, Colorizer(sys.stdout), time.time())]
             or [format_message("lvs-none")]
         )
-    return 0 if found else 1
+    return 0 if directors else 1
 
 
-def lines(director: LvsDirector, paint: Paint, now: float) -> Iterator[str]:
+def format_director(director: LvsDirector, colorize: Colorizer, now: float) -> Iterator[str]:
     """`now`: unix seconds."""
     yield format_message("lvs-serves" if director.serving else "lvs-waits", node=director.node, file=director.file)
-    yield from (f"  {one.text}" for one in director.troubles)
+    yield from (f"  {problem.text}" for problem in director.troubles)
     for service in director.services:
-        yield f"  {_title(service)}"
-        yield from table([_row(server, now) for server in service.servers], paint, "    ")
+        yield f"  {_format_service_title(service)}"
+        yield from format_table([_build_server_row(server, now) for server in service.servers], colorize, "    ")
 
 
-def _title(service: LvsService) -> str:
+def _format_service_title(service: LvsService) -> str:
     return "  ".join(filter(None, (service.place, service.title, service.scheduler)))
 
 
-def _row(server: LvsServer, now: float) -> Sequence[str]:
+def _build_server_row(server: LvsServer, now: float) -> Sequence[str]:
     since = format_message("lvs-since", age=format_duration(now - server.since)) if server.since else ""
-    open_ = "" if server.connections is None else format_message("lvs-connections", count=server.connections)
+    connections = "" if server.connections is None else format_message("lvs-connections", count=server.connections)
     return (
         server.place,
         server.name,
         server.state,
         format_message("lvs-weight", weight=server.weight),
-        open_,
+        connections,
         since,
         server.said,
     )

@@ -17,34 +17,38 @@ from hbcore.admin import local_daemon
 from hbcore.admin.check.preflight import format_problems, get_local_node_name, has_errors, run_preflight
 from hbcore.api.client.public import ControlError
 from hbcore.api.schema import ClusterEvent
-from hbcore.cli.operate.status import put_json, put_lines
+from hbcore.cli.operate.status import print_json, print_lines
 from hbcore.host.process import instance_lock
 from hbcore.messages import format_message
 
-WAIT_S = 120.0  # a start or stop that is under way comes to its end first
-GONE_S = 2.0  # without a successor, before it is given up
+RESTART_TIMEOUT_S = 120.0  # a start or stop that is under way comes to its end first
+SUCCESSOR_GRACE_S = 2.0  # without a successor, before it is given up
 EVENT_PREFIX = "successor-"  # of the codes that hbcored logs about a hot restart
-STEP_S = 0.02
-UNIT = "hbcored.service"
+POLL_INTERVAL_S = 0.02
+UNIT_NAME = "hbcored.service"
 
 
-def restart(args: argparse.Namespace) -> int:
+def run_restart(args: argparse.Namespace) -> int:
     """Exit code. Raises ControlError no-daemon, not-permitted, restart-refused."""
-    if args.by_systemd and not _restarting():
+    if args.by_systemd and not _is_systemd_restart():
         return 0  # a stop: SIGTERM comes next
-    begun = time.monotonic()
-    asked_s = time.time()
-    old, new = again(Path(os.environ.get("HBCORE_RUNTIME", "/run/hbcore")), managed=args.by_systemd)
-    took_ms = round((time.monotonic() - begun) * 1000)
-    later = [] if args.by_systemd else [event.text for event in _told(asked_s) if event.code.endswith("-later")]
+    started = time.monotonic()
+    requested_at = time.time()
+    old_pid, new_pid = hot_restart(Path(os.environ.get("HBCORE_RUNTIME", "/run/hbcore")), by_systemd=args.by_systemd)
+    took_ms = round((time.monotonic() - started) * 1000)
+    deferred = (
+        []
+        if args.by_systemd
+        else [event.text for event in _query_restart_events(requested_at) if event.code.endswith("-later")]
+    )
     if args.json:
-        put_json({"old": old, "new": new, "took_ms": took_ms, "later": later})
+        print_json({"old": old_pid, "new": new_pid, "took_ms": took_ms, "later": deferred})
     else:
-        put_lines([format_message("restart-done", old=old, new=new, took=took_ms), *later])
+        print_lines([format_message("restart-done", old=old_pid, new=new_pid, took=took_ms), *deferred])
     return 0
 
 
-def _told(since_s: float) -> list[ClusterEvent]:
+def _query_restart_events(since_s: float) -> list[ClusterEvent]:
     """What hbcored says of the restart; nothing where it does not answer."""
     try:
         events = local_daemon.call(lambda client: client.get_events(since_s))
@@ -53,85 +57,85 @@ def _told(since_s: float) -> list[ClusterEvent]:
     return [event for event in events if event.code.startswith(EVENT_PREFIX)]
 
 
-def again(runtime: Path, *, managed: bool = False) -> tuple[int, int]:
+def hot_restart(runtime: Path, *, by_systemd: bool = False) -> tuple[int, int]:
     """Process numbers of the former hbcored and of the new one. `managed`: systemd asked. Raises as `restart`."""
-    asked_s, until = time.time(), time.monotonic() + WAIT_S
+    requested_at, deadline = time.time(), time.monotonic() + RESTART_TIMEOUT_S
     try:
-        old = instance_lock.signal_holder(runtime, signal.SIGUSR1 if managed else signal.SIGUSR2)
+        old_pid = instance_lock.signal_holder(runtime, signal.SIGUSR1 if by_systemd else signal.SIGUSR2)
     except PermissionError:
         raise ControlError("not-permitted", format_message("root-only")) from None
-    if not old:
+    if not old_pid:
         raise ControlError("no-daemon", path=runtime / instance_lock.LOCK_FILE)
-    if not (new := _successor(runtime, old, until)):
-        raise ControlError("restart-refused", pid=old, why=_why(asked_s))
-    if not managed:  # systemd has its own readiness protocol
-        _await_answer(runtime, until)
-    return old, new
+    if not (new_pid := _wait_for_successor(runtime, old_pid, deadline)):
+        raise ControlError("restart-refused", pid=old_pid, why=_explain_failure(requested_at))
+    if not by_systemd:  # systemd has its own readiness protocol
+        _wait_for_daemon(runtime, deadline)
+    return old_pid, new_pid
 
 
-def _await_answer(runtime: Path, until: float) -> None:
+def _wait_for_daemon(runtime: Path, deadline: float) -> None:
     """Wait until the new daemon answers. Raise ControlError if hbcored exits, or the monotonic time `until` passes."""
     while True:
         try:
             local_daemon.get_status()
             return
         except ControlError:
-            if time.monotonic() > until or not instance_lock.find_holder(runtime):
+            if time.monotonic() > deadline or not instance_lock.find_holder(runtime):
                 raise
-        time.sleep(STEP_S)
+        time.sleep(POLL_INTERVAL_S)
 
 
-def _why(since_s: float) -> str:
+def _explain_failure(since_s: float) -> str:
     """What the old hbcored says of it, or what is wrong in the files: by them the new one did not start."""
-    told = _told(since_s)
-    if told and not told[-1].code.endswith("-failed"):
-        return told[-1].text
-    folder = Path(os.environ.get("HBCORE_CONFIG", "/etc/ha.d"))
-    wrong = [one for one in run_preflight(folder, get_local_node_name()).problems if has_errors([one])]
-    return "\n".join(format_problems(wrong, f"{folder}/")) or format_message("restart-log")
+    events = _query_restart_events(since_s)
+    if events and not events[-1].code.endswith("-failed"):
+        return events[-1].text
+    config_dir = Path(os.environ.get("HBCORE_CONFIG", "/etc/ha.d"))
+    errors = [problem for problem in run_preflight(config_dir, get_local_node_name()).problems if has_errors([problem])]
+    return "\n".join(format_problems(errors, f"{config_dir}/")) or format_message("restart-log")
 
 
-def _successor(runtime: Path, old: int, until: float) -> int:
+def _wait_for_successor(runtime: Path, old_pid: int, deadline: float) -> int:
     """Process number of the new hbcored, 0 where none came up."""
-    seen = time.monotonic()
-    while (at := time.monotonic()) < until:
-        now = instance_lock.find_holder(runtime)
-        if now not in (0, old):
-            return now
-        if _children(old):
-            seen = at
-        elif at - seen > GONE_S and now == old:
+    last_seen = time.monotonic()
+    while (now := time.monotonic()) < deadline:
+        holder_pid = instance_lock.find_holder(runtime)
+        if holder_pid not in (0, old_pid):
+            return holder_pid
+        if _has_successor_child(old_pid):
+            last_seen = now
+        elif now - last_seen > SUCCESSOR_GRACE_S and holder_pid == old_pid:
             return 0  # it came, and went again
-        time.sleep(STEP_S)
+        time.sleep(POLL_INTERVAL_S)
     return 0
 
 
-def _children(pid: int) -> bool:
+def _has_successor_child(pid: int) -> bool:
     """Whether that process has started the new hbcored."""
-    for child in _read(f"/proc/{pid}/task/{pid}/children").split():
-        words = _read(f"/proc/{child}/cmdline").split("\0")
-        if any("hbcored" in word for word in words) and "hbcore.daemon" not in words:
+    for child in _read_proc_file(f"/proc/{pid}/task/{pid}/children").split():
+        argv = _read_proc_file(f"/proc/{child}/cmdline").split("\0")
+        if any("hbcored" in arg for arg in argv) and "hbcore.daemon" not in argv:
             return True
     return False
 
 
-def _read(path: str) -> str:
+def _read_proc_file(path: str) -> str:
     try:
         return Path(path).read_text(errors="replace")
     except OSError:
         return ""
 
 
-def service_started() -> bool:
+def start_service() -> bool:
     """Whether systemd runs hbcored now. It is only started, not enabled: that is the administrator's affair."""
     if not Path("/run/systemd/system").is_dir():
         return False
-    done = subprocess.run(["systemctl", "start", UNIT], check=False, capture_output=True, timeout=20)
-    return done.returncode == 0
+    result = subprocess.run(["systemctl", "start", UNIT_NAME], check=False, capture_output=True, timeout=20)
+    return result.returncode == 0
 
 
-def _restarting() -> bool:
+def _is_systemd_restart() -> bool:
     """Whether systemd stops us for a restart: its job says so (systemctl(1), list-jobs)."""
-    argv = ["systemctl", "list-jobs", "--no-legend", "--full", UNIT]
-    done = subprocess.run(argv, check=False, capture_output=True, text=True, timeout=20)
-    return any(line.split()[1:3] == [UNIT, "restart"] for line in done.stdout.splitlines())
+    argv = ["systemctl", "list-jobs", "--no-legend", "--full", UNIT_NAME]
+    result = subprocess.run(argv, check=False, capture_output=True, text=True, timeout=20)
+    return any(line.split()[1:3] == [UNIT_NAME, "restart"] for line in result.stdout.splitlines())

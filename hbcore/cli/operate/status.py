@@ -34,52 +34,54 @@ from hbcore.messages import format_message
 from hbcore.messages.time_format import format_datetime, parse_timestamp
 
 
-def put_json(value: Any) -> None:
+def print_json(value: Any) -> None:
     """On a terminal indented, else one line; always whole, and at once."""
     raw = msgspec.json.encode(value)
     sys.stdout.write((msgspec.json.format(raw, indent=2) if sys.stdout.isatty() else raw).decode() + "\n")
     sys.stdout.flush()
 
 
-def put_lines(lines: list[str]) -> None:
+def print_lines(lines: list[str]) -> None:
     """On a terminal no wider than it is; anywhere else a line stays a line."""
     width = shutil.get_terminal_size().columns if sys.stdout.isatty() else 0
-    sys.stdout.write("".join(f"{line}\n" for line in render.fit(lines, width)))
+    sys.stdout.write("".join(f"{line}\n" for line in render.wrap_lines(lines, width)))
     sys.stdout.flush()
 
 
-async def status(args: argparse.Namespace, target: ConnectionTarget, ask: HostKeyPrompt | None) -> int:
-    async with connect(target, tool="hbctl", host_key_prompt=ask) as client:
-        found = await client.get_status()
+async def run_status(args: argparse.Namespace, target: ConnectionTarget, host_key_prompt: HostKeyPrompt | None) -> int:
+    async with connect(target, tool="hbctl", host_key_prompt=host_key_prompt) as client:
+        status = await client.get_status()
     if args.json:
-        put_json(found)
+        print_json(status)
     else:
-        age = time.time() - found.at if target.is_local and found.at else None
-        if age is not None and age < -1:  # the clock was set back since
-            age = None
-        put_lines(render.status_lines(found, render.Paint(sys.stdout), age))
+        age_s = time.time() - status.at if target.is_local and status.at else None
+        if age_s is not None and age_s < -1:  # the clock was set back since
+            age_s = None
+        print_lines(render.format_status(status, render.Colorizer(sys.stdout), age_s))
     return 0
 
 
-async def events(args: argparse.Namespace, target: ConnectionTarget, ask: HostKeyPrompt | None) -> int:
-    since = moment(args.since, time.time()) if args.since else None
-    async with connect(target, tool="hbctl", host_key_prompt=ask) as client:
-        found = await client.get_events(since, args.limit)
-        known = await client.get_status()
-        able = client.hello.abilities
-        if since is not None and able is not None and "past" in able.answers:
+async def run_events(args: argparse.Namespace, target: ConnectionTarget, host_key_prompt: HostKeyPrompt | None) -> int:
+    since = parse_time_option(args.since, time.time()) if args.since else None
+    async with connect(target, tool="hbctl", host_key_prompt=host_key_prompt) as client:
+        events = await client.get_events(since, args.limit)
+        status = await client.get_status()
+        capabilities = client.hello.abilities
+        if since is not None and capabilities is not None and "past" in capabilities.answers:
             from hbcore.admin.report.collect import collect_history  # also of before the daemons began
 
-            told = await collect_history(client, known, since, time.time())
-            each = {(event.node, event.id, event.text): event for event in (*told.events, *found) if event.at >= since}
-            found = sorted(each.values(), key=lambda event: event.at)[-args.limit :]
-    width = max((len(event.node) for event in found), default=0)
-    for event in found:
+            history = await collect_history(client, status, since, time.time())
+            unique = {
+                (event.node, event.id, event.text): event for event in (*history.events, *events) if event.at >= since
+            }
+            events = sorted(unique.values(), key=lambda event: event.at)[-args.limit :]
+    width = max((len(event.node) for event in events), default=0)
+    for event in events:
         if args.json:
-            put_json(event)
+            print_json(event)
         else:
-            put_lines([render.event_line(event, width)])
-    for node in known.nodes:
+            print_lines([render.format_event(event, width)])
+    for node in status.nodes:
         if node.unreachable is not None and node.state != "offline":
             sys.stderr.write(
                 f"{args.tool}: {format_message('events-lack', node=node.name, why=node.unreachable.text)}\n"
@@ -87,66 +89,72 @@ async def events(args: argparse.Namespace, target: ConnectionTarget, ask: HostKe
     return 0
 
 
-def moment(text: str, now: float) -> float:
+def parse_time_option(text: str, now: float) -> float:
     """T of --since as unix seconds (moments.unix_of). Raises ControlError bad-time."""
-    found = parse_timestamp(text, now)
-    if found is None:
+    timestamp = parse_timestamp(text, now)
+    if timestamp is None:
         raise ControlError("bad-time", given=text.strip()[:40])
-    return found
+    return timestamp
 
 
-async def watch(args: argparse.Namespace, target: ConnectionTarget, ask: HostKeyPrompt | None) -> int:
+async def run_watch(args: argparse.Namespace, target: ConnectionTarget, host_key_prompt: HostKeyPrompt | None) -> int:
     """Until interrupted. Ends at once where there was never a connection."""
-    session = ClientSession(target, tool="hbctl", host_key_prompt=ask, backlog_events=10)
-    before: ClusterStatus | None = None
+    session = ClientSession(target, tool="hbctl", host_key_prompt=host_key_prompt, backlog_events=10)
+    previous: ClusterStatus | None = None
     async for item in session.stream_updates():
         match item:
             case Connected(hello):
-                _line(
+                _print_connection_event(
                     args,
                     "connected",
                     time.time(),
                     format_message("watch-connected", node=hello.node, cluster=hello.cluster),
                 )
-            case Disconnected(code, text, retry, _):
-                if before is None or retry is None:
+            case Disconnected(code, text, retry_s, _):
+                if previous is None or retry_s is None:
                     await session.close()
                     raise ControlError(code, text)
-                _line(args, "lost", time.time(), f"{text} {format_message('watch-retry', seconds=f'{retry:.1f}')}")
+                _print_connection_event(
+                    args, "lost", time.time(), f"{text} {format_message('watch-retry', seconds=f'{retry_s:.1f}')}"
+                )
             case EventUpdate(event):
-                put_json({"event": event}) if args.json else put_lines([render.event_line(event)])
-            case StatusUpdate(now, _):
-                for what, name, old, new in changes(before, now) if before is not None else ():
+                print_json({"event": event}) if args.json else print_lines([render.format_event(event)])
+            case StatusUpdate(current, _):
+                for kind, name, old, new in diff_statuses(previous, current) if previous is not None else ():
                     if args.json:
-                        put_json({"change": {"at": now.at, "what": what, "name": name, "old": old, "new": new}})
+                        print_json({"change": {"at": current.at, "what": kind, "name": name, "old": old, "new": new}})
                     else:
                         text = format_message(
-                            "watch-change", what=render.read(what), name=name, old=_shown(old), new=_shown(new)
+                            "watch-change",
+                            what=render.translate_state(kind),
+                            name=name,
+                            old=_format_state(old),
+                            new=_format_state(new),
                         )
-                        put_lines([f"{format_datetime(now.at)}   {now.node}  {text}"])
-                before = now
+                        print_lines([f"{format_datetime(current.at)}   {current.node}  {text}"])
+                previous = current
     return 0
 
 
-def _shown(state: str) -> str:
+def _format_state(state: str) -> str:
     """A state, behind which the node may stand."""
-    word, _, where = state.partition(" ")
-    return f"{render.read(word)} {where}".strip() or "-"
+    name, _, nodes = state.partition(" ")
+    return f"{render.translate_state(name)} {nodes}".strip() or "-"
 
 
-def _line(args: argparse.Namespace, kind: str, at: float, text: str) -> None:
-    put_json({kind: {"at": at, "text": text}}) if args.json else put_lines([f"{format_datetime(at)}   {text}"])
+def _print_connection_event(args: argparse.Namespace, kind: str, at: float, text: str) -> None:
+    print_json({kind: {"at": at, "text": text}}) if args.json else print_lines([f"{format_datetime(at)}   {text}"])
 
 
-def changes(before: ClusterStatus, after: ClusterStatus) -> Iterator[tuple[str, str, str, str]]:
+def diff_statuses(before: ClusterStatus, after: ClusterStatus) -> Iterator[tuple[str, str, str, str]]:
     """(what, name, old state, new state) of all that changed; "" where it was or is not there."""
-    old, new = _states(before), _states(after)
+    old, new = _collect_states(before), _collect_states(after)
     for key in [*old, *(key for key in new if key not in old)]:
         if old.get(key) != new.get(key):
             yield (*key, old.get(key, ""), new.get(key, ""))
 
 
-def _states(status: ClusterStatus) -> dict[tuple[str, str], str]:
+def _collect_states(status: ClusterStatus) -> dict[tuple[str, str], str]:
     states = {("protection", status.cluster): str(status.protection.level)}
     states |= {("node", n.name): str(n.state) for n in status.nodes}
     states |= {("link", f"{link.name} to {link.peer}"): str(link.state) for link in status.links}
@@ -157,7 +165,7 @@ def _states(status: ClusterStatus) -> dict[tuple[str, str], str]:
     return states | {("alarm", f"{a.code} {a.about}".strip()): a.text for a in status.all_alarms}
 
 
-def check(args: argparse.Namespace) -> int:
+def run_check(args: argparse.Namespace) -> int:
     """Exit 1 where there is an error; warnings and notes are only shown. PATH may be one file of the directory."""
     from hbcore.admin.check.ocf_validate import validate_ocf_resources
     from hbcore.admin.check.preflight import (
@@ -169,7 +177,7 @@ def check(args: argparse.Namespace) -> int:
         run_preflight,
     )
     from hbcore.admin.check.removed_groups import check_removed_groups
-    from hbcore.alerts.delivery import check_alert_targets as unreached
+    from hbcore.alerts.delivery import check_alert_targets
     from hbcore.config.load import CONFIG_FILES
 
     path = Path(args.path)
@@ -177,27 +185,27 @@ def check(args: argparse.Namespace) -> int:
         raise ControlError("no-such-path", path=path)
     if path.is_file() and path.name not in CONFIG_FILES:
         raise ControlError("not-a-part", path=path, names=", ".join(CONFIG_FILES))
-    folder = path.parent if path.is_file() else path
-    in_use = folder.resolve() == Path(os.environ.get("HBCORE_CONFIG", "/etc/ha.d")).resolve()
-    here = args.node in (None, os.uname().nodename.lower())  # another node's devices are not to be looked for here
-    name = args.node or (get_local_node_name() if in_use else None)  # by these files hbcored starts here
-    examined = run_preflight(folder, name, check_host=here)
-    found = examined.problems
-    if here and examined.draft is not None:
-        read = not has_errors(
-            one for one in found if one.location.file == "haresources"
+    config_dir = path.parent if path.is_file() else path
+    in_use = config_dir.resolve() == Path(os.environ.get("HBCORE_CONFIG", "/etc/ha.d")).resolve()
+    is_local = args.node in (None, os.uname().nodename.lower())  # another node's devices are not to be looked for here
+    node = args.node or (get_local_node_name() if in_use else None)  # by these files hbcored starts here
+    checked = run_preflight(config_dir, node, check_host=is_local)
+    problems = checked.problems
+    if is_local and checked.draft is not None:
+        haresources_ok = not has_errors(
+            candidate for candidate in problems if candidate.location.file == "haresources"
         )  # else a group may only be misspelt
-        more = (
-            *validate_ocf_resources(examined.draft, folder),
-            *unreached(examined.draft.alerts),
-            *(check_removed_groups(examined.draft) if in_use and read else ()),
+        extra = (
+            *validate_ocf_resources(checked.draft, config_dir),
+            *check_alert_targets(checked.draft.alerts),
+            *(check_removed_groups(checked.draft) if in_use and haresources_ok else ()),
         )
-        found = tuple(sorted((*found, *more), key=location_sort_key))
+        problems = tuple(sorted((*problems, *extra), key=location_sort_key))
     if path.is_file():
-        found = tuple(problem for problem in found if problem.location.file == path.name)
+        problems = tuple(problem for problem in problems if problem.location.file == path.name)
     if args.json:
-        for item in problems_to_json(found):
-            put_json(item)
+        for item in problems_to_json(problems):
+            print_json(item)
     else:
-        put_lines(format_problems(found) or [format_message("check-good", path=path)])
-    return 1 if has_errors(found) else 0
+        print_lines(format_problems(problems) or [format_message("check-good", path=path)])
+    return 1 if has_errors(problems) else 0

@@ -18,7 +18,7 @@ from hbcore.api.client.relay import encode_refusal, open_control_socket
 from hbcore.api.errors import ControlError
 from hbcore.api.schema import HelloParams, Role
 
-_CHUNK = 65536
+_CHUNK_BYTES = 65536
 
 
 def run(path: Path, role: Role | None) -> None:
@@ -28,29 +28,29 @@ def run(path: Path, role: Role | None) -> None:
             path, HelloParams(role=role, tool="hbctl stdio", ssh=os.environ.get("SSH_CONNECTION", ""))
         )
     except ControlError as error:
-        _write(encode_refusal(error))
+        _write_stdout(encode_refusal(error))
         raise
     with sock:
-        _write(msgspec.json.encode(hello) + b"\n")
-        threading.Thread(target=_upward, args=(sock,), daemon=True).start()
+        _write_stdout(msgspec.json.encode(hello) + b"\n")
+        threading.Thread(target=_forward_stdin, args=(sock,), daemon=True).start()
         try:
-            while data := sock.recv(_CHUNK):
-                _write(data)
+            while data := sock.recv(_CHUNK_BYTES):
+                _write_stdout(data)
         except OSError:
             pass  # one of the two sides is gone, which is how a bridge ends
 
 
-def _upward(sock: socket.socket) -> None:
+def _forward_stdin(sock: socket.socket) -> None:
     """The caller's words to the daemon; at their end the daemon may still answer."""
     try:
-        while data := os.read(sys.stdin.fileno(), _CHUNK):
+        while data := os.read(sys.stdin.fileno(), _CHUNK_BYTES):
             sock.sendall(data)
         sock.shutdown(socket.SHUT_WR)
     except OSError:
         pass
 
 
-def _write(data: bytes) -> None:
+def _write_stdout(data: bytes) -> None:
     view = memoryview(data)
     while view:
         view = view[os.write(sys.stdout.fileno(), view) :]

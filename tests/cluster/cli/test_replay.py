@@ -28,4 +28,4 @@ def test_a_takeover_is_told_and_played_where_it_happened(cluster: Cluster) -> No
 def test_each_incident_is_decided_the_same(name: str, tmp_path: Path) -> None:
     record(name, tmp_path / name)
     for path, one in played(tmp_path / name).items():
-        assert one.same, f"{path}: {one.first or one.broke}"
+        assert one.is_identical, f"{path}: {one.first or one.broke}"

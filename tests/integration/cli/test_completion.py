@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from hbcore.cli import completion
-from hbcore.cli.parser import build
+from hbcore.cli.parser import build_parser
 from tests.support.api.hbctl import NODE1, Served, runtime, served
 from tests.support.paths import ROOT
 from tests.support.tui.tmux import Tmux
@@ -31,10 +31,10 @@ Ask = Callable[[str], tuple[int, list[str]]]
 @pytest.fixture
 def ask(served: Served, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> Ask:
     monkeypatch.setenv("HBCORE_RUNTIME", str(served.runtime))
-    monkeypatch.setattr(completion, "WAIT_S", 60)
+    monkeypatch.setattr(completion, "TIMEOUT_S", 60)
 
     def asked(line: str) -> tuple[int, list[str]]:
-        monkeypatch.setenv(completion.ASKED, line)
+        monkeypatch.setenv(completion.LINE_ENV_VAR, line)
         return completion.main(), [one.partition("\t")[0] for one in capsys.readouterr().out.splitlines()]
 
     return asked
@@ -50,7 +50,7 @@ def test_what_may_come_next(ask: Ask) -> None:
     assert ask("hbctl standby node1") == (0, [NODE1])
     assert NODE1 in ask("hbctl group move 192.168.100.100 ")[1]
     assert ask("hbctl --host else.where standby node1") == (0, []), "another cluster"
-    assert ask("hbctl check /et")[0] == completion.FILE
+    assert ask("hbctl check /et")[0] == completion.EXIT_COMPLETE_PATH
     assert ask("hbctl frob ")[0] == 0
 
 
@@ -63,17 +63,17 @@ def test_names_of_groups_and_resources_come_from_the_cluster(served: Served, ask
 
 def test_nobody_waits_for_a_daemon_that_is_silent(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("HBCORE_RUNTIME", str(tmp_path))
-    assert completion.status() == {}
+    assert completion.query_status() == {}
     with socket.socket(socket.AF_UNIX) as silent:
         silent.bind(str(tmp_path / "hbcore.sock"))
         silent.listen()
-        assert completion.status() == {}
+        assert completion.query_status() == {}
 
 
 def lines(parser: object, before: str = "hbctl") -> Iterator[str]:
     """Every command, with a blank after it."""
     for action in parser._actions:  # type: ignore[attr-defined]
-        if isinstance(action, completion.Parsers):
+        if isinstance(action, completion.SubparsersAction):
             for name, command in action.choices.items():
                 yield f"{before} {name} "
                 yield from lines(command, f"{before} {name}")
@@ -82,7 +82,7 @@ def lines(parser: object, before: str = "hbctl") -> Iterator[str]:
 @pytest.mark.system
 def test_no_command_is_forgotten(ask: Ask) -> None:
     """Each is offered where it belongs, and has options."""
-    for line in lines(build()):
+    for line in lines(build_parser()):
         before, name = line.rstrip().rsplit(" ", 1)
         assert name in ask(f"{before} {name[:2]}")[1], line
         assert "--json" in ask(f"{line}--")[1], line

@@ -78,17 +78,17 @@ def test_a_disk_that_takes_nothing_is_no_reason_not_to_start() -> None:
 
 @in_namespace
 def test_a_port_is_waited_for_unless_another_cluster_manager_has_it() -> None:
-    name, hbcored.RIVAL_S = Path("/proc/self/comm"), 0.1
+    name, hbcored.MANAGER_EXIT_TIMEOUT_S = Path("/proc/self/comm"), 0.1
     wanted = replace(config(), links=(LinkConfig("lo", Media.UCAST, "lo", "127.0.0.1", 694),))
     with contextlib.closing(socket.socket(socket.AF_INET, socket.SOCK_DGRAM)) as other:
         other.bind(("", 694))
         name.write_text("rpc.statd")
-        hbcored._be_alone(wanted)
+        hbcored._check_no_other_manager(wanted)
         name.write_text("heartbeat")
         with pytest.raises(LinkError) as refused:
-            hbcored._be_alone(wanted)
+            hbcored._check_no_other_manager(wanted)
         assert refused.value.code == "link-port-busy"
-    hbcored._be_alone(wanted)
+    hbcored._check_no_other_manager(wanted)
 
 
 async def test_hanging_disk_is_a_fault_until_the_write_returns(tmp_path: Path) -> None:

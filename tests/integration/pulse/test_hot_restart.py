@@ -10,7 +10,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from hbcore.cli.hbcored import build
+from hbcore.cli.hbcored import build_parser
 from hbcore.ipc import protocol
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 from hbcore.pulse.hot_restart import SUCCESSOR_FD_ENV, HotRestart
@@ -30,7 +30,7 @@ def test_a_successor_has_the_machines_name_of_now_unless_another_was_told(
     """With the name of before, a machine that was renamed would go on under it, however often it is restarted."""
     monkeypatch.delenv("HBCORE_NODE", raising=False)
     start = PulseSettings(NODE, config(), KEYS, Path("/c"), Path("/s"), Path("/r"), 1, 0, node_is_explicit=told)
-    successor = build().parse_args(build_successor_args(start))
+    successor = build_parser().parse_args(build_successor_args(start))
     assert (successor.config, successor.state, successor.runtime) == (Path("/c"), Path("/s"), Path("/r"))
     assert successor.node == (NODE if told else None)
 

@@ -13,7 +13,7 @@ from pathlib import Path
 import msgspec
 
 from hbcore.api.schema import HistoryRecord
-from hbcore.cli.diagnose.replay import play, playable
+from hbcore.cli.diagnose.replay import list_recordings, replay_recording
 from hbcore.history import quota
 from hbcore.history.quota import RECORDINGS_DIR
 from hbcore.host.storage import atomic_file, node_state
@@ -89,9 +89,9 @@ class Auditor:
 
     def _decisions(self, folder: Path) -> None:
         """What was done to the cluster can be played again, and is decided the same."""
-        for path in playable(folder, self._played):
-            played = play(path)
-            assert played.same, played.first or played.broke
+        for path in list_recordings(folder, self._played):
+            played = replay_recording(path)
+            assert played.is_identical, played.first or played.broke
 
     def _logs(self, node: str, folder: Path) -> None:
         said = (folder / "hbcored.err").read_text()

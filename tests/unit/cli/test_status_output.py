@@ -24,11 +24,11 @@ from hbcore.api.schema import (
     PlannedEffect,
 )
 from hbcore.cli import render
-from hbcore.cli.operate.status import changes, moment
+from hbcore.cli.operate.status import diff_statuses, parse_time_option
 from tests.support.api.memory_backend import status
 
 NOW = time.mktime((2026, 11, 22, 12, 0, 0, 0, 0, -1))
-PLAIN = render.Paint(io.StringIO())
+PLAIN = render.Colorizer(io.StringIO())
 
 
 @pytest.mark.parametrize(
@@ -40,13 +40,13 @@ PLAIN = render.Paint(io.StringIO())
     ],
 )  # fmt: skip
 def test_moments(text: str, want: float) -> None:
-    assert moment(text, NOW) == pytest.approx(want)
+    assert parse_time_option(text, NOW) == pytest.approx(want)
 
 
 @pytest.mark.parametrize("text", ["", "x", "25:00", "12:61", "-5m", "5y", "2026-13-01", "99999", "9" * 400])
 def test_no_moments(text: str) -> None:
     with pytest.raises(ControlError):
-        moment(text, NOW)
+        parse_time_option(text, NOW)
 
 
 @pytest.mark.parametrize(
@@ -87,7 +87,7 @@ def test_everything_a_status_knows_is_shown() -> None:
         groups=[msgspec.structs.replace(status().groups[0], since=NOW - 3600, wanted="stopped",
                                         weight_why=Message(code="w", text="httpd may run twice"))],
     )  # fmt: skip
-    text = "\n".join(render.status_lines(full, PLAIN, 0.31))
+    text = "\n".join(render.format_status(full, PLAIN, 0.31))
     for part in (
         "0.3 s old", "orders under way: 2", "192.168.100.254  up  0.2 ms",
         "critical  75 s  vip  the VIP answers elsewhere",
@@ -106,7 +106,7 @@ def test_an_event_names_who_and_the_tools_own_words_in_brackets() -> None:
     event = ClusterEvent(
         id=1, at=NOW, node="node1", code="c", text="node1 goes standby", severity="warning", actor=actor
     )
-    assert render.event_line(event) == (
+    assert render.format_event(event) == (
         "2026-11-22 12:00:00 ! node1  node1 goes standby  by xiaofei (hbctl, 192.0.2.7): update"
     )
 
@@ -115,17 +115,17 @@ def test_events_stand_in_columns() -> None:
     events = [
         ClusterEvent(id=1, at=NOW, node=node, code="c", text="is up", severity="info") for node in ("n1", "node-two")
     ]
-    first, second = (render.event_line(event, 8) for event in events)
+    first, second = (render.format_event(event, 8) for event in events)
     assert first.index("is up") == second.index("is up")
 
 
 def test_long_lines_go_on_below_further_in_and_lose_nothing() -> None:
     line = "  hole H6: " + "everything of ours " * 12
-    fitted = render.fit([line, "short"], 80)
+    fitted = render.wrap_lines([line, "short"], 80)
     assert all(len(part) <= 80 for part in fitted) and len(fitted) > 3 and fitted[-1] == "short"
     assert all(part.startswith(("      every", "      o")) for part in fitted[1:-1])
     assert " ".join(fitted[:-1]).split() == line.split()
-    assert render.fit([line], 0) == [line], "into a pipe a line stays a line"
+    assert render.wrap_lines([line], 0) == [line], "into a pipe a line stays a line"
 
 
 def test_what_the_planner_says_stands_below_the_effect() -> None:
@@ -137,7 +137,7 @@ def test_what_the_planner_says_stands_below_the_effect() -> None:
         action="standby", generation=1, effects=effects, warnings=[], undo="hbctl online n1", refused=None, level=2,
         command="hbctl standby n1",
     )  # fmt: skip
-    assert render.plan_lines(plan, PLAIN) == [
+    assert render.format_plan(plan, PLAIN) == [
         "hbctl standby n1", "  move  web  n1 -> n2  takes ~16.4 ms", "  mode  n1", "    takes nothing",
         "  undo: hbctl online n1",
     ]  # fmt: skip
@@ -146,17 +146,17 @@ def test_what_the_planner_says_stands_below_the_effect() -> None:
 def test_an_operators_stop_is_said_once() -> None:
     why = [Message(code="why-stopped-by-operator", text="stopped by the operator")]
     stopped = msgspec.structs.replace(status().groups[0], wanted="stopped", state="stopped", why=why)
-    text = "\n".join(render.status_lines(msgspec.structs.replace(status(), groups=[stopped]), PLAIN, 0.0))
+    text = "\n".join(render.format_status(msgspec.structs.replace(status(), groups=[stopped]), PLAIN, 0.0))
     assert text.count("stopped by") == 1
 
 
 def test_changes_name_what_came_and_went() -> None:
     before, after = status(), status("node2.xiaofei.com")
-    assert list(changes(before, before)) == []
-    assert ("group", "vip", "started node1.xiaofei.com", "started node2.xiaofei.com") in changes(before, after)
+    assert list(diff_statuses(before, before)) == []
+    assert ("group", "vip", "started node1.xiaofei.com", "started node2.xiaofei.com") in diff_statuses(before, after)
     alone = msgspec.structs.replace(before, links=[])
-    assert list(changes(before, alone)) == [("link", "eth0 to node2.xiaofei.com", "up", "")]
-    assert list(changes(alone, before)) == [("link", "eth0 to node2.xiaofei.com", "", "up")]
+    assert list(diff_statuses(before, alone)) == [("link", "eth0 to node2.xiaofei.com", "up", "")]
+    assert list(diff_statuses(alone, before)) == [("link", "eth0 to node2.xiaofei.com", "", "up")]
 
 
 def test_many_addresses_side_by_side_have_one_line() -> None:
@@ -166,9 +166,9 @@ def test_many_addresses_side_by_side_have_one_line() -> None:
     many = [replace(address, name=f"10.0.0.{n}", state="failed" if n == 30 else "started") for n in range(1, 41)]
     script = replace(address, name="httpd", agent="script")
     full = replace(status(), groups=[replace(group, resources=[*many, script])])
-    text = "\n".join(render.status_lines(full, PLAIN, 0.0))
+    text = "\n".join(render.format_status(full, PLAIN, 0.0))
     assert re.search(r"10\.0\.0\.1 to 10\.0\.0\.29 +started +29 addresses", text)
     assert re.search(r"10\.0\.0\.30 +failed", text) and re.search(r"10\.0\.0\.31 to 10\.0\.0\.40", text)
     assert "httpd" in text and "10.0.0.2 " not in text
     stops = [PlannedEffect(kind="stop", subject=one.name, node="node1") for one in reversed(many)]
-    assert render.effect_lines(stops, PLAIN) == ["  stop  10.0.0.40 to 10.0.0.1  node1  40 addresses"]
+    assert render.format_effects(stops, PLAIN) == ["  stop  10.0.0.40 to 10.0.0.1  node1  40 addresses"]

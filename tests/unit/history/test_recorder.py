@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from hbcore.cli.diagnose.replay import play
+from hbcore.cli.diagnose.replay import replay_recording
 from hbcore.engine.engine import Engine
 from hbcore.history import recorder as module
 from hbcore.history.recording_format import GZIP_WBITS
@@ -40,8 +40,8 @@ def test_what_it_keeps_can_be_played_and_is_for_its_owner_alone(tmp_path: Path) 
         recorder.step(START + second * SECOND, ShutdownRequested() if second == 3 else Tick())
     recorder.close()
     (path,) = files(tmp_path)
-    played = play(path)
-    assert played.same and (played.steps, played.node) == (5, NAMES[0])
+    played = replay_recording(path)
+    assert played.is_identical and (played.steps, played.node) == (5, NAMES[0])
     assert "leaving" in [one.code for one in played.decisions]
     assert (path.stat().st_mode & 0o777, path.parent.stat().st_mode & 0o777) == (0o600, 0o700)
 
@@ -69,7 +69,7 @@ def test_no_secret_is_in_it(tmp_path: Path) -> None:
     text = zlib.decompressobj(GZIP_WBITS).decompress(path.read_bytes())  # it has no end, as a daemon leaves it
     assert b'"mysql"' in text and b'"run-operation"' in text and b'"persist-state"' in text
     assert SECRET.encode() not in text
-    assert play(path).same
+    assert replay_recording(path).is_identical
 
 
 def test_a_step_that_ended_the_daemon_is_in_it(tmp_path: Path) -> None:
@@ -79,8 +79,8 @@ def test_a_step_that_ended_the_daemon_is_in_it(tmp_path: Path) -> None:
         recorder.step(START, HeartbeatReceived("eth0", START, Heartbeat(unheard_of, NodeReport())))
     recorder.close()
     (path,) = files(tmp_path)
-    played = play(path)
-    assert played.same and played.decisions[-1].text == "hbcored failed: IndexError"
+    played = replay_recording(path)
+    assert played.is_identical and played.decisions[-1].text == "hbcored failed: IndexError"
 
 
 def test_a_disk_that_refuses_costs_the_recording_alone(tmp_path: Path) -> None:
@@ -94,7 +94,7 @@ def test_a_disk_that_refuses_costs_the_recording_alone(tmp_path: Path) -> None:
     recorder.step(START + 70 * SECOND, Tick())
     recorder.close()
     (path,) = files(tmp_path)
-    assert play(path).same and play(path).steps
+    assert replay_recording(path).is_identical and replay_recording(path).steps
 
 
 def test_a_disk_that_stands_still_costs_no_more_memory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -109,7 +109,7 @@ def test_a_disk_that_stands_still_costs_no_more_memory(tmp_path: Path, monkeypat
     moves_again.set()
     recorder._executor.submit(int).result()
     recorder.close()
-    assert files(tmp_path) and all(play(path).same for path in files(tmp_path))
+    assert files(tmp_path) and all(replay_recording(path).is_identical for path in files(tmp_path))
 
 
 def test_a_file_has_five_minutes_and_the_next_one_goes_on(tmp_path: Path) -> None:
@@ -117,8 +117,8 @@ def test_a_file_has_five_minutes_and_the_next_one_goes_on(tmp_path: Path) -> Non
     for second in range(0, int(FILE_DURATION_S) + 120, 10):
         recorder.step(START + second * SECOND, Tick())
     recorder.close()
-    first, second_ = map(play, files(tmp_path))
-    assert first.same and second_.same
+    first, second_ = map(replay_recording, files(tmp_path))
+    assert first.is_identical and second_.is_identical
     assert (first.steps, first.steps + second_.steps) == (31, 42)
 
 

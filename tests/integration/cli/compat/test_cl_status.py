@@ -16,7 +16,7 @@ import pytest
 
 from hbcore.api import schema
 from hbcore.cli.compat import cl_status
-from hbcore.cli.compat.cl_status import Asked, answer, holding
+from hbcore.cli.compat.cl_status import ClStatusQuery, classify_held_resources, evaluate_query
 from tests.support.api.hbctl import NODE1, NODE2, Served
 from tests.support.api.memory_backend import status
 from tests.support.forking import run_module
@@ -154,14 +154,17 @@ def heard(how: str, state: Any = "offline") -> list[schema.NodeStatus]:
     ("how", "said", "code"), [("lost", "dead", 1), ("left", "dead", 1), ("never", "init", 1), ("one-way", "active", 0)]
 )
 def test_a_node_that_is_not_there(how: str, said: str, code: int) -> None:
-    found = answer(Asked("nodestatus", (NODE2,)), changed(nodes=heard(how)))
-    assert (found.lines, found.code) == ((said,), code)
+    found = evaluate_query(ClStatusQuery("nodestatus", (NODE2,)), changed(nodes=heard(how)))
+    assert (found.lines, found.exit_code) == ((said,), code)
 
 
 def test_a_link_heard_one_way_is_not_called_up() -> None:
     link = msgspec.structs.replace(status().links[0], state="one-way")
-    found = answer(Asked("hblinkstatus", (NODE2, "eth0")), changed(links=[link]))
-    assert (found.lines, found.code) == (("dead",), cl_status.FAILED) and "does not receive ours" in found.note
+    found = evaluate_query(ClStatusQuery("hblinkstatus", (NODE2, "eth0")), changed(links=[link]))
+    assert (found.lines, found.exit_code) == (
+        ("dead",),
+        cl_status.EXIT_FAILURE,
+    ) and "does not receive ours" in found.stderr
 
 
 def groups(*owners: str | None, state: Any = "started") -> list[schema.GroupStatus]:
@@ -190,8 +193,8 @@ def groups(*owners: str | None, state: Any = "started") -> list[schema.GroupStat
 )
 def test_what_this_node_holds(owners: tuple[str, ...], other: str, said: str, partly: bool) -> None:
     found = changed(groups=groups(*owners), nodes=heard(other, "online"))
-    assert holding(found) == (said, partly)
+    assert classify_held_resources(found) == (said, partly)
 
 
 def test_while_something_moves_it_is_a_transition() -> None:
-    assert holding(changed(groups=groups(NODE1, state="starting"))) == ("transition", False)
+    assert classify_held_resources(changed(groups=groups(NODE1, state="starting"))) == ("transition", False)

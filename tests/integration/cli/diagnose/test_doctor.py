@@ -34,7 +34,7 @@ from hbcore.admin.doctor.facts import (
 )
 from hbcore.admin.doctor.rules import DoctorFinding, diagnose_node, diagnose_pair, has_problems, sort_findings
 from hbcore.api.sanitize import MalformedMessageError, decode
-from hbcore.cli.diagnose.doctor import _text
+from hbcore.cli.diagnose.doctor import _format_text
 from hbcore.config.load import load_config
 from hbcore.host import procfs
 from hbcore.host.firewall.inspect_nftables import SimulatedPacket
@@ -276,7 +276,7 @@ def test_a_clock_that_is_off_by_more_than_the_way_can_explain(offset_ns: int) ->
 
 def test_two_machines_with_one_name_are_told_apart_by_their_cards() -> None:
     (one,) = diagnose_pair(WELL, but(PEER, node="node1"), 0, 0)
-    text = _text(one)
+    text = _format_text(one)
     assert one.severity is Severity.ERROR and "02:00:00:00:00:01" in text and "02:00:00:00:00:02" in text
     assert codes(diagnose_pair(WELL, but(WELL), 0, 0)) == ["peer-is-self"]
     assert codes(diagnose_pair(WELL, but(PEER, node="node7"), 0, 0)) == ["stranger"]
@@ -325,7 +325,7 @@ def test_every_finding_has_both_sentences_and_fills_them() -> None:
     there = but(PEER, users=[UserFact("u", 2, 2)], node="node3", files=[ConfigFileDigest("ha.cf", "2")])
     for one in [*diagnose_node(here), *diagnose_node(here, there), *diagnose_pair(here, there, 9 * SECOND, 0)]:
         assert one.code in CATALOG and one.fix in CATALOG
-        for text in (_text(one), format_message(one.fix, **one.args)):
+        for text in (_format_text(one), format_message(one.fix, **one.args)):
             assert not [name for _, name, _, _ in string.Formatter().parse(text) if name], text
 
 

@@ -16,7 +16,7 @@ import pytest
 from hbcore.admin.check.preflight import probe_guard_error
 from hbcore.admin.explain import drill_transcript
 from hbcore.admin.explain.drill_scenario import load_drill_setup
-from hbcore.cli.diagnose.drill import Sum, _text
+from hbcore.cli.diagnose.drill import DrillTotals, _format_report
 from hbcore.config.load import load_config
 from hbcore.model.config import MS, SECOND, ClusterConfig
 from hbcore.sim.fault_spec import FaultSpec
@@ -205,7 +205,9 @@ def test_a_slow_cluster_is_given_as_much_more_time(tmp_path: Path) -> None:
 
 
 def test_where_nobody_took_over_that_is_said(tmp_path: Path) -> None:
-    assert "NOTHING SHOWN" in "\n".join(_text(load_drill_setup(write(tmp_path / "ha.d", BASE)), Sum(runs=1), (), 1.0))
+    assert "NOTHING SHOWN" in "\n".join(
+        _format_report(load_drill_setup(write(tmp_path / "ha.d", BASE)), DrillTotals(runs=1), (), 1.0)
+    )
 
 
 def test_a_killed_worker_is_told(tmp_path: Path) -> None:

@@ -63,7 +63,7 @@ DISCOVERY = "{ nd-neighbor-solicit, nd-neighbor-advert }"
 
 
 def wanted(*links: LinkConfig, own: Sequence[str] = ()) -> list[SimulatedPacket]:
-    return firewall.openings(ClusterConfig("test", ("node1", "node2"), links, (), ()), set(own))
+    return firewall.list_required_packets(ClusterConfig("test", ("node1", "node2"), links, (), ()), set(own))
 
 
 # -- the text ----------------------------------------------------------------------------------------------------------
@@ -81,7 +81,7 @@ EVERY = [
 
 
 def test_in_four_languages() -> None:
-    assert firewall.nftables(EVERY) == [
+    assert firewall.format_nftables(EVERY) == [
         f'nft insert rule inet filter input iifname "eth0" ip daddr {GROUP} udp dport 694 accept',
         'nft insert rule inet filter input iifname "eth0" ip saddr 10.0.0.2 udp dport 1694 accept',
         'nft insert rule inet filter input iifname "eth0" ip daddr 10.0.0.255 udp dport 694 accept',
@@ -95,7 +95,7 @@ def test_in_four_languages() -> None:
         f'nft insert rule inet filter input iifname "eth1" icmpv6 type {DISCOVERY} accept',
         'nft insert rule inet filter input iifname "eth0" icmpv6 type mld-listener-query accept',
     ]
-    assert firewall.iptables(EVERY) == [
+    assert firewall.format_iptables(EVERY) == [
         f"iptables -I INPUT -i eth0 -d {GROUP} -p udp --dport 694 -j ACCEPT",
         "iptables -I INPUT -i eth0 -s 10.0.0.2 -p udp --dport 1694 -j ACCEPT",
         "iptables -I INPUT -i eth0 -d 10.0.0.255 -p udp --dport 694 -j ACCEPT",
@@ -111,7 +111,7 @@ def test_in_four_languages() -> None:
         "ip6tables -I INPUT -i eth1 -p icmpv6 --icmpv6-type neighbour-advertisement -j ACCEPT",
         "ip6tables -I INPUT -i eth0 -p icmpv6 --icmpv6-type 130 -j ACCEPT",
     ]
-    assert firewall.ufw(EVERY) == [
+    assert firewall.format_ufw(EVERY) == [
         f"ufw allow in on eth0 to {GROUP} port 694 proto udp",
         "ufw allow in on eth0 from 10.0.0.2 to any port 1694 proto udp",
         "ufw allow in on eth0 to 10.0.0.255 port 694 proto udp",
@@ -126,7 +126,7 @@ def test_in_four_languages() -> None:
 
 def test_rich_rules_are_as_their_grammar_wants_them() -> None:
     """firewalld.richlanguage(5): rule, family, source, destination, one element, action, in this order."""
-    *lines, igmp, icmp, reload = firewall.firewalld(EVERY)
+    *lines, igmp, icmp, reload = firewall.format_firewalld(EVERY)
     rich = re.compile(
         r"firewall-cmd --permanent --add-rich-rule='"
         r'rule family="(ipv4|ipv6)"( source address="([^"]+)")?( destination address="([^"]+)")?'
@@ -149,12 +149,12 @@ def test_rich_rules_are_as_their_grammar_wants_them() -> None:
 
 
 def test_no_more_than_the_medium_needs() -> None:
-    only = " ".join(line for kind in firewall.KINDS.values() for line in kind(wanted(ucast("10.0.0.2"))))
+    only = " ".join(line for kind in firewall.RULE_FORMATTERS.values() for line in kind(wanted(ucast("10.0.0.2"))))
     assert "10.0.0.2" in only and "igmp" not in only and "icmp" not in only and "ip6" not in only
-    only = " ".join(line for kind in firewall.KINDS.values() for line in kind(wanted(ucast6("fd00::2"))))
+    only = " ".join(line for kind in firewall.RULE_FORMATTERS.values() for line in kind(wanted(ucast6("fd00::2"))))
     assert "fd00::2" in only and "mld" not in only and "130" not in only and "igmp" not in only
     assert wanted(ucast("10.0.0.1"), own=["10.0.0.1"]) == wanted(LINE) == []
-    assert [line for kind in firewall.KINDS.values() for line in kind([])] == []
+    assert [line for kind in firewall.RULE_FORMATTERS.values() for line in kind([])] == []
 
 
 # -- the kernel --------------------------------------------------------------------------------------------------------
@@ -229,7 +229,7 @@ def test_beats_of_each_medium_pass_a_wall_of_nftables_and_nothing_else() -> None
         wall(b)
         other = heard(695, b)
         assert not passes(a, b, node1, node2)
-        typed(b, firewall.nftables(packets))
+        typed(b, firewall.format_nftables(packets))
         assert passes(a, b, node1, node2)
         assert not select.select([other], [], [], 0.05)[0]
         other.close()
@@ -240,7 +240,7 @@ def through_iptables(kind: str) -> None:
     for a, b, node1, node2, packets in media():
         old_wall(b, kind)
         assert not passes(a, b, node1, node2)
-        typed(b, firewall.iptables(packets), kind)
+        typed(b, firewall.format_iptables(packets), kind)
         assert passes(a, b, node1, node2)
 
 
@@ -262,7 +262,7 @@ def test_without_neighbour_discovery_unicast_of_ipv6_does_not_pass() -> None:
     a, b = fresh()
     node1, node2 = opened(a, ucast6("fd00::2")), opened(b, ucast6("fd00::1"))
     wall(b)
-    beats, _, discovery = firewall.nftables(wanted(ucast6("fd00::1")))
+    beats, _, discovery = firewall.format_nftables(wanted(ucast6("fd00::1")))
     typed(b, [beats])
     assert not passes(a, b, node1, node2)
     typed(b, [discovery])
@@ -301,7 +301,7 @@ def test_the_switch_may_ask_who_is_in_the_groups() -> None:
     assert asked() == (False, 0)
     with b:
         packets = wanted(*links)
-    typed(b, firewall.nftables(packets))
+    typed(b, firewall.format_nftables(packets))
     assert asked() == (True, 1)
 
 
@@ -311,7 +311,7 @@ def test_answers_of_ping_nodes_need_no_opening() -> None:
     """Where answers are let in, as by every firewall that lets its machine ask anything."""
     a, b = fresh()
     wall(b, "ct state established,related accept;")
-    typed(b, firewall.nftables(wanted(mcast6())))
+    typed(b, firewall.format_nftables(wanted(mcast6())))
     forgotten(a, b)
     pingers = [Pinger(clock), Pinger(clock, ipv6=True)]
     with b:

@@ -30,14 +30,14 @@ def installed(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 def test_nothing_is_left_out_and_all_goes_as_it_came(installed: Path, tmp_path: Path) -> None:
     found = [path for path in installed.rglob("*") if path.is_file()]
-    assert {path.name for path in found} == {*monitoring.UNITS, *monitoring.READY}
+    assert {path.name for path in found} == {*monitoring.UNITS, *monitoring.TEMPLATES}
     assert [path for path in found if re.search("@[A-Z]+@", path.read_text())] == []
     assert hbctl("install-monitoring", "--prefix", str(tmp_path)).returncode == 0
     assert hbctl("install-monitoring", "--prefix", str(tmp_path), "--remove").returncode == 0
     assert [path for path in tmp_path.rglob("*") if path.is_file() or path.name == "hbtui"] == []
 
 
-@pytest.mark.parametrize("name", monitoring.READY)
+@pytest.mark.parametrize("name", monitoring.TEMPLATES)
 def test_each_metric_that_a_file_names_exists(installed: Path, name: str) -> None:
     text = (installed / SHARE / name).read_text()
     named = set(re.findall(r"\bhbcore_[a-z_]+", text))

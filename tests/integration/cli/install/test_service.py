@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from hbcore.cli import hbcored, manpages
-from hbcore.cli.parser import build
+from hbcore.cli.parser import build_parser
 from hbcore.config.parsers import ha_cf_directives
 from hbcore.daemon.event_log import EventLog
 from hbcore.host.process import async_writer
@@ -115,8 +115,8 @@ def plain(page: str) -> str:
 
 
 def test_every_command_and_option_is_in_the_manual() -> None:
-    pages = {name: plain(text) for name, text in manpages.pages().items()}
-    parser = build()
+    pages = {name: plain(text) for name, text in manpages.render_pages().items()}
+    parser = build_parser()
     (commands,) = [action.choices for action in parser._actions if isinstance(action.choices, dict)]
     assert len(commands) > 12
     for name, command in commands.items():
@@ -125,14 +125,14 @@ def test_every_command_and_option_is_in_the_manual() -> None:
         for action in command._actions:
             where = part if action.dest not in ("help", "json", "socket", "host") else pages["hbctl.8"]
             assert all(option in where for option in action.option_strings), (name, action)
-    for action in hbcored.build()._actions:
+    for action in hbcored.build_parser()._actions:
         assert all(option in pages["hbcored.8"] for option in action.option_strings)
     for word in ha_cf_directives.KNOWN:
         assert f"\n.B {word}\n" in pages["hbcore-ha.cf.5"], word
 
 
 def test_no_text_of_the_manual_is_missing_or_unfilled() -> None:
-    for name, page in manpages.pages().items():
+    for name, page in manpages.render_pages().items():
         assert not re.search(r"\{\w+\}|^man\\?-", page, re.M), name
         assert page.isascii(), name
 

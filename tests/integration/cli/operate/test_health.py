@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.schema import Alarm, ClusterStatus, Quorum
-from hbcore.cli.operate.health import CRITICAL, OK, UNKNOWN, WARNING, judged, line
+from hbcore.cli.operate.health import CRITICAL, OK, UNKNOWN, WARNING, build_result, format_plugin_output
 from tests.support.api.hbctl import HBCTL, Served, runtime, served
 from tests.support.api.memory_backend import status
 from tests.support.tui.memory_cluster import troubled, two_nodes
@@ -88,8 +88,8 @@ def away(state: str) -> ClusterStatus:
     ],
 )  # fmt: skip
 def test_the_worst_comes_first(now: ClusterStatus, age: float | None, state: int, word: str) -> None:
-    found = judged(now, age)
-    said = line(found)
+    found = build_result(now, age)
+    said = format_plugin_output(found)
     assert found.state == state and word in said
     text, _, figures = said.partition(" | ")
     assert text.startswith(f"HBTUI {('OK', 'WARNING', 'CRITICAL', 'UNKNOWN')[state]} - ") and "\n" not in said

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from hbcore.admin.report.collect import ClusterHistory, merge_histories
 from hbcore.admin.report.timeline import FaultTimeline, NodeHistory, build_timeline
 from hbcore.api.schema import Alarm, ClusterEvent, ClusterStatus, HistoryRecord
-from hbcore.cli.diagnose.report import page
+from hbcore.cli.diagnose.report import format_report
 from hbcore.messages.coded_text import coded
 from tests.support.api.memory_backend import status
 
@@ -38,7 +38,7 @@ def lost(at: float) -> Alarm:
 
 def told(views: Sequence[NodeHistory], *events: ClusterEvent) -> tuple[FaultTimeline, str]:
     story = build_timeline(views, events, START, END)
-    return story, "\n".join(page(story, ClusterHistory(list(views), list(events), {}), seen(TWO), START, END))
+    return story, "\n".join(format_report(story, ClusterHistory(list(views), list(events), {}), seen(TWO), START, END))
 
 
 SILENT = (

@@ -27,7 +27,7 @@ READ_ONLY = {
 }  # fmt: skip
 LOCAL_FILES_ONLY = {"init", "install-compat", "install-service", "install-monitoring", "lvs real-server"}
 TRANSPORTS = {"stdio", "receive"}
-PACEMAKER_ONLY = {"maintenance on", "maintenance off", *(f"group {verb}" for verb in parser.PACEMAKERS)}
+PACEMAKER_ONLY = {"maintenance on", "maintenance off", *(f"group {verb}" for verb in parser.PACEMAKER_ACTIONS)}
 
 
 def execute(machine: SimMachine, verb: str, node: str = "", group: str = "") -> PendingCommand:
@@ -60,7 +60,7 @@ def test_every_engine_command_has_a_postcondition() -> None:
 def test_every_state_changing_hbctl_command_has_a_documented_postcondition() -> None:
     section = (ROOT / "docs/reference/hbctl.md").read_text().partition("\n## Postconditions\n")[2].partition("\n## ")[0]
     first_column = " ".join(line.split("|")[1] for line in section.splitlines() if line.startswith("|"))
-    changing = command_names(parser.build()) - READ_ONLY - LOCAL_FILES_ONLY - TRANSPORTS - PACEMAKER_ONLY
+    changing = command_names(parser.build_parser()) - READ_ONLY - LOCAL_FILES_ONLY - TRANSPORTS - PACEMAKER_ONLY
     assert "group move" in changing
     assert {name for name in changing if f"`{name}`" not in first_column} == set()
 
